@@ -13,3 +13,4 @@ export {
   type Operation,
 } from './faulty-engine.ts'
 export { SimulatedClock, seededRandom, settled } from './simulated-clock.ts'
+export { type TimeWindow, type Timing, withTimeWindows } from './time-window.ts'

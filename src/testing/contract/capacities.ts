@@ -12,7 +12,6 @@ import {
   place,
   processes,
   queue,
-  SHORT_MS,
   type Suite,
   take,
 } from './world.ts'
@@ -92,21 +91,26 @@ export function capacities({ describe, property }: Suite): void {
       asAbsent(await attempt(a!, make(4)))
     })
 
-    property('tells the capacity of who holds it, not of who has left', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = shared()
-      await take(a!, make(3, { permits: 2, ttlMs: SHORT_MS }))
-      const large = make(3, { permits: 2 })
-      const first = await queue(a!, large)
-      const small = make(1)
-      const second = await queue(b!, small)
-      await outcome(world, patiently(world, a!, large, first))
-      assert.equal((await a!.inspect(large.name))?.capacity, 3)
-      const granted = patiently(world, b!, small, second)
-      assert.equal(await a!.release(large), true)
-      await outcome(world, granted)
-      assert.equal((await a!.inspect(small.name))?.capacity, 1)
-    })
+    property(
+      'tells the capacity of who holds it, not of who has left',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = shared()
+        const inTime = openWindow(shortMs)
+        await take(a!, make(3, { permits: 2, ttlMs: shortMs }))
+        const large = make(3, { permits: 2 })
+        const first = await inTime(() => queue(a!, large))
+        const small = make(1)
+        const second = await queue(b!, small)
+        await outcome(world, patiently(world, a!, large, first))
+        assert.equal((await a!.inspect(large.name))?.capacity, 3)
+        const granted = patiently(world, b!, small, second)
+        assert.equal(await a!.release(large), true)
+        await outcome(world, granted)
+        assert.equal((await a!.inspect(small.name))?.capacity, 1)
+      },
+    )
 
     property('weighs permits by the capacity of their place', needs, async (world) => {
       const [a, b] = await processes(world, 2)

@@ -7,11 +7,11 @@ import {
   type Form,
   freshName,
   holders,
-  kept,
   LONG_MS,
   look,
   place,
   placesOf,
+  poll,
   processes,
   queue,
   SHORT_MS,
@@ -38,11 +38,12 @@ function leases({ describe, property }: Suite, form: Form): void {
     property(
       'ends a lease that nobody renews, no earlier than its deadline',
       needs,
-      async (world) => {
+      async (world, { shortMs, openWindow }) => {
         const [a, b] = await processes(world, 2)
         const make = placesOf(form)
-        const holder = make({ ttlMs: SHORT_MS })
-        const { deadline } = await take(a!, holder)
+        const holder = make({ ttlMs: shortMs })
+        const inTime = openWindow(shortMs)
+        const { deadline } = await inTime(() => take(a!, holder))
         await untilTaken(world, b!, make())
         assert.ok(world.clock.now() >= deadline - ROUNDING_MS)
         asAbsent(await look(a!, holder))
@@ -51,43 +52,51 @@ function leases({ describe, property }: Suite, form: Form): void {
       },
     )
 
-    property('keeps a lease that is renewed', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      await kept(world, async (beat) => {
-        const make = placesOf(form)
-        const holder = make({ ttlMs: SHORT_MS })
-        const first = await take(a!, holder)
-        const endMs = world.clock.now() + 2 * SHORT_MS
-        let last = first.deadline
-        await world.settle(async () => {
-          const renewed = asHeld(await look(a!, holder))
-          beat()
-          assert.ok(renewed.deadline >= last - ROUNDING_MS)
-          last = renewed.deadline
-          return world.clock.now() >= endMs
-        })
-        assert.ok(last > first.deadline + SHORT_MS)
-        asAbsent(await attempt(b!, make()))
-      })
-    })
-
-    property('is not cut short by a renewal that asks for less', needs, async (world) => {
+    property('keeps a lease that is renewed', needs, async (world, { shortMs, openWindow }) => {
       const [a, b] = await processes(world, 2)
       const make = placesOf(form)
-      const holder = make()
-      await take(a!, holder)
-      asHeld(await look(a!, { ...holder, ttlMs: SHORT_MS / 3 }))
-      await world.advance(SHORT_MS)
-      asHeld(await look(a!, holder))
-      asAbsent(await attempt(b!, make()))
+      const holder = make({ ttlMs: shortMs })
+      let inTime = openWindow(shortMs)
+      const first = await inTime(() => take(a!, holder))
+      const endMs = world.clock.now() + 2 * shortMs
+      let last = first.deadline
+      await poll(world, async () => {
+        const [sentAt, next] = [world.clock.now(), openWindow(shortMs)]
+        const renewed = await inTime(async () => asHeld(await look(a!, holder)))
+        inTime = next
+        assert.ok(renewed.deadline >= last - ROUNDING_MS)
+        last = renewed.deadline
+        return sentAt >= endMs
+      })
+      assert.ok(last > first.deadline + shortMs)
+      await inTime(async () => asAbsent(await attempt(b!, make())))
     })
 
-    property('is not renewed once it is over', needs, async (world) => {
+    property(
+      'is not cut short by a renewal that asks for less',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const holder = make()
+        await take(a!, holder)
+        const inTime = openWindow(shortMs / 3)
+        await inTime(async () => {
+          asHeld(await look(a!, { ...holder, ttlMs: shortMs / 3 }))
+        })
+        await world.advance(shortMs)
+        asHeld(await look(a!, holder))
+        asAbsent(await attempt(b!, make()))
+      },
+    )
+
+    property('is not renewed once it is over', needs, async (world, { shortMs, openWindow }) => {
       const [a] = await processes(world, 1)
-      const holder = placesOf(form)({ ttlMs: SHORT_MS })
-      await take(a!, holder)
+      const holder = placesOf(form)({ ttlMs: shortMs })
+      const inTime = openWindow(shortMs)
+      await inTime(() => take(a!, holder))
       // From the answer on: on a busy machine the lease began long after it was asked for.
-      await world.advance(SHORT_MS * 1.2)
+      await world.advance(shortMs * 1.2)
       asAbsent(await look(a!, holder))
       assert.equal(await a!.inspect(holder.name), null)
     })
@@ -97,48 +106,62 @@ function leases({ describe, property }: Suite, form: Form): void {
 function shortHolds({ describe, property }: Suite, form: Form): void {
   const needs = { kinds: [form.shape.kind] } as const
   describe(`expiry: ${form.title}: minHoldMs`, () => {
-    property('keeps a released lock taken, by nobody', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      // What follows has to be over before it, on a busy machine too.
-      const minHoldMs = 4 * SHORT_MS
-      const [holder, waiter] = [make({ minHoldMs }), make()]
-      const sentAt = world.clock.now()
-      const { fence } = await take(a!, holder)
-      assert.equal(await a!.release(holder), true)
-      asAbsent(await attempt(b!, make()))
-      asAbsent(await look(a!, holder))
-      assert.equal(await a!.release(holder), false)
-      assert.deepEqual(await holders(a!, holder.name), [])
-      await queue(b!, waiter)
-      const next = await untilHeld(world, b!, waiter)
-      assert.ok(world.clock.now() >= sentAt + minHoldMs - ROUNDING_MS)
-      assert.ok(next.fence > fence)
-    })
+    property(
+      'keeps a released lock taken, by nobody',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const minHoldMs = 2 * shortMs
+        const [holder, waiter] = [make({ minHoldMs }), make()]
+        const sentAt = world.clock.now()
+        const inTime = openWindow(minHoldMs)
+        const { fence } = await take(a!, holder)
+        assert.equal(await a!.release(holder), true)
+        await inTime(async () => {
+          asAbsent(await attempt(b!, make()))
+        })
+        asAbsent(await look(a!, holder))
+        assert.equal(await a!.release(holder), false)
+        assert.deepEqual(await holders(a!, holder.name), [])
+        await inTime(() => queue(b!, waiter))
+        const next = await untilHeld(world, b!, waiter)
+        assert.ok(world.clock.now() >= sentAt + minHoldMs - ROUNDING_MS)
+        assert.ok(next.fence > fence)
+      },
+    )
 
     const tells = { ...needs, push: true } as const
-    property('lets the first waiter look again by its end', tells, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const [holder, waiter] = [make({ minHoldMs: 3 * SHORT_MS }), make()]
-      await take(a!, holder)
-      const { lookMs } = await queue(b!, waiter)
-      // A waiter that looks that soon anyway need not be told.
-      if (lookMs <= 3 * SHORT_MS) return
-      const news = b!.wait(waiter, new AbortController().signal)
-      await a!.release(holder)
-      assert.equal(asWaiting(await news).lookMs, 0)
-      const again = asWaiting(await look(b!, waiter))
-      assert.ok(again.lookMs <= 3 * SHORT_MS + ROUNDING_MS)
-    })
+    property(
+      'lets the first waiter look again by its end',
+      tells,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const [holder, waiter] = [make({ minHoldMs: 3 * shortMs }), make()]
+        const inTime = openWindow(holder.minHoldMs)
+        await take(a!, holder)
+        const { lookMs } = await queue(b!, waiter)
+        // A waiter that looks that soon anyway need not be told.
+        if (lookMs <= 3 * shortMs) return
+        const news = b!.wait(waiter, new AbortController().signal)
+        await a!.release(holder)
+        await inTime(async () => {
+          assert.equal(asWaiting(await news).lookMs, 0)
+          const again = asWaiting(await look(b!, waiter))
+          assert.ok(again.lookMs <= 3 * shortMs + ROUNDING_MS)
+        })
+      },
+    )
 
-    property('outlives a lease that ends', needs, async (world) => {
+    property('outlives a lease that ends', needs, async (world, { shortMs, openWindow }) => {
       const [a, b] = await processes(world, 2)
       const make = placesOf(form)
       const sentAt = world.clock.now()
-      await take(a!, make({ ttlMs: SHORT_MS / 3, minHoldMs: SHORT_MS }))
+      const inTime = openWindow(shortMs / 3)
+      await inTime(() => take(a!, make({ ttlMs: shortMs / 3, minHoldMs: shortMs })))
       await untilTaken(world, b!, make())
-      assert.ok(world.clock.now() >= sentAt + SHORT_MS - ROUNDING_MS)
+      assert.ok(world.clock.now() >= sentAt + shortMs - ROUNDING_MS)
     })
 
     property('changes nothing once it is over', needs, async (world) => {
@@ -167,25 +190,32 @@ function shortHolds({ describe, property }: Suite, form: Form): void {
 function delays({ describe, property }: Suite, form: Form): void {
   const needs = { kinds: [form.shape.kind] } as const
   describe(`expiry: ${form.title}: lockDelayMs`, () => {
-    property('keeps others out for a while after a holder vanished', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const [ttlMs, lockDelayMs] = [SHORT_MS, 2 * SHORT_MS]
-      const [holder, waiter] = [make({ ttlMs, lockDelayMs }), make()]
-      const sentAt = world.clock.now()
-      const { deadline } = await take(a!, holder)
-      assert.ok(deadline <= world.clock.now() + ttlMs)
-      await queue(b!, waiter)
-      await untilHeld(world, b!, waiter)
-      assert.ok(world.clock.now() >= sentAt + ttlMs + lockDelayMs - ROUNDING_MS)
-    })
+    property(
+      'keeps others out for a while after a holder vanished',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const [ttlMs, lockDelayMs] = [shortMs, 2 * shortMs]
+        const [holder, waiter] = [make({ ttlMs, lockDelayMs }), make()]
+        const sentAt = world.clock.now()
+        const beforeDelayEnds = openWindow(ttlMs + lockDelayMs)
+        const inTime = openWindow(ttlMs)
+        const { deadline } = await inTime(() => take(a!, holder))
+        assert.ok(deadline <= world.clock.now() + ttlMs)
+        await beforeDelayEnds(() => queue(b!, waiter))
+        await untilHeld(world, b!, waiter)
+        assert.ok(world.clock.now() >= sentAt + ttlMs + lockDelayMs - ROUNDING_MS)
+      },
+    )
 
-    property('does not bring the holder back', needs, async (world) => {
+    property('does not bring the holder back', needs, async (world, { shortMs, openWindow }) => {
       const [a, b] = await processes(world, 2)
       const make = placesOf(form)
-      const holder = make({ ttlMs: SHORT_MS / 2, lockDelayMs: LONG_MS })
-      await take(a!, holder)
-      await world.advance(SHORT_MS)
+      const holder = make({ ttlMs: shortMs / 2, lockDelayMs: LONG_MS })
+      const inTime = openWindow(holder.ttlMs)
+      await inTime(() => take(a!, holder))
+      await world.advance(shortMs)
       asAbsent(await look(a!, holder))
       assert.equal(await a!.release(holder), false)
       asAbsent(await attempt(a!, holder))
@@ -221,35 +251,43 @@ export function ownLives({ describe, property }: Suite): void {
       asHeld(await look(b!, next))
     })
 
-    property('does not prolong one lease by renewing another', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const name = freshName()
-      const [silent, renewed] = [1, 1].map(() =>
-        place(name, { shape: THREE, permits: 1, ttlMs: SHORT_MS }),
-      )
-      await take(a!, silent!)
-      await take(b!, renewed!)
-      const next = place(name, { shape: THREE, permits: 2 })
-      await queue(b!, next)
-      await world.settle(async () => {
-        asHeld(await look(b!, renewed!))
-        return (await look(b!, next)).state === 'held'
-      })
-      asAbsent(await look(a!, silent!))
-    })
+    property(
+      'does not prolong one lease by renewing another',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const name = freshName()
+        const [silent, renewed] = [1, 1].map(() =>
+          place(name, { shape: THREE, permits: 1, ttlMs: shortMs }),
+        )
+        let inTime = openWindow(shortMs)
+        await take(a!, silent!)
+        await take(b!, renewed!)
+        const next = place(name, { shape: THREE, permits: 2 })
+        await inTime(() => queue(b!, next))
+        await poll(world, async () => {
+          const afterRenewal = openWindow(shortMs)
+          await inTime(async () => asHeld(await look(b!, renewed!)))
+          inTime = afterRenewal
+          return (await look(b!, next)).state === 'held'
+        })
+        asAbsent(await look(a!, silent!))
+      },
+    )
 
     property(
       'serves with the line who does not wait, once a lease is over',
       needs,
-      async (world) => {
+      async (world, { shortMs, openWindow }) => {
         const [a, b] = await processes(world, 2)
         const name = freshName()
         const one = () => place(name, { shape: THREE, permits: 1 })
-        await take(a!, place(name, { shape: THREE, permits: 3, ttlMs: 4 * SHORT_MS }))
+        const inTime = openWindow(4 * shortMs)
+        await take(a!, place(name, { shape: THREE, permits: 3, ttlMs: 4 * shortMs }))
         const waiter = one()
-        await queue(b!, waiter)
+        await inTime(() => queue(b!, waiter))
         // No look before: it would serve the line.
-        await world.advance(5 * SHORT_MS)
+        await world.advance(5 * shortMs)
         asHeld(await attempt(a!, one()))
         asHeld(await look(b!, waiter))
       },

@@ -8,7 +8,6 @@ import {
   placesOf,
   processes,
   queue,
-  SHORT_MS,
   type Suite,
   THREE,
   take,
@@ -33,13 +32,18 @@ export function fencing({ describe, property }: Suite, form: Form): void {
       assertGrows(fences)
     })
 
-    property('grows when a lease ended by itself', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const before = await take(a!, make({ ttlMs: SHORT_MS / 3 }))
-      const after = await untilTaken(world, b!, make())
-      assertGrows([before.fence, after.fence])
-    })
+    property(
+      'grows when a lease ended by itself',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const inTime = openWindow(shortMs / 3)
+        const before = await inTime(() => take(a!, make({ ttlMs: shortMs / 3 })))
+        const after = await untilTaken(world, b!, make())
+        assertGrows([before.fence, after.fence])
+      },
+    )
 
     property('grows from one waiter to the next', needs, async (world) => {
       const [a, b] = await processes(world, 2)

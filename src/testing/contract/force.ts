@@ -15,7 +15,6 @@ import {
   placesOf,
   processes,
   queue,
-  SHORT_MS,
   type Suite,
   THREE,
   take,
@@ -109,35 +108,45 @@ function remains({ describe, property }: Suite, form: Form): void {
       assert.equal(await b!.release(holder, FORCE), false)
     })
 
-    property('ends a lock delay after the holder vanished', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const holder = make({ ttlMs: SHORT_MS / 3, lockDelayMs: LONG_MS })
-      await take(a!, holder)
-      await world.advance(SHORT_MS)
-      asAbsent(await attempt(b!, make()))
-      assert.equal(await b!.release(holder, FORCE), true)
-      asHeld(await attempt(b!, make()))
-    })
+    property(
+      'ends a lock delay after the holder vanished',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const holder = make({ ttlMs: shortMs / 3, lockDelayMs: LONG_MS })
+        const inTime = openWindow(shortMs / 3)
+        await inTime(() => take(a!, holder))
+        await world.advance(shortMs)
+        asAbsent(await attempt(b!, make()))
+        assert.equal(await b!.release(holder, FORCE), true)
+        asHeld(await attempt(b!, make()))
+      },
+    )
 
-    property('ends it by the empty identity that is shown', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      for (const details of [
-        { minHoldMs: LONG_MS },
-        { ttlMs: SHORT_MS / 3, lockDelayMs: LONG_MS },
-      ]) {
-        const [holder, waiter] = [make(details), make()]
-        await take(a!, holder)
-        if ('minHoldMs' in details) await a!.release(holder)
-        else await world.advance(SHORT_MS)
-        await queue(b!, waiter)
-        assert.equal(await b!.release(make({ identity: '' })), false)
-        assert.equal(await b!.release(make({ identity: '' }), FORCE), true)
-        asHeld(await look(b!, waiter))
-        await b!.release(waiter)
-      }
-    })
+    property(
+      'ends it by the empty identity that is shown',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        for (const details of [
+          { minHoldMs: LONG_MS },
+          { ttlMs: shortMs / 3, lockDelayMs: LONG_MS },
+        ]) {
+          const [holder, waiter] = [make(details), make()]
+          const inTime = openWindow(holder.ttlMs)
+          await inTime(() => take(a!, holder))
+          if ('minHoldMs' in details) await a!.release(holder)
+          else await world.advance(shortMs)
+          await queue(b!, waiter)
+          assert.equal(await b!.release(make({ identity: '' })), false)
+          assert.equal(await b!.release(make({ identity: '' }), FORCE), true)
+          asHeld(await look(b!, waiter))
+          await b!.release(waiter)
+        }
+      },
+    )
 
     property('ends it by its fence, and nothing that came later', needs, async (world) => {
       const [a, b] = await processes(world, 2)

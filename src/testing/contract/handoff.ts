@@ -7,13 +7,13 @@ import {
   attempt,
   type Form,
   join,
-  kept,
   LONG_MS,
   listen,
   look,
   outcome,
   patiently,
   placesOf,
+  poll,
   processes,
   queue,
   SHORT_MS,
@@ -89,23 +89,30 @@ function pushes({ describe, property }: Suite, form: Form): void {
 function looks({ describe, property }: Suite, form: Form): void {
   const needs = { kinds: [form.shape.kind], push: true } as const
   describe(`handoff: ${form.title}: looking`, () => {
-    property('grants when a look finds the holder expired', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const waiter = make()
-      await take(a!, make({ ttlMs: SHORT_MS }))
-      await queue(b!, waiter)
-      const news = listen(b!, waiter)
-      let granted = false
-      news.then(() => {
-        granted = true
-      }, assert.fail)
-      await world.settle(async () => {
-        await attempt(a!, make())
-        return granted
-      })
-      asHeld(await news)
-    })
+    property(
+      'grants when a look finds the holder expired',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const waiter = make()
+        const inTime = openWindow(shortMs)
+        await inTime(async () => {
+          await take(a!, make({ ttlMs: shortMs }))
+          await queue(b!, waiter)
+        })
+        const news = listen(b!, waiter)
+        let granted = false
+        news.then(() => {
+          granted = true
+        }, assert.fail)
+        await world.settle(async () => {
+          await attempt(a!, make())
+          return granted
+        })
+        asHeld(await news)
+      },
+    )
   })
 }
 
@@ -212,16 +219,20 @@ function shortLives({ describe, property }: Suite, form: Form): void {
     property(
       'holds the next one up for its own short lease, after a look',
       needs,
-      async (world) => {
+      async (world, { shortMs, openWindow }) => {
         const [a, b, c] = await processes(world, 3)
         const make = placesOf(form)
         // On a slow machine it may be pushed the grant, before it looks.
-        const dead = make({ ttlMs: SHORT_MS, grantTtlMs: SHORT_MS })
+        const dead = make({ ttlMs: shortMs, grantTtlMs: shortMs })
         const next = make({ waitTtlMs: 2 * LONG_MS })
-        await take(a!, make({ ttlMs: 4 * SHORT_MS }))
-        await queue(b!, dead)
+        const inTime = openWindow(4 * shortMs)
+        const queued = await inTime(async () => {
+          await take(a!, make({ ttlMs: 4 * shortMs }))
+          await queue(b!, dead)
+          return await queue(c!, next)
+        })
         let isServed = false
-        const served = patiently(world, c!, next, await queue(c!, next)).then(() => {
+        const served = patiently(world, c!, next, queued).then(() => {
           isServed = true
         })
         // In a quorum the next may overtake it.
@@ -236,19 +247,24 @@ function silent({ describe, property }: Suite, form: Form): void {
   const needs = { kinds: [form.shape.kind] } as const
   const ordered = { ...needs, fifo: true } as const
   describe(`handoff: ${form.title}: a waiter that vanishes`, () => {
-    property('lets a waiter in that looks when it is told to', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const waiter = make()
-      await take(a!, make({ ttlMs: SHORT_MS }))
-      let standing = await join(b!, waiter)
-      for (let looks = 0; standing.state === 'waiting' && looks < 20; looks++) {
-        assert.ok(standing.lookMs >= 0 && standing.lookMs <= waiter.waitTtlMs)
-        await world.advance(Math.max(1, standing.lookMs))
-        standing = await look(b!, waiter)
-      }
-      asHeld(standing)
-    })
+    property(
+      'lets a waiter in that looks when it is told to',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const waiter = make()
+        const inTime = openWindow(shortMs)
+        await inTime(() => take(a!, make({ ttlMs: shortMs })))
+        let standing = await join(b!, waiter)
+        for (let looks = 0; standing.state === 'waiting' && looks < 20; looks++) {
+          assert.ok(standing.lookMs >= 0 && standing.lookMs <= waiter.waitTtlMs)
+          await world.advance(Math.max(1, standing.lookMs))
+          standing = await look(b!, waiter)
+        }
+        asHeld(standing)
+      },
+    )
 
     property('passes over a front whose process is gone', ordered, async (world) => {
       const [a, b, c] = await processes(world, 3)
@@ -269,28 +285,33 @@ function silent({ describe, property }: Suite, form: Form): void {
       await take(a!, holder)
       await queue(b!, silent)
       await queue(c!, next)
-      await world.settle(async () => asWaiting(await look(c!, next)).ahead === 0)
+      await poll(world, async () => asWaiting(await look(c!, next)).ahead === 0)
       asAbsent(await look(b!, silent))
       await a!.release(holder)
       await untilHeld(world, c!, next)
     })
 
-    property('keeps a waiter that renews its place', ordered, async (world) => {
-      const [a, b] = await processes(world, 2)
-      await kept(world, async (beat) => {
+    property(
+      'keeps a waiter that renews its place',
+      ordered,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
         const make = placesOf(form)
-        const waiter = make({ waitTtlMs: SHORT_MS })
+        const waiter = make({ waitTtlMs: shortMs })
         await take(a!, make())
-        beat()
+        let inTime = openWindow(shortMs)
         await queue(b!, waiter)
-        const endMs = world.clock.now() + 2 * SHORT_MS
-        await world.settle(async () => {
-          asWaiting(await look(b!, waiter))
-          beat()
+        const endMs = world.clock.now() + 2 * shortMs
+        await poll(world, async () => {
+          const next = openWindow(shortMs)
+          const status = await look(b!, waiter)
+          assert.notEqual(status.state, 'held')
+          await inTime(() => asWaiting(status))
+          inTime = next
           return world.clock.now() >= endMs
         })
-      })
-    })
+      },
+    )
   })
 }
 
@@ -309,20 +330,23 @@ function pushedLeases({ describe, property }: Suite, form: Form): void {
       asAbsent(await look(b!, dead))
     })
 
-    property('gives a pushed lease its full life when it is renewed', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      await kept(world, async (beat) => {
+    property(
+      'gives a pushed lease its full life when it is renewed',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
         const make = placesOf(form)
-        const [holder, waiter] = [make(), make({ grantTtlMs: SHORT_MS })]
+        const [holder, waiter] = [make(), make({ grantTtlMs: shortMs })]
         await take(a!, holder)
         await queue(b!, waiter)
-        beat()
+        const inTime = openWindow(shortMs)
         await a!.release(holder)
         const sentAt = world.clock.now()
-        assert.ok(asHeld(await look(b!, waiter)).deadline > sentAt + LONG_MS / 2)
-        await world.advance(SHORT_MS * 1.2)
+        const renewed = await inTime(async () => asHeld(await look(b!, waiter)))
+        assert.ok(renewed.deadline > sentAt + LONG_MS / 2)
+        await world.advance(shortMs * 1.2)
         asHeld(await look(b!, waiter))
-      })
-    })
+      },
+    )
   })
 }

@@ -11,7 +11,6 @@ import {
   placesOf,
   processes,
   queue,
-  SHORT_MS,
   type Suite,
   THREE,
   take,
@@ -105,16 +104,16 @@ function operators({ describe, property }: Suite, form: Form): void {
 /** Names of locks that are held. */
 export function listing({ describe, property }: Suite): void {
   describe('inspection: list', () => {
-    property('lists what is held, by prefix', {}, async (world) => {
+    property('lists what is held, by prefix', {}, async (world, { shortMs, openWindow }) => {
       const [a, b] = await processes(world, 2)
       const prefix = freshName()
       const held = [`${prefix}:a`, `${prefix}:b`, `${prefix}*`]
       for (const name of held) await take(a!, place(name))
-      const gone = [place(`${prefix}:c`), place(`${prefix}:d`, { ttlMs: SHORT_MS / 3 })]
-      for (const each of gone) await take(a!, each)
+      const gone = [place(`${prefix}:c`), place(`${prefix}:d`, { ttlMs: shortMs / 3 })]
+      for (const each of gone) await openWindow(each.ttlMs)(() => take(a!, each))
       await take(a!, place(`other ${prefix}`))
       await a!.release(gone[0]!)
-      await world.advance(SHORT_MS / 2)
+      await world.advance(shortMs / 2)
       assert.deepEqual(await all(b!, prefix), held.sort())
       assert.deepEqual(await all(b!, `${prefix}:`), [`${prefix}:a`, `${prefix}:b`])
       assert.deepEqual(await all(b!, `${prefix}*`), [`${prefix}*`])

@@ -17,7 +17,6 @@ import {
   processes,
   queue,
   READ_WRITE,
-  SHORT_MS,
   type Suite,
   THREE,
   take,
@@ -83,28 +82,34 @@ function arrivals({ describe, property }: Suite, form: Form): void {
 function tickets({ describe, property }: Suite, form: Form): void {
   const needs = { kinds: [form.shape.kind], fifo: true } as const
   describe(`order: ${form.title}: tickets`, () => {
-    property('brings a lost place back by its ticket', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const [holder, first, third] = [make(), make(), make()]
-      let second = make({ waitTtlMs: SHORT_MS / 3 })
-      await take(a!, holder)
-      await queue(b!, first)
-      const { ticket } = await queue(b!, second)
-      await queue(b!, third)
-      await world.settle(async () => (await a!.inspect(holder.name))?.waiting === 2)
-      second = { ...second, waitTtlMs: LONG_MS }
-      const back = asWaiting(await b!.acquire({ ...second, wait: true, ticket }))
-      assert.deepEqual([back.ahead, back.ticket], [1, ticket])
-      assert.equal(asWaiting(await look(b!, third)).ahead, 2)
-      // Newcomers stand behind, and a place that is there keeps its ticket whatever it brings.
-      assert.equal((await queue(a!, make())).ahead, 3)
-      assert.equal(asWaiting(await b!.acquire({ ...third, wait: true, ticket: 1 })).ahead, 2)
-      await a!.release(holder)
-      await untilHeld(world, b!, first)
-      await b!.release(first)
-      await untilHeld(world, b!, second)
-    })
+    property(
+      'brings a lost place back by its ticket',
+      needs,
+      async (world, { shortMs, openWindow }) => {
+        const [a, b] = await processes(world, 2)
+        const make = placesOf(form)
+        const [holder, first, third] = [make(), make(), make()]
+        let second = make({ waitTtlMs: shortMs / 3 })
+        await take(a!, holder)
+        await queue(b!, first)
+        const inTime = openWindow(second.waitTtlMs)
+        const { ticket } = await queue(b!, second)
+        const { ahead } = await queue(b!, third)
+        await inTime(() => assert.equal(ahead, 2))
+        await world.settle(async () => (await a!.inspect(holder.name))?.waiting === 2)
+        second = { ...second, waitTtlMs: LONG_MS }
+        const back = asWaiting(await b!.acquire({ ...second, wait: true, ticket }))
+        assert.deepEqual([back.ahead, back.ticket], [1, ticket])
+        assert.equal(asWaiting(await look(b!, third)).ahead, 2)
+        // Newcomers stand behind, and a place that is there keeps its ticket whatever it brings.
+        assert.equal((await queue(a!, make())).ahead, 3)
+        assert.equal(asWaiting(await b!.acquire({ ...third, wait: true, ticket: 1 })).ahead, 2)
+        await a!.release(holder)
+        await untilHeld(world, b!, first)
+        await b!.release(first)
+        await untilHeld(world, b!, second)
+      },
+    )
 
     property('puts ticket 0 in front of everybody who waits', needs, async (world) => {
       const [a, b] = await processes(world, 2)

@@ -8,6 +8,7 @@ import {
   freshName,
   holders,
   join,
+  LONG_MS,
   look,
   place,
   processes,
@@ -93,13 +94,16 @@ export function shape({ describe, property }: Suite): void {
       [THREE, MUTEX],
     ] as const) {
       const title = `takes a ${found.kind} whose last waiter fell silent as a ${wanted.kind}`
-      property(title, needs, async (world) => {
+      property(title, needs, async (world, { shortMs, openWindow }) => {
         const [a] = await processes(world, 1)
         const name = freshName()
-        const lives = { shape: found, permits: found.capacity, ttlMs: SHORT_MS }
-        await take(a!, place(name, lives))
-        await queue(a!, place(name, { ...lives, waitTtlMs: SHORT_MS / 3 }))
-        await world.advance(SHORT_MS)
+        const lives = { shape: found, permits: found.capacity, ttlMs: shortMs }
+        const inTime = openWindow(shortMs)
+        await inTime(async () => {
+          await take(a!, place(name, lives))
+          await queue(a!, place(name, { ...lives, waitTtlMs: shortMs / 3 }))
+        })
+        await world.advance(shortMs)
         await untilTaken(world, a!, place(name, { shape: wanted }))
       })
     }
@@ -107,7 +111,7 @@ export function shape({ describe, property }: Suite): void {
     property('keeps the shape while a released lock stays taken', needs, async (world) => {
       const [a] = await processes(world, 1)
       const name = freshName()
-      const holder = place(name, { minHoldMs: 10 * SHORT_MS })
+      const holder = place(name, { minHoldMs: LONG_MS })
       await take(a!, holder)
       await a!.release(holder)
       await assert.rejects(join(a!, place(name, { shape: THREE })), ShapeError)

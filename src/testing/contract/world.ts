@@ -15,6 +15,7 @@ import {
   type Waiting,
 } from '../../core/engine.ts'
 import { EngineError } from '../../core/errors.ts'
+import type { Timing } from '../time-window.ts'
 
 /** Engines over one store, and the time they run in. A fresh one is started for every test. */
 export interface World {
@@ -63,7 +64,17 @@ export interface Needs {
 export interface Suite {
   /** Groups tests. */
   readonly describe: (title: string, body: () => void) => unknown
-  readonly property: (title: string, needs: Needs, body: (world: World) => Promise<void>) => void
+  readonly property: (
+    title: string,
+    needs: Needs,
+    body: (world: World, timing: PropertyTiming) => Promise<void>,
+  ) => void
+}
+
+/** For properties whose steps race a short TTL. */
+interface PropertyTiming extends Pick<Timing, 'openWindow'> {
+  /** `SHORT_MS`, lengthened after each missed window. */
+  readonly shortMs: number
 }
 
 /** A way to use a lock as an exclusive one. */
@@ -240,29 +251,14 @@ export async function untilTaken(world: World, engine: Engine, place: Place): Pr
   return standing as Held
 }
 
-/**
- * Runs a part of a property whose calls keep a short life: `beat` is called after each of them.
- * What failed while the machine stood still for half of such a life is tried anew.
- */
-export async function kept(
-  world: World,
-  body: (beat: () => void) => Promise<void>,
-  tries = 5,
-): Promise<void> {
-  let late = false
-  let lastMs = world.clock.now()
-  const beat = () => {
-    const nowMs = world.clock.now()
-    if (nowMs - lastMs > SHORT_MS / 2) late = true
-    lastMs = nowMs
-  }
-  try {
-    await body(beat)
-  } catch (error) {
-    beat()
-    if (!late || tries === 1) throw error
-    await kept(world, body, tries - 1)
-  }
+/** Like `world.settle`, but an error is final even in a world that would poll again after one. */
+export async function poll(world: World, condition: () => Promise<boolean>): Promise<void> {
+  let latest: Promise<boolean> | undefined
+  await world.settle(() => {
+    latest = condition()
+    return latest.catch(() => true)
+  })
+  await latest
 }
 
 /** Lets time go by until a promise has settled, and gives its outcome. */
@@ -299,13 +295,12 @@ export async function holders(engine: Engine, name: string): Promise<HolderState
 }
 
 /** The first guarantee that a property needs and an engine lacks. */
-export function missing(needs: Needs, has: Guarantees, world: World): string | undefined {
+export function missing(needs: Needs, has: Guarantees): string | undefined {
   for (const kind of needs.kinds ?? []) {
     if (!has.kinds.includes(kind)) return `kind ${kind}`
   }
   if (needs.fifo === true && !has.fifo) return 'fifo'
   if (needs.push === true && !has.push) return 'push'
   if (needs.fence === true && !has.fence) return 'fence'
-  if (needs.loseReply === true && world.loseReply === undefined) return 'a way to lose replies'
   return undefined
 }
