@@ -1,6 +1,8 @@
 import { fileURLToPath } from 'node:url'
-import { configDefaults, defineConfig } from 'vitest/config'
-import { RunReporter } from './test/support/reporter.ts'
+import { defineConfig } from 'vitest/config'
+import { Reporter } from './test/runner/reporter.ts'
+import { REQUIREMENTS } from './test/runner/requirements.ts'
+import { groupsOf } from './test/runner/tiers.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(`./src/${path}`, import.meta.url))
 
@@ -19,30 +21,45 @@ const alias = [
   { find: /^holdfast\/testing$/, replacement: source('testing/index.ts') },
 ]
 
-/** The folder where .ci/run wants the results of each run, to count them. */
-const results = process.env['HOLDFAST_TEST_RESULTS']
+const tier = process.env['HOLDFAST_TEST_TIER']
+const tags = Object.keys(REQUIREMENTS).map((name) => ({ name }))
 
-/**
- * In CI, what waits for processes on a busy machine may fail once: the run tells of it at its end.
- * Tests under a simulated clock have no such excuse.
- */
-const steady = {
-  retry: process.env['CI'] ? 1 : 0,
-  setupFiles: ['test/support/left-behind.ts'],
+const projects = groupsOf(tier, process.env['HOLDFAST_TEST_SERVERS'] || undefined).map(
+  ({ name, files, servers }) => ({
+    resolve: { alias },
+    test: {
+      name,
+      include: files,
+      provide: { servers },
+      tags,
+      execArgv: ['--no-warnings'],
+      setupFiles: ['test/runner/file-setup.ts'],
+      // These only end a test that hangs. A slow machine must not reach them.
+      testTimeout: 240_000,
+      hookTimeout: 240_000,
+    },
+  }),
+)
+
+const types = {
+  test: {
+    name: 'types',
+    include: [],
+    typecheck: {
+      enabled: true,
+      only: true,
+      checker: 'tsc',
+      tsconfig: './tsconfig.json',
+      include: ['test/package/*.test-d.ts'],
+    },
+  },
 }
-
-/** What each client library does in its own way; the switch of roles is for every run. */
-const ofEachClient = 'test/redis/clients-!(switch).test.ts'
 
 export default defineConfig({
   test: {
-    reporters: [
-      'default',
-      new RunReporter(results && `${results}/${process.pid}.run`),
-      ...(results
-        ? [['json', { outputFile: `${results}/${process.pid}.json` }] as ['json', object]]
-        : []),
-    ],
+    globalSetup: ['test/runner/global-setup.ts'],
+    reporters: [new Reporter()],
+    silent: 'passed-only',
     dangerouslyIgnoreUnhandledErrors: false,
     allowOnly: false,
     passWithNoTests: false,
@@ -60,175 +77,6 @@ export default defineConfig({
         branches: 90,
       },
     },
-    projects: [
-      {
-        resolve: { alias },
-        test: {
-          name: 'unit',
-          include: [
-            'src/**/*.test.ts',
-            'test/*.test.ts',
-            'test/model/**/*.test.ts',
-            'test/simulation/**/*.test.ts',
-            'test/contract/memory.test.ts',
-            'test/web-locks/memory.test.ts',
-            'test/contract/quorum-memory.test.ts',
-            'test/quorum/simulated/*.test.ts',
-            'test/chaos/judge.test.ts',
-          ],
-          exclude: [...configDefaults.exclude, 'test/model/{redis,sqlite,postgres}*'],
-          // The first test of a file may wait for a busy machine to load what it imports.
-          testTimeout: 30_000,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'types',
-          include: [],
-          typecheck: {
-            enabled: true,
-            only: true,
-            checker: 'tsc',
-            tsconfig: './tsconfig.json',
-            include: ['test/package/*.test-d.ts'],
-          },
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'servers',
-          ...steady,
-          include: [
-            'test/contract/redis*.test.ts',
-            'test/redis/**/*.test.ts',
-            'test/contract/quorum-redis.test.ts',
-            'test/quorum/*.test.ts',
-            'test/model/redis*.test.ts',
-            'test/chaos/switches.test.ts',
-          ],
-          exclude: [...configDefaults.exclude, ofEachClient],
-          globalSetup: ['test/support/global-servers.ts'],
-          testTimeout: 30_000,
-          hookTimeout: 60_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'sqlite',
-          ...steady,
-          include: [
-            'test/contract/sqlite*.test.ts',
-            'test/model/sqlite*.test.ts',
-            'test/sqlite/**/*.test.ts',
-            'test/web-locks/sqlite.test.ts',
-          ],
-          testTimeout: 60_000,
-          hookTimeout: 60_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'postgres',
-          ...steady,
-          include: [
-            'test/contract/postgres.test.ts',
-            'test/model/postgres.test.ts',
-            'test/postgres/*.test.ts',
-          ],
-          testTimeout: 60_000,
-          hookTimeout: 120_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'rest-postgres',
-          ...steady,
-          include: ['test/contract/postgres-*.test.ts', 'test/postgres/rest/*.test.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'rest-around',
-          ...steady,
-          include: [
-            ofEachClient,
-            'test/topologies/**/*.test.ts',
-            'test/faces/**/*.test.ts',
-            'test/web-locks/redis.test.ts',
-            'test/telemetry/**/*.test.ts',
-            'test/support/*.test.ts',
-            'test/demo/**/*.test.ts',
-            'test/bench/**/*.test.ts',
-          ],
-          globalSetup: ['test/support/global-servers.ts', 'test/cli/global-build.ts'],
-          testTimeout: 90_000,
-          hookTimeout: 60_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'rest-chaos',
-          ...steady,
-          include: ['test/chaos/*.test.ts'],
-          exclude: [...configDefaults.exclude, 'test/chaos/{judge,switches}.test.ts'],
-          globalSetup: ['test/support/global-servers.ts'],
-          // Most of a run is waiting.
-          maxConcurrency: 4,
-          testTimeout: 240_000,
-          hookTimeout: 60_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'cli',
-          ...steady,
-          include: ['test/cli/**/*.test.ts'],
-          globalSetup: ['test/cli/global-build.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        resolve: { alias },
-        test: {
-          name: 'rest-docs',
-          ...steady,
-          include: ['test/docs/*.test.ts', 'test/examples/*.test.ts'],
-          testTimeout: 60_000,
-          hookTimeout: 60_000,
-          sequence: { groupOrder: 2 },
-        },
-      },
-      {
-        test: {
-          name: 'package',
-          ...steady,
-          include: ['test/package/*.test.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 180_000,
-          maxWorkers: 1,
-          sequence: { groupOrder: 3 },
-        },
-      },
-    ],
+    projects: tier === 'main' ? projects : [...projects, types],
   },
 })

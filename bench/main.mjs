@@ -60,7 +60,7 @@ async function main(values) {
   if (values['shared-cores']) process.env.HOLDFAST_BENCH_SHARED_CORES = 'yes'
   const line = progressLine()
   const peers = !values['no-peers'] && !values.list
-  prepare({ tell: line.tell, peers, build: !values.library && !values.list })
+  await prepare({ tell: line.tell, peers, build: !values.library && !values.list })
   // They import what has just been made.
   const { rows } = await import('./rows/index.mjs')
   const { Bench } = await import('./suite/bench.mjs')

@@ -8,7 +8,12 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
+import { requireFrom } from './packages.mjs'
+
+const { Extractor, ExtractorConfig } = await requireFrom(
+  'docs/reference',
+  '@microsoft/api-extractor',
+)
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const kept = join(root, 'docs/api')

@@ -1,5 +1,7 @@
 /** Draws what the dashboard's queries answered, panel for panel, as one SVG. */
-import { init } from 'echarts'
+import { requireFrom } from './packages.mjs'
+
+const { init } = await requireFrom('bench', 'echarts')
 
 /** @typedef {import('./prometheus.d.mts').Panel} Panel */
 /** @typedef {import('./prometheus.d.mts').PrometheusSeries} PrometheusSeries */

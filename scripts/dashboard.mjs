@@ -14,7 +14,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { drawDashboard } from './dashboard-chart.mjs'
 import { dashboardPanels, freePort, obtainPrometheus, startPrometheus } from './prometheus.mjs'
-import { findAnyServer } from './servers.mjs'
+import { obtain } from './servers.mjs'
 
 const seconds = Number(process.argv[2] ?? 180)
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -36,7 +36,7 @@ function start(command, args) {
   return child
 }
 
-const server = await findAnyServer()
+const server = await obtain('redis')
 const port = await freePort()
 const redis = start(server.bin, ['--port', String(port), '--save', '', '--bind', '127.0.0.1'])
 const url = `redis://127.0.0.1:${port}`

@@ -104,8 +104,8 @@ async function obtainServer(args) {
   if (!needsServer(args)) return {}
   if ((await answers('127.0.0.1')) || (await answers('::1'))) return {}
   try {
-    const { findAnyServer } = await import('./servers.mjs')
-    const { name, version, bin } = await findAnyServer()
+    const { obtain } = await import('./servers.mjs')
+    const { name, version, bin } = await obtain('redis')
     if (!args.includes('--json')) console.log(`No Redis at hand: obtained ${name} (${version}).`)
     return { HOLDFAST_REDIS_SERVER: bin }
   } catch {

@@ -1,5 +1,7 @@
 /**
- * The script `prepare`: builds dist/ where the package is installed from git, packed or published.
+ * The script `prepare`: builds dist/ when the package is installed from git. npm warns about a
+ * tarball that has this script, so `prepack` builds and removes it, and `postpack` restores it.
+ *
  * `npm ci` in a clone is left alone: who works on the project builds with `npm run build` or
  * `npm test`. A project that runs `npm ci` and depends on this repository has another prefix.
  */

@@ -9,7 +9,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { cacheFolder } from './servers.mjs'
-import { debianArchive, privateApt } from './servers-debian.mjs'
+import { privateApt, systemArchive } from './servers-debian.mjs'
 
 const run = promisify(execFile)
 const dashboard = fileURLToPath(new URL('../docs/dashboards/holdfast.json', import.meta.url))
@@ -24,7 +24,8 @@ export async function obtainPrometheus() {
   await mkdir(join(scratch, 'debs'), { recursive: true })
   try {
     // It needs no library but the C library of this machine, and none of its web pages' scripts.
-    const apt = await privateApt(join(scratch, 'apt'), 'bookworm', debianArchive())
+    const archive = systemArchive()
+    const apt = await privateApt(join(scratch, 'apt'), archive.codename, archive)
     const [main] = await apt.closure(['prometheus'], false)
     if (!main) throw new Error('Debian has no prometheus')
     await apt.download([main], join(scratch, 'debs'))

@@ -1,4 +1,4 @@
-/** Fetches packages from the Debian archive this machine is set up for, apart from its own apt. */
+/** Fetches packages from this machine's Debian or Ubuntu archive, with a private apt state. */
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
@@ -8,12 +8,17 @@ import { promisify } from 'node:util'
 /**
  * @typedef {object} Wanted
  * @property {string} program
- * @property {string} [conda] what conda-forge calls it, where that is asked first
- * @property {string[]} suites
+ * @property {string} [alternative] another installed program that serves as well
+ * @property {string[]} sources
  * @property {(major: number) => boolean} accepts
- * @property {boolean} [installedFirst]
  */
-/** @typedef {{ uri: string, keyring: string | undefined }} Archive */
+/**
+ * @typedef {object} Archive
+ * @property {'debian' | 'ubuntu'} distribution
+ * @property {string} codename this machine's release
+ * @property {string} uri
+ * @property {string | undefined} keyring
+ */
 /** @typedef {{ name: string, version: string, sha256: string, depends: string[] }} Package */
 /**
  * @typedef {object} Apt
@@ -23,37 +28,49 @@ import { promisify } from 'node:util'
  */
 
 const run = promisify(execFile)
-const DEFAULT_KEYRINGS = ['gpg', 'pgp'].map(
-  (end) => `/usr/share/keyrings/debian-archive-keyring.${end}`,
-)
+
+/** The names of this processor in packages and library paths; undefined if it is unsupported. */
+export const ARCHITECTURE = {
+  x64: { debian: 'amd64', triplet: 'x86_64-linux-gnu', loader: 'ld-linux-x86-64.so.2' },
+  arm64: { debian: 'arm64', triplet: 'aarch64-linux-gnu', loader: 'ld-linux-aarch64.so.1' },
+}[process.arch]
 
 /**
- * Reads where this machine gets Debian from, and which keys sign it.
+ * Reads where this machine gets its distribution from, and which keys sign it.
+ * @param {string} root of the file system
  * @returns {Archive}
  */
-export function debianArchive() {
-  const release = existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : ''
-  if (!/^ID=debian$/m.test(release) || process.arch !== 'x64') {
-    throw new Error('this machine is not Debian on amd64')
-  }
+export function systemArchive(root = '/') {
+  const file = join(root, 'etc/os-release')
+  const release = existsSync(file) ? readFileSync(file, 'utf8') : ''
+  const distribution = /^ID=(debian|ubuntu)$/m.exec(release)?.[1]
+  if (!distribution || !ARCHITECTURE) throw new Error('needs Debian or Ubuntu on amd64 or arm64')
   const codename = /^VERSION_CODENAME=(\w+)$/m.exec(release)?.[1] ?? 'sid'
   const suites = new Set([codename, 'stable', 'testing', 'unstable', 'sid'])
-  const source = configuredSources().find(
+  const candidates = configuredSources(root).filter(
     (one) =>
       one.types.includes('deb') &&
       one.components.includes('main') &&
       one.suites.some((suite) => suites.has(suite)),
   )
+  // Third-party repositories use the same suite names, but not the distribution's keyring.
+  const source =
+    candidates.find((one) => one.keyring?.includes(`${distribution}-archive-keyring`)) ??
+    candidates[0]
   const uri = source?.uris[0]
-  if (!uri) throw new Error('no Debian source is set up in /etc/apt')
-  const keyring = [source.keyring, ...DEFAULT_KEYRINGS].find((file) => file && existsSync(file))
-  return { uri, keyring }
+  if (!uri) throw new Error('no source for this release is set up in /etc/apt')
+  const defaults = ['gpg', 'pgp'].map((end) =>
+    join(root, `usr/share/keyrings/${distribution}-archive-keyring.${end}`),
+  )
+  const keyring = [source.keyring, ...defaults].find((file) => file && existsSync(file))
+  return { distribution, codename, uri, keyring }
 }
 
-function configuredSources() {
-  const folder = '/etc/apt/sources.list.d'
+/** @param {string} root */
+function configuredSources(root) {
+  const folder = join(root, 'etc/apt/sources.list.d')
   const names = existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : []
-  const files = ['/etc/apt/sources.list', ...names].filter((file) => existsSync(file))
+  const files = [join(root, 'etc/apt/sources.list'), ...names].filter((file) => existsSync(file))
   return files.flatMap((file) => {
     const text = readFileSync(file, 'utf8').replace(/^\s*#.*\n?/gm, '')
     if (file.endsWith('.sources')) return stanzas(text).map(fromFields)
@@ -119,7 +136,7 @@ function stanzas(text) {
  * @param {Archive} archive
  * @returns {Promise<Apt>}
  */
-export async function privateApt(folder, suite, { uri, keyring }) {
+export async function privateApt(folder, suite, { distribution, uri, keyring }) {
   for (const part of ['state/lists/partial', 'cache/archives/partial']) {
     await mkdir(join(folder, part), { recursive: true })
   }
@@ -130,7 +147,7 @@ export async function privateApt(folder, suite, { uri, keyring }) {
       'Types: deb',
       `URIs: ${uri}`,
       `Suites: ${suite}`,
-      'Components: main',
+      `Components: ${distribution === 'ubuntu' ? 'main universe' : 'main'}`,
       ...(keyring ? [`Signed-By: ${keyring}`] : []),
       '',
     ].join('\n'),
@@ -183,7 +200,8 @@ function aptOptions(folder) {
     // Container images switch these off, and then every query parses the whole index again.
     'Dir::Cache::pkgcache=pkgcache.bin',
     'Dir::Cache::srcpkgcache=srcpkgcache.bin',
-    'APT::Architectures=amd64',
+    `APT::Architecture=${ARCHITECTURE.debian}`,
+    `APT::Architectures=${ARCHITECTURE.debian}`,
     'APT::Sandbox::User=root',
     'APT::Update::Post-Invoke-Success=',
     'Acquire::Languages=none',

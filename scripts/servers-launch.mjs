@@ -2,18 +2,19 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { ARCHITECTURE } from './servers-debian.mjs'
 
 const UNUSED = [
   'usr/share/doc',
   'usr/share/man',
   'usr/share/locale',
   'usr/share/bash-completion',
-  'usr/lib/x86_64-linux-gnu/gconv',
+  `usr/lib/${ARCHITECTURE?.triplet}/gconv`,
   'etc',
   'lib/systemd',
   'usr/lib/systemd',
 ]
-const LIBRARIES = ['usr/lib/x86_64-linux-gnu', 'lib/x86_64-linux-gnu']
+const LIBRARIES = [`usr/lib/${ARCHITECTURE?.triplet}`, `lib/${ARCHITECTURE?.triplet}`]
 
 /**
  * Removes what a running server never reads.
@@ -86,9 +87,9 @@ function postgresScript(folder, program) {
 
 /** @param {string} root */
 function loaderIn(root) {
-  const home = LIBRARIES.find((path) => existsSync(join(root, path, 'ld-linux-x86-64.so.2')))
+  const home = LIBRARIES.find((path) => existsSync(join(root, path, ARCHITECTURE.loader)))
   if (!home) throw new Error('the unpacked packages contain no program loader')
-  return `${home}/ld-linux-x86-64.so.2`
+  return `${home}/${ARCHITECTURE.loader}`
 }
 
 function pythonScript() {

@@ -1,5 +1,5 @@
-/** The real servers that can be obtained for tests and demos. */
-export type ServerName = 'redis-7.0' | 'redis-8' | 'valkey-8' | 'valkey-9'
+/** The real servers that can be obtained for tests and demos; `redis` is any supported one. */
+export type ServerName = 'redis' | 'redis-7.0' | 'redis-8' | 'valkey-8' | 'valkey-9'
 
 /** PostgreSQL, the nearest or the newest: `bin` is `postgres`, other programs lie beside it. */
 export type PostgresName = 'postgresql' | 'postgresql-18'
@@ -8,8 +8,7 @@ export type PostgresName = 'postgresql' | 'postgresql-18'
 export type ObtainableName = ServerName | PostgresName | 'python3-redis' | 'pgbouncer'
 
 export interface ServerBinary {
-  /** The name asked for, or a description when the server was already installed. */
-  name: string
+  name: ObtainableName
   version: string
   /** Absolute path of an executable. */
   bin: string
@@ -18,5 +17,3 @@ export interface ServerBinary {
 export const serverNames: readonly ServerName[]
 export function cacheFolder(): string
 export function obtain(name: ObtainableName): Promise<ServerBinary>
-export function available(): Promise<ServerBinary[]>
-export function findAnyServer(): Promise<ServerBinary>

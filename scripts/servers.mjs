@@ -1,9 +1,8 @@
 #!/usr/bin/env node
 /**
- * Obtains real Redis and Valkey servers without containers and without installing anything:
- * Debian packages are fetched from the mirror this machine already trusts, checked, and unpacked
- * into a cache folder. The newest Redis, which Debian lacks, comes from conda-forge. A server found
- * in the cache is used with no network at all.
+ * Obtains real servers without containers and without changing the system. An installed server in
+ * a supported version comes first, then the cache, then a download into the cache: from the Debian
+ * or Ubuntu archive that this machine already trusts, or from conda-forge.
  *
  *   node scripts/servers.mjs                  obtain everything, one line each
  *   node scripts/servers.mjs path redis-7.0   print the path of one launcher
@@ -18,50 +17,64 @@ import { delimiter, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { installFromConda } from './conda.mjs'
-import { debianArchive, privateApt } from './servers-debian.mjs'
+import { privateApt, systemArchive } from './servers-debian.mjs'
 import { launcher, tidy } from './servers-launch.mjs'
 
 const run = promisify(execFile)
 
 /**
- * What each name stands for. `suites` are tried in order; the first that has an accepted version
- * wins, because the later suites move and a version may vanish from one of them.
+ * `sources` are tried in order until one has an accepted version. `host` is this machine's own
+ * Debian or Ubuntu release, `conda:` precedes a conda-forge package, the rest are Debian suites.
  * @type {Record<import('./servers.mjs').ObtainableName, import('./servers-debian.mjs').Wanted>}
  */
 const CATALOGUE = {
-  'redis-7.0': { program: 'redis-server', suites: ['bookworm'], accepts: (major) => major === 7 },
-  // The newest from conda-forge; without micromamba, 8.0 from Debian.
+  // Any supported Redis or Valkey.
+  redis: {
+    program: 'redis-server',
+    alternative: 'valkey-server',
+    sources: ['host', 'bookworm', 'conda:redis-server'],
+    accepts: (major) => major >= 7,
+  },
+  'redis-7.0': {
+    program: 'redis-server',
+    sources: ['bookworm', 'host', 'conda:redis-server=7'],
+    accepts: (major) => major === 7,
+  },
+  // conda-forge has a newer one than Debian.
   'redis-8': {
     program: 'redis-server',
-    conda: 'redis-server=8',
-    suites: ['trixie'],
+    sources: ['conda:redis-server=8', 'trixie', 'host'],
     accepts: (major) => major === 8,
   },
-  'valkey-8': { program: 'valkey-server', suites: ['trixie'], accepts: (major) => major === 8 },
+  'valkey-8': {
+    program: 'valkey-server',
+    sources: ['trixie', 'host', 'conda:valkey-server=8'],
+    accepts: (major) => major === 8,
+  },
   'valkey-9': {
     program: 'valkey-server',
-    suites: ['sid', 'forky'],
+    sources: ['sid', 'forky', 'host', 'conda:valkey-server=9'],
     accepts: (major) => major >= 9,
   },
-  'python3-redis': { program: 'python3', suites: ['trixie'], accepts: (major) => major >= 4 },
-  // Large, and any version will do: one that is installed is taken first.
+  'python3-redis': {
+    program: 'python3',
+    sources: ['host', 'trixie'],
+    accepts: (major) => major >= 4,
+  },
   postgresql: {
     program: 'postgres',
-    suites: ['bookworm'],
+    sources: ['host', 'conda:postgresql'],
     accepts: (major) => major >= 13,
-    installedFirst: true,
   },
   'postgresql-18': {
     program: 'postgres',
-    suites: ['sid', 'forky'],
+    sources: ['sid', 'forky', 'host', 'conda:postgresql=18'],
     accepts: (major) => major >= 18,
-    installedFirst: true,
   },
   pgbouncer: {
     program: 'pgbouncer',
-    suites: ['bookworm', 'trixie'],
+    sources: ['host', 'trixie'],
     accepts: (major) => major >= 1,
-    installedFirst: true,
   },
 }
 
@@ -79,7 +92,7 @@ export function cacheFolder() {
 }
 
 /**
- * Gives a runnable server: from the cache, else from Debian packages, else from this machine.
+ * Gives a runnable server: an installed one, else from the cache, else downloaded.
  * @param {import('./servers.mjs').ObtainableName} name
  * @returns {Promise<import('./servers.mjs').ServerBinary>}
  */
@@ -99,72 +112,22 @@ export function obtain(name) {
 }
 
 /**
- * Lists the servers that can be started now, without any network.
- * @returns {Promise<import('./servers.mjs').ServerBinary[]>}
- */
-export async function available() {
-  const found = await Promise.all(
-    serverNames.map(
-      async (name) => (await cached(name)) ?? (await installed(name, CATALOGUE[name])),
-    ),
-  )
-  return found.filter((one) => one !== undefined)
-}
-
-/**
- * Gives any server at all, the nearest first: `HOLDFAST_REDIS_SERVER`, `PATH`, the cache, and only
- * then Debian packages.
- * @returns {Promise<import('./servers.mjs').ServerBinary>}
- */
-export async function findAnyServer() {
-  for (const bin of installedPrograms(['redis-server', 'valkey-server'])) {
-    const version = await versionOf(bin)
-    if (version) return { name: serverTitle(bin), version, bin }
-  }
-  for (const name of serverNames) {
-    const known = await cached(name)
-    if (known) return known
-  }
-  return await obtain('redis-7.0')
-}
-
-/**
  * @param {import('./servers.mjs').ObtainableName} name
  * @param {import('./servers-debian.mjs').Wanted} wanted
  */
 async function find(name, wanted) {
-  const known = (wanted.installedFirst && (await installed(name, wanted))) || (await cached(name))
+  const known = (await installed(name, wanted)) ?? (await cached(name))
   if (known) return known
   const failures = []
-  if (wanted.conda !== undefined) {
+  for (const source of wanted.sources) {
     try {
-      return await installWithConda(name, wanted.conda, wanted.program)
+      if (!source.startsWith('conda:')) return await unpack(name, wanted, source)
+      return await installWithConda(name, source.slice('conda:'.length), wanted.program)
     } catch (error) {
-      failures.push(`conda-forge: ${firstLine(error)}`)
+      failures.push(`${source}: ${firstLine(error)}`)
     }
   }
-  for (const suite of wanted.suites) {
-    try {
-      return await unpack(name, wanted, suite)
-    } catch (error) {
-      failures.push(`${suite}: ${firstLine(error)}`)
-    }
-  }
-  const local = await installed(name, wanted)
-  if (local) return local
-  throw new Error(`${name} is not to be had here (${failures.join('; ')}): ${advice(name)}`)
-}
-
-/** @param {import('./servers.mjs').ObtainableName} name */
-function advice(name) {
-  if (name === 'python3-redis') return 'install python3 and its redis library'
-  if (name === 'postgresql') return 'install postgresql 13 or newer'
-  if (name === 'postgresql-18' || name === 'pgbouncer') return `install ${name}`
-  const [product, version] = name.split('-')
-  return (
-    `install ${product}-server ${version} so that it is on PATH, ` +
-    `or set HOLDFAST_REDIS_SERVER=/path/to/${product}-server`
-  )
+  throw new Error(`${name} is not installed and could not be downloaded (${failures.join('; ')})`)
 }
 
 /**
@@ -187,7 +150,7 @@ async function cached(name) {
  * @returns {Promise<import('./servers.mjs').ServerBinary | undefined>}
  */
 async function installed(name, wanted) {
-  for (const bin of installedPrograms([wanted.program])) {
+  for (const bin of installedPrograms([wanted.program, wanted.alternative].filter(Boolean))) {
     const version = await versionOf(bin)
     if (version && wanted.accepts(Number.parseInt(version, 10))) return { name, version, bin }
   }
@@ -196,12 +159,11 @@ async function installed(name, wanted) {
 
 /** @param {string[]} programs */
 function installedPrograms(programs) {
-  if (programs.includes('pgbouncer'))
-    return ['/usr/sbin/pgbouncer'].filter((bin) => existsSync(bin))
   const isRedis = programs.some((program) => program.endsWith('-server'))
   const chosen = isRedis ? process.env['HOLDFAST_REDIS_SERVER'] : undefined
   const folders = (process.env['PATH'] ?? '').split(delimiter).filter(Boolean)
   if (programs.includes('postgres')) folders.push(...postgresFolders())
+  if (programs.includes('pgbouncer')) folders.push('/usr/sbin')
   const onPath = programs.flatMap((program) => folders.map((folder) => join(folder, program)))
   return [...(chosen ? [resolve(chosen)] : []), ...onPath].filter((bin) => existsSync(bin))
 }
@@ -227,11 +189,6 @@ async function versionOf(bin) {
   }
 }
 
-/** @param {string} bin */
-function serverTitle(bin) {
-  return bin.includes('valkey') ? 'valkey (installed)' : 'redis (installed)'
-}
-
 /**
  * Unpacks into a scratch folder and moves the finished folder into place in one step, so that
  * concurrent runs never see half a server; the run that comes second uses what the first made.
@@ -241,7 +198,10 @@ function serverTitle(bin) {
  */
 async function unpack(name, wanted, suite) {
   const apt = await aptFor(suite)
-  const packages = await apt.closure(rootPackages(name, wanted), name === 'python3-redis')
+  const packages = await apt.closure(
+    await rootPackages(name, wanted, apt),
+    name === 'python3-redis',
+  )
   const main = packages[0]
   const major = Number.parseInt((main?.version ?? '').replace(/^\d+:/, ''), 10)
   if (!main || !wanted.accepts(major)) throw new Error(`has only ${main?.version ?? 'nothing'}`)
@@ -296,11 +256,15 @@ async function keep(name, build, bin, source) {
 /**
  * @param {string} name
  * @param {import('./servers-debian.mjs').Wanted} wanted
+ * @param {import('./servers-debian.mjs').Apt} apt
  */
-function rootPackages(name, wanted) {
-  if (name === 'python3-redis') return ['python3-redis']
-  if (name === 'postgresql') return ['postgresql-15']
-  if (name === 'postgresql-18' || name === 'pgbouncer') return [name]
+async function rootPackages(name, wanted, apt) {
+  if (name === 'postgresql') {
+    // The metapackage's version names the major version that this release ships.
+    const [meta] = await apt.closure([name], false)
+    return [`postgresql-${Number.parseInt(meta?.version ?? '', 10)}`]
+  }
+  if (!wanted.program.endsWith('-server')) return [name]
   return [wanted.program, wanted.program.replace('-server', '-tools')]
 }
 
@@ -327,13 +291,14 @@ async function verify(packages, folder) {
 /** @type {Map<string, Promise<import('./servers-debian.mjs').Apt>>} */
 const apts = new Map()
 
-/** @param {string} suite */
-function aptFor(suite) {
+/** @param {string} source `host` or a Debian suite */
+function aptFor(source) {
+  const archive = systemArchive()
+  if (source !== 'host' && archive.distribution !== 'debian') throw new Error('needs Debian')
+  const suite = source === 'host' ? archive.codename : source
   let apt = apts.get(suite)
   if (!apt) {
-    apt = scratch().then((folder) =>
-      privateApt(join(folder, `apt-${suite}`), suite, debianArchive()),
-    )
+    apt = scratch().then((folder) => privateApt(join(folder, `apt-${suite}`), suite, archive))
     apts.set(suite, apt)
   }
   return apt
@@ -379,7 +344,7 @@ async function main(args) {
     const { bin } = await obtain(/** @type {import('./servers.mjs').ObtainableName} */ (name))
     console.log(bin)
   } else if (command === 'any') {
-    console.log((await findAnyServer()).bin)
+    console.log((await obtain('redis')).bin)
   } else if (command === undefined) {
     const names = /** @type {import('./servers.mjs').ObtainableName[]} */ (Object.keys(CATALOGUE))
     const results = await Promise.allSettled(names.map((one) => obtain(one)))

@@ -68,28 +68,25 @@ describe('connect without a URL', () => {
     expect(readdirSync(home)).toContain('given.db')
   })
 
-  it.runIf(process.platform === 'linux')(
-    'warns in a container, whose file is its own',
-    async () => {
-      vi.stubEnv('KUBERNETES_SERVICE_HOST', '10.0.0.1')
-      const warnings: Error[] = []
-      const note = (warning: Error) => {
-        if (warning.message.includes(home)) warnings.push(warning)
-      }
-      process.on('warning', note)
-      await using holdfast = await connect()
-      const findings = await holdfast.diagnose()
-      // Where the tests themselves run on a volume, other containers may see the file.
-      const isAlone = mountOf(home)?.point === '/'
-      const code = isAlone ? 'container-file' : 'user-file'
-      const severity = isAlone ? 'danger' : 'note'
-      expect(findings).toContainEqual(expect.objectContaining({ code, severity }))
-      await vi.waitFor(() => expect(warnings.length).toBe(isAlone ? 1 : 0))
-      process.off('warning', note)
-      await using chosen = await connect(`sqlite:${join(home, 'given.db')}`)
-      expect((await chosen.diagnose()).map((finding) => finding.code)).not.toContain(code)
-    },
-  )
+  it('warns in a container, whose file is its own', { tags: ['linux'] }, async () => {
+    vi.stubEnv('KUBERNETES_SERVICE_HOST', '10.0.0.1')
+    const warnings: Error[] = []
+    const note = (warning: Error) => {
+      if (warning.message.includes(home)) warnings.push(warning)
+    }
+    process.on('warning', note)
+    await using holdfast = await connect()
+    const findings = await holdfast.diagnose()
+    // Where the tests themselves run on a volume, other containers may see the file.
+    const isAlone = mountOf(home)?.point === '/'
+    const code = isAlone ? 'container-file' : 'user-file'
+    const severity = isAlone ? 'danger' : 'note'
+    expect(findings).toContainEqual(expect.objectContaining({ code, severity }))
+    await vi.waitFor(() => expect(warnings.length).toBe(isAlone ? 1 : 0))
+    process.off('warning', note)
+    await using chosen = await connect(`sqlite:${join(home, 'given.db')}`)
+    expect((await chosen.diagnose()).map((finding) => finding.code)).not.toContain(code)
+  })
 
   it('takes an address without a value for none', async () => {
     vi.stubEnv('HOLDFAST_URL', undefined)

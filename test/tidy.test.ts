@@ -81,9 +81,10 @@ const unclearTime: readonly Ban[] = [
 const weakTests: readonly Ban[] = [
   [
     /\b(it|test|describe)\.(skip|only|todo|fails)\b/,
-    'delete the test or make it run (skip by what an engine guarantees, with skipIf)',
+    'delete the test or make it run (declare what it needs with a tag)',
   ],
   [/\b(it|test|describe)\.concurrent\.(skip|only|todo)\b/, 'delete the test or make it run'],
+  [/\bretry: \d/, 'tests are not retried: use withTimeWindows'],
 ]
 
 describe('the text of the project', () => {
@@ -100,9 +101,7 @@ describe('the text of the project', () => {
   })
 
   it('skips no test and singles none out', () => {
-    // Only this one may: it skips a server that is missing, which fails in CI before it gets there.
-    const others = tests.filter((file) => file !== 'test/support/servers-under-test.ts')
-    const files = [...sources.filter((file) => file.endsWith('.test.ts')), ...others]
+    const files = [...sources.filter((file) => file.endsWith('.test.ts')), ...tests]
     expect(breaches(linesOf(files), weakTests)).toEqual([])
   })
 
@@ -370,7 +369,8 @@ describe('the package', () => {
 
   it('depends on no other package and runs nothing at install', () => {
     expect(manifest.dependencies).toBeUndefined()
-    // `prepare` runs only where the package is made: packed, or installed from git.
+    // `prepare` runs only where the package is installed from git.
+    expect(manifest.scripts['prepare'], 'after a failed pack, run `npm run postpack`').toBeDefined()
     for (const hook of ['preinstall', 'install', 'postinstall']) {
       expect(manifest.scripts[hook], `delete the script "${hook}"`).toBeUndefined()
     }

@@ -1,5 +1,7 @@
-import { init } from 'echarts'
+import { requireFrom } from '../../scripts/packages.mjs'
 import { middle, precise, shown } from './text.mjs'
+
+const { init } = await requireFrom('bench', 'echarts')
 
 const WIDTH = 960
 const BAR = 26

@@ -5,7 +5,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
-import { findAnyServer, obtain } from '../../scripts/servers.mjs'
+import { obtain } from '../../scripts/servers.mjs'
 
 /**
  * Commands that clients send for locks. What scripts run inside the server counts as part of the
@@ -28,7 +28,7 @@ const SENT = [
 ]
 
 export async function findServer() {
-  return await obtain('redis-7.0').catch(() => findAnyServer())
+  return await obtain('redis-7.0').catch(() => obtain('redis'))
 }
 
 async function freePort() {

@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -24,6 +24,6 @@ it('refuses what cannot be a folder', () => {
   }
 })
 
-it.skipIf(!existsSync('/proc/self'))('ends below a folder that takes no others', () => {
+it('ends below a folder that takes no others', { tags: ['linux'] }, () => {
   expect(() => makeFolder('/proc/nowhere/a')).toThrow('ENOENT')
 })

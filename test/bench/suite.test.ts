@@ -1,3 +1,5 @@
+// @module-tag bench-tools
+// @module-tag redis
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,7 +17,7 @@ interface Told {
   readonly err: string
 }
 
-/** One run of the suite without the packages it compares with, which a test does not install. */
+/** One run of the suite without the packages it compares with. */
 function bench(...args: readonly string[]): Promise<Told> {
   const all = [path('bench/main.mjs'), '--no-peers', ...library, ...args]
   return new Promise((resolve) => {
@@ -30,7 +32,7 @@ interface Row {
   readonly verdicts: { what: string; met: boolean }[]
 }
 
-describe('the benchmarks', () => {
+describe('the benchmarks', { tags: ['redis-7.0'] }, () => {
   let folder: string
 
   beforeAll(async () => {

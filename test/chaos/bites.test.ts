@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag linux
 import { describe, expect, it } from 'vitest'
 import { run } from './laboratory.ts'
 import type { Scenario } from './scenario.ts'

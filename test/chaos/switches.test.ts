@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag linux
 import { expect, it } from 'vitest'
 import { seed } from '../support/until.ts'
 import type { GroundSpec } from './ground.ts'

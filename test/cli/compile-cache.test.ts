@@ -60,7 +60,7 @@ describe('the compiled command line', () => {
   })
 
   // Root with the home of another user, as after some `sudo`: that one could lay code there.
-  it.skipIf(process.getuid?.() !== 0)('is not taken from a folder of somebody else', async () => {
+  it('is not taken from a folder of somebody else', { tags: ['root'] }, async () => {
     await runs()
     for (const name of readdirSync(folder())) writeFileSync(join(folder(), name), 'laid')
     chownSync(folder(), 12_345, 12_345)

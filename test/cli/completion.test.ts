@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { CATALOGUE } from '../../src/cli/catalogue.ts'
-import { canUnpack, isInstalled, unpacked, within } from '../support/unpacked.ts'
+import { isInstalled, unpacked, within } from '../support/unpacked.ts'
 import { Desk, main, type Run, until } from './support.ts'
 
 let desk: Desk
@@ -11,22 +11,9 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-/** What each shell comes in. */
-const PACKAGES = {
-  zsh: ['zsh', 'zsh-common'],
-  fish: ['fish', 'fish-common', 'libpcre2-32-0'],
-}
-
-/** Whether there is a shell to try it in. */
-function can(shell: keyof typeof PACKAGES): boolean {
-  const found = isInstalled(shell) || canUnpack
-  if (!found) console.warn(`MISSING: ${shell}. Its completions are not tried here.`)
-  return found
-}
-
 /** The words that start a shell, which need not be installed. */
-function start(shell: keyof typeof PACKAGES): string {
-  return isInstalled(shell) ? shell : `${within(unpacked(PACKAGES[shell]))} ${shell}`
+function start(shell: 'zsh' | 'fish'): string {
+  return isInstalled(shell) ? shell : `${within(unpacked(shell))} ${shell}`
 }
 
 /** Names that shells have to quote. */
@@ -99,7 +86,7 @@ describe('completion for bash', () => {
     ])
   })
 
-  it.skipIf(process.platform !== 'linux')('starts no process for each of many names', async () => {
+  it('starts no process for each of many names', { tags: ['linux'] }, async () => {
     const { out } = await desk.ask(['completion', 'bash'])
     // The last number there is that of the newest process of the machine.
     const script = `${out}
@@ -112,7 +99,7 @@ describe('completion for bash', () => {
     expect(tried).toMatchObject({ err: '', out: '5000\n5000\n1\n' })
   })
 
-  it.skipIf(process.platform !== 'linux')('types what the shell reads as the name', async () => {
+  it('types what the shell reads as the name', { tags: ['linux'] }, async () => {
     await holdAll()
     writeFileSync(
       desk.file('rc'),
@@ -140,7 +127,7 @@ describe('completion for bash', () => {
   })
 })
 
-describe.runIf(can('zsh'))('completion for zsh', () => {
+describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
   it('types what the shell reads as the name, and completes behind it', async () => {
     await holdAll()
     writeFileSync(
@@ -169,7 +156,7 @@ describe.runIf(can('zsh'))('completion for zsh', () => {
   })
 })
 
-describe.runIf(can('fish'))('completion for fish', () => {
+describe('completion for fish', { tags: ['fish'] }, () => {
   it('completes commands, options, locks and the command that is run', async () => {
     await holdAll()
     const asked = [
@@ -207,18 +194,21 @@ describe.runIf(can('fish'))('completion for fish', () => {
 })
 
 describe('completion', () => {
-  it.each(['zsh', 'fish'] as const)('for %s speaks of every command and option', async (shell) => {
-    const { code, out } = await desk.ask(['completion', shell])
-    expect(code).toBe(0)
-    for (const { name, options } of CATALOGUE) {
-      expect(out).toMatch(new RegExp(`\\b${name}\\b`))
-      for (const option of options) expect(out).toContain(option.name)
-    }
-    writeFileSync(desk.file('completions'), out)
-    if (!can(shell)) return
-    const line = `${start(shell)} -n "${desk.file('completions')}"`
-    expect(spawnSync('bash', ['-c', line]).stderr.toString()).toBe('')
-  })
+  it.each(['zsh', 'fish'] as const)(
+    'for %s speaks of every command and option',
+    { tags: ['zsh', 'fish'] },
+    async (shell) => {
+      const { code, out } = await desk.ask(['completion', shell])
+      expect(code).toBe(0)
+      for (const { name, options } of CATALOGUE) {
+        expect(out).toMatch(new RegExp(`\\b${name}\\b`))
+        for (const option of options) expect(out).toContain(option.name)
+      }
+      writeFileSync(desk.file('completions'), out)
+      const line = `${start(shell)} -n "${desk.file('completions')}"`
+      expect(spawnSync('bash', ['-c', line]).stderr.toString()).toBe('')
+    },
+  )
 
   it('wants a shell that it knows', async () => {
     const { code, err } = await desk.ask(['completion', 'tcsh'])

@@ -1,14 +1,11 @@
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/nodes.mjs'
-import { Desk, has, main, type Run, read, until } from './support.ts'
-
-const canUnshare = process.platform === 'linux' && process.getuid?.() === 0 && has('unshare')
-if (!canUnshare) console.warn('MISSING: the rights of root. Holdfast is not run as PID 1 here.')
+import { Desk, main, type Run, read, until } from './support.ts'
 
 /** Node before 22.15 cannot give its process to another program. */
 const MAJOR = 24
 
-describe.runIf(canUnshare)('as the first process of a container', () => {
+describe('as the first process of a container', { tags: ['root', 'runtimes'] }, () => {
   let node = ''
   let desk: Desk
   beforeAll(async () => {

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { Desk, main, until } from './support.ts'
@@ -100,7 +101,7 @@ describe('doctor', () => {
 })
 
 describe('the processes of a run', () => {
-  it.skipIf(process.platform !== 'linux')('are short lines in ps', async () => {
+  it('are short lines in ps', { tags: ['linux'] }, async () => {
     const run = desk.holdfast(['run', 'x', '-c', 'echo ready; read _'])
     await until(() => run.out !== '', { what: 'the command to run' })
     const { out } = await desk.run('ps', ['-ww', '-o', 'args=', '--ppid', `${run.pid}`]).end()

@@ -179,7 +179,7 @@ describe('--json', () => {
     expect(objects(well.err)).toMatchObject([{ lock: 'y' }])
   })
 
-  it('holds for the guardian too', async () => {
+  it('holds for the guardian too', { tags: ['linux'] }, async () => {
     const line = 'echo ready; while :; do sleep 0.02; done 2>/dev/null'
     const run = desk.holdfast(['run', 'x "y"', '--grace', '0.3', '--json', '-c', line])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })

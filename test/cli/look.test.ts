@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startServer } from '../support/servers.ts'
 import { Desk, main, type Run, until } from './support.ts'
@@ -183,7 +184,7 @@ describe('watch', () => {
     }
   })
 
-  it.skipIf(process.platform !== 'linux')('redraws a terminal and gives it back', async () => {
+  it('redraws a terminal and gives it back', { tags: ['linux'] }, async () => {
     const run = await holder('x')
     const watch = desk.terminal(`"${process.execPath}" "${main}" watch`)
     await until(() => watch.out.includes('mutex'), { what: 'the lock to be drawn' })
@@ -213,11 +214,11 @@ describe('release', () => {
     expect(free).toMatchObject({ code: 0, out: 'x: nobody holds it.\n' })
   })
 
-  it.skipIf(process.platform !== 'linux').each([
+  it.each([
     ['n\r', 1, 'Nothing was changed.'],
     ['\u0003', 1, 'Nothing was changed.'],
     ['y\r', 0, 'broke the lease of'],
-  ])('asks on a terminal: %j', async (answer, code, told) => {
+  ])('asks on a terminal: %j', { tags: ['linux'] }, async (answer, code, told) => {
     const run = await holder('x', '--ttl', '3')
     const release = desk.terminal(`"${process.execPath}" "${main}" release x --force`)
     await until(() => release.out.includes('[y/N]'), { what: 'the question' })

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Desk, has, main } from './support.ts'
+import { Desk, main } from './support.ts'
 
 let desk: Desk
 beforeEach(() => {
@@ -18,7 +18,7 @@ one two:
 	@touch $@; for i in $$(seq 400); do [ -e $(OTHER) ] && exit; sleep 0.05; done; exit 9
 `
 
-describe.runIf(has('make'))('the job server of make', () => {
+describe('the job server of make', { tags: ['make'] }, () => {
   it.each(['pair', 'x'])('serves a make behind holdfast: %s', async (inner) => {
     writeFileSync(desk.file('pair.mk'), PAIR)
     // One in another hands it on as well.

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { chmodSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startServer } from '../support/servers.ts'
@@ -22,7 +23,7 @@ async function ended(run: Run): Promise<void> {
   expect((await run.end()).code).toBe(0)
 }
 
-describe.skipIf(process.platform !== 'linux')('release --force', () => {
+describe('release --force', { tags: ['linux'] }, () => {
   it('breaks only the holders that it showed, and asks again when they changed', async () => {
     const first = await holder('x', 'stuck')
     const next = desk.holdfast(['run', 'x', '--label', 'innocent', '-c', 'echo ready; read _'])
@@ -79,7 +80,7 @@ describe.skipIf(process.platform !== 'linux')('release --force', () => {
   })
 })
 
-describe.skipIf(process.platform !== 'linux')('a terminal that is closed', () => {
+describe('a terminal that is closed', { tags: ['linux'] }, () => {
   it.each([
     ['nohup', (line: string) => `nohup ${line} &`],
     ['a script under nohup', (line: string) => `nohup ./job.sh </dev/null >log 2>&1 & : ${line}`],
@@ -119,7 +120,7 @@ function isShell(pid: number): boolean {
 }
 
 describe('who waits', () => {
-  it.skipIf(process.platform !== 'linux')('is told why on a terminal, after a second', async () => {
+  it('is told why on a terminal, after a second', { tags: ['linux'] }, async () => {
     const first = await holder('x', 'a')
     const waiter = desk.terminal(`${holdfast} run x -- echo mine`)
     await until(() => waiter.out.includes('waiting.'), { what: 'a word' })

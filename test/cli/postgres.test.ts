@@ -1,10 +1,10 @@
 import { postgresSchema } from 'holdfast/postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { postgresIsHere, type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { Desk } from './support.ts'
 
-describe.skipIf(!(await postgresIsHere()))('with locks in PostgreSQL', () => {
+describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let desk: Desk
   beforeAll(async () => {

@@ -81,7 +81,7 @@ describe('a reader that leaves early', () => {
     expect(await watch.end()).toMatchObject({ code: 0, err: '' })
   })
 
-  it('is told from one that is slow, and from a file', async () => {
+  it('is told from one that is slow, and from a file', { tags: ['linux'] }, async () => {
     const slow = desk.run('bash', [
       '-c',
       `${holdfast} watch x | { read -r line; sleep 2; echo "$line"; cat; }`,

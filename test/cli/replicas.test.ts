@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { type RunningServer, startReplica, startServer } from '../support/servers.ts'
 import { Desk, type Run, until } from './support.ts'

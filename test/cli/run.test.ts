@@ -1,3 +1,4 @@
+// @module-tag redis
 import { randomBytes } from 'node:crypto'
 import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -62,7 +63,7 @@ describe('exit codes of run', () => {
     expect((await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(0)
   })
 
-  it.skipIf(process.platform !== 'linux')('tell arguments that are too long', async () => {
+  it('tell arguments that are too long', { tags: ['linux'] }, async () => {
     const first = await holder('x')
     // What the system takes is a quarter of the stack's limit, which shrinks while holdfast waits.
     const env = Object.fromEntries(
@@ -198,7 +199,7 @@ describe('the streams of the command', () => {
     expect(await desk.run('bash', ['-c', line]).end()).toMatchObject({ code: 0, out: '' })
   })
 
-  it.skipIf(process.platform !== 'linux')('above standard error are passed on too', async () => {
+  it('above standard error are passed on too', { tags: ['linux'] }, async () => {
     // As with a lock file of flock, a log, and the two ends of the job server of a make.
     const holdfast = `"${process.execPath}" "${main}" run x`
     writeFileSync(desk.file('in'), 'from nine\n')

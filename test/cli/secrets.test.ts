@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { freePort, type RunningServer, startServer } from '../support/servers.ts'
 import { Desk, type Result, read, until } from './support.ts'
@@ -30,7 +31,9 @@ function expectNoSecret({ out, err }: Pick<Result, 'out' | 'err'>): void {
 }
 
 describe('the password of a URL', () => {
-  it('is not in the environment of the command, nor in the list of processes', async () => {
+  it('is not in the environment of the command, nor in the list of processes', {
+    tags: ['linux'],
+  }, async () => {
     const line = 'echo "$HOLDFAST_URL"; env; read _'
     const run = desk.holdfast(['run', 'x', '--url', url, '-v', '-c', line])
     await until(() => run.out.includes('HOLDFAST_LOCK'), { what: 'the command to run' })

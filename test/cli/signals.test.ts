@@ -1,3 +1,4 @@
+// @module-tag linux
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readlinkSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -84,7 +85,7 @@ describe('signals to holdfast', () => {
   })
 })
 
-describe.skipIf(process.platform !== 'linux')('in a service', () => {
+describe('in a service', { tags: ['linux'] }, () => {
   const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 
   /** Without a terminal. The command notes each signal, and ends by none of them. */
@@ -228,7 +229,7 @@ describe('a holdfast that is stopped', () => {
   })
 })
 
-describe.skipIf(process.platform !== 'linux')('in a terminal', () => {
+describe('in a terminal', { tags: ['linux'] }, () => {
   const program = `"${process.execPath}" "${main}"`
 
   /** Counts interrupts; a shell would run its trap once for two that come together. */

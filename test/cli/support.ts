@@ -9,7 +9,6 @@ import { fileURLToPath } from 'node:url'
 import { cacheFolder } from '../../scripts/servers.mjs'
 import { runCli } from '../../src/cli/commands.ts'
 import { reaper } from '../support/reaper.ts'
-import { isInstalled } from '../support/unpacked.ts'
 import { type UntilOptions, until as untilSoon } from '../support/until.ts'
 
 const path = (file: string): string => fileURLToPath(new URL(`../../${file}`, import.meta.url))
@@ -180,7 +179,9 @@ export class Desk {
   /** Ends what still runs. */
   clear(): void {
     for (const run of this.#runs) {
-      for (const pid of run.processes()) {
+      run.child.kill('SIGKILL')
+      // Descendants can only be found through /proc.
+      for (const pid of process.platform === 'linux' ? run.processes() : []) {
         try {
           process.kill(pid, 'SIGKILL')
         } catch {
@@ -198,11 +199,4 @@ export class Desk {
 export function lives(pid: number): boolean {
   const state = /^State:\s+(\w)/m.exec(read(`/proc/${pid}/status`))?.[1]
   return state !== undefined && state !== 'Z' && state !== 'X'
-}
-
-/** Whether this machine has a program; says so loudly where it has not. */
-export function has(program: string): boolean {
-  const found = isInstalled(program)
-  if (!found) console.warn(`MISSING: ${program}. What needs it is not tested here.`)
-  return found
 }

@@ -37,7 +37,7 @@ const LOOKS = [
   'demo --processes 2 --task-ms 60',
 ]
 
-describe.skipIf(process.platform !== 'linux')('on a terminal', () => {
+describe('on a terminal', { tags: ['linux'] }, () => {
   it.each([80, 40])('of %d columns nothing is wider', async (columns) => {
     const runs = [
       await holder(LONG, '--label', 'nightly ünï 锁 of the office'),

@@ -10,9 +10,6 @@ import { Desk, type Run, root } from './support.ts'
  * and the machine's folder.
  */
 
-const isRoot = process.getuid?.() === 0 && process.platform === 'linux'
-if (!isRoot) console.log('NOT TESTED: only root can be several users')
-
 const MACHINE = '/var/lib/holdfast'
 const URL = { HOLDFAST_URL: 'sqlite://machine' }
 
@@ -43,7 +40,6 @@ let inside: readonly string[] = []
 let setting: ReturnType<typeof spawn> | undefined
 
 beforeAll(async () => {
-  if (!isRoot) return
   const options = ['--mount', '--propagation', 'private', '/bin/sh', '-c', SETTING, 'sh']
   setting = spawn('unshare', [...options, root, process.execPath], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -100,7 +96,7 @@ async function hold(user: string, env?: Record<string, string>): Promise<Run> {
   return holder
 }
 
-describe.runIf(isRoot)('two users of one machine', () => {
+describe('two users of one machine', { tags: ['root'] }, () => {
   it('have a file each, and are told so with the way out', async () => {
     const holder = await hold('ada')
     const other = await holdfast('bob', ['run', '-n', 'backup', '--', 'true']).end()

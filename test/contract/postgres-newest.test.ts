@@ -1,9 +1,9 @@
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { postgresIsHere, type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { postgresWorlds } from './postgres-world.ts'
 
-describe.skipIf(!(await postgresIsHere('postgresql-18')))('PostgreSQL 18', () => {
+describe('PostgreSQL 18', { tags: ['postgresql-18'] }, () => {
   let server: RunningPostgres
   let worlds: ReturnType<typeof postgresWorlds>
   beforeAll(async () => {

@@ -1,8 +1,6 @@
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import {
-  pgBouncerIsHere,
-  postgresIsHere,
   type RunningPgBouncer,
   type RunningPostgres,
   startPgBouncer,
@@ -10,9 +8,9 @@ import {
 } from '../support/postgres.ts'
 import { postgresWorlds } from './postgres-world.ts'
 
-const isHere = (await postgresIsHere()) && (await pgBouncerIsHere())
-
-describe.skipIf(!isHere)('PostgreSQL behind PgBouncer in transaction mode', () => {
+describe('PostgreSQL behind PgBouncer in transaction mode', {
+  tags: ['postgresql', 'pgbouncer'],
+}, () => {
   let server: RunningPostgres
   let pooler: RunningPgBouncer
   beforeAll(async () => {

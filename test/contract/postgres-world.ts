@@ -3,8 +3,8 @@ import { postgres } from 'holdfast/postgres'
 import type { World } from 'holdfast/testing'
 import pg from 'pg'
 import { systemClock } from '../../src/system/clock.ts'
-import { until } from '../support/until.ts'
 import { forgetful } from './memory-world.ts'
+import { realTime } from './real-time.ts'
 
 /** Engines that share a pool; each has a connection of its own to listen on. */
 export function postgresWorlds(
@@ -17,21 +17,13 @@ export function postgresWorlds(
       const engines: Engine[] = []
       const losing = new Set<Engine>()
       return {
-        clock: systemClock,
+        ...realTime(systemClock),
         async engine() {
           // A busy machine may keep many calls at once waiting for the pool.
           const options = { commandTimeoutMs: 10_000, ...(direct === undefined ? {} : { direct }) }
           const engine = forgetful(postgres(pool, options), losing)
           engines.push(engine)
           return engine
-        },
-        async advance(ms) {
-          const end = systemClock.now() + ms
-          const timeoutMs = ms + 5000
-          await until(() => systemClock.now() >= end, { what: `${ms} ms to pass`, timeoutMs })
-        },
-        async settle(condition) {
-          await until(condition, { what: 'the condition of a property' })
         },
         async loseReply(engine) {
           losing.add(engine)

@@ -1,9 +1,9 @@
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
-import { postgresIsHere, type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { postgresWorlds } from './postgres-world.ts'
 
-describe.skipIf(!(await postgresIsHere()))('PostgreSQL', () => {
+describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let worlds: ReturnType<typeof postgresWorlds>
   beforeAll(async () => {

@@ -45,4 +45,6 @@ async function quorumWorld(): Promise<World> {
   }
 }
 
-engineContract({ describe, it, name: 'a quorum of memory', start: quorumWorld })
+const { guarantees } = quorum([memory(), memory(), memory()])
+
+engineContract({ guarantees, describe, it, name: 'a quorum of memory', start: quorumWorld })

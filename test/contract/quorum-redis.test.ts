@@ -1,3 +1,5 @@
+// @module-tag redis
+import { memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { engineContract, type World } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
@@ -5,28 +7,21 @@ import type { Engine } from '../../src/core/engine.ts'
 import { openRedis } from '../../src/engines/redis/index.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { until } from '../support/until.ts'
 import { forgetful } from './memory-world.ts'
+import { realTime } from './real-time.ts'
+import { TIMEOUTS } from './redis-world.ts'
 
 /** Quorums over real servers, in real time. */
 async function quorumWorld(servers: readonly RunningServer[]): Promise<World> {
   const engines: Engine[] = []
   const losing = new Set<Engine>()
   return {
-    clock: systemClock,
+    ...realTime(systemClock),
     async engine() {
-      const nodes = await Promise.all(servers.map(({ url }) => openRedis(url)))
+      const nodes = await Promise.all(servers.map(({ url }) => openRedis(url, TIMEOUTS)))
       const engine = forgetful(quorum(nodes, { nodeTimeoutMs: 5_000 }), losing)
       engines.push(engine)
       return engine
-    },
-    async advance(ms) {
-      const end = systemClock.now() + ms
-      const timeoutMs = ms + 5000
-      await until(() => systemClock.now() >= end, { what: `${ms} ms to pass`, timeoutMs })
-    },
-    async settle(condition) {
-      await until(condition, { what: 'the condition of a property' })
     },
     async loseReply(engine) {
       losing.add(engine)
@@ -45,5 +40,12 @@ describe('a quorum of three servers', () => {
   afterAll(async () => {
     await Promise.all(servers.map((server) => server.stop()))
   })
-  engineContract({ describe, it, name: 'a quorum of redis', start: () => quorumWorld(servers) })
+  const guarantees = { ...quorum([memory(), memory(), memory()]).guarantees, shared: true }
+  engineContract({
+    guarantees,
+    describe,
+    it: it.concurrent,
+    name: 'a quorum of redis',
+    start: () => quorumWorld(servers),
+  })
 })

@@ -7,30 +7,19 @@ import { systemClock } from '../../src/system/clock.ts'
 import type { RunningCluster } from '../support/cluster.ts'
 import { type ProxiedRequest, type Proxy, startProxy } from '../support/proxy.ts'
 import type { RunningServer } from '../support/servers.ts'
-import { until } from '../support/until.ts'
+import { realTime } from './real-time.ts'
 
-const realTime = {
-  clock: systemClock,
-  async advance(ms: number) {
-    const end = systemClock.now() + ms
-    await until(() => systemClock.now() >= end, {
-      what: `${ms} ms to pass`,
-      timeoutMs: ms + 5000,
-    })
-  },
-  async settle(condition: () => boolean | Promise<boolean>) {
-    await until(condition, { what: 'the condition of a property' })
-  },
-}
+/** The contract does not test timeouts, so a slow machine must not trigger one. */
+export const TIMEOUTS = { commandTimeoutMs: 10_000 }
 
 /** Engines on one real server, each over a proxy of its own that can lose a reply. */
 export async function redisWorld(server: RunningServer, options?: RedisOptions): Promise<World> {
   const engines = new Map<Engine, Proxy>()
   return {
-    ...realTime,
+    ...realTime(systemClock),
     async engine() {
       const proxy = await startProxy({ targetPort: server.port })
-      const engine = await connectRedis(proxy.url, options)
+      const engine = await connectRedis(proxy.url, { ...TIMEOUTS, ...options })
       engines.set(engine, proxy)
       return engine
     },
@@ -50,7 +39,7 @@ export async function redisWorld(server: RunningServer, options?: RedisOptions):
 export async function redisClusterWorld({ nodes }: RunningCluster): Promise<World> {
   const engines = new Map<Engine, { client: Cluster; proxies: Proxy[] }>()
   return {
-    ...realTime,
+    ...realTime(systemClock),
     async engine() {
       const proxies = await Promise.all(nodes.map(({ port }) => startProxy({ targetPort: port })))
       const [seed] = proxies
@@ -64,7 +53,7 @@ export async function redisClusterWorld({ nodes }: RunningCluster): Promise<Worl
         lazyConnect: true,
         natMap,
       })
-      const engine = redis(client)
+      const engine = redis(client, TIMEOUTS)
       engines.set(engine, { client, proxies })
       return engine
     },

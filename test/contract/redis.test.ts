@@ -1,3 +1,4 @@
+// @module-tag redis
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
@@ -12,5 +13,10 @@ describeServers('the redis engine', (name) => {
   afterAll(async () => {
     await server.stop()
   })
-  engineContract({ describe, it, name: `redis (${name})`, start: () => redisWorld(server) })
+  engineContract({
+    describe,
+    it: it.concurrent,
+    name: `redis (${name})`,
+    start: () => redisWorld(server),
+  })
 })

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { once } from 'node:events'
 import {
   chmodSync,
@@ -27,7 +28,7 @@ let emptyFolder: string
 beforeAll(async () => {
   await build()
   // One from Debian's package would write its title over the mark of the test.
-  program = (await obtain('redis-7.0')).bin
+  program = (await obtain('redis')).bin
   emptyFolder = mkdtempSync(join(tmpdir(), 'holdfast-empty-'))
 })
 afterAll(() => rmSync(emptyFolder, { recursive: true, force: true }))
@@ -147,7 +148,7 @@ describe('a given server', () => {
   })
 })
 
-describe.skipIf(process.platform !== 'linux')('the end of a demo', () => {
+describe('the end of a demo', { tags: ['linux'] }, () => {
   let server: RunningServer
   const long = ['--processes', '3', '--task-ms', '60000', '--json']
 

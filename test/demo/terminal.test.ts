@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
@@ -8,7 +9,7 @@ const ESCAPES = new RegExp(`${ESC}\\[[0-9;?]*[A-Za-z]`, 'g')
 const SHOW_CURSOR = '\u001b[?25h'
 const HIDE_CURSOR = '\u001b[?25l'
 
-describe.skipIf(process.platform !== 'linux')('the demo in a terminal', () => {
+describe('the demo in a terminal', { tags: ['linux'] }, () => {
   let server: RunningServer
 
   beforeAll(async () => {

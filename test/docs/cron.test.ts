@@ -1,9 +1,10 @@
+// @module-tag redis
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Desk, main, root } from '../cli/support.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { canUnpack, unpacked } from '../support/unpacked.ts'
+import { unpacked } from '../support/unpacked.ts'
 import { until } from '../support/until.ts'
 
 let server: RunningServer
@@ -30,8 +31,6 @@ it('the crontab of the man page is that of docs/cli.md', () => {
   expect(page.replaceAll('\\-', '-').replaceAll('\\e', '\\')).toContain(crontab())
 })
 
-if (!canUnpack) console.warn('MISSING: root on Debian. The crontab of the docs is not run here.')
-
 /** Where the jobs of the page find their files and programs, and cron its own. */
 const PLACES = `set -e
 mount --make-rprivate /
@@ -48,53 +47,51 @@ cp "$DESK/crontab" /var/spool/cron/crontabs/root
 chmod 600 /var/spool/cron/crontabs/root
 exec "$CRON" -f`
 
-it.runIf(canUnpack)(
-  'a real cron runs the lines of docs/cli.md, one machine at a time and without a mail',
-  async () => {
-    for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(desk.file(folder))
-    const script = (file: string, text: string): void => {
-      writeFileSync(desk.file(file), `#!/bin/sh\n${text}\n`)
-      chmodSync(desk.file(file), 0o755)
-    }
-    script('bin/holdfast', `exec node "${main}" "$@"`)
-    if (!['/usr/local/bin', '/usr/bin', '/bin'].includes(dirname(process.execPath))) {
-      script('bin/node', `exec "${process.execPath}" "$@"`)
-    }
-    script('sbin/sendmail', 'cat >> /srv/mail')
-    script('bin/tar', 'echo tar >> /var/backups/runs; exec /usr/bin/tar "$@"')
-    script('srv/report.sh', 'echo "$HOLDFAST_LOCK" >> /srv/reports')
-    const lines = crontab().replace(/^HOLDFAST_URL=.*/m, `HOLDFAST_URL=${server.url}`)
-    const [, settings = '', jobs = ''] = /^((?:\w+=.*\n)+)([\s\S]*)$/.exec(lines) ?? []
-    // At the next minute, on three machines; what a job writes comes by mail.
-    const soon = jobs.replaceAll(/^[\d*]+ [\d*]+ \* \* \*/gm, '* * * * *')
-    // The clocks of machines differ: a job may be over when the next one comes.
-    const late = (seconds: number): string => soon.replaceAll(/holdfast/g, `sleep ${seconds}; $&`)
-    const proof = `* * * * * echo a mail\n`
-    writeFileSync(desk.file('crontab'), `${settings}${soon}${late(1)}${late(2)}${proof}`)
-    expect(soon.match(/^\* \* \* \* \* holdfast run /gm)).toHaveLength(2)
+it('a real cron runs the lines of docs/cli.md, one machine at a time and without a mail', {
+  tags: ['root', 'cron'],
+}, async () => {
+  for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(desk.file(folder))
+  const script = (file: string, text: string): void => {
+    writeFileSync(desk.file(file), `#!/bin/sh\n${text}\n`)
+    chmodSync(desk.file(file), 0o755)
+  }
+  script('bin/holdfast', `exec node "${main}" "$@"`)
+  if (!['/usr/local/bin', '/usr/bin', '/bin'].includes(dirname(process.execPath))) {
+    script('bin/node', `exec "${process.execPath}" "$@"`)
+  }
+  script('sbin/sendmail', 'cat >> /srv/mail')
+  script('bin/tar', 'echo tar >> /var/backups/runs; exec /usr/bin/tar "$@"')
+  script('srv/report.sh', 'echo "$HOLDFAST_LOCK" >> /srv/reports')
+  const lines = crontab().replace(/^HOLDFAST_URL=.*/m, `HOLDFAST_URL=${server.url}`)
+  const [, settings = '', jobs = ''] = /^((?:\w+=.*\n)+)([\s\S]*)$/.exec(lines) ?? []
+  // At the next minute, on three machines; what a job writes comes by mail.
+  const soon = jobs.replaceAll(/^[\d*]+ [\d*]+ \* \* \*/gm, '* * * * *')
+  // The clocks of machines differ: a job may be over when the next one comes.
+  const late = (seconds: number): string => soon.replaceAll(/holdfast/g, `sleep ${seconds}; $&`)
+  const proof = `* * * * * echo a mail\n`
+  writeFileSync(desk.file('crontab'), `${settings}${soon}${late(1)}${late(2)}${proof}`)
+  expect(soon.match(/^\* \* \* \* \* holdfast run /gm)).toHaveLength(2)
 
-    const apart = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
-    const cron = desk.run('unshare', [...apart, 'sh', '-c', PLACES], {
-      DESK: desk.folder,
-      CRON: join(unpacked(['cron']), 'usr/sbin/cron'),
-    })
-    const archive = (): string | undefined => {
-      return readdirSync(desk.file('backups')).find((name) => name.endsWith('.tgz'))
-    }
-    await until(() => desk.has('srv/reports') && archive() && desk.has('srv/mail'), {
-      what: `the next minute (${cron.err})`,
-      timeoutMs: 100_000,
-      everyMs: 100,
-    })
-    await until(() => cron.processes().length <= 2, { what: 'all jobs to end', timeoutMs: 30_000 })
-    expect(desk.read('srv/reports')).toBe('report\n')
-    expect(desk.read('backups/runs')).toBe('tar\n')
-    expect(archive()).toMatch(/^srv-\d{4}-\d\d-\d\d\.tgz$/)
-    const subjects = new Set(desk.read('srv/mail').match(/^Subject: .*/gm))
-    expect([...subjects]).toEqual([expect.stringContaining('echo a mail')])
-    // Which ends all of it, as the first process of a place of its own.
-    cron.kill('SIGKILL')
-    await cron.end()
-  },
-  150_000,
-)
+  const apart = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const cron = desk.run('unshare', [...apart, 'sh', '-c', PLACES], {
+    DESK: desk.folder,
+    CRON: join(unpacked('cron'), 'usr/sbin/cron'),
+  })
+  const archive = (): string | undefined => {
+    return readdirSync(desk.file('backups')).find((name) => name.endsWith('.tgz'))
+  }
+  await until(() => desk.has('srv/reports') && archive() && desk.has('srv/mail'), {
+    what: `the next minute (${cron.err})`,
+    timeoutMs: 100_000,
+    everyMs: 100,
+  })
+  await until(() => cron.processes().length <= 2, { what: 'all jobs to end', timeoutMs: 30_000 })
+  expect(desk.read('srv/reports')).toBe('report\n')
+  expect(desk.read('backups/runs')).toBe('tar\n')
+  expect(archive()).toMatch(/^srv-\d{4}-\d\d-\d\d\.tgz$/)
+  const subjects = new Set(desk.read('srv/mail').match(/^Subject: .*/gm))
+  expect([...subjects]).toEqual([expect.stringContaining('echo a mail')])
+  // Which ends all of it, as the first process of a place of its own.
+  cron.kill('SIGKILL')
+  await cron.end()
+})

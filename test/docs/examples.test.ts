@@ -1,16 +1,19 @@
+// @module-tag ecosystem
+// @module-tag redis
+// @module-tag openssl
+// @module-tag postgresql
 import { execFile, execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Certificates, makeCertificates } from '../support/certificates.ts'
+import { ecosystemFolder } from '../support/ecosystem.ts'
 import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { freePort, type RunningServer, startServer } from '../support/servers.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-/** Inside the project, so that `holdfast` is the built package. */
-const folder = join(root, '.examples')
 const run = promisify(execFile)
 
 interface Example {
@@ -81,6 +84,7 @@ describe('examples in the documents', () => {
   let server: RunningServer
   let certificates: Certificates
   let tlsPort: number
+  let folder: string
   let postgres: RunningPostgres
 
   beforeAll(async () => {
@@ -90,8 +94,7 @@ describe('examples in the documents', () => {
     server = await startServer({ args: certificates.serverArgs(tlsPort, 'ask not') })
     // Whom the pages name; any password will do.
     await server.call('acl', 'setuser', 'holdfast', 'on', 'nopass', '~*', '&*', '+@all')
-    rmSync(folder, { recursive: true, force: true })
-    mkdirSync(folder)
+    folder = ecosystemFolder()
     for (const { file, code } of examples) {
       writeFileSync(join(folder, `${file}.mts`), atTheServer(code))
     }
@@ -122,7 +125,6 @@ describe('examples in the documents', () => {
   }
 
   afterAll(async () => {
-    rmSync(folder, { recursive: true, force: true })
     await server.stop()
     await postgres[Symbol.asyncDispose]()
     await certificates.remove()

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect } from 'holdfast'
 import { afterEach, expect, it, vi } from 'vitest'
 import { startServer } from '../support/servers.ts'

@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag python3-redis
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -69,7 +71,7 @@ async function interpreter(
       command: (await obtain('python3-redis')).bin,
       env: { ...process.env, PYTHONIOENCODING: 'utf-8' },
     }
-  const beside = dirname((await obtain('redis-7.0')).bin)
+  const beside = dirname((await obtain('redis')).bin)
   const path = existsSync(join(beside, 'redis-cli'))
     ? `${beside}:${process.env['PATH']}`
     : undefined

@@ -1,22 +1,30 @@
+// @module-tag ecosystem
+// @module-tag redis
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { ecosystemFolder } from '../support/ecosystem.ts'
 import { Program } from '../support/program.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const path = (file: string): string => join(root, 'examples', file)
+/** The same file in a copy that can import the frameworks. */
+const runnable = (file: string): string => join(copy, file)
 
 let server: RunningServer
+let copy: string
 
 beforeAll(async () => {
+  copy = ecosystemFolder()
+  cpSync(path('.'), copy, { recursive: true })
   // BullMQ warns of any other policy.
   server = await startServer({ args: ['--maxmemory-policy', 'noeviction'] })
 })
@@ -24,7 +32,7 @@ afterAll(() => server.stop())
 
 describe.each(['fastify', 'express'])('examples/%s', (framework) => {
   async function start(): Promise<{ program: Program; url: string }> {
-    const program = new Program(path(`${framework}/server.mjs`), [server.url, '0'])
+    const program = new Program(runnable(`${framework}/server.mjs`), [server.url, '0'])
     const [, url = ''] = await program.said(/^listening on (\S+)/)
     return { program, url }
   }
@@ -57,11 +65,11 @@ describe.each(['fastify', 'express'])('examples/%s', (framework) => {
 
 describe('examples/bullmq', () => {
   it('ends all jobs, and never has two of one account at once', async () => {
-    const workers = [1, 2].map(() => new Program(path('bullmq/worker.mjs'), [server.url]))
+    const workers = [1, 2].map(() => new Program(runnable('bullmq/worker.mjs'), [server.url]))
     await using _ = workers[0] as Program
     await using __ = workers[1] as Program
     await Promise.all(workers.map((worker) => worker.said(/^ready$/)))
-    await using adder = new Program(path('bullmq/add.mjs'), [server.url, '12'])
+    await using adder = new Program(runnable('bullmq/add.mjs'), [server.url, '12'])
     expect(await adder.end(), adder.lines.join('\n')).toBe(0)
     const ended = () => workers.flatMap((worker) => worker.all(/^\S+ end (\d+) \w+$/))
     await until(() => ended().length === 12, { what: '12 jobs to end', timeoutMs: 30_000 })
@@ -97,7 +105,7 @@ describe('examples/election', () => {
   it('follows a leader that was killed', async () => {
     const candidates = ['a', 'b', 'c'].map((name) => ({
       name,
-      program: new Program(path('election/candidate.mjs'), [server.url, name]),
+      program: new Program(runnable('election/candidate.mjs'), [server.url, name]),
     }))
     try {
       const leaders = (without?: string) =>
@@ -129,7 +137,7 @@ describe('examples/election', () => {
 
 describe('examples/shutdown', () => {
   it('lets the next in at once, and leaves no place of one that waited', async () => {
-    const start = () => new Program(path('shutdown/worker.mjs'), [server.url])
+    const start = () => new Program(runnable('shutdown/worker.mjs'), [server.url])
     const line = async () => Number(await server.call('zcard', '{holdfast:import}~line'))
     await using first = start()
     await first.said(/^step 1 done$/)
@@ -159,12 +167,10 @@ describe('examples/shutdown', () => {
 })
 
 describe('examples/nestjs', () => {
-  const built = path('nestjs/dist')
-  afterAll(() => rmSync(built, { recursive: true, force: true }))
-
   it('compiles, provides Holdfast, and closes it with the application', async () => {
+    const built = runnable('nestjs/dist')
     const tsc = join(root, 'node_modules/typescript/bin/tsc')
-    await promisify(execFile)(process.execPath, [tsc, '-p', path('nestjs'), '--outDir', built])
+    await promisify(execFile)(process.execPath, [tsc, '-p', runnable('nestjs'), '--outDir', built])
     const env = { HOLDFAST_URL: server.url }
     await using program = new Program(join(built, 'main.js'), [], env)
     expect(await program.end(), program.lines.join('\n')).toBe(0)
@@ -204,7 +210,7 @@ describe('examples/rate', () => {
     const url = `http://127.0.0.1:${(api.address() as AddressInfo).port}`
     const start = performance.now()
     const programs = [1, 2, 3].map(
-      () => new Program(path('rate/calls.mjs'), [server.url, url, '5']),
+      () => new Program(runnable('rate/calls.mjs'), [server.url, url, '5']),
     )
     for (const program of programs) {
       expect(await program.end(), program.lines.join('\n')).toBe(0)

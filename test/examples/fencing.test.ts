@@ -1,15 +1,16 @@
+// @module-tag redis
+// @module-tag postgresql
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { postgresIsHere, type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { Program } from '../support/program.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const folder = join(root, 'examples/fencing')
-const hasPostgres = await postgresIsHere()
 
 /** Runs an example twice, the first process stopped beyond its lease: what both said. */
 async function pauseFirst(example: string, ...settings: string[]): Promise<string[]> {
@@ -50,19 +51,16 @@ async function listening(script: string): Promise<{ program: Program; url: strin
 describe('examples/fencing refuse the write of a holder that was stopped beyond its lease', () => {
   // They run at once, each on a database of its own.
   let server: RunningServer
-  let postgres: RunningPostgres | undefined
+  let postgres: RunningPostgres
   let scratch: string
 
   beforeAll(async () => {
-    ;[server, postgres] = await Promise.all([
-      startServer(),
-      hasPostgres ? startPostgres() : undefined,
-    ])
+    ;[server, postgres] = await Promise.all([startServer(), startPostgres()])
     scratch = await mkdtemp(join(tmpdir(), 'holdfast-fencing-'))
   })
 
   afterAll(async () => {
-    await Promise.all([server.stop(), postgres?.[Symbol.asyncDispose]()])
+    await Promise.all([server.stop(), postgres[Symbol.asyncDispose]()])
     await rm(scratch, { recursive: true, force: true })
   })
 
@@ -90,7 +88,7 @@ describe('examples/fencing refuse the write of a holder that was stopped beyond 
     expectRefusal(await pauseFirst('s3-object.mjs', `${server.url}/2`, url), 'HOLDFAST_LEASE_LOST')
   })
 
-  it.skipIf(!hasPostgres).concurrent('in a row of PostgreSQL', async () => {
+  it.concurrent('in a row of PostgreSQL', async () => {
     const lines = await pauseFirst('postgres-row.mjs', `${server.url}/3`, `${postgres?.url}`)
     expectRefusal(lines, 'HOLDFAST_LEASE_LOST')
   })

@@ -43,7 +43,7 @@ export async function engineModel(options: ModelOptions): Promise<ModelReport> {
   const seed = given === undefined ? Math.floor(Math.random() * 2 ** 31) : Number(given)
   assert.ok(Number.isInteger(seed), `HOLDFAST_SEED is no whole number: ${given}`)
   const repeat = `HOLDFAST_SEED=${seed} npx vitest run ${file}`
-  process.stdout.write(`model of ${name}: seed ${seed}, repeat with ${repeat}\n`)
+  console.log(`model of ${name}: seed ${seed}, repeat with ${repeat}`)
   let steps = 0
   let blurred = 0
   const property = fc.asyncProperty(histories(kinds, shortMs), async (commands) => {

@@ -4,12 +4,7 @@ import type { World } from 'holdfast/testing'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { postgresWorlds } from '../contract/postgres-world.ts'
-import {
-  forgetLocks,
-  postgresIsHere,
-  type RunningPostgres,
-  startPostgres,
-} from '../support/postgres.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { engineModel } from './model.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
@@ -27,7 +22,7 @@ const AGE = ['lock', 'holder', 'waiter'].map((table) => {
   return `UPDATE holdfast.${table} SET ${moved.join(', ')}`
 })
 
-describe.skipIf(!(await postgresIsHere()))('the PostgreSQL engine', () => {
+describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let pool: pg.Pool
   beforeAll(async () => {

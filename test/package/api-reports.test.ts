@@ -1,3 +1,4 @@
+// @module-tag doc-tools
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -15,6 +16,6 @@ it('declares what the reviewed reports say', () => {
 })
 
 it('builds its reference, with a comment on everything public', () => {
-  run('npm', ['run', 'docs'], root)
+  run('npm', ['run', 'build'], join(root, 'docs/reference'))
   expect(existsSync(join(root, 'docs/reference/site/index.html'))).toBe(true)
 })

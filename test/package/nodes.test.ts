@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag runtimes
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -82,8 +84,6 @@ beforeAll(async () => {
   writeFileSync(join(alone, 'open-doors.cjs'), openDoors)
   writeFileSync(join(alone, 'use-locks.cjs'), useLocks)
   server = await startServer()
-  // All at once: what is not in the cache takes about ten seconds each to download.
-  await Promise.all(majors.map((major) => obtainNode(major)))
 })
 
 afterAll(async () => {

@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag runtimes
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
@@ -16,11 +18,8 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
 import { cleanEnvironment, manifest, root } from '../support/packed.ts'
+import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-
-/** An early and the newest release of each line of Node that the package promises. */
-const nodes = ['20.19.3', '20', '22.13.0', '22', '24.3.0', '24', '26.1.0', '26']
-const others = ['bun', 'deno'] as const
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-runtimes-'))
 const turns = 20
@@ -30,10 +29,9 @@ let server: RunningServer
 let programs: readonly (readonly string[])[]
 
 beforeAll(async () => {
-  // All at once: what is not in the cache takes about ten seconds each to download.
   programs = await Promise.all([
-    ...nodes.map(async (version) => [await obtainNode(version)]),
-    ...others.map(async (name) => {
+    ...NODE_VERSIONS.map(async (version) => [await obtainNode(version)]),
+    ...OTHER_RUNTIMES.map(async (name) => {
       const program = await obtainRuntime(name)
       return name === 'deno' ? [program, 'run', '-A'] : [program]
     }),
@@ -46,7 +44,7 @@ beforeAll(async () => {
   const program = fileURLToPath(new URL('runtime.mjs', import.meta.url))
   copyFileSync(program, join(folder, 'runtime.mjs'))
   for (const engine of ['sqlite', 'redis']) writeFileSync(join(folder, `count-${engine}`), '0')
-}, 600_000)
+})
 
 afterAll(async () => {
   await server.stop()

@@ -1,7 +1,7 @@
 import { connect } from 'holdfast'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
-import { postgresIsHere, startPostgres } from '../support/postgres.ts'
+import { startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 
 const TTL_MS = 3000
@@ -17,7 +17,7 @@ async function ask(url: string, text: string): Promise<readonly unknown[]> {
   }
 }
 
-describe.skipIf(!(await postgresIsHere()))('after a loss of the locks', () => {
+describe('after a loss of the locks', { tags: ['postgresql'] }, () => {
   it.each(['mutex', 'semaphore'])(
     'lets nobody in at a %s before every lost lease is over',
     async (kind) => {

@@ -8,7 +8,7 @@ import { until } from '../support/until.ts'
 /** An empty database: gives its URL for a user. */
 export interface Database {
   (user?: string): string
-  /** Its name in the server. A test that is tried again gets another one. */
+  /** Its name in the server. */
   readonly called: string
 }
 

@@ -10,12 +10,7 @@ import {
   queue,
   take,
 } from '../../src/testing/contract/world.ts'
-import {
-  forgetLocks,
-  postgresIsHere,
-  type RunningPostgres,
-  startPostgres,
-} from '../support/postgres.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 
 const DAY_US = 86_400_000_000
@@ -29,7 +24,7 @@ const MOMENTS = {
   meta: ['used_until_us', 'older_until_us'],
 } as const
 
-describe.skipIf(!(await postgresIsHere()))('names that nobody used for long', () => {
+describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let pool: pg.Pool
   let a: Engine

@@ -2,11 +2,10 @@ import { connect, type Holdfast, LeaseLostError } from 'holdfast'
 import { guard, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { postgresIsHere } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { databases } from './databases.ts'
 
-describe.skipIf(!(await postgresIsHere()))('guard', () => {
+describe('guard', { tags: ['postgresql'] }, () => {
   const here = databases()
   let a: Holdfast
   let b: Holdfast

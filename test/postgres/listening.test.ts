@@ -3,13 +3,11 @@ import { postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { freshName, place, queue } from '../../src/testing/contract/world.ts'
-import { pgBouncerIsHere, postgresIsHere, startPgBouncer } from '../support/postgres.ts'
+import { startPgBouncer } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { databases, handOver } from './databases.ts'
 
-const hasPooler = await pgBouncerIsHere()
-
-describe.skipIf(!(await postgresIsHere()))('who waits in PostgreSQL', () => {
+describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
   const here = databases()
   const { database, listeners } = here
 
@@ -127,7 +125,7 @@ describe.skipIf(!(await postgresIsHere()))('who waits in PostgreSQL', () => {
     await holdfast.close()
   })
 
-  it.skipIf(!hasPooler)('listens through a pooler that lets it', async () => {
+  it('listens through a pooler that lets it', { tags: ['pgbouncer'] }, async () => {
     const findings = { transaction: ['not-listening'], session: [] }
     for (const mode of ['transaction', 'session'] as const) {
       await using pooler = await startPgBouncer(here.server, mode)

@@ -1,9 +1,9 @@
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { combinationsOf, exercises, rows } from '../support/matrix.ts'
-import { postgresIsHere, type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 
-describe.skipIf(!(await postgresIsHere()))('PostgreSQL', () => {
+describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   beforeAll(async () => {
     server = await startPostgres()

@@ -4,15 +4,10 @@ import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Tell } from '../../src/core/engine.ts'
 import { attempt, place, queue, take } from '../../src/testing/contract/world.ts'
-import {
-  forgetLocks,
-  postgresIsHere,
-  type RunningPostgres,
-  startPostgres,
-} from '../support/postgres.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 
-describe.skipIf(!(await postgresIsHere()))('a renewal', () => {
+describe('a renewal', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let pool: pg.Pool
   let a: Engine

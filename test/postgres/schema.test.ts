@@ -3,11 +3,10 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { MIGRATIONS } from '../../src/engines/postgres/schema.ts'
-import { postgresIsHere } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { databases, handOver } from './databases.ts'
 
-describe.skipIf(!(await postgresIsHere()))('the schema in PostgreSQL', () => {
+describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
   const here = databases()
   const { database } = here
 

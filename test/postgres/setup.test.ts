@@ -1,3 +1,4 @@
+// @module-tag openssl
 import { chmod, chown, copyFile, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect, createHoldfast, type EngineError, type Holdfast } from 'holdfast'
@@ -7,12 +8,11 @@ import postgresJs from 'postgres'
 import { describe, expect, it } from 'vitest'
 import { freshName } from '../../src/testing/contract/world.ts'
 import { makeCertificates } from '../support/certificates.ts'
-import { postgresIsHere } from '../support/postgres.ts'
 import { freePort } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 import { databases, handOver } from './databases.ts'
 
-describe.skipIf(!(await postgresIsHere()))('PostgreSQL', () => {
+describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   const here = databases()
   const { database, listeners } = here
 

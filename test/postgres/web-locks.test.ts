@@ -1,9 +1,9 @@
 import { connect } from 'holdfast'
 import { describe } from 'vitest'
-import { postgresIsHere, startPostgres } from '../support/postgres.ts'
+import { startPostgres } from '../support/postgres.ts'
 import { webLocksSpecification } from '../web-locks/specification.ts'
 
-describe.skipIf(!(await postgresIsHere()))('Web Locks on PostgreSQL', () => {
+describe('Web Locks on PostgreSQL', { tags: ['postgresql'] }, () => {
   webLocksSpecification(async () => {
     const server = await startPostgres()
     return {

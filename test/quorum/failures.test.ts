@@ -1,3 +1,4 @@
+// @module-tag redis
 import type { Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { until } from '../support/until.ts'

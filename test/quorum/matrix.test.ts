@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { combinationsOf, exercises, rows } from '../support/matrix.ts'
 import { type Nodes, open, startNodes } from './rig.ts'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { nodeListKeys } from '../../src/engines/redis/keys.ts'

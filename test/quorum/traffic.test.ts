@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, createHoldfast } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

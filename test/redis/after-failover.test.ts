@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { type Pair, startPair } from '../support/roles.ts'

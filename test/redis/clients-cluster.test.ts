@@ -1,3 +1,4 @@
+// @module-tag redis
 import { createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Cluster } from 'ioredis'

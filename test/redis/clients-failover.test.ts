@@ -1,3 +1,4 @@
+// @module-tag redis
 import { createHoldfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,3 @@
-import { GlideClient, Logger } from '@valkey/valkey-glide'
 import { Redis as Ioredis6 } from 'ioredis'
 import { Redis as Ioredis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
@@ -6,6 +5,7 @@ import { createClient as createClient5 } from 'redis5'
 import { portFor, type RedisClient } from '../../src/engines/redis/clients/detect.ts'
 import { type PortOptions, RedisFailure, type RedisPort } from '../../src/engines/redis/port.ts'
 import { systemClock } from '../../src/system/clock.ts'
+import { GlideClient } from '../support/glide.ts'
 
 /** Where and how to connect, in words that every client understands. */
 export interface Target {
@@ -87,7 +87,6 @@ function nodeRedis(
 }
 
 /** GLIDE writes each error of a server to the terminal, unless it is told not to. */
-Logger.init('off')
 
 const glide: ClientKind = {
   title: 'valkey-glide 2',

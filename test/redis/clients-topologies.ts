@@ -1,4 +1,3 @@
-import { GlideClusterClient } from '@valkey/valkey-glide'
 import { Cluster as Cluster6, Redis as Ioredis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Ioredis5 } from 'ioredis5'
 import { createCluster as createCluster6, createSentinel as createSentinel6 } from 'redis'
@@ -6,6 +5,7 @@ import { createCluster as createCluster5, createSentinel as createSentinel5 } fr
 import type { RedisClient } from '../../src/engines/redis/clients/detect.ts'
 import type { RedisPort } from '../../src/engines/redis/port.ts'
 import { type RunningCluster, startCluster } from '../support/cluster.ts'
+import { GlideClusterClient } from '../support/glide.ts'
 import { type RunningSentinel, startSentinel } from '../support/sentinel.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { clientKinds } from './clients-support.ts'

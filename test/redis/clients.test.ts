@@ -1,3 +1,4 @@
+// @module-tag redis
 import { createHash } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startReplica, startServer } from '../support/servers.ts'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { join } from 'node:path'
 import { connect, type Holdfast } from 'holdfast'
 import { openRedis } from 'holdfast/redis'

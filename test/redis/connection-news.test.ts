@@ -1,3 +1,4 @@
+// @module-tag redis
 import { createHoldfast, type Lease } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'

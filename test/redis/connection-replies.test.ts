@@ -1,3 +1,4 @@
+// @module-tag redis
 import { EngineError, LeaseLostError } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {

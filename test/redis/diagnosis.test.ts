@@ -1,3 +1,4 @@
+// @module-tag redis
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect, createHoldfast, type Finding } from 'holdfast'

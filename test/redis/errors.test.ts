@@ -1,3 +1,4 @@
+// @module-tag redis
 import {
   AcquireTimeoutError,
   connect,

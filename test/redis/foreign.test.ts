@@ -1,3 +1,4 @@
+// @module-tag redis
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -27,7 +28,7 @@ describeServers('programs with the plain recipe', (name) => {
   })
   afterEach(() => own.close())
 
-  it('take turns with ours, several processes each', async () => {
+  it('take turns with ours, several processes each', { tags: ['python3-redis'] }, async () => {
     const python = await obtain('python3-redis')
     const foreign = async (way: string): Promise<Pick<Interval, 'from' | 'to'>[]> => {
       const args = [plainRecipe, String(server.port), 'shared', way, String(TURNS), '3']

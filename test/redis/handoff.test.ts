@@ -1,4 +1,5 @@
-import { GlideClient } from '@valkey/valkey-glide'
+// @module-tag redis
+
 import {
   connect,
   createHoldfast,
@@ -10,6 +11,7 @@ import {
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { GlideClient } from '../support/glide.ts'
 import { timesRun } from '../support/holdfasts.ts'
 import { severalLooks } from '../support/looks.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import fc from 'fast-check'
 import { connect, createHoldfast, type Holdfast, HoldfastError, type Lease } from 'holdfast'
 import { memory } from 'holdfast/memory'

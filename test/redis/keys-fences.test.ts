@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { type Proxy, startProxy } from '../support/proxy.ts'

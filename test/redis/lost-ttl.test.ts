@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { randomBytes } from 'node:crypto'
 import type { Engine } from 'holdfast'
 import { redis } from 'holdfast/redis'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { renew as renewScript } from '../../src/engines/redis/scripts.generated.ts'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { AcquireTimeoutError, ShapeError } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {

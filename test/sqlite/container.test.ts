@@ -21,10 +21,7 @@ done
 exec chroot "$layers/root" /usr/bin/env XDG_STATE_HOME=/state "$NODE" --input-type=module -e "$PROGRAM"
 `
 
-const isRoot = process.getuid?.() === 0 && process.platform === 'linux'
-if (!isRoot) console.log('NOT TESTED: only root can make a container')
-
-it.runIf(isRoot)('knows a container from the machine around it', async () => {
+it('knows a container from the machine around it', { tags: ['root'] }, async () => {
   using files = scratch()
   const library = await compiledLibrary()
   const PROGRAM = `
@@ -45,10 +42,6 @@ it.runIf(isRoot)('knows a container from the machine around it', async () => {
   const shell = ['sh', '-c', CONTAINER, 'sh', layers, library, root, dirname(process.execPath)]
   const apart = ['--mount', '--propagation', 'private', '--uts', '--ipc']
   const contained = told('unshare', ...apart, '--pid', '--fork', ...shell)
-  if (/not permitted|permission denied|unknown filesystem/i.test(contained)) {
-    console.log(`NOT TESTED: no container can be made here (${contained.trim()})`)
-    return
-  }
   expect(contained).toBe("[ 'container-file' ]")
   // As with docker run --pid=host.
   expect(told('unshare', ...apart, ...shell)).toBe("[ 'container-file' ]")

@@ -10,7 +10,7 @@ const near = (name: string): string => fileURLToPath(new URL(name, import.meta.u
 /**
  * To close any descriptor of a file drops the locks that SQLite has on it for the whole process.
  */
-it.runIf(process.platform === 'linux')('never opens the database besides SQLite', async () => {
+it('never opens the database besides SQLite', { tags: ['linux'] }, async () => {
   using files = scratch()
   const program = [near('descriptors.mjs'), await compiledLibrary(), files.path]
   const told = execFileSync(process.execPath, ['--import', near('preload-macos.mjs'), ...program])

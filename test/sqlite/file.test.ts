@@ -147,11 +147,10 @@ describe('a file that is deleted or replaced', () => {
 })
 
 describe('a disk', () => {
-  it('that is full is told, and nothing is lost', async () => {
+  it('that is full is told, and nothing is lost', { tags: ['root'] }, async () => {
     using files = scratch()
     const folder = join(files.folder, 'small')
-    using small = mountSmall(folder, 512)
-    if (small === undefined) return
+    using _small = mountSmall(folder, 512)
     const engine = await open(join(folder, 'locks.db'))
     const holder = place('kept')
     const held = await engine.acquire({ ...holder, wait: true })
@@ -174,30 +173,27 @@ describe('a disk', () => {
     expect((await attempt(engine, 'another')).state).toBe('held')
   })
 
-  it.runIf(process.platform === 'linux')(
-    'that is full leaves nothing behind of those who tried to connect',
-    async () => {
-      using files = scratch()
-      const folder = join(files.folder, 'small')
-      using small = mountSmall(folder, 200)
-      if (small === undefined) return
-      const path = join(folder, 'locks.db')
-      await attempt(await open(path), 'a')
-      spawnSync('dd', ['if=/dev/zero', `of=${join(folder, 'filler')}`, 'bs=4k'])
-      const seen = () => [readdirSync('/proc/self/fd').length, readdirSync(`${path}-bells`)]
-      // SQLite keeps the first one's descriptor for the next connection.
-      await expect(open(path)).rejects.toThrow(/full/)
-      const before = seen()
-      for (let again = 0; again < 3; again++) await expect(open(path)).rejects.toThrow(/full/)
-      expect(seen()).toEqual(before)
-    },
-  )
-
-  it('that is read-only is told', async () => {
+  it('that is full leaves nothing behind of those who tried to connect', {
+    tags: ['root', 'linux'],
+  }, async () => {
     using files = scratch()
     const folder = join(files.folder, 'small')
-    using small = mountSmall(folder, 4096)
-    if (small === undefined) return
+    using _small = mountSmall(folder, 200)
+    const path = join(folder, 'locks.db')
+    await attempt(await open(path), 'a')
+    spawnSync('dd', ['if=/dev/zero', `of=${join(folder, 'filler')}`, 'bs=4k'])
+    const seen = () => [readdirSync('/proc/self/fd').length, readdirSync(`${path}-bells`)]
+    // SQLite keeps the first one's descriptor for the next connection.
+    await expect(open(path)).rejects.toThrow(/full/)
+    const before = seen()
+    for (let again = 0; again < 3; again++) await expect(open(path)).rejects.toThrow(/full/)
+    expect(seen()).toEqual(before)
+  })
+
+  it('that is read-only is told', { tags: ['root'] }, async () => {
+    using files = scratch()
+    const folder = join(files.folder, 'small')
+    using _small = mountSmall(folder, 4096)
     const path = join(folder, 'locks.db')
     const engine = await open(path)
     await attempt(engine, 'a')

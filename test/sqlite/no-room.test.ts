@@ -74,11 +74,12 @@ describe('a disk that is full but for what the file has', () => {
   })
 })
 
-it('lets others in who come late, as long as somebody is in the file', async () => {
+it('lets others in who come late, as long as somebody is in the file', {
+  tags: ['root'],
+}, async () => {
   using files = scratch()
   const folder = join(files.folder, 'full')
-  using small = mountSmall(folder, 2048)
-  if (small === undefined) return
+  using _small = mountSmall(folder, 2048)
   const path = join(folder, 'locks.db')
   await using holder = await startProcess(path)
   await holder.call('turns', { lock: 'known', times: 2 })

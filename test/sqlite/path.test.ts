@@ -92,15 +92,14 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     expect(readdirSync(files.folder)).not.toContain('locks.db-0123456789ab')
   })
 
-  it('is refused where the file alone is mounted, as into a container', async () => {
+  it('is refused where the file alone is mounted, as into a container', {
+    tags: ['root'],
+  }, async () => {
     using files = scratch()
     const mounted = join(files.folder, 'mounted by itself.db')
     await (await connect(`sqlite:${files.path}`)).close()
     writeFileSync(mounted, '')
-    if (spawnSync('mount', ['--bind', files.path, mounted]).status !== 0) {
-      console.log('NOT TESTED: this user may not mount a file')
-      return
-    }
+    expect(spawnSync('mount', ['--bind', files.path, mounted]).status).toBe(0)
     try {
       expect(await refusal(mounted)).toMatch(/is mounted by itself, .* mount its folder instead/)
     } finally {
@@ -180,7 +179,7 @@ describe.skipIf(isWindows)('the rights of a file that is there already', () => {
     expect((await seen(files.path, 0o666)).findings).toEqual(['danger file-rights'])
   })
 
-  it.runIf(process.getuid?.() === 0)('are a danger where the file is not ours', async () => {
+  it('are a danger where the file is not ours', { tags: ['root'] }, async () => {
     using files = scratch()
     const { findings, modes } = await seen(files.path, 0o644, 65_534)
     expect(findings).toEqual(['danger file-owner'])

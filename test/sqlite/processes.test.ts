@@ -80,20 +80,16 @@ describe('a process that is killed', () => {
 })
 
 describe('a process in a pid namespace with the /proc of another', () => {
-  it('is not taken for dead as long as it lives', async () => {
+  it('is not taken for dead as long as it lives', { tags: ['root'] }, async () => {
     using files = scratch()
     const library = await compiledLibrary()
     const script = fileURLToPath(new URL('namespace.mjs', import.meta.url))
     const command = [process.execPath, script, library, files.path]
-    const { status, stdout, stderr } = spawnSync(
+    const { stdout, stderr } = spawnSync(
       'unshare',
       ['--pid', '--fork', '--kill-child', ...command],
       { encoding: 'utf8', timeout: 50_000 },
     )
-    if (status !== 0 && /unshare failed|Operation not permitted|ENOENT/.test(stderr ?? 'ENOENT')) {
-      console.log('NOT TESTED: this user may make no pid namespace')
-      return
-    }
     expect(`${stdout}${stderr}`.trim()).toBe('true HOLDFAST_ACQUIRE_TIMEOUT true')
   })
 })

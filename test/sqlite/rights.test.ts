@@ -7,9 +7,6 @@ const GROUP = 57_777
 const ada: User = { uid: 57_001, groups: [GROUP] }
 const bob: User = { uid: 57_002, groups: [GROUP] }
 
-const isRoot = process.getuid?.() === 0
-if (!isRoot) console.log('NOT TESTED: only root can be several users')
-
 const rightsOf = (path: string) => {
   const { mode, uid, gid } = statSync(path)
   return `${(mode & 0o777).toString(8)} ${uid}:${gid}`
@@ -34,7 +31,7 @@ async function handOver(path: string, first: User | undefined, second: User | un
   return ['-bells', '-wal', '-shm'].map((ending) => rightsOf(path + ending))
 }
 
-describe.runIf(isRoot)('a file that several users may use', () => {
+describe('a file that several users may use', { tags: ['root'] }, () => {
   it('serves its owner also when root was the first in it', async () => {
     using files = scratch()
     chownSync(files.folder, ada.uid, ada.uid)

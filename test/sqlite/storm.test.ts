@@ -1,3 +1,6 @@
+// @module-tag cc
+// @module-tag runtimes
+// @module-tag linux
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { Certificates } from './certificates.ts'
+import { declaredServer } from './declared.ts'
 import type { Proxy } from './proxy.ts'
 import type { Reply } from './raw-redis.ts'
 import {
-  binaryFor,
   freePort,
   PortTakenError,
   type RunningServer,
@@ -97,7 +97,7 @@ interface Plan {
 
 async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
   const { primaries = 3, replicas = 0, nodeTimeoutMs = 5000, certificates, front } = options
-  const { version } = await binaryFor(options.server)
+  const { version } = await declaredServer(options.server ?? 'redis')
   const own = await layOut(primaries, primaries * (1 + replicas), certificates !== undefined)
   const plans = front ? own.map((plan) => ({ ...plan, port: front.port })) : own
   // Replicas follow their primary by this address too.

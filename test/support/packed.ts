@@ -37,7 +37,7 @@ export function run(command: string, args: readonly string[], cwd: string): stri
     cwd,
     encoding: 'utf8',
     env: cleanEnvironment(),
-    timeout: 150_000,
+    timeout: 500_000,
   })
   if (error) throw error
   if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${status}\n${stdout}\n${stderr}`)

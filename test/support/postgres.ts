@@ -1,11 +1,12 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chown, cp, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import pg from 'pg'
-import { type ObtainableName, obtain, type PostgresName } from '../../scripts/servers.mjs'
+import { cacheFolder, type PostgresName } from '../../scripts/servers.mjs'
+import { declaredServer } from './declared.ts'
 import { reaper } from './reaper.ts'
 import { freePort } from './servers.ts'
 import { until } from './until.ts'
@@ -26,27 +27,6 @@ export interface RunningPostgres extends AsyncDisposable {
   start(): Promise<void>
 }
 
-/** Whether there is one to start. Says so where there is none, and throws in CI. */
-export async function postgresIsHere(name: PostgresName = 'postgresql'): Promise<boolean> {
-  return await isHere(name)
-}
-
-/** Whether there is a PgBouncer to start; the same holds. */
-export async function pgBouncerIsHere(): Promise<boolean> {
-  return await isHere('pgbouncer')
-}
-
-async function isHere(name: ObtainableName): Promise<boolean> {
-  try {
-    await obtain(name)
-    return true
-  } catch (error) {
-    if (process.env['CI']) throw error
-    console.warn(`\nNOT TESTED ON ${name}: ${(error as Error).message}\n`)
-    return false
-  }
-}
-
 /** Starts a real server of its own and waits until it answers. */
 export async function startPostgres({
   name = 'postgresql',
@@ -59,7 +39,7 @@ export async function startPostgres({
   /** Makes it a replica of that one, which restarts for it. */
   readonly replicaOf?: RunningPostgres
 } = {}): Promise<RunningPostgres> {
-  const { bin } = await obtain(name)
+  const { bin } = await declaredServer(name)
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   reaper.watchFolder(folder)
   const user = await serverUser()
@@ -139,7 +119,7 @@ export async function startPgBouncer(
   server: RunningPostgres,
   mode: 'transaction' | 'session' = 'transaction',
 ): Promise<RunningPgBouncer> {
-  const { bin } = await obtain('pgbouncer')
+  const { bin } = await declaredServer('pgbouncer')
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-pgbouncer-'))
   reaper.watchFolder(folder)
   const user = await serverUser()
@@ -214,7 +194,7 @@ async function serverUser(): Promise<{ uid: number; gid: number } | undefined> {
 
 /** The programs where another user can read them, since the cache may lie in a home of root's. */
 async function readable(folder: string, bin: string): Promise<string> {
-  if (bin.startsWith('/usr/')) return bin
+  if (!bin.startsWith(cacheFolder()) && !bin.startsWith(homedir())) return bin
   const copy = join(folder, 'programs')
   await cp(dirname(dirname(bin)), copy, { recursive: true, verbatimSymlinks: true })
   return join(copy, 'bin', basename(bin))

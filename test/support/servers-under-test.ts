@@ -1,43 +1,26 @@
 import { describe, inject } from 'vitest'
 import type { ServerName } from './servers.ts'
 
-export interface ServerUnderTest {
-  name: ServerName
-  /** What the server says it is; undefined when it could not be obtained. */
-  version: string | undefined
-}
-
 declare module 'vitest' {
   interface ProvidedContext {
-    servers: ServerUnderTest[]
+    /** The Redis and Valkey versions that this project tests. */
+    servers: ServerName[]
   }
 }
 
-/** The servers this run tests with, for `describe.each`. */
-export function serversUnderTest(): { name: ServerName; version: string }[] {
-  return inject('servers').flatMap(({ name, version }) =>
-    version === undefined ? [] : [{ name, version }],
-  )
+type Body = (server: ServerName) => void
+
+/** Declares the same tests for every server version under test. */
+export function describeServers(title: string, body: Body): void {
+  describeOn(inject('servers'), title, body)
 }
 
-/** Describes the same behaviour on every server; one that is missing shows up as skipped. */
-export function describeServers(title: string, body: (server: ServerName) => void): void {
-  for (const server of inject('servers')) describeServer(server, title, body)
+/** The same for the first and the last version only, for slow suites. */
+export function describeTwoServers(title: string, body: Body): void {
+  const ends = inject('servers').filter((_, at, all) => at === 0 || at === all.length - 1)
+  describeOn(ends, title, body)
 }
 
-/** The same on the first and the last server only, for what takes many of them and long. */
-export function describeTwoServers(title: string, body: (server: ServerName) => void): void {
-  const servers = inject('servers')
-  for (const server of new Set([servers.at(0), servers.at(-1)])) {
-    if (server) describeServer(server, title, body)
-  }
-}
-
-function describeServer(
-  { name, version }: ServerUnderTest,
-  title: string,
-  body: (server: ServerName) => void,
-): void {
-  if (version === undefined) describe.skip(`${title} on ${name} (missing)`, () => body(name))
-  else describe(`${title} on ${name}`, () => body(name))
+function describeOn(servers: readonly ServerName[], title: string, body: Body): void {
+  for (const name of servers) describe(`${title} on ${name}`, { tags: [name] }, () => body(name))
 }

@@ -6,12 +6,8 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
-import {
-  findAnyServer,
-  obtain,
-  type ServerBinary,
-  type ServerName,
-} from '../../scripts/servers.mjs'
+import { type ServerBinary, type ServerName } from '../../scripts/servers.mjs'
+import { declaredServer } from './declared.ts'
 import { connect, type Reply } from './raw-redis.ts'
 import { reaper } from './reaper.ts'
 import { until } from './until.ts'
@@ -19,7 +15,7 @@ import { until } from './until.ts'
 export type { ServerName } from '../../scripts/servers.mjs'
 
 export interface StartOptions {
-  /** Which server to start; `redis-7.0`, else whatever can be found. */
+  /** Which server to start; by default any supported one. */
   server?: ServerName
   /** Further arguments, as in `['--maxmemory', '2mb']`; they win over the defaults. */
   args?: readonly string[]
@@ -63,7 +59,7 @@ export interface RunningServer {
 
 /** Starts a real server of its own, empty and without persistence, and waits until it answers. */
 export async function startServer(options: StartOptions = {}): Promise<RunningServer> {
-  const binary = await binaryFor(options.server)
+  const binary = await declaredServer(options.server ?? 'redis')
   const temporary = options.dir === undefined
   const dir = options.dir ?? (await mkdtemp(join(tmpdir(), 'holdfast-server-')))
   if (temporary) reaper.watchFolder(dir)
@@ -94,7 +90,7 @@ export async function startReplica(
   options: Omit<StartOptions, 'server'> = {},
 ): Promise<RunningServer> {
   const args = ['--replicaof', primary.host, String(primary.port), ...(options.args ?? [])]
-  const replica = await startServer({ ...options, ...serverOption(primary.name), args })
+  const replica = await startServer({ ...options, server: primary.name as ServerName, args })
   await until(async () => (await replica.cli('info', 'replication')).includes('link_status:up'), {
     what: `the replica on port ${replica.port} to be linked to port ${primary.port}`,
   })
@@ -125,16 +121,6 @@ async function isFree(port: number): Promise<boolean> {
   } finally {
     probe.close()
   }
-}
-
-/** What `startServer` starts when it is asked for this server, or for any. */
-export async function binaryFor(server: ServerName | undefined): Promise<ServerBinary> {
-  if (server !== undefined) return await obtain(server)
-  return await obtain('redis-7.0').catch(() => findAnyServer())
-}
-
-function serverOption(name: string): { server?: ServerName } {
-  return /^(redis|valkey)-\d/.test(name) ? { server: name as ServerName } : {}
 }
 
 export class PortTakenError extends Error {

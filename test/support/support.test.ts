@@ -1,3 +1,4 @@
+// @module-tag redis
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
@@ -181,7 +182,7 @@ describe('servers', () => {
     },
   )
 
-  it('come with a Python that has the redis library', async () => {
+  it('come with a Python that has the redis library', { tags: ['python3-redis'] }, async () => {
     const { bin } = await obtain('python3-redis')
     await using one = await startServer()
     const code = `import redis; print(redis.Redis(port=${one.port}).set("by", "python"))`

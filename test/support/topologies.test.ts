@@ -1,3 +1,4 @@
+// @module-tag redis
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningCluster, startCluster } from './cluster.ts'
 import { ReplyError } from './raw-redis.ts'

@@ -10,18 +10,20 @@ export function isInstalled(program: string): boolean {
   return folders.some((folder) => folder !== '' && existsSync(join(folder, program)))
 }
 
-/** Whether Debian's packages can be had and seen without being installed: by root, on Linux. */
-export const canUnpack: boolean =
-  process.platform === 'linux' &&
-  process.getuid?.() === 0 &&
-  ['apt-get', 'dpkg-deb', 'unshare'].every(isInstalled)
+/** The Debian packages that each program comes in. */
+const PACKAGES = {
+  cron: ['cron'],
+  zsh: ['zsh', 'zsh-common'],
+  fish: ['fish', 'fish-common', 'libpcre2-32-0'],
+}
 
 /**
  * Downloads Debian packages and unpacks them into a folder of the cache, which it gives. Nothing is
  * installed: that would start services, and change the machine that runs the tests.
  */
-export function unpacked(packages: readonly string[]): string {
-  const folder = join(cacheFolder(), `debian-${packages[0]}`)
+export function unpacked(program: keyof typeof PACKAGES): string {
+  const packages = PACKAGES[program]
+  const folder = join(cacheFolder(), `debian-${program}`)
   if (existsSync(folder)) return folder
   const fresh = `${folder}.${randomUUID()}`
   mkdirSync(fresh, { recursive: true })

@@ -11,7 +11,7 @@ export interface UntilOptions {
 
 /**
  * Waits for a condition and gives its first truthy value. A condition that throws counts as not
- * met yet; its last error becomes the cause of the failure.
+ * met yet; its last error becomes the cause of the failure. A failed assertion is never retried.
  */
 export async function until<T>(
   condition: () => T | Promise<T>,
@@ -24,6 +24,7 @@ export async function until<T>(
       const value = await condition()
       if (value) return value as Truthy<T>
     } catch (error) {
+      if (error instanceof Error && error.name === 'AssertionError') throw error
       cause = error
     }
     if (performance.now() >= deadline) {

@@ -50,9 +50,10 @@ export class WorkerError extends Error {
 
 let compiled: Promise<string> | undefined
 
-/** Compiles the sources once per test process, since Node 20 runs no TypeScript. */
+/** Compiles the sources once per test run, since Node 20 runs no TypeScript. */
 export function compiledLibrary(): Promise<string> {
-  compiled ??= compile()
+  const shared = process.env['HOLDFAST_TEST_LIBRARY']
+  compiled ??= shared === undefined ? compile() : Promise.resolve(shared)
   return compiled
 }
 

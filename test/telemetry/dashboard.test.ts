@@ -1,3 +1,4 @@
+// @module-tag redis
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -16,10 +17,6 @@ import {
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
 
-const binary = await obtainPrometheus().catch((error: unknown) => {
-  console.warn(`NO PROMETHEUS: the dashboard's queries are not asked. ${String(error)}`)
-  return undefined
-})
 const panels = dashboardPanels({ rate: '4s', range: '60s' })
 const queries = panels.flatMap(({ title, queries: own }) =>
   own.map(({ expression }) => ({ title, expression })),
@@ -111,7 +108,7 @@ describe('the dashboard', () => {
     expect([...all].filter((name) => !asked(name))).toEqual([])
   })
 
-  describe.skipIf(binary === undefined)('on a real Prometheus', () => {
+  describe('on a real Prometheus', { tags: ['prometheus'] }, () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-prometheus-'))
     let prometheus: RunningPrometheus
     let working = true
@@ -119,7 +116,7 @@ describe('the dashboard', () => {
 
     beforeAll(async () => {
       const targets = [`127.0.0.1:${port}`]
-      prometheus = await startPrometheus({ bin: binary ?? '', targets, folder })
+      prometheus = await startPrometheus({ bin: await obtainPrometheus(), targets, folder })
       work = (async () => {
         while (working) await story()
       })()

@@ -1,10 +1,11 @@
+// @module-tag redis
 import { readFileSync } from 'node:fs'
-import { GlideClusterClient } from '@valkey/valkey-glide'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { createCluster } from 'redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningCluster, startCluster } from '../support/cluster.ts'
+import { GlideClusterClient } from '../support/glide.ts'
 import { until } from '../support/until.ts'
 
 const page = readFileSync(new URL('../../docs/acl.md', import.meta.url), 'utf8')

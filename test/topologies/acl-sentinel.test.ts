@@ -1,10 +1,11 @@
+// @module-tag redis
 import { readFileSync } from 'node:fs'
-import { GlideClient } from '@valkey/valkey-glide'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { type RedisClient, redis } from 'holdfast/redis'
 import { createSentinel } from 'redis'
 import { createSentinel as createSentinel5 } from 'redis5'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { GlideClient } from '../support/glide.ts'
 import { type RunningSentinel, startSentinel } from '../support/sentinel.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import type { Finding } from 'holdfast'
 import { connect } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

@@ -1,8 +1,10 @@
-import { GlideClient } from '@valkey/valkey-glide'
+// @module-tag redis
+
 import { connect, createHoldfast, type Holdfast, ReplicaError } from 'holdfast'
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { GlideClient } from '../support/glide.ts'
 import {
   clients,
   loadScripts,

@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag openssl
 import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { type AddressInfo, createConnection, createServer } from 'node:net'

@@ -1,3 +1,5 @@
+// @module-tag redis
+// @module-tag openssl
 import { copyFile, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { connect, createHoldfast, EngineError, type Holdfast } from 'holdfast'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { expect, it } from 'vitest'
 import { clients, type Opened, open, take } from '../support/holdfasts.ts'
 import { watch } from '../support/rig.ts'
@@ -9,7 +10,9 @@ const OLDEST = 'redis-7.0'
 
 describeServers('a server that takes the place of an older one', (name) => {
   const way = clients[name.length % clients.length] ?? 'ioredis'
-  it(`finds everybody where they stood, and serves them by what it knows, through ${way}`, async () => {
+  it(`finds everybody where they stood, and serves them by what it knows, through ${way}`, {
+    tags: ['redis-7.0'],
+  }, async () => {
     const old = await startServer({ server: OLDEST })
     const ends: Opened[] = []
     const opened = async (): Promise<Opened> => {

@@ -1,3 +1,4 @@
+// @module-tag redis
 import { connect } from 'holdfast'
 import { startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'

@@ -25,7 +25,7 @@ it('knows a process that has ended', async () => {
   expect(hasEnded({ ...own, pid: await endedPid() }, own)).toBe(true)
 })
 
-it.runIf(process.platform === 'linux')('knows a number that is used again', () => {
+it('knows a number that is used again', { tags: ['linux'] }, () => {
   expect(hasEnded({ ...own, started: '1' }, own)).toBe(true)
 })
 

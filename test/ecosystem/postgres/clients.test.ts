@@ -1,3 +1,4 @@
+// @module-tag ecosystem
 import { PGlite } from '@electric-sql/pglite'
 import { sql as text } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
@@ -12,8 +13,6 @@ import { DataSource } from 'typeorm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { exercises } from '../../support/matrix.ts'
 import {
-  pgBouncerIsHere,
-  postgresIsHere,
   type RunningPgBouncer,
   type RunningPostgres,
   startPgBouncer,
@@ -143,9 +142,9 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
   },
 }
 
-const isHere = (await postgresIsHere()) && (await pgBouncerIsHere())
-
-describe.skipIf(!isHere)('PostgreSQL through the client of a program', () => {
+describe('PostgreSQL through the client of a program', {
+  tags: ['postgresql', 'pgbouncer'],
+}, () => {
   let server: RunningPostgres
   let pooler: RunningPgBouncer
   beforeAll(async () => {

@@ -8,7 +8,7 @@ import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { exercises } from '../../support/matrix.ts'
-import { postgresIsHere, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 
 const run = promisify(execFile)
 
@@ -29,7 +29,7 @@ const packages = [
   'pg-promise@12.7.1',
 ]
 
-describe.skipIf(!(await postgresIsHere()))('PostgreSQL through a client installed for it', () => {
+describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let folder: string
   beforeAll(async () => {

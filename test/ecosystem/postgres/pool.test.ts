@@ -1,3 +1,4 @@
+// @module-tag ecosystem
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { connect, createHoldfast } from 'holdfast'
 import { postgres } from 'holdfast/postgres'
@@ -6,12 +7,11 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { DataSource } from 'typeorm'
 import { describe, expect, it } from 'vitest'
-import { freshName } from '../../src/testing/contract/world.ts'
-import { postgresIsHere } from '../support/postgres.ts'
-import { until } from '../support/until.ts'
-import { databases } from './databases.ts'
+import { freshName } from '../../../src/testing/contract/world.ts'
+import { databases } from '../../postgres/databases.ts'
+import { until } from '../../support/until.ts'
 
-describe.skipIf(!(await postgresIsHere()))('the pool of a program', () => {
+describe('the pool of a program', { tags: ['postgresql'] }, () => {
   const here = databases()
   const { database } = here
 

@@ -1,3 +1,4 @@
+// @module-tag ecosystem
 import { execFile } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
@@ -8,7 +9,7 @@ import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { expect, it } from 'vitest'
 import { exercises } from '../../support/matrix.ts'
-import { postgresIsHere, startPostgres } from '../../support/postgres.ts'
+import { startPostgres } from '../../support/postgres.ts'
 
 const run = promisify(execFile)
 const VERSION = '7.10.1'
@@ -41,43 +42,42 @@ interface Prisma {
   $disconnect(): Promise<void>
 }
 
-it.skipIf(!(await postgresIsHere()))(
-  'serves every kind of lock and guards a transaction: Prisma',
-  { timeout: 400_000 },
-  async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'holdfast-prisma-'))
-    await using server = await startPostgres()
-    try {
-      for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text)
-      const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', ...packages]
-      await run('npm', install, { cwd: folder })
-      await run(join(folder, 'node_modules/.bin/prisma'), ['generate'], { cwd: folder })
-      const load = createRequire(join(folder, 'any.js'))
-      const { PrismaClient } = load('./generated') as { PrismaClient: new (o: object) => Prisma }
-      const { PrismaPg } = load('@prisma/adapter-pg') as { PrismaPg: new (o: object) => object }
-      const adapter = new PrismaPg({ connectionString: server.url })
-      const prisma = new PrismaClient({ adapter })
-      const client = prisma as PostgresClient
-      const holdfasts = [1, 2].map(() => createHoldfast({ engine: postgres(client) }))
-      const [a, b] = holdfasts
-      if (a === undefined || b === undefined) return
-      for (const [kind, exercise] of exercises) await exercise(a, b, kind)
-      const mutex = a.mutex('stock')
-      const lease = await mutex.acquire()
-      await prisma.$transaction(async (transaction) => {
-        await guard(lease, transaction as PostgresClient)
-        await lease.release()
-        expect(await mutex.tryAcquire()).toBeNull()
-      })
-      const next = await mutex.acquire({ timeoutMs: 5000 })
-      await b.forceRelease(mutex.name)
-      const late = prisma.$transaction((transaction) => guard(next, transaction as PostgresClient))
-      await expect(late).rejects.toBeInstanceOf(LeaseLostError)
-      await expect(guard(await mutex.acquire(), client)).rejects.toThrow(/must be a transaction/)
-      for (const holdfast of holdfasts) await holdfast.close()
-      await prisma.$disconnect()
-    } finally {
-      await rm(folder, { recursive: true, force: true })
-    }
-  },
-)
+it('serves every kind of lock and guards a transaction: Prisma', {
+  tags: ['postgresql'],
+  timeout: 400_000,
+}, async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'holdfast-prisma-'))
+  await using server = await startPostgres()
+  try {
+    for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text)
+    const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', ...packages]
+    await run('npm', install, { cwd: folder })
+    await run(join(folder, 'node_modules/.bin/prisma'), ['generate'], { cwd: folder })
+    const load = createRequire(join(folder, 'any.js'))
+    const { PrismaClient } = load('./generated') as { PrismaClient: new (o: object) => Prisma }
+    const { PrismaPg } = load('@prisma/adapter-pg') as { PrismaPg: new (o: object) => object }
+    const adapter = new PrismaPg({ connectionString: server.url })
+    const prisma = new PrismaClient({ adapter })
+    const client = prisma as PostgresClient
+    const holdfasts = [1, 2].map(() => createHoldfast({ engine: postgres(client) }))
+    const [a, b] = holdfasts
+    if (a === undefined || b === undefined) return
+    for (const [kind, exercise] of exercises) await exercise(a, b, kind)
+    const mutex = a.mutex('stock')
+    const lease = await mutex.acquire()
+    await prisma.$transaction(async (transaction) => {
+      await guard(lease, transaction as PostgresClient)
+      await lease.release()
+      expect(await mutex.tryAcquire()).toBeNull()
+    })
+    const next = await mutex.acquire({ timeoutMs: 5000 })
+    await b.forceRelease(mutex.name)
+    const late = prisma.$transaction((transaction) => guard(next, transaction as PostgresClient))
+    await expect(late).rejects.toBeInstanceOf(LeaseLostError)
+    await expect(guard(await mutex.acquire(), client)).rejects.toThrow(/must be a transaction/)
+    for (const holdfast of holdfasts) await holdfast.close()
+    await prisma.$disconnect()
+  } finally {
+    await rm(folder, { recursive: true, force: true })
+  }
+})

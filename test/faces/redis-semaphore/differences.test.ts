@@ -1,3 +1,4 @@
+// @module-tag redis
 import * as door from 'holdfast/redis-semaphore'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag redis
 import * as door from 'holdfast/redlock'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'

@@ -1,0 +1,28 @@
+/** Installs the repository's side packages on demand, so that `npm ci` in the root stays small. */
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { copyFile, readFile } from 'node:fs/promises'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+
+const root = fileURLToPath(new URL('..', import.meta.url))
+
+/** @type {typeof import('./packages.d.mts').installPackage} */
+export async function installPackage(folder, onInstall) {
+  const cwd = join(root, folder)
+  const wanted = join(cwd, 'package-lock.json')
+  const installed = join(cwd, 'node_modules/.installed-lock.json')
+  if (existsSync(installed) && (await readFile(installed)).equals(await readFile(wanted))) return
+  onInstall?.()
+  const args = ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
+  await promisify(execFile)('npm', args, { cwd })
+  await copyFile(wanted, installed)
+}
+
+/** @type {typeof import('./packages.d.mts').requireFrom} */
+export async function requireFrom(folder, name) {
+  await installPackage(folder, () => console.error(`Installing the dependencies of ${folder}`))
+  return createRequire(join(root, folder, 'package.json'))(name)
+}

@@ -1,0 +1,74 @@
+import type { TestProject } from 'vitest/node'
+import { build } from '../demo/run.ts'
+import { compiledLibrary } from '../support/workers.ts'
+import { REQUIREMENTS } from './requirements.ts'
+import { tagsIn } from './tags.ts'
+
+/**
+ * Prepares what the selected test files declare, outside every test's timeout. The tag of an
+ * unavailable requirement is marked as skipped, with the reason and the remedy for the reporter.
+ */
+export default async function setup({ vitest }: TestProject): Promise<void> {
+  const wanted = new Set<string>()
+  let needsBuild = false
+  for (const file of vitest.state.getPaths()) {
+    const tags = tagsIn(file)
+    for (const { project } of vitest.getModuleSpecifications(file)) {
+      if (tags.includes('redis')) tags.push(...project.getProvidedContext().servers)
+      needsBuild ||= project.name !== 'unit' && project.name !== 'types'
+    }
+    for (const tag of tags) wanted.add(tag)
+  }
+
+  const requirements = Object.entries(REQUIREMENTS).filter(([name]) => wanted.has(name))
+  if (requirements.length > 0) {
+    console.log(`setup  preparing ${requirements.map(([name]) => name).join(', ')}`)
+  }
+  const available = new Map<string, string | void>()
+  const prepared = requirements.map(async ([name, { prepare, remedy, isPlatform }]) => {
+    try {
+      available.set(name, await step(name, prepare))
+    } catch (error) {
+      console.log(`setup  ${name} is unavailable`)
+      const description = `${(error as Error).message}\nTo run them: ${remedy}`
+      for (const tag of vitest.projects.flatMap(({ config }) => config.tags)) {
+        if (tag.name === name) Object.assign(tag, { skip: true, description })
+      }
+      if (process.env['CI'] && !isPlatform) process.exitCode = 1
+    }
+  })
+  await Promise.all([...prepared, ...(needsBuild ? [step('build', buildOnce)] : [])])
+  omitDefaultVersion(vitest.projects, available)
+}
+
+/** The integration project covers the default Redis, so the version matrix does not repeat it. */
+function omitDefaultVersion(
+  projects: readonly TestProject[],
+  versions: ReadonlyMap<string, string | void>,
+): void {
+  for (const project of projects.filter(({ name }) => name.startsWith('versions:'))) {
+    const { servers } = project.getProvidedContext()
+    const isDefault = (name: string): boolean =>
+      versions.has(name) && versions.get(name) === versions.get('redis')
+    project.provide(
+      'servers',
+      servers.filter((name) => !isDefault(name)),
+    )
+  }
+}
+
+async function buildOnce(): Promise<void> {
+  await build()
+  process.env['HOLDFAST_TEST_LIBRARY'] = await compiledLibrary()
+}
+
+async function step(
+  name: string,
+  work: () => Promise<string | void> | void,
+): Promise<string | void> {
+  const startedAt = performance.now()
+  const version = await work()
+  const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)
+  console.log(`setup  ${version ? `${name} ${version}` : name} is ready (${seconds} s)`)
+  return version
+}

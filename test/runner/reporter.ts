@@ -1,0 +1,55 @@
+import { appendFileSync } from 'node:fs'
+import {
+  DefaultReporter,
+  type SerializedError,
+  type TestCase,
+  type TestModule,
+  type TestRunEndReason,
+} from 'vitest/node'
+
+/** Vitest's report with one line per file, followed by the tests that did not run and why. */
+export class Reporter extends DefaultReporter {
+  protected override printTestCase(): void {}
+
+  protected override printTestSuite(): void {}
+
+  override onTestRunEnd(
+    modules: readonly TestModule[],
+    errors: readonly SerializedError[],
+    reason: TestRunEndReason,
+  ): void {
+    super.onTestRunEnd(modules, errors, reason)
+    const tests = (state: 'passed' | 'failed' | 'skipped'): TestCase[] =>
+      modules.flatMap((module) => [...module.children.allTests(state)])
+    for (const line of notRun(tests('skipped'))) this.log(line)
+
+    // .ci/run adds up the counts of both tiers.
+    const file = process.env['HOLDFAST_TEST_COUNTS']
+    const counts = [tests('passed'), tests('failed'), tests('skipped')].map(({ length }) => length)
+    if (file) appendFileSync(file, `${counts.join(' ')}\n`)
+  }
+}
+
+function notRun(skipped: readonly TestCase[]): string[] {
+  const byReason = new Map<string, Map<string, number>>()
+  for (const test of skipped) {
+    for (const reason of reasonsFor(test)) {
+      const files = byReason.get(reason) ?? new Map<string, number>()
+      const file = test.module.relativeModuleId
+      byReason.set(reason, files.set(file, (files.get(file) ?? 0) + 1))
+    }
+  }
+  return [...byReason].flatMap(([reason, files]) => [
+    `NOT RUN: ${reason}`,
+    ...[...files].map(([file, count]) => `  ${file} (${count})`).sort(),
+    '',
+  ])
+}
+
+function reasonsFor(test: TestCase): string[] {
+  const result = test.result()
+  if (result.state === 'skipped' && result.note) return [result.note]
+  return test.project.config.tags
+    .filter(({ name, skip }) => skip && test.tags.includes(name))
+    .map(({ name, description }) => `tests tagged "${name}": ${description}`)
+}

@@ -1,0 +1,101 @@
+import { spawnSync } from 'node:child_process'
+import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
+import { installPackage } from '../../scripts/packages.mjs'
+import { obtainPrometheus } from '../../scripts/prometheus.mjs'
+import { type ObtainableName, obtain } from '../../scripts/servers.mjs'
+import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
+import { isInstalled, unpacked } from '../support/unpacked.ts'
+
+/** Something that tests need from the machine. A test declares it with the tag of the same name. */
+export interface Requirement {
+  /** Finds or downloads it and may return its version. Throws if it is unavailable. */
+  readonly prepare: () => Promise<string | void> | void
+  /** How to get it: a command if there is one. */
+  readonly remedy: string
+  /** It cannot be installed, so its absence is reported but does not fail CI. */
+  readonly isPlatform?: true
+}
+
+function install(apt: string, brew = apt): string {
+  return process.platform === 'darwin' ? `brew install ${brew}` : `sudo apt-get install ${apt}`
+}
+
+function conda(spec: string): string {
+  return `micromamba install -c conda-forge ${spec}`
+}
+
+function server(name: ObtainableName, remedy: string): Requirement {
+  return { prepare: async () => (await obtain(name)).version, remedy }
+}
+
+function program(name: string, remedy = install(name)): Requirement {
+  return { prepare: () => demand(isInstalled(name), `${name} is not on PATH`), remedy }
+}
+
+function shell(name: 'zsh' | 'fish'): Requirement {
+  return {
+    prepare() {
+      if (isInstalled(name)) return
+      // An unpacked shell has to be mounted over /usr.
+      demand(isPrivileged(), `${name} is not on PATH`)
+      unpacked(name)
+    },
+    remedy: install(name),
+  }
+}
+
+function packages(folder: string): Requirement {
+  return { prepare: () => installPackage(folder), remedy: `npm ci --prefix ${folder}` }
+}
+
+/** Root in an unprivileged container can neither mount nor create namespaces. */
+function isPrivileged(): boolean {
+  const args = ['--mount', '--pid', '--fork', 'true']
+  return process.getuid?.() === 0 && spawnSync('unshare', args).status === 0
+}
+
+function demand(condition: boolean, problem: string): void {
+  if (!condition) throw new Error(problem)
+}
+
+export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
+  redis: server('redis', install('redis-server', 'redis')),
+  'redis-7.0': server('redis-7.0', conda('redis-server=7')),
+  'redis-8': server('redis-8', conda('redis-server=8')),
+  'valkey-8': server('valkey-8', conda('valkey-server=8')),
+  'valkey-9': server('valkey-9', conda('valkey-server=9')),
+  postgresql: server('postgresql', install('postgresql')),
+  'postgresql-18': server('postgresql-18', conda('postgresql=18')),
+  pgbouncer: server('pgbouncer', install('pgbouncer')),
+  'python3-redis': server('python3-redis', 'python3 -m pip install redis'),
+  prometheus: {
+    prepare: async () => void (await obtainPrometheus()),
+    remedy: install('prometheus'),
+  },
+  runtimes: {
+    async prepare() {
+      await Promise.all([...NODE_VERSIONS.map(obtainNode), ...OTHER_RUNTIMES.map(obtainRuntime)])
+    },
+    remedy: 'node scripts/nodes.mjs <version | bun | deno>',
+  },
+  cc: program('cc', install('gcc')),
+  make: program('make'),
+  openssl: program('openssl'),
+  zsh: shell('zsh'),
+  fish: shell('fish'),
+  cron: { prepare: () => void unpacked('cron'), remedy: 'sudo apt-get update' },
+  ecosystem: packages('test/ecosystem'),
+  'older-drivers': packages('test/ecosystem/older-drivers'),
+  'bench-tools': packages('bench'),
+  'doc-tools': packages('docs/reference'),
+  linux: {
+    prepare: () => demand(process.platform === 'linux', 'needs /proc and util-linux'),
+    remedy: 'run the tests on Linux',
+    isPlatform: true,
+  },
+  root: {
+    prepare: () => demand(isPrivileged(), 'this user cannot mount or create namespaces'),
+    remedy: 'run the tests as root on Linux',
+    isPlatform: true,
+  },
+}

@@ -1,0 +1,111 @@
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { globSync } from 'tinyglobby'
+import { type ServerName, serverNames } from '../../scripts/servers.mjs'
+
+const root = fileURLToPath(new URL('../../', import.meta.url))
+
+/** Tests that need no server, most of them on the simulated clock. */
+const UNIT = [
+  'src/**/*.test.ts',
+  'test/*.test.ts',
+  'test/{simulation,quorum/simulated}/*.test.ts',
+  'test/model/!(redis|sqlite|postgres).test.ts',
+  'test/{contract,web-locks}/*memory.test.ts',
+  'test/chaos/judge.test.ts',
+]
+
+/** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
+const EXTENDED = [
+  // Matrices of clients, runtimes, shells and other packages
+  'test/{ecosystem,faces,telemetry}/**',
+  'test/redis/clients-*',
+  'test/package/!(pack).test.ts',
+  'test/{web-locks/redis,web-locks/sqlite,postgres/web-locks}.test.ts',
+  'test/cli/{compile-cache,completion,container,json,look,make,operator}.test.ts',
+  'test/cli/{readers,secrets,signals,terminal,users}.test.ts',
+  'test/sqlite/{container,copies,rights}.test.ts',
+  // Exhaustive models
+  'test/model/{pause,quorum-*}.test.ts',
+  'test/simulation/{protocol,mutants}.test.ts',
+  // Topologies
+  'test/topologies/**',
+  'test/contract/{redis,postgres}-*',
+  'test/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
+  'test/cli/{replicas,switch}.test.ts',
+  // Fault injection
+  'test/chaos/**',
+  'test/cli/{loss,outages}.test.ts',
+  'test/postgres/{crash,full-disk,late}.test.ts',
+  'test/quorum/failures.test.ts',
+  'test/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
+  'test/sqlite/{loss,no-room,storm}.test.ts',
+  // Documentation and tooling
+  'test/{bench,demo,docs,examples,runner,support}/**',
+  'test/embed-lua.test.ts',
+]
+
+/** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */
+const EVERY_VERSION = [
+  'test/{contract,model}/*',
+  'test/redis/!(clients-*)',
+  'test/redis/clients-switch.test.ts',
+]
+
+/** Test files that run with the same settings. */
+export interface Group {
+  readonly name: string
+  readonly files: string[]
+  readonly servers: ServerName[]
+}
+
+/**
+ * Selects the files of the tier `main` or `extended`; without a tier, all of them. `servers` is a
+ * comma-separated list that replaces the default Redis.
+ */
+export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
+  const all = find(['{src,test}/**/*.test.ts'])
+  const [unit, extended, everyVersion] = [find(UNIT), find(EXTENDED), find(EVERY_VERSION)]
+  const selected = all.filter((file) => !tier || extended.includes(file) === (tier === 'extended'))
+  const groups: Group[] = [
+    { name: 'unit', files: selected.filter((file) => unit.includes(file)), servers: [] },
+    {
+      name: 'integration',
+      files: selected.filter((file) => !unit.includes(file)),
+      servers: parse(servers),
+    },
+  ]
+  if (tier !== 'extended') return groups
+
+  const versioned = all.filter((file) =>
+    /\bdescribe(Two)?Servers\(/.test(readFileSync(root + file, 'utf8')),
+  )
+  return [
+    ...groups,
+    {
+      name: 'versions:all',
+      files: versioned.filter((file) => everyVersion.includes(file)),
+      servers: [...serverNames],
+    },
+    {
+      name: 'versions:ends',
+      files: versioned.filter((file) => !everyVersion.includes(file)),
+      servers: ['redis-7.0', 'valkey-9'],
+    },
+  ]
+}
+
+function find(patterns: string[]): string[] {
+  return globSync(patterns, { cwd: root, ignore: ['**/node_modules/**'] })
+}
+
+function parse(list: string): ServerName[] {
+  const known: ServerName[] = ['redis', ...serverNames]
+  return list.split(',').map((name) => {
+    const server = known.find((one) => one === name.trim())
+    if (server) return server
+    throw new TypeError(
+      `Unknown server "${name}" in HOLDFAST_TEST_SERVERS. Use ${known.join(', ')}.`,
+    )
+  })
+}

@@ -1,0 +1,153 @@
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect } from 'vitest'
+import { cleanEnvironment, doors, root, run } from './packed.ts'
+
+/** Every TypeScript block of the README, in both languages, is a module of its own. */
+function readmeExamples(): string[] {
+  return ['README.md', 'README.zh-CN.md'].flatMap((name) => {
+    const readme = readFileSync(join(root, name), 'utf8').replaceAll('\r\n', '\n')
+    return [...readme.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? '')
+  })
+}
+
+function link(folder: string, target: string, name: string): void {
+  const path = join(folder, 'consumer/node_modules', name)
+  mkdirSync(dirname(path), { recursive: true })
+  symlinkSync(target, path, 'dir')
+}
+
+/** A project that uses the package as the README shows, with the clients a user may have. */
+export function writeConsumer(folder: string, alone: string): void {
+  const consumer = join(folder, 'consumer')
+  mkdirSync(consumer)
+  writeFileSync(join(consumer, 'package.json'), '{ "type": "module" }\n')
+  // A copy: its types look for the optional peers from where they lie.
+  cpSync(join(alone, 'node_modules/holdfast'), join(consumer, 'node_modules/holdfast'), {
+    recursive: true,
+  })
+  for (const name of ['ioredis', 'redis', '@types/node', '@opentelemetry/api'])
+    link(folder, join(root, 'node_modules', name), name)
+  readmeExamples().forEach((code, index) => {
+    writeFileSync(join(consumer, `example-${index + 1}.ts`), `${code}export {}\n`)
+  })
+  const imports = doors.map((door, index) => `import * as door${index} from '${door}'`)
+  const uses = doors.map((_, index) => `door${index}`)
+  writeFileSync(
+    join(consumer, 'doors.ts'),
+    `${imports.join('\n')}\nexport const doors: object[] = [${uses.join(', ')}]\n`,
+  )
+  const modern = { target: 'es2022', lib: ['es2023', 'esnext.disposable'], types: ['node'] }
+  const common = { ...modern, strict: true, pretty: false }
+  // What a project has that never heard of ES modules, as strict as it can be.
+  const commonjs = {
+    ...common,
+    module: 'commonjs',
+    moduleResolution: 'node10',
+    skipLibCheck: false,
+    exactOptionalPropertyTypes: true,
+    esModuleInterop: true,
+  }
+  const settings = {
+    nodenext: { ...common, module: 'nodenext', skipLibCheck: false, noEmit: true },
+    bundler: { ...common, module: 'esnext', moduleResolution: 'bundler', noEmit: true },
+    commonjs,
+    // What newer compilers know instead of `node10`.
+    'commonjs-bundler': { ...commonjs, moduleResolution: 'bundler' },
+  }
+  writeTypelessConsumer(folder, common)
+  for (const [name, compilerOptions] of Object.entries(settings)) {
+    const include = [name.startsWith('commonjs') ? 'commonjs/*.ts' : '*.ts']
+    writeFileSync(join(consumer, `${name}.json`), JSON.stringify({ compilerOptions, include }))
+  }
+  mkdirSync(join(consumer, 'commonjs'))
+  writeFileSync(join(consumer, 'commonjs/package.json'), '{}\n')
+  writeFileSync(join(consumer, 'commonjs/use.ts'), commonjsCode)
+  writeDomConsumer(folder)
+}
+
+/** A project as compilers begin it: with the types of the platform, and without those of Node. */
+function writeTypelessConsumer(folder: string, common: object): void {
+  const consumer = join(folder, 'consumer')
+  mkdirSync(join(consumer, 'typeless'))
+  const [first = ''] = readmeExamples()
+  writeFileSync(join(consumer, 'typeless/first.ts'), first)
+  // This one is an EventEmitter, as that of redlock is.
+  const without = doors.filter((door) => door !== 'holdfast/redlock')
+  const lines = without.map((door, index) => `export * as door${index} from '${door}'\n`)
+  writeFileSync(join(consumer, 'typeless/doors.ts'), lines.join(''))
+  const lib = ['es2023', 'esnext.disposable', 'dom']
+  const own = { module: 'nodenext', skipLibCheck: false, noEmit: true, types: [], lib }
+  const settings = { compilerOptions: { ...common, ...own }, include: ['typeless/*.ts'] }
+  writeFileSync(join(consumer, 'typeless.json'), JSON.stringify(settings))
+}
+
+/** Every door by its types, and by what CommonJS makes of its imports. */
+const commonjsCode = `
+${doors.map((door, index) => `import * as door${index} from '${door}'`).join('\n')}
+import { connect, type Holdfast, HoldfastError } from 'holdfast'
+import { memory } from 'holdfast/memory'
+import Redlock from 'holdfast/redlock'
+
+export const doors: object[] = [${doors.map((_, index) => `door${index}`).join(', ')}]
+
+async function use(holdfast: Holdfast): Promise<string> {
+  const held: boolean = await holdfast.mutex('m').run((lease) => lease.held, { timeoutMs: 5 })
+  await holdfast.close()
+  const refused: unknown = await connect('nobody:').catch((error: unknown) => error)
+  return [held, refused instanceof HoldfastError, memory().name, typeof Redlock].join()
+}
+void connect('memory:').then(use).then(console.log)
+`
+
+/** Code that was written for `navigator.locks`, with the types of the platform. */
+const domCode = `
+import { memory } from 'holdfast/memory'
+import { createHoldfast } from 'holdfast'
+import { webLocks } from 'holdfast/web-locks'
+
+const ours = webLocks(createHoldfast({ engine: memory() }))
+export const locks: LockManager = ours
+const options: LockOptions = { mode: 'shared', signal: new AbortController().signal }
+const callback = async (lock: Lock | null): Promise<number> => lock?.name.length ?? 0
+export const result = locks.request('a', options, callback)
+export const same: Promise<number> = ours.request('a', options, callback)
+export const short: Promise<string> = ours.request('a', (lock) => lock?.mode ?? 'none')
+export const state: Promise<LockManagerSnapshot> = ours.query()
+export const pass: typeof navigator.locks.query = () => ours.query()
+`
+
+function writeDomConsumer(folder: string): void {
+  const consumer = join(folder, 'consumer')
+  mkdirSync(join(consumer, 'dom'))
+  writeFileSync(join(consumer, 'dom/web-locks.ts'), domCode)
+  const settings = JSON.parse(readFileSync(join(consumer, 'bundler.json'), 'utf8')) as {
+    compilerOptions: { lib: string[] }
+  }
+  settings.compilerOptions.lib.push('dom')
+  writeFileSync(join(consumer, 'dom.json'), JSON.stringify({ ...settings, include: ['dom/*.ts'] }))
+}
+
+/** What the compiler complains about in the examples or in this package, not in others' types. */
+export function complaints(folder: string, compiler: string, project: string): string[] {
+  const { stdout, stderr, error } = spawnSync(
+    process.execPath,
+    [join(compiler, 'bin/tsc'), '-p', `${project}.json`],
+    { cwd: join(folder, 'consumer'), encoding: 'utf8', env: cleanEnvironment() },
+  )
+  if (error) throw error
+  if (stderr.trim() !== '') return [stderr]
+  return stdout.split('\n').filter((line) => {
+    const file = /^(?<file>.+?)\(\d+,\d+\): error/.exec(line)?.groups?.['file']
+    if (file === undefined) return line.startsWith('error')
+    return !/node_modules\/(?!holdfast\/)/.test(file)
+  })
+}
+
+export function expectCommonjsToRun(folder: string, compiler: string, project: string): void {
+  expect(complaints(folder, compiler, project)).toEqual([])
+  const file = join(folder, 'consumer/commonjs/use.js')
+  expect(run(process.execPath, [file], folder)).toBe('true,true,memory,function\n')
+  rmSync(file)
+}

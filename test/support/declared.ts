@@ -1,0 +1,16 @@
+import { type ObtainableName, obtain, type ServerBinary } from '../../scripts/servers.mjs'
+
+let declared: readonly string[] | undefined
+
+/** Limits this process to the servers that were prepared for its test file. */
+export function restrictServersTo(names: readonly string[]): void {
+  declared = names
+}
+
+/** Finds a server. An undeclared one is refused, so a warm cache cannot hide a missing tag. */
+export async function declaredServer(name: ObtainableName): Promise<ServerBinary> {
+  if (declared !== undefined && !declared.includes(name)) {
+    throw new Error(`This test starts ${name} without declaring it. Add the tag "${name}".`)
+  }
+  return await obtain(name)
+}
