@@ -32,6 +32,7 @@ const projects = groupsOf(tier, process.env['HOLDFAST_TEST_SERVERS'] || undefine
       include: files,
       provide: { servers },
       tags,
+      ...(name === 'serial' && { maxWorkers: 1, maxConcurrency: 4, sequence: { groupOrder: 1 } }),
       execArgv: ['--no-warnings'],
       setupFiles: ['test/runner/file-setup.ts'],
       // These only end a test that hangs. A slow machine must not reach them.

@@ -12,13 +12,7 @@ import { promisify } from 'node:util'
  * @property {string[]} sources
  * @property {(major: number) => boolean} accepts
  */
-/**
- * @typedef {object} Archive
- * @property {'debian' | 'ubuntu'} distribution
- * @property {string} codename this machine's release
- * @property {string} uri
- * @property {string | undefined} keyring
- */
+/** @typedef {import('./servers-debian.d.mts').Archive} Archive */
 /** @typedef {{ name: string, version: string, sha256: string, depends: string[] }} Package */
 /**
  * @typedef {object} Apt
@@ -218,7 +212,7 @@ function aptOptions(folder) {
  * @returns {Package}
  */
 function packageFrom(fields, python) {
-  const needed = python ? /^python3-/ : /^(lib|lua-)/
+  const needed = python ? /^python3-/ : /^(z?lib|lua-)/
   const depends = [fields.get('pre-depends'), fields.get('depends')]
     .join(',')
     .split(',')

@@ -61,14 +61,15 @@ const CATALOGUE = {
     sources: ['host', 'trixie'],
     accepts: (major) => major >= 4,
   },
+  // Not from conda-forge: that build does not start once its folder is moved.
   postgresql: {
     program: 'postgres',
-    sources: ['host', 'conda:postgresql'],
+    sources: ['host'],
     accepts: (major) => major >= 13,
   },
   'postgresql-18': {
     program: 'postgres',
-    sources: ['sid', 'forky', 'host', 'conda:postgresql=18'],
+    sources: ['sid', 'forky', 'host'],
     accepts: (major) => major >= 18,
   },
   pgbouncer: {

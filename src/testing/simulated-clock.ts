@@ -68,7 +68,8 @@ export class SimulatedClock implements Clock {
       next.action()
       await settled()
     }
-    this.#nowMs = untilMs
+    // An overlapping call may already have advanced further.
+    this.#nowMs = Math.max(this.#nowMs, untilMs)
   }
 
   /** How many alarms fire after this one: its index, where it is set. */

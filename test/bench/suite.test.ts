@@ -47,7 +47,8 @@ describe('the benchmarks', { tags: ['redis-7.0'] }, () => {
     expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining('waiters-1000') })
     expect(out).toMatch(/^pairs: Take and release/m)
     expect(out).toMatch(/^reached {2}holdfast, ioredis, commands: exactly 2, got 2$/m)
-    expect(out).toMatch(/^local queue \+ raw +[\d.,]+ +2 +1,000/m)
+    // A slow run adds a few periodic commands to the 2,000.
+    expect(out).toMatch(/^local queue \+ raw +[\d.,]+ +2(\.00\d)? +1,000/m)
     expect(out).toMatch(/^ {2}(server on core \d+, clients on [\d,]+|cores shared)$/m)
 
     const files = ['pairs.json', 'pairs.svg', 'waiters-1000.json', 'waiters-1000.svg']

@@ -2,7 +2,7 @@ import type { ServerName } from '../support/servers.ts'
 import type { GroundSpec } from './ground.ts'
 import type { Scenario } from './scenario.ts'
 
-/** What `npm test` runs of the laboratory: every fault a few times. */
+/** What `npm run test:all` runs of the laboratory: every fault a few times. */
 export const selection: readonly {
   readonly name: string
   readonly on: GroundSpec['on']

@@ -89,7 +89,7 @@ describe('examples/fencing refuse the write of a holder that was stopped beyond 
   })
 
   it.concurrent('in a row of PostgreSQL', async () => {
-    const lines = await pauseFirst('postgres-row.mjs', `${server.url}/3`, `${postgres?.url}`)
+    const lines = await pauseFirst('postgres-row.mjs', `${server.url}/3`, postgres.url)
     expectRefusal(lines, 'HOLDFAST_LEASE_LOST')
   })
 })

@@ -62,7 +62,7 @@ it('serves every runtime, beside all others', async () => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [program = '', ...options] = next
       const args = [...options, join(folder, 'runtime.mjs'), folder, ...urls]
-      const ended = promisify(execFile)(program, args, { cwd: folder, env, timeout: 60_000 })
+      const ended = promisify(execFile)(program, args, { cwd: folder, env, timeout: 180_000 })
       told.push(await ended.then(({ stdout }) => stdout, String))
     }
   }
@@ -73,7 +73,7 @@ it('serves every runtime, beside all others', async () => {
     const count = Number(readFileSync(join(folder, `count-${engine}`), 'utf8'))
     expect(count, `updates under a lock on ${engine}`).toBe(turns * programs.length)
   }
-}, 120_000)
+}, 600_000)
 
 describe.skipIf(process.platform === 'win32')('a machine with Bun alone', () => {
   const home = join(folder, 'bun-alone')

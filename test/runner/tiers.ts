@@ -45,6 +45,12 @@ const EXTENDED = [
   'test/embed-lua.test.ts',
 ]
 
+/** Files that load or time many processes. They run last and one at a time. */
+const SERIAL = [
+  'test/chaos/!(judge).test.ts',
+  'test/{bench/suite,cli/loss,demo/scenes,docs/schedule,package/runtimes,sqlite/storm}.test.ts',
+]
+
 /** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */
 const EVERY_VERSION = [
   'test/{contract,model}/*',
@@ -66,12 +72,18 @@ export interface Group {
 export function groupsOf(tier: string | undefined, servers = 'redis'): Group[] {
   const all = find(['{src,test}/**/*.test.ts'])
   const [unit, extended, everyVersion] = [find(UNIT), find(EXTENDED), find(EVERY_VERSION)]
+  const serial = find(SERIAL)
   const selected = all.filter((file) => !tier || extended.includes(file) === (tier === 'extended'))
   const groups: Group[] = [
     { name: 'unit', files: selected.filter((file) => unit.includes(file)), servers: [] },
     {
       name: 'integration',
-      files: selected.filter((file) => !unit.includes(file)),
+      files: selected.filter((file) => !unit.includes(file) && !serial.includes(file)),
+      servers: parse(servers),
+    },
+    {
+      name: 'serial',
+      files: selected.filter((file) => serial.includes(file)),
       servers: parse(servers),
     },
   ]

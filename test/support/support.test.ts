@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { createConnection, createServer } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtain } from '../../scripts/servers.mjs'
 import { type Proxy, startProxy } from './proxy.ts'
@@ -267,12 +268,15 @@ describe('the proxy', () => {
   })
 
   it('delays each side by at least what was asked, without adding up', async () => {
-    proxy.delay({ requestMs: 60, replyMs: 60, match: 'ping' })
-    const started = performance.now()
-    await Promise.all(Array.from({ length: 20 }, () => client.call('ping')))
-    const took = performance.now() - started
-    expect(took).toBeGreaterThanOrEqual(119)
-    expect(took).toBeLessThan(1000)
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      proxy.delay({ requestMs: 60 * scale, replyMs: 60 * scale, match: 'ping' })
+      const inTime = openWindow(1000 * scale)
+      const started = performance.now()
+      await Promise.all(Array.from({ length: 20 }, () => client.call('ping')))
+      const took = performance.now() - started
+      expect(took).toBeGreaterThanOrEqual(120 * scale - 1)
+      await inTime(() => expect(took).toBeLessThan(1000 * scale))
+    })
   })
 
   it('holds requests in a black hole and delivers them late', async () => {

@@ -1,0 +1,82 @@
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { afterAll, describe, expect, it } from 'vitest'
+import { systemArchive } from '../../scripts/servers-debian.mjs'
+import { declaredServer } from '../support/declared.ts'
+import { root, run } from '../support/packed.ts'
+import { groupsOf } from './tiers.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }))
+
+it('puts every test file into exactly one tier', () => {
+  const files = [...groupsOf('main'), ...groupsOf('extended')]
+    .filter(({ name }) => !name.startsWith('versions:'))
+    .flatMap((group) => group.files)
+  const listed = run('git', ['ls-files', '-co', '--exclude-standard', '*.test.ts'], root)
+  expect(files.sort()).toEqual(listed.trim().split('\n').sort())
+})
+
+it('refuses a server that the test file did not declare', async () => {
+  await expect(declaredServer('postgresql')).rejects.toThrow('Add the tag "postgresql"')
+})
+
+it.each([
+  ['passes locally', {}, 0],
+  ['fails in CI', { CI: 'true' }, 1],
+])('names the suites of a missing server and %s', (_, variables, status) => {
+  // With an empty PATH there is neither a server nor a package manager to download one.
+  const env = { PATH: folder, HOLDFAST_SERVERS_DIR: folder, NO_COLOR: '1', ...variables }
+  const args = ['node_modules/vitest/vitest.mjs', 'run', 'test/quorum/matrix.test.ts']
+  const result = spawnSync(process.execPath, args, { cwd: root, env, encoding: 'utf8' })
+  expect(result.stdout).toMatch(
+    /NOT RUN: tests tagged "redis".*\nTo run them: .*install redis.*\n {2}test\/quorum\/matrix/,
+  )
+  expect(result.status).toBe(status)
+})
+
+describe('the package archive', () => {
+  function archiveOf(files: Record<string, string>) {
+    const system = mkdtempSync(join(folder, 'system-'))
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(system, path)), { recursive: true })
+      writeFileSync(join(system, path), text)
+    }
+    return systemArchive(system)
+  }
+
+  it('is found on Ubuntu beside a third-party repository', () => {
+    const archive = archiveOf({
+      'etc/os-release': 'VERSION_CODENAME=noble\nID=ubuntu\nID_LIKE=debian\n',
+      'etc/apt/sources.list.d/browser.list': 'deb [arch=amd64] http://other.invalid stable main\n',
+      'etc/apt/sources.list.d/ubuntu.sources': [
+        'Types: deb',
+        'URIs: http://mirror.invalid/ubuntu-ports/',
+        'Suites: noble noble-updates',
+        'Components: main universe',
+        'Signed-By: /usr/share/keyrings/ubuntu-archive-keyring.gpg',
+      ].join('\n'),
+    })
+    expect(archive).toMatchObject({
+      distribution: 'ubuntu',
+      codename: 'noble',
+      uri: 'http://mirror.invalid/ubuntu-ports/',
+    })
+  })
+
+  it("uses the distribution's keyring for a one-line source", () => {
+    const { keyring } = archiveOf({
+      'etc/os-release': 'VERSION_CODENAME=jammy\nID=ubuntu\n',
+      'etc/apt/sources.list': '# comment\ndeb http://mirror.invalid/ubuntu/ jammy main\n',
+      'usr/share/keyrings/ubuntu-archive-keyring.gpg': '',
+    })
+    expect(keyring).toMatch(/ubuntu-archive-keyring\.gpg$/)
+  })
+
+  it('is not looked for on other distributions', () => {
+    expect(() => archiveOf({ 'etc/os-release': 'ID=fedora\n' })).toThrow('needs Debian or Ubuntu')
+  })
+})
