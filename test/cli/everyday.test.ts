@@ -85,7 +85,10 @@ describe('a warning about the settings of a server', () => {
     }
     expect(await run('-q')).toBe('')
     desk.url = `${desk.url}/0`
-    expect(await run()).toMatch(/^holdfast: warning: .*allkeys-lru.*\n$/)
+    const warned = desk.holdfast(['run', 'x', '-c', 'read _'])
+    await until(() => warned.err !== '', { what: 'the warning' })
+    warned.type('\n')
+    expect((await warned.end()).err).toMatch(/^holdfast: warning: .*allkeys-lru.*\n$/)
     expect(await run()).toBe('')
   })
 })

@@ -32,7 +32,8 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
   beforeAll(async () => {
     server = await startPostgres()
     pool = new pg.Pool({ connectionString: server.url })
-    ;[a, b] = [postgres(pool), postgres(pool)]
+    const options = { commandTimeoutMs: 30_000 }
+    ;[a, b] = [postgres(pool, options), postgres(pool, options)]
     await pool.query(postgresSchema())
   })
   afterAll(async () => {

@@ -1,5 +1,6 @@
 import { connect, type Holdfast, LeaseLostError } from 'holdfast'
 import { guard, postgresSchema } from 'holdfast/postgres'
+import { withTimeWindows } from 'holdfast/testing'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { until } from '../support/until.ts'
@@ -30,10 +31,14 @@ describe('guard', { tags: ['postgresql'] }, () => {
   })
 
   it('keeps everybody out until the transaction has ended, beyond the lease', async () => {
-    const name = fresh()
-    const lease = await a.mutex(name).acquire({ ttlMs: 300, renew: false })
-    await transaction.query('BEGIN')
-    await guard(lease, transaction)
+    const lease = await withTimeWindows(async ({ scale, openWindow }) => {
+      await transaction.query('ROLLBACK; BEGIN')
+      const beforeExpiry = openWindow(300 * scale)
+      const guarded = await a.mutex(fresh()).acquire({ ttlMs: 300 * scale, renew: false })
+      await beforeExpiry(() => guard(guarded, transaction))
+      return guarded
+    })
+    const { name } = lease
     let granted = false
     const next = b
       .mutex(name)

@@ -18,7 +18,8 @@ describe.each(rows.filter(({ engine }) => engine === 'quorum').flatMap(combinati
     it('is handed over and leaves nothing behind', async () => {
       const exercise = exercises.get(primitive)
       expect(exercise).toBeDefined()
-      const [a, b] = [await open(nodes), await open(nodes)]
+      const timeouts = { nodeTimeoutMs: 10_000, commandTimeoutMs: 10_000 }
+      const [a, b] = [await open(nodes, timeouts), await open(nodes, timeouts)]
       try {
         await exercise?.(a, b, `job of ${primitive}`)
       } finally {

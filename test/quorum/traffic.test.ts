@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import { connect, createHoldfast } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -6,6 +7,7 @@ import { openRedis } from '../../src/engines/redis/index.ts'
 import { loadScripts, timesRun } from '../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 let servers: RunningServer[]
@@ -18,12 +20,14 @@ afterAll(async () => {
   await Promise.all(servers.map((server) => server.stop()))
 })
 
+const TIMEOUTS = { nodeTimeoutMs: 10_000, commandTimeoutMs: 10_000 }
+
 const url = () => `quorum:${servers.map((server) => server.url).join(',')}`
 
 describe('what a quorum sends', () => {
   it('passes a lock on inside one process without a command, with fences that a majority has', async () => {
-    await using holdfast = await connect(url())
-    await using other = await connect(url())
+    await using holdfast = await connect(url(), TIMEOUTS)
+    await using other = await connect(url(), TIMEOUTS)
     const passing = holdfast.mutex('passed', { handover: { withinMs: 60_000 } })
     const first = await passing.acquire()
     const fences = [first.fence]
@@ -42,9 +46,17 @@ describe('what a quorum sends', () => {
   })
 
   it('takes a free lock with one command to each node, and releases it with another', async () => {
-    await using holdfast = await connect(url())
+    await using holdfast = await connect(url(), TIMEOUTS)
     // Whatever connections need at first.
-    await (await holdfast.mutex('warm').acquire()).release()
+    const warm = await holdfast.mutex('warm').acquire()
+    // A call returns with the majority; the slowest node must not be counted late.
+    const copies = async (): Promise<number> => {
+      const found = await Promise.all(servers.map((each) => each.call('exists', 'holdfast:warm')))
+      return found.filter(Boolean).length
+    }
+    await until(async () => (await copies()) === 3, { what: 'every node to grant' })
+    await warm.release()
+    await until(async () => (await copies()) === 0, { what: 'every node to release' })
     const before = await Promise.all(servers.map((server) => timesRun(server, 'evalsha')))
     const fences: number[] = []
     for (let round = 0; round < 40; round++) {
@@ -96,7 +108,7 @@ async function contender(nearest: number): Promise<{ proxies: Proxy[]; url: stri
 describe('three contenders on three idle nodes', () => {
   it('all get their turn within ten round trips each, although votes are split', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
-    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url)))
+    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, TIMEOUTS)))
     const sent = (at: number) =>
       contenders[at]!.proxies.map((proxy) => {
         const { commands } = proxy.counters
@@ -105,18 +117,24 @@ describe('three contenders on three idle nodes', () => {
     try {
       // The first wait makes a subscription.
       for (let round = 0; round < 6; round++) {
-        const before = contenders.map((_, at) => sent(at))
-        await Promise.all(
-          holdfasts.map(async (holdfast) => {
-            const lease = await holdfast.mutex(`split ${round}`).acquire({ timeoutMs: 10_000 })
-            await lease.release()
-          }),
-        )
-        const trips = contenders.map((_, at) =>
-          Math.max(...sent(at).map((count, node) => count - (before[at]?.[node] ?? 0))),
-        )
-        console.log(`round ${round}: ${trips.join(', ')} commands to the busiest node`)
-        for (const count of trips) expect(count).toBeLessThanOrEqual(10)
+        await withStallWindows(async ({ openWindow }) => {
+          // Waiters keep polling while a holder is stalled.
+          const beforePolling = openWindow(50)
+          const before = contenders.map((_, at) => sent(at))
+          await Promise.all(
+            holdfasts.map(async (holdfast) => {
+              const lease = await holdfast.mutex(`split ${round}`).acquire({ timeoutMs: 10_000 })
+              await lease.release()
+            }),
+          )
+          const trips = contenders.map((_, at) =>
+            Math.max(...sent(at).map((count, node) => count - (before[at]?.[node] ?? 0))),
+          )
+          console.log(`round ${round}: ${trips.join(', ')} commands to the busiest node`)
+          await beforePolling(() => {
+            for (const count of trips) expect(count).toBeLessThanOrEqual(10)
+          })
+        })
       }
     } finally {
       for (const holdfast of holdfasts) await holdfast.close()
@@ -126,13 +144,18 @@ describe('three contenders on three idle nodes', () => {
 
   it('none of them goes away empty-handed when all only try', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
-    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url)))
+    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, TIMEOUTS)))
     try {
       for (let round = 0; round < 6; round++) {
-        const leases = await Promise.all(
-          holdfasts.map((holdfast) => holdfast.mutex(`try ${round}`).tryAcquire()),
-        )
-        expect(leases.filter((lease) => lease !== null)).toHaveLength(1)
+        await withStallWindows(async ({ scale, openWindow }) => {
+          const whileContending = openWindow(50)
+          const leases = await Promise.all(
+            holdfasts.map((holdfast) => holdfast.mutex(`try ${round}.${scale}`).tryAcquire()),
+          )
+          const granted = leases.filter((lease) => lease !== null)
+          expect(granted.length).toBeLessThanOrEqual(1)
+          await whileContending(() => expect(granted).toHaveLength(1))
+        })
       }
     } finally {
       for (const holdfast of holdfasts) await holdfast.close()

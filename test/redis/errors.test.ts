@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import {
   AcquireTimeoutError,
   connect,
@@ -9,10 +10,12 @@ import {
   ShapeError,
   UnsupportedError,
 } from 'holdfast'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { freePort, type RunningServer, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { inStallWindow } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>
@@ -108,20 +111,25 @@ describeServers('what went wrong', (name) => {
     })
 
     it('lost', async () => {
-      const own = await holdfast({ ttlMs: 600 })
-      const deleted = errorOf(
-        own.mutex('m').run(async ({ signal }) => {
-          await server.call('del', 'holdfast:m')
-          await until(() => signal.aborted, { what: 'the loss' })
-        }),
-      )
-      expect(await deleted).toBeInstanceOf(LeaseLostError)
-      expect(await deleted).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
-      const lease = await own.mutex('m').acquire({ renew: false })
-      await until(() => !lease.held, { what: 'the lease to end' })
-      expect(() => lease.assertHeld()).toThrow(
-        expect.objectContaining({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' }),
-      )
+      await withTimeWindows(async ({ scale, openWindow }) => {
+        await using own = await holdfast({ ttlMs: 600 * scale })
+        const beforeExpiry = openWindow(600 * scale)
+        const deleted = errorOf(
+          own.mutex('m').run(async ({ signal }) => {
+            await server.call('del', 'holdfast:m')
+            await until(() => signal.aborted, { what: 'the loss' })
+          }),
+        )
+        expect(await deleted).toBeInstanceOf(LeaseLostError)
+        await beforeExpiry(async () => {
+          expect(await deleted).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
+        })
+        const lease = await own.mutex('m').acquire({ renew: false })
+        await until(() => !lease.held, { what: 'the lease to end' })
+        expect(() => lease.assertHeld()).toThrow(
+          expect.objectContaining({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' }),
+        )
+      })
     })
 
     it('misused', async () => {
@@ -202,17 +210,18 @@ describeServers('what went wrong', (name) => {
       return own
     }
 
-    it.each(['requestMs', 'replyMs'])(
-      'and aborted leaves no orphan, delayed by %s',
-      async (way) => {
+    it.each(['requests', 'replies'] as const)(
+      'and aborted leaves no orphan, with delayed %s',
+      async (side) => {
         const mutex = (await slow()).mutex('m')
-        proxy.delay({ [way]: 300 })
+        proxy.blackHole(side)
         const controller = new AbortController()
         const before = proxy.counters.requests
         const taken = errorOf(mutex.acquire({ signal: controller.signal }))
         await until(() => proxy.counters.requests > before, { what: 'the request to be sent' })
         controller.abort()
         expect(await taken).toMatchObject({ name: 'AbortError' })
+        proxy.heal({ stuck: 'deliver' })
         await until(() => proxy.counters.requests >= before + 2, { what: 'the clean-up' })
         await until(async () => (await exists()) === 0, { what: 'no lock to be left' })
         expect((await server.call('get', '{holdfast:m}~fence')) as string).toMatch(/^\d+ /)
@@ -234,13 +243,21 @@ describeServers('what went wrong', (name) => {
     })
 
     it('and never answered is cleaned up once the server answers again', async () => {
-      const own = await holdfast({ ttlMs: 60_000, requestTimeoutMs: 1000, commandTimeoutMs: 400 })
-      await (await own.mutex('m').acquire()).release()
-      proxy.blackHole('replies')
-      expect(await errorOf(own.mutex('m').acquire())).toBeInstanceOf(EngineError)
-      expect(await exists()).toBe(1)
-      proxy.heal({ stuck: 'drop' })
-      await until(async () => (await exists()) === 0, { what: 'no lock to be left' })
+      await inStallWindow(300, async (scale) => {
+        proxy.heal({ stuck: 'drop' })
+        await server.call('flushall')
+        await using own = await holdfast({
+          ttlMs: 60_000,
+          requestTimeoutMs: 1000 * scale,
+          commandTimeoutMs: 400 * scale,
+        })
+        await (await own.mutex('m').acquire()).release()
+        proxy.blackHole('replies')
+        expect(await errorOf(own.mutex('m').acquire())).toBeInstanceOf(EngineError)
+        expect(await exists()).toBe(1)
+        proxy.heal({ stuck: 'drop' })
+        await until(async () => (await exists()) === 0, { what: 'no lock to be left' })
+      })
     })
 
     it('and late is refused by the server, long after its caller gave up', async () => {

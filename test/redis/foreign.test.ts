@@ -1,13 +1,16 @@
 // @module-tag redis
+
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { connect, type Holdfast, ShapeError } from 'holdfast'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtain } from '../../scripts/servers.mjs'
 import { severalLooks } from '../support/looks.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { timeoutErrorOf } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 import { type Interval, startWorker, type Worker } from '../support/workers.ts'
 
@@ -58,7 +61,7 @@ describeServers('programs with the plain recipe', (name) => {
   it('keep theirs while ours wait, and ours get it soon after', async () => {
     await server.call('set', 'shared', 'theirs', 'px', 30_000, 'nx')
     expect(await own.mutex('shared').tryAcquire()).toBeNull()
-    await expect(own.mutex('shared').acquire({ timeoutMs: 100 })).rejects.toMatchObject({
+    expect(await timeoutErrorOf(own.mutex('shared'), 100)).toMatchObject({
       code: 'HOLDFAST_ACQUIRE_TIMEOUT',
       occupant: { identity: 'theirs', ours: false },
       message: expect.stringContaining('does not use Holdfast'),
@@ -97,18 +100,27 @@ describeServers('programs with the plain recipe', (name) => {
   })
 
   it('that took over a key keep it, and our lease is told', async () => {
-    const lease = await own.mutex('shared').acquire({ ttlMs: 600 })
-    const { signal } = lease
-    await server.call('set', 'shared', 'theirs', 'px', 30_000)
-    await until(() => signal.aborted, { what: 'the loss to be told' })
-    expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
-    expect(await lease.release()).toBe(false)
-    expect(await server.call('get', 'shared')).toBe('theirs')
-    const silent = await own.mutex('n').acquire({ ttlMs: 60_000 })
-    await server.call('set', 'n', 'theirs', 'px', 30_000)
-    expect(await silent.release()).toBe(false)
-    expect(await server.call('get', 'n')).toBe('theirs')
-    expect(Number(await server.call('pttl', 'n'))).toBeGreaterThan(20_000)
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      await server.call('flushall')
+      const beforeExpiry = openWindow(600 * scale)
+      const lease = await own.mutex('shared').acquire({ ttlMs: 600 * scale })
+      const { signal } = lease
+      await server.call('set', 'shared', 'theirs', 'px', 30_000)
+      await until(() => signal.aborted, { what: 'the loss to be told' })
+      await beforeExpiry(() => {
+        expect(lease.signal.reason).toMatchObject({
+          code: 'HOLDFAST_LEASE_LOST',
+          reason: 'refused',
+        })
+      })
+      expect(await lease.release()).toBe(false)
+      expect(await server.call('get', 'shared')).toBe('theirs')
+      const silent = await own.mutex('n').acquire({ ttlMs: 60_000 })
+      await server.call('set', 'n', 'theirs', 'px', 30_000)
+      expect(await silent.release()).toBe(false)
+      expect(await server.call('get', 'n')).toBe('theirs')
+      expect(Number(await server.call('pttl', 'n'))).toBeGreaterThan(20_000)
+    })
   })
 
   describe('of another kind', () => {

@@ -16,6 +16,7 @@ import { timesRun } from '../support/holdfasts.ts'
 import { severalLooks } from '../support/looks.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { timeoutErrorOf, withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 describeServers('a handoff', (name) => {
@@ -82,8 +83,9 @@ describeServers('a handoff', (name) => {
     const [a, b] = [await holdfast(url), await holdfast(url)]
     const lease = await a.mutex('m').acquire()
     // Nobody tells the waiter that it stands in the line, and it knows that the lock is taken.
-    const short = b.mutex('m').acquire({ timeoutMs: 100 })
-    await expect(short).rejects.toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
+    expect(await timeoutErrorOf(b.mutex('m'), 100)).toMatchObject({
+      code: 'HOLDFAST_ACQUIRE_TIMEOUT',
+    })
     const next = b.mutex('m').acquire()
     await waiting(a, 1)
     const before = await timesRun(server, 'evalsha')
@@ -183,30 +185,33 @@ describeServers('a handoff', (name) => {
     ['is silent', ['zadd', '{holdfast:m}~alive', 'xx', 1]],
     ['has lost its record', ['hdel', '{holdfast:m}~places']],
   ])('passes over a waiter that %s, and it comes back', async (_, spoil) => {
-    const own = await holdfast(server.url, { ttlMs: 1500 })
-    const lease = await own.mutex('m').acquire()
-    const order: string[] = []
-    const waits = (who: string): Promise<boolean> =>
-      own
-        .mutex('m')
-        .acquire()
-        .then((won) => {
-          order.push(who)
-          return won.release()
-        })
-    const first = waits('first')
-    await waiting(own, 1)
-    const [front = ''] = (await server.call('zrange', '{holdfast:m}~line', 0, 0)) as string[]
-    const second = waits('second')
-    await waiting(own, 2)
-    // Right after a renewal: the next one would find out before the release does.
-    const renewed = () => server.call('zscore', '{holdfast:m}~alive', front)
-    const before = await renewed()
-    await until(async () => (await renewed()) !== before, { what: 'a renewal' })
-    await server.call(...(spoil as [string]), front)
-    await lease.release()
-    await Promise.all([first, second])
-    expect(order).toEqual(['second', 'first'])
+    await withStallWindows(async ({ scale, openWindow }) => {
+      await using own = await holdfast(server.url, { ttlMs: 1500 * scale })
+      const lease = await own.mutex('m').acquire()
+      const order: string[] = []
+      const waits = (who: string): Promise<boolean> =>
+        own
+          .mutex('m')
+          .acquire()
+          .then((won) => {
+            order.push(who)
+            return won.release()
+          })
+      const first = waits('first')
+      await waiting(own, 1)
+      const [front = ''] = (await server.call('zrange', '{holdfast:m}~line', 0, 0)) as string[]
+      const second = waits('second')
+      await waiting(own, 2)
+      // Right after a renewal: the next one would find out before the release does.
+      const renewed = () => server.call('zscore', '{holdfast:m}~alive', front)
+      const beforeRenewal = openWindow(200 * scale)
+      const before = await renewed()
+      await until(async () => (await renewed()) !== before, { what: 'a renewal' })
+      await server.call(...(spoil as [string]), front)
+      await lease.release()
+      await Promise.all([first, second])
+      await beforeRenewal(() => expect(order).toEqual(['second', 'first']))
+    })
   })
 
   it('is told to the waiter that comes to the front when the one before leaves', async () => {

@@ -6,7 +6,7 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { seed } from '../support/until.ts'
+import { seed, until } from '../support/until.ts'
 
 const run = { seed: seed(import.meta.url), numRuns: 60 }
 
@@ -323,7 +323,7 @@ describe('extreme input that is right', () => {
         minHoldMs: fc.constantFrom(0),
         lockDelayMs: fc.constantFrom(0),
         label: fc.oneof(fc.string({ unit: 'binary', maxLength: 100 }), fc.constant('"\0\n{}')),
-        timeoutMs: fc.constantFrom(1000, MAX),
+        timeoutMs: fc.constantFrom(60_000, MAX),
       },
       { requiredKeys: [] },
     )
@@ -336,8 +336,10 @@ describe('extreme input that is right', () => {
         expect(lease.name).toBe(name)
         const report = await own.inspect(name)
         if (lease.held) expect(report?.holders[0]?.about.label).toBe(options.label)
-        await lease.release()
-        expect(await server.call('exists', `holdfast:${name}`)).toBe(0)
+        const isFree = async () => (await server.call('exists', `holdfast:${name}`)) === 0
+        // A lease of 20 ms may expire for its holder a moment before it does on the server.
+        if (await lease.release()) expect(await isFree()).toBe(true)
+        else await until(isFree, { what: 'the key to expire', timeoutMs: 1000 })
       }),
       run,
     )

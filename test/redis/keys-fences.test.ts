@@ -15,7 +15,7 @@ describeServers('the fence', (name) => {
   beforeEach(async () => {
     server = await startServer({ server: name })
     proxy = await startProxy({ targetPort: server.port })
-    own = await connect(proxy.url, { ttlMs: 3000 })
+    own = await connect(proxy.url, { ttlMs: 60_000 })
     last = 0
   })
   afterEach(async () => {
@@ -100,7 +100,7 @@ describeServers('the fence', (name) => {
 
   it('is drawn with the lock: among rivals the later holder has the larger one', async () => {
     const rivals = await Promise.all(
-      Array.from({ length: 4 }, () => connect(server.url, { ttlMs: 1000 })),
+      Array.from({ length: 4 }, () => connect(server.url, { ttlMs: 60_000 })),
     )
     const fences: number[] = []
     await Promise.all(

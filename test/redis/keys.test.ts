@@ -95,7 +95,6 @@ describeServers('names', (name) => {
         }
       }
     },
-    60_000,
   )
 
   it('serve their lock, whatever they are made of', async () => {
@@ -116,7 +115,7 @@ describeServers('names', (name) => {
       await lease.release()
       expect(await own.inspect(lock)).toBeNull()
     }
-  }, 60_000)
+  })
 
   it.each(['', '{p}', 'glob*'])('are listed without records behind prefix %j', async (prefix) => {
     await using made = await connect(server.url, { prefix })

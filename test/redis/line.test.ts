@@ -1,5 +1,7 @@
 // @module-tag redis
+
 import { connect, type Holdfast, type Lease } from 'holdfast'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
@@ -20,13 +22,14 @@ const instant = (): number => Number(process.hrtime.bigint())
 /** Waits until what is counted stands still: the first waiters of a process also subscribe. */
 async function rest(count: () => unknown): Promise<void> {
   let last = ''
-  let since = performance.now()
+  // Polls are counted instead of time, because a stall would look like rest.
+  let unchanged = 0
   await until(
     () => {
       const now = JSON.stringify(count())
-      if (now !== last) since = performance.now()
+      unchanged = now === last ? unchanged + 1 : 0
       last = now
-      return performance.now() - since > 150
+      return unchanged >= 30
     },
     { what: 'the waiters to come to rest' },
   )
@@ -70,9 +73,10 @@ describeServers('the line', (name) => {
   })
   afterAll(() => server.stop())
   beforeEach(() => server.call('flushall'))
-  afterEach(async () => {
+  const closeAll = async (): Promise<void> => {
     for (const each of open.splice(0).reverse()) await each[Symbol.asyncDispose]()
-  })
+  }
+  afterEach(closeAll)
 
   it('costs the first rush of a process two commands for each, and one for all', async () => {
     const proxy = await proxied()
@@ -110,6 +114,7 @@ describeServers('the line', (name) => {
         acquired.push(grant)
         await waiting(own, 'm', at + 1)
       }
+      await listening(workers.length)
       // Heads die while the lock is held, before each of three handoffs.
       let releasedAt = 0
       const handoffs: number[] = []
@@ -153,16 +158,19 @@ describeServers('the line', (name) => {
 
     it('gives every process its turn, and nobody two at once', async () => {
       const workers = await Promise.all(Array.from({ length: 4 }, () => worker()))
-      const done = await Promise.all(
-        workers.map((each) =>
-          each.call<{ intervals: Interval[] }>('turns', {
-            lock: 'm',
-            turns: 60,
-            holdMs: 1,
-          }),
-        ),
-      )
-      const lists = done.map(({ intervals }) => intervals)
+      const own = await holdfast()
+      const gate = await own.mutex('m').acquire()
+      // With two callers, a process stays in the queue even if it stalls between two turns.
+      const competing = workers.map(async (each) => {
+        const turns = () =>
+          each.call<{ intervals: Interval[] }>('turns', { lock: 'm', turns: 30, holdMs: 1 })
+        const done = await Promise.all([turns(), turns()])
+        return done.flatMap(({ intervals }) => intervals).toSorted((a, b) => a.from - b.from)
+      })
+      await waiting(own, 'm', 2 * workers.length)
+      await listening(workers.length)
+      await gate.release()
+      const lists = await Promise.all(competing)
       const all = lists.flat().toSorted((a, b) => a.from - b.from)
       for (const [at, { from, fence }] of all.entries()) {
         const before = all[at - 1]
@@ -241,32 +249,44 @@ describeServers('the line', (name) => {
   })
 
   it('asks whether the next one listens, tells it, and wakes nobody else', async () => {
-    const own = await holdfast()
-    let lease = await own.mutex('m').acquire()
-    const proxies: Proxy[] = []
-    const leases: Promise<Lease>[] = []
-    for (let at = 0; at < 5; at++) {
-      const proxy = await proxied()
-      proxies.push(proxy)
-      const waiter = await holdfast({ ttlMs: 60_000 }, proxy.url)
-      leases.push(waiter.mutex('m').acquire({ ttlMs: 10_000 }))
-      await waiting(own, 'm', at + 1)
-    }
-    const seen = () => proxies.map(({ counters }) => [counters.messages, counters.requests])
-    await rest(seen)
-    for (const [at, next] of leases.entries()) {
-      const before = seen()
-      await lease.release()
-      lease = await next
-      const after = seen()
-      for (const [who, [messages = 0, requests = 0]] of after.entries()) {
-        expect(messages - (before[who]?.[0] ?? 0), `messages to ${who}`).toBe(who === at ? 2 : 0)
-        // The holder before releases by one request through its own proxy.
-        const own = who === at - 1 ? 1 : 0
-        expect(requests - (before[who]?.[1] ?? 0), `requests of ${who}`).toBeLessThanOrEqual(own)
+    await withTimeWindows(async ({ openWindow }) => {
+      await closeAll()
+      // A waiter renews its queue entry after a third of ten seconds, whatever its TTL.
+      const beforeRenewal = openWindow(10_000 / 3)
+      const own = await holdfast()
+      let lease = await own.mutex('m').acquire()
+      const proxies: Proxy[] = []
+      const leases: Promise<Lease>[] = []
+      for (let at = 0; at < 5; at++) {
+        const proxy = await proxied()
+        proxies.push(proxy)
+        const waiter = await holdfast({ ttlMs: 60_000 }, proxy.url)
+        const next = waiter.mutex('m').acquire({ ttlMs: 10_000 })
+        next.catch(() => {})
+        leases.push(next)
+        await waiting(own, 'm', at + 1)
       }
-    }
-    expect(await lease.release()).toBe(true)
+      const seen = () => proxies.map(({ counters }) => [counters.messages, counters.requests])
+      await listening(5)
+      await rest(seen)
+      for (const [at, next] of leases.entries()) {
+        const before = seen()
+        await lease.release()
+        lease = await next
+        const after = seen()
+        for (const [who, [messages = 0, requests = 0]] of after.entries()) {
+          expect(messages - (before[who]?.[0] ?? 0), `messages to ${who}`).toBe(who === at ? 2 : 0)
+          // The holder before releases by one request through its own proxy.
+          const own = who === at - 1 ? 1 : 0
+          await beforeRenewal(() => {
+            expect(requests - (before[who]?.[1] ?? 0), `requests of ${who}`).toBeLessThanOrEqual(
+              own,
+            )
+          })
+        }
+      }
+      expect(await lease.release()).toBe(true)
+    })
   })
 
   it('asks little while a hundred wait', async () => {
@@ -277,6 +297,7 @@ describeServers('the line', (name) => {
     const waiters = Array.from({ length: 100 }, () => crowd.mutex('m').acquire())
     for (const waiter of waiters) waiter.catch(() => {})
     await waiting(own, 'm', 100)
+    await listening(1)
     await rest(() => proxy.counters.requests)
     const before = { ...proxy.counters }
     const start = performance.now()

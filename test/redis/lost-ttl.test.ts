@@ -1,7 +1,9 @@
 // @module-tag redis
+
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { timeoutErrorOf } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 const KINDS: [string, (holdfast: Holdfast) => { acquire(options?: object): Promise<Lease> }][] = [
@@ -20,8 +22,11 @@ describe('keys that lost their TTL', () => {
   }
   const keys = async (): Promise<string[]> => (await server.call('keys', '*')) as string[]
   const left = async (key: string): Promise<number> => Number(await server.call('pttl', key))
-  const persist = async (): Promise<void> => {
-    for (const key of await keys()) await server.call('persist', key)
+  /** Returns the keys that lost a TTL. */
+  const persist = async (): Promise<string[]> => {
+    const all = await keys()
+    const changed = await Promise.all(all.map((key) => server.call('persist', key)))
+    return all.filter((_, at) => changed[at] === 1)
   }
   const lasting = async (): Promise<string[]> => {
     const all = await keys()
@@ -45,8 +50,7 @@ describe('keys that lost their TTL', () => {
       const lease = await of(a).acquire()
       const next = of(b).acquire()
       await until(async () => (await a.inspect('m'))?.waiting === 1, { what: 'the waiter' })
-      await persist()
-      expect(await lasting()).not.toEqual([])
+      expect(await persist()).not.toEqual([])
       await until(async () => (await lasting()).length === 0, { what: 'every key to have a TTL' })
       expect(await left('holdfast:m')).toBeLessThanOrEqual(1500)
       expect(lease.held).toBe(true)
@@ -80,12 +84,12 @@ describe('keys that lost their TTL', () => {
 
   it('let go of a lock that is kept for a minimum hold', async () => {
     const [a, b] = [await holdfast(), await holdfast()]
+    const askedAt = performance.now()
     const lease = await a.mutex('m').acquire({ ttlMs: 300, minHoldMs: 800 })
-    const heldFrom = performance.now()
     await lease.release()
     await server.call('persist', 'holdfast:m')
     await b.mutex('m').acquire({ timeoutMs: 5000 })
-    expect(performance.now() - heldFrom).toBeGreaterThan(600)
+    expect(performance.now() - askedAt).toBeGreaterThan(750)
   })
 
   it('let go of a lock of version 0.1.0 no later than its fence is forgotten', async () => {
@@ -101,7 +105,7 @@ describe('keys that lost their TTL', () => {
     await (await own.mutex('m').acquire()).release()
     await server.call('set', 'm', 'theirs')
     expect(await own.mutex('m').tryAcquire()).toBeNull()
-    await expect(own.mutex('m').acquire({ timeoutMs: 600 })).rejects.toMatchObject({
+    expect(await timeoutErrorOf(own.mutex('m'), 600)).toMatchObject({
       code: 'HOLDFAST_ACQUIRE_TIMEOUT',
     })
     expect([await server.call('get', 'm'), await left('m')]).toEqual(['theirs', -1])

@@ -1,7 +1,9 @@
 // @module-tag redis
+
 import { randomBytes } from 'node:crypto'
 import type { Engine } from 'holdfast'
 import { redis } from 'holdfast/redis'
+import { withTimeWindows } from 'holdfast/testing'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { ALL, type Place, type Shape } from '../../src/core/engine.ts'
@@ -92,8 +94,14 @@ describeServers('permits', (name) => {
 
   it('vanish with a group that crashed, keys and all', async () => {
     const a = process()
-    for (let each = 0; each < 5; each++) await take(a, reader({ ttlMs: 100 + each }))
-    await queue(a, writer({ waitTtlMs: 100 }))
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      await server.call('flushall')
+      const ttlMs = 100 * scale
+      for (let each = 0; each < 4; each++) await take(a, reader({ ttlMs: ttlMs + each }))
+      const beforeExpiry = openWindow(ttlMs)
+      await take(a, reader({ ttlMs: ttlMs + 4 }))
+      await beforeExpiry(() => queue(a, writer({ waitTtlMs: 100 })))
+    })
     for (const key of await keysLeft()) {
       // On a slow machine some are over by now.
       expect(await server.call('pttl', key), key).not.toBe(-1)
@@ -339,7 +347,7 @@ describeServers('permits', (name) => {
     expect(costs[0]?.get('evalsha')).toBe(9)
     const shown = await a.inspect('job')
     expect(shown?.holders.length).toBe(5000)
-  }, 60_000)
+  })
 
   it('go to ten thousand waiting readers at once, a message for each process and go', async () => {
     const [a, b, c] = [process(), process(), process()]
@@ -373,5 +381,5 @@ describeServers('permits', (name) => {
     expect(run.get('evalsha')).toBeLessThan(110)
     // A hundred by one message for each process, and a hint to look for each further two hundred.
     expect(run.get('publish')).toBeLessThan(500)
-  }, 120_000)
+  })
 })

@@ -1,10 +1,13 @@
 // @module-tag redis
+
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { renew as renewScript } from '../../src/engines/redis/scripts.generated.ts'
 import { type ProxiedRequest, type Proxy, startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { inStallWindow } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>
@@ -27,10 +30,6 @@ describeServers('renewal', (name) => {
       own.on(event, () => list.push(event))
     }
     return list
-  }
-  const passed = (ms: number): Promise<boolean> => {
-    const start = performance.now()
-    return until(() => performance.now() - start > ms, { what: `${ms} ms to pass` })
   }
 
   beforeAll(async () => {
@@ -55,7 +54,7 @@ describeServers('renewal', (name) => {
     await until(() => signal.aborted, { what: 'the loss to be told' })
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
     await expect(lease.renew()).rejects.toMatchObject({ reason: 'refused' })
-    await passed(900)
+    await sleep(900)
     expect(await server.call('exists', 'holdfast:m')).toBe(0)
     expect(events).toEqual(['lost'])
     expect(await lease.release()).toBe(false)
@@ -69,7 +68,7 @@ describeServers('renewal', (name) => {
     const successor = await (await holdfast()).mutex('m').acquire({ ttlMs: 30_000, renew: false })
     await until(() => signal.aborted, { what: 'the loss to be told' })
     expect(await lease.release()).toBe(false)
-    await passed(300)
+    await sleep(300)
     expect(await server.call('get', 'holdfast:m')).toBe(successor.identity)
     expect(Number(await server.call('pttl', 'holdfast:m'))).toBeLessThanOrEqual(30_000)
     await expect(successor.renew()).resolves.toBeUndefined()
@@ -82,7 +81,7 @@ describeServers('renewal', (name) => {
   })
 
   it('that was under way at the release leaves no lock behind', async () => {
-    const own = await holdfast({ ttlMs: 600 })
+    const own = await holdfast({ ttlMs: 60_000 })
     for (let round = 0; round < 5; round++) {
       const lease = await own.mutex(`m${round}`).acquire()
       proxy.delay({ requestMs: 60, match: isRenewal })
@@ -96,18 +95,21 @@ describeServers('renewal', (name) => {
   })
 
   it('goes on after an error, and says when it is safe again', async () => {
-    const own = await holdfast({ ttlMs: 1200 })
-    const events = told(own)
-    const lease = await own.mutex('m').acquire()
-    proxy.cutAfterServer(isRenewal)
-    await until(() => events.includes('secured'), { what: 'the lease to be safe again' })
-    await passed(1200)
-    proxy.cutBeforeServer(isRenewal)
-    await until(() => events.length === 4, { what: 'the second spell to pass' })
-    await passed(1200)
-    expect(lease.held).toBe(true)
-    expect(events).toEqual(['jeopardy', 'secured', 'jeopardy', 'secured'])
-    expect(await server.call('get', 'holdfast:m')).toBe(lease.identity)
+    await inStallWindow(400, async (scale) => {
+      proxy.heal()
+      await using own = await holdfast({ ttlMs: 1200 * scale })
+      const events = told(own)
+      const lease = await own.mutex('m').acquire()
+      proxy.cutAfterServer(isRenewal)
+      await until(() => events.includes('secured'), { what: 'the lease to be safe again' })
+      await sleep(1200 * scale)
+      proxy.cutBeforeServer(isRenewal)
+      await until(() => events.length >= 4, { what: 'the second spell to pass' })
+      await sleep(1200 * scale)
+      expect(lease.held).toBe(true)
+      expect(events).toEqual(['jeopardy', 'secured', 'jeopardy', 'secured'])
+      expect(await server.call('get', 'holdfast:m')).toBe(lease.identity)
+    })
   })
 
   it('that is answered no more ends in a loss, told while the server still keeps others out', async () => {
@@ -171,15 +173,20 @@ describeServers('renewal', (name) => {
   })
 
   it('is sent by the clock: answers that take half the ttl end no lease', async () => {
-    const own = await holdfast({ ttlMs: 3000, commandTimeoutMs: 3000 })
-    const events = told(own)
-    const lease = await own.mutex('m').acquire()
-    // From now on the server has the script, which it is sent in a second request otherwise.
-    await lease.renew()
-    proxy.delay({ replyMs: 1500, match: isRenewal })
-    await passed(5000)
-    expect(lease.held).toBe(true)
-    expect(events).toEqual([])
+    await inStallWindow(100, async (scale) => {
+      proxy.heal()
+      // Beyond a TTL of ten seconds, the timeout of a renewal no longer grows.
+      const ttlMs = Math.min(3000 * scale, 10_000)
+      await using own = await holdfast({ ttlMs, commandTimeoutMs: ttlMs })
+      const events = told(own)
+      const lease = await own.mutex('m').acquire()
+      // From now on the server has the script, which it is sent in a second request otherwise.
+      await lease.renew()
+      proxy.delay({ replyMs: ttlMs / 2, match: isRenewal })
+      await sleep((ttlMs * 5) / 3)
+      expect(lease.held).toBe(true)
+      expect(events).toEqual([])
+    })
   })
 
   describe('of short leases', () => {

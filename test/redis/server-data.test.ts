@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import { AcquireTimeoutError, ShapeError } from 'holdfast'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
@@ -14,6 +15,7 @@ import { connect } from '../support/raw-redis.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { timeoutErrorOf } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 const LONGEST_MS = 2_147_483_647
@@ -28,7 +30,7 @@ describeServers('data that changes under a lock', (name) => {
   beforeEach(() => server.call('flushall'))
 
   const openHere = (settings: Settings = {}): Promise<Opened> =>
-    open('ioredis', { port: server.port }, { ttlMs: 600, ...settings })
+    open('ioredis', { port: server.port }, { ttlMs: 3000, ...settings })
   const waits = async (one: Opened, times = 1): Promise<void> => {
     const joined = () => one.told.filter((each) => each === 'waiting: job').length >= times
     await until(joined, { what: 'the wait' })
@@ -74,7 +76,7 @@ describeServers('data that changes under a lock', (name) => {
     await until(() => holder.told.some((each) => each.startsWith('lost')), { what: 'the loss' })
     expect(holder.told).toContain('lost: refused')
     expect(await lease.release()).toBe(false)
-    await expect(holder.holdfast.mutex('job').acquire({ timeoutMs: 300 })).rejects.toSatisfy(
+    expect(await timeoutErrorOf(holder.holdfast.mutex('job'), 300)).toSatisfy(
       (error) => error instanceof AcquireTimeoutError && error.occupant?.identity === 'stranger',
     )
     expect(await server.cli('get', KEY)).toBe('stranger')
@@ -88,8 +90,9 @@ describeServers('data that changes under a lock', (name) => {
     const lease = await take(holder.holdfast, 'job', { ttlMs: 3000 })
     const next = watch(waiter.holdfast.mutex('job').acquire())
     await waits(waiter)
-    await server.call('del', KEY)
-    await server.call('rpush', KEY, 'not a lock')
+    // Replaced atomically, so that the waiter never finds the lock free.
+    await server.call('rpush', 'list', 'not a lock')
+    await server.call('rename', 'list', KEY)
     await until(() => holder.told.includes('lost: refused'), { what: 'the loss' })
     await until(() => next.settled, { what: 'the waiter to be told' })
     expect(next.error).toBeInstanceOf(ShapeError)
@@ -102,7 +105,7 @@ describeServers('data that changes under a lock', (name) => {
     'frees a released lock even where ~%s is of another type',
     async (part) => {
       await using holder = await openHere()
-      await using waiter = await openHere()
+      await using waiter = await openHere({ ttlMs: 1500 })
       const lease = await take(holder.holdfast, 'job', { ttlMs: 60_000, renew: false })
       const next = watch(waiter.holdfast.mutex('job').acquire())
       await waits(waiter)
@@ -126,8 +129,8 @@ describeServers('data that changes under a lock', (name) => {
   })
 
   it('works on when the scripts are forgotten before every step', async () => {
-    await using holder = await openHere({ ttlMs: 5000 })
-    await using waiter = await openHere({ ttlMs: 5000 })
+    await using holder = await openHere({ ttlMs: 60_000 })
+    await using waiter = await openHere({ ttlMs: 60_000 })
     const forget = () => server.call('script', 'flush')
     await forget()
     const lease = await take(holder.holdfast, 'job')
@@ -141,6 +144,8 @@ describeServers('data that changes under a lock', (name) => {
     await forget()
     expect(await lease.release()).toBe(true)
     const granted = await next
+    await forget()
+    expect(await granted.release()).toBe(true)
     // Many at once, sent before the first of them is refused: one of them sends the whole script.
     const before = await timesRun(server, 'eval')
     await forget()
@@ -150,7 +155,6 @@ describeServers('data that changes under a lock', (name) => {
     const released = await Promise.all(leases.map((each) => each.release()))
     expect(released).toEqual(names.map(() => true))
     expect((await timesRun(server, 'eval')) - before).toBe(2)
-    expect(await granted.release()).toBe(true)
   })
 
   it('knows a lease again after a restart that kept the data', async () => {

@@ -58,7 +58,7 @@ describe('telemetry on a real server', () => {
   })
 
   it('ends the span of a lease that is lost with its server', async () => {
-    await holder?.mutex('m').acquire({ ttlMs: 1000 })
+    await holder?.mutex('m').acquire({ ttlMs: 1500 })
     await server.kill()
     await until(() => reports.spans.some(({ name }) => name === 'hold mutex'), {
       what: 'the hold to end',

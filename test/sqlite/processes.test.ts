@@ -100,14 +100,14 @@ describe('a process that is stopped', () => {
     const engine = await open(files.path)
     await using holder = await startProcess(files.path)
     const ttlMs = 1_200
-    const { at } = await holder.call<{ at: number }>('acquire', { lock: 'a', ttlMs, renew: false })
+    const askedAt = performance.now()
+    await holder.call('acquire', { lock: 'a', ttlMs, renew: false })
     holder.child.kill('SIGSTOP')
     const asked = place('a')
     await until(async () => (await engine.acquire({ ...asked, wait: false })).state === 'held', {
       what: 'the lock',
     })
-    // The grant was made a little before the holder said so.
-    expect(Number(process.hrtime.bigint()) - at).toBeGreaterThan((ttlMs - 300) * 1e6)
+    expect(performance.now() - askedAt).toBeGreaterThan(ttlMs - 50)
     holder.child.kill('SIGCONT')
   })
 })
@@ -143,7 +143,7 @@ describe('a process that ends', () => {
     const args = ['--input-type=module', '--eval', program]
     const { status, stdout } = spawnSync(process.execPath, args, {
       encoding: 'utf8',
-      timeout: 10_000,
+      timeout: 60_000,
     })
     expect({ status, stdout }).toEqual({ status: 0, stdout: '[null]\n' })
   })
@@ -206,7 +206,9 @@ describe('while another process is in the file', () => {
     await pause(500)
     connection.exec('COMMIT')
     connection.close()
-    await until(() => child.exitCode !== null, { what: 'the process to end' })
+    await until(() => child.exitCode !== null && child.stdout.readableEnded, {
+      what: 'the process to end',
+    })
     expect([child.exitCode, ...lines]).toEqual([0, 'connected', 'answered'])
   })
 

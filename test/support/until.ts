@@ -19,6 +19,8 @@ export async function until<T>(
 ): Promise<Truthy<T>> {
   const deadline = performance.now() + timeoutMs
   for (;;) {
+    // Read first, so that the condition is checked once more after a stall.
+    const isLast = performance.now() >= deadline
     let cause: unknown
     try {
       const value = await condition()
@@ -27,7 +29,7 @@ export async function until<T>(
       if (error instanceof Error && error.name === 'AssertionError') throw error
       cause = error
     }
-    if (performance.now() >= deadline) {
+    if (isLast) {
       throw new Error(`waited ${timeoutMs} ms in vain for ${what}`, { cause })
     }
     await wait(everyMs)
