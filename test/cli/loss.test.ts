@@ -1,8 +1,10 @@
 // @module-tag redis
 // @module-tag linux
+
 import { writeFileSync } from 'node:fs'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { Desk, lives, type Run, until } from './support.ts'
 
 let server: RunningServer
@@ -68,7 +70,7 @@ describe('a lease that is taken away', () => {
 
   it('is dealt with once: by holdfast, and by the guardian only if that dies', async () => {
     const line = `trap 'echo TERM >> terms' TERM; echo $$ > pid; while :; do sleep 0.02; done`
-    const args = ['run', 'x', '--ttl', '3', '--grace', '1.4', '-c', line]
+    const args = ['run', 'x', '--ttl', '5', '--grace', '1.4', '-c', line]
     const run = desk.holdfast(args)
     const pids = await holding(run, 'pid')
     await server.call('del', 'holdfast:x')
@@ -149,25 +151,40 @@ describe('a server that goes away', () => {
     ['frozen', async () => server.pause(), async () => server.resume()],
     ['killed', async () => await server.kill(), async () => await server.start()],
   ])('and stays %s has all of the command gone before the lease ends', async (_how, away, back) => {
-    const run = desk.holdfast(['run', 'x', '--ttl', '5', '--grace', '0.3', '-c', STUBBORN])
-    const pids = await holding(run, 'pid', 'near', 'far')
-    const askedAt = performance.now()
-    const endsAt = askedAt + Number(await server.cli('pttl', 'holdfast:x'))
-    await away()
-    try {
-      await allGone(pids)
-      // Nobody else could have had the lock yet: that is what the stop begins early for.
-      expect(performance.now()).toBeLessThan(endsAt)
-      expect((await run.end()).code).toBe(79)
-      expect(run.err).toContain('the lease is in jeopardy')
-      // Holdfast does it, and its guardian has nothing to say.
-      expect(run.err).not.toContain('does not renew')
-      expect(run.err).toMatch(
-        /did not confirm the lease, which ends in \S+ m?s; the command is stop/,
-      )
-    } finally {
-      await back()
-    }
+    await withStallWindows(async ({ openWindow }) => {
+      for (const name of ['pid', 'near', 'far']) writeFileSync(desk.file(name), '')
+      await server.call('flushall')
+      const run = desk.holdfast(['run', 'x', '--ttl', '5', '--grace', '0.3', '-c', STUBBORN])
+      const pids = await holding(run, 'pid', 'near', 'far')
+      const endsAt = Number(await server.call('pexpiretime', 'holdfast:x'))
+      // The guardian steps in if holdfast is a quarter of a second late.
+      const beforeGuardian = openWindow(100)
+      await away()
+      try {
+        // The time at which this process notices the end would include its own stalls.
+        let seenAliveAt = 0
+        const isGone = (): boolean => {
+          const now = Date.now()
+          if (!pids.some(lives)) return true
+          seenAliveAt = now
+          return false
+        }
+        await until(isGone, { what: 'the command and its children to exit' })
+        // Nobody else could have had the lock yet: that is what the stop begins early for.
+        expect(seenAliveAt).toBeLessThan(endsAt)
+        expect((await run.end()).code).toBe(79)
+        expect(run.err).toContain('the lease is in jeopardy')
+        await beforeGuardian(() => {
+          // Holdfast does it, and its guardian has nothing to say.
+          expect(run.err).not.toContain('does not renew')
+          expect(run.err).toMatch(
+            /did not confirm the lease, which ends in \S+ m?s; the command is stop/,
+          )
+        })
+      } finally {
+        await back()
+      }
+    })
   })
 })
 

@@ -96,7 +96,7 @@ describe('a reader that leaves early', () => {
     await run.end()
     file.kill('SIGTERM')
     expect(await file.end()).toMatchObject({ code: 0, err: '' })
-    for (const pid of slow.processes()) process.kill(pid, 'SIGTERM')
+    desk.clear()
     await slow.end()
   })
 })

@@ -175,7 +175,7 @@ describe('a holdfast that is killed', () => {
   it('keeps the next out until its command is gone', async () => {
     // What a command starts to clean up is let be for the grace.
     const trap = `trap 'sh -c "sleep 2; true" && echo gone > gone; exit' TERM;`
-    const run = desk.holdfast(['run', 'x', '--grace', '3', '-c', stays(trap)])
+    const run = desk.holdfast(['run', 'x', '--grace', '4', '-c', stays(trap)])
     await started(run)
     const next = desk.holdfast(['run', 'x', '--verbose', '--', 'cat', 'gone'])
     await until(() => next.err.includes('waiting'), { what: 'the next to wait' })
@@ -343,8 +343,8 @@ describe('in a terminal', { tags: ['linux'] }, () => {
   })
 
   it('Ctrl-C ends the script also where holdfast hears of it after the end of the command', async () => {
-    const run = desk.terminal(`bash -c '${program} run x -- sh ./stays; echo on > on'`)
     writeFileSync(desk.file('stays'), stays())
+    const run = desk.terminal(`bash -c '${program} run x -- sh ./stays; echo on > on'`)
     await started(run)
     const holdfast = Number(run.processes().find((pid) => titleOf(pid).includes('run\0x')))
     process.kill(holdfast, 'SIGSTOP')

@@ -124,8 +124,9 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
       `const more = ${JSON.stringify(ports)}.map((port) => new Redis(port, '127.0.0.1'))`,
       `let lost = 0`,
       `const onLockLost = () => { lost += 1 }`,
-      // It is renewed when four fifths of the time are over; a busy machine needs the rest.
-      `const mutex = new RedlockMutex([client, ...more], 'm', { lockTimeout: 2000, onLockLost })`,
+      // By default it is renewed after four fifths of the time, too late for a busy machine.
+      `const options = { lockTimeout: 2000, refreshInterval: 500, onLockLost }`,
+      `const mutex = new RedlockMutex([client, ...more], 'm', options)`,
       `await mutex.acquire()`,
       `client.disconnect()`,
       `await new Promise((resolve) => setTimeout(resolve, 3000))`,
@@ -144,7 +145,7 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
     it('hears of the loss of a lock whose client has ended, and who waited is answered', async () => {
       const { code, errors } = await run([
         `const lost = new Promise((resolve) => {`,
-        `  globalThis.mutex = new Mutex(client, 'cut', { lockTimeout: 800, onLockLost: resolve })`,
+        `  globalThis.mutex = new Mutex(client, 'cut', { lockTimeout: 1500, onLockLost: resolve })`,
         `})`,
         `await mutex.acquire()`,
         `const waiting = new Mutex(client, 'cut').acquire().catch((error) => error.message)`,

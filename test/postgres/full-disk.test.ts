@@ -10,7 +10,6 @@ import { mountSmall } from '../support/small-disk.ts'
 
 it('a full disk costs no lease, refuses new locks with the reason, and leaves nothing broken', {
   tags: ['root', 'postgresql'],
-  timeout: 60_000,
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-full-'))
   reaper.watchFolder(folder)

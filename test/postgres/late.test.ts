@@ -44,12 +44,12 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
       if (text.includes('release_1($1)')) releases += 1
       return answer
     }
-    const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 300 }) })
+    const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 1000 }) })
     const admin = new pg.Client(url())
     await admin.connect()
     // Kept by whoever notes that locks are in use, until that is on the disk.
     await admin.query('BEGIN; SELECT 1 FROM holdfast.meta FOR UPDATE')
-    const acquiring = holdfast.mutex('a').acquire({ ttlMs: 600_000, timeoutMs: 400 })
+    const acquiring = holdfast.mutex('a').acquire({ ttlMs: 600_000, timeoutMs: 1100 })
     await expect(acquiring).rejects.toThrow(/no answer/)
     // It finds nothing: the row of the lock is not there for others yet.
     await until(() => releases > 0, { what: 'a release' })

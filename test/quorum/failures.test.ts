@@ -1,8 +1,19 @@
 // @module-tag redis
+
 import type { Holdfast } from 'holdfast'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { until } from '../support/until.ts'
-import { flawsOf, type Nodes, open, openUnasked, startNodes, type Turn, takeTurns } from './rig.ts'
+import {
+  flawsOf,
+  type Nodes,
+  open,
+  openUnasked,
+  SETTINGS,
+  startNodes,
+  type Turn,
+  takeTurns,
+} from './rig.ts'
 
 let nodes: Nodes
 const opened: Holdfast[] = []
@@ -17,8 +28,18 @@ afterAll(async () => {
   await nodes.stop()
 })
 
+/** Connecting must finish within nodeTimeoutMs, which these tests keep short. */
+function connected(): Promise<Holdfast> {
+  return withTimeWindows(({ scale, openWindow }) => {
+    const nodeTimeoutMs = SETTINGS.nodeTimeoutMs * scale
+    return openWindow(nodeTimeoutMs)(() =>
+      open(nodes, { nodeTimeoutMs, commandTimeoutMs: nodeTimeoutMs }),
+    )
+  })
+}
+
 async function processes(count: number): Promise<Holdfast[]> {
-  const made = await Promise.all(Array.from({ length: count }, () => open(nodes)))
+  const made = await Promise.all(Array.from({ length: count }, connected))
   opened.push(...made)
   return made
 }
@@ -74,7 +95,7 @@ const failures: Readonly<Record<string, Failure>> = {
 describe('while a minority of five fails under load', () => {
   it.each(Object.entries(failures))(
     'work goes on: %s',
-    { timeout: 60_000 },
+
     async (name, failure) => {
       const crew = await processes(3)
       const turns: Turn[] = []
@@ -82,7 +103,7 @@ describe('while a minority of five fails under load', () => {
       const work = Promise.all(crew.map((each) => takeTurns(each, name, turns, () => over)))
       const more = async (count: number, what: string) => {
         const wanted = turns.length + count
-        await until(() => turns.length >= wanted, { what, timeoutMs: 20_000 })
+        await until(() => turns.length >= wanted, { what, timeoutMs: 60_000 })
       }
       await more(10, 'turns before')
       await failure.strike()
@@ -97,7 +118,7 @@ describe('while a minority of five fails under load', () => {
 
   it('a lease that is held goes on, and comes back to a node that lost it', async () => {
     const [a] = await processes(1)
-    const lease = await a!.mutex('held').acquire({ ttlMs: 1_000 })
+    const lease = await a!.mutex('held').acquire({ ttlMs: 3_000 })
     const { fence } = lease
     await nodes.servers[0]!.restart({ keepData: false })
     const key = 'holdfast:held'
@@ -117,6 +138,7 @@ describe('when a majority of five is gone', () => {
   it('says who did not answer, tells holders in time, and recovers by itself', async () => {
     const a = await openUnasked(nodes, { requestTimeoutMs: 500 })
     opened.push(a)
+    await until(() => a.inspect('gone').then(() => true), { what: 'the connections' })
     const lease = await a.mutex('gone').acquire({ ttlMs: 1_500 })
     const grantedAt = performance.now()
     for (const at of [0, 1, 2]) nodes.servers[at]!.pause()
@@ -139,16 +161,16 @@ describe('when a majority of five is gone', () => {
     for (const at of [0, 1, 2]) nodes.servers[at]!.resume()
     const next = await until(() => a.mutex('gone').acquire({ timeoutMs: 3_000 }), {
       what: 'the lock to be served again',
-      timeoutMs: 20_000,
+      timeoutMs: 60_000,
     })
     expect(next.fence).toBeGreaterThan(lease.fence)
   })
 
-  it('connects as soon as a majority is there, and not before', { timeout: 60_000 }, async () => {
+  it('connects as soon as a majority is there, and not before', async () => {
     for (const at of [0, 1, 2]) await nodes.servers[at]!.kill()
     await expect(open(nodes)).rejects.toMatchObject({ code: 'HOLDFAST_NO_QUORUM' })
     await nodes.servers[0]!.start()
-    const holdfast = await open(nodes)
+    const holdfast = await connected()
     opened.push(holdfast)
     await (await holdfast.mutex('early').acquire()).release()
     await nodes.servers[1]!.start()

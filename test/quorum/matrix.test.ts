@@ -1,7 +1,7 @@
 // @module-tag redis
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { combinationsOf, exercises, rows } from '../support/matrix.ts'
-import { type Nodes, open, startNodes } from './rig.ts'
+import { LONG_TIMEOUTS, type Nodes, open, startNodes } from './rig.ts'
 
 let nodes: Nodes
 
@@ -18,8 +18,7 @@ describe.each(rows.filter(({ engine }) => engine === 'quorum').flatMap(combinati
     it('is handed over and leaves nothing behind', async () => {
       const exercise = exercises.get(primitive)
       expect(exercise).toBeDefined()
-      const timeouts = { nodeTimeoutMs: 10_000, commandTimeoutMs: 10_000 }
-      const [a, b] = [await open(nodes, timeouts), await open(nodes, timeouts)]
+      const [a, b] = [await open(nodes, LONG_TIMEOUTS), await open(nodes, LONG_TIMEOUTS)]
       try {
         await exercise?.(a, b, `job of ${primitive}`)
       } finally {

@@ -1,10 +1,12 @@
 // @module-tag redis
+
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { nodeListKeys } from '../../src/engines/redis/keys.ts'
 import { timesRun } from '../support/holdfasts.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { until } from '../support/until.ts'
+import { LONG_TIMEOUTS } from './rig.ts'
 
 let servers: RunningServer[]
 const opened: Holdfast[] = []
@@ -25,7 +27,7 @@ afterAll(async () => {
 
 async function open(list: readonly number[]): Promise<Holdfast> {
   const urls = list.map((at) => servers[at]!.url)
-  const holdfast = await connect(`quorum:${urls.join(',')}`)
+  const holdfast = await connect(`quorum:${urls.join(',')}`, LONG_TIMEOUTS)
   opened.push(holdfast)
   return holdfast
 }
@@ -74,7 +76,7 @@ describe('processes with lists of real servers', () => {
       await server.call('acl', 'setuser', 'narrow', 'reset', ...rules)
     }
     const urls = servers.slice(0, 3).map(({ port }) => `redis://narrow:pw@127.0.0.1:${port}`)
-    const holdfast = await connect(`quorum:${urls.join(',')}`)
+    const holdfast = await connect(`quorum:${urls.join(',')}`, LONG_TIMEOUTS)
     opened.push(holdfast)
     const lease = await holdfast.mutex('job').acquire()
     expect(lease.held).toBe(true)

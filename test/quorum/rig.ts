@@ -27,7 +27,10 @@ export async function startNodes(count: number): Promise<Nodes> {
   }
 }
 
-export const SETTINGS = { nodeTimeoutMs: 400, commandTimeoutMs: 400 } as const
+export const SETTINGS = { nodeTimeoutMs: 1000, commandTimeoutMs: 1000 } as const
+
+/** For tests in which every node replies, however slowly. */
+export const LONG_TIMEOUTS = { nodeTimeoutMs: 10_000, commandTimeoutMs: 10_000 } as const
 
 /** A process of its own, as far as the servers can tell. */
 export async function open(nodes: Nodes, settings: object = {}): Promise<Holdfast> {

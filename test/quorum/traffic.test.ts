@@ -9,6 +9,7 @@ import { type Proxy, startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
 import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
+import { LONG_TIMEOUTS } from './rig.ts'
 
 let servers: RunningServer[]
 
@@ -20,14 +21,12 @@ afterAll(async () => {
   await Promise.all(servers.map((server) => server.stop()))
 })
 
-const TIMEOUTS = { nodeTimeoutMs: 10_000, commandTimeoutMs: 10_000 }
-
 const url = () => `quorum:${servers.map((server) => server.url).join(',')}`
 
 describe('what a quorum sends', () => {
   it('passes a lock on inside one process without a command, with fences that a majority has', async () => {
-    await using holdfast = await connect(url(), TIMEOUTS)
-    await using other = await connect(url(), TIMEOUTS)
+    await using holdfast = await connect(url(), LONG_TIMEOUTS)
+    await using other = await connect(url(), LONG_TIMEOUTS)
     const passing = holdfast.mutex('passed', { handover: { withinMs: 60_000 } })
     const first = await passing.acquire()
     const fences = [first.fence]
@@ -46,7 +45,7 @@ describe('what a quorum sends', () => {
   })
 
   it('takes a free lock with one command to each node, and releases it with another', async () => {
-    await using holdfast = await connect(url(), TIMEOUTS)
+    await using holdfast = await connect(url(), LONG_TIMEOUTS)
     // Whatever connections need at first.
     const warm = await holdfast.mutex('warm').acquire()
     // A call returns with the majority; the slowest node must not be counted late.
@@ -79,14 +78,16 @@ describe('what a quorum sends', () => {
   it('refuses a server that is listed twice, by another name or database', async () => {
     const [first, second] = servers
     const again = `redis://localhost:${first!.port}/1`
-    await expect(connect(`quorum:${first!.url},${second!.url},${again}`)).rejects.toMatchObject({
+    await expect(
+      connect(`quorum:${first!.url},${second!.url},${again}`, LONG_TIMEOUTS),
+    ).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
       message: expect.stringContaining('are one server'),
     })
     const engines = await Promise.all(
-      [first!.url, second!.url, again].map((each) => openRedis(each)),
+      [first!.url, second!.url, again].map((each) => openRedis(each, { commandTimeoutMs: 10_000 })),
     )
-    await using holdfast = createHoldfast({ engine: quorum(engines) })
+    await using holdfast = createHoldfast({ engine: quorum(engines, { nodeTimeoutMs: 10_000 }) })
     await expect(holdfast.mutex('twice').tryAcquire()).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
     })
@@ -108,7 +109,7 @@ async function contender(nearest: number): Promise<{ proxies: Proxy[]; url: stri
 describe('three contenders on three idle nodes', () => {
   it('all get their turn within ten round trips each, although votes are split', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
-    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, TIMEOUTS)))
+    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, LONG_TIMEOUTS)))
     const sent = (at: number) =>
       contenders[at]!.proxies.map((proxy) => {
         const { commands } = proxy.counters
@@ -144,7 +145,7 @@ describe('three contenders on three idle nodes', () => {
 
   it('none of them goes away empty-handed when all only try', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
-    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, TIMEOUTS)))
+    const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, LONG_TIMEOUTS)))
     try {
       for (let round = 0; round < 6; round++) {
         await withStallWindows(async ({ scale, openWindow }) => {

@@ -42,7 +42,7 @@ const locks: Readonly<
 }
 type Lock = ReturnType<Holdfast['mutex']>
 
-describe('a server that lost the newest leases', { timeout: 60_000 }, () => {
+describe('a server that lost the newest leases', () => {
   it('gives them back to their holders, and to nobody else', async () => {
     await using pair = await startPair()
     const [one, other] = await two(pair.url)

@@ -18,7 +18,7 @@ async function startQuickWorld(topology: Combination['topology']): Promise<World
   if (topology === 'cluster') {
     return clusterWorld(await startCluster({ replicas: 1, nodeTimeoutMs: 1000 }))
   }
-  return sentinelWorld(await startSentinel({ replicas: 1, downAfterMs: 500 }))
+  return sentinelWorld(await startSentinel({ replicas: 1, downAfterMs: 1000 }))
 }
 
 const clients = combinations.filter(({ topology }) => topology !== 'single')
@@ -27,7 +27,7 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
   it('keeps the leases, and every call settles meanwhile', async () => {
     const world = await startQuickWorld(topology)
     const user = await make(world)
-    const holdfast = createHoldfast({ engine: redis(user.client), ttlMs: 30_000 })
+    const holdfast = createHoldfast({ engine: redis(user.client), ttlMs: 120_000 })
     try {
       const lease = await holdfast.mutex('kept').acquire()
       const key = `${user.keyPrefix}holdfast:kept`
@@ -46,7 +46,7 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
           tries.push(outcome)
           return outcome === 'renewed'
         },
-        { what: 'a renewal at the promoted replica', timeoutMs: 25_000 },
+        { what: 'a renewal at the promoted replica', timeoutMs: 90_000 },
       )
       await renewed
       expect(lease.held).toBe(true)

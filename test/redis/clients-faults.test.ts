@@ -1,7 +1,9 @@
 // @module-tag redis
+
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { inStallWindow } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 import { clientKinds, failureOf, type OpenPort, openPort } from './clients-support.ts'
 
@@ -33,7 +35,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
   })
 
   const works = (): Promise<unknown> =>
-    until(() => port.run('ping'), { what: 'a command to succeed again', timeoutMs: 5000 })
+    until(() => port.run('ping'), { what: 'a command to succeed again' })
 
   it('a lost answer is told at once, and the command is not repeated', async () => {
     proxy.cutAfterServer('incr')
@@ -93,41 +95,50 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
   })
 
   it('a late answer to a command that timed out is not taken for another', async () => {
-    proxy.delay({ replyMs: 400, match: 'slow' })
-    await port.run('set', 'slow', 'wrong')
+    proxy.blackHole('replies', 'slow')
+    await server.call('set', 'slow', 'wrong')
     await port.run('set', 'fast', 'right')
     const slow = failureOf(port.command('get', ['slow'], quickly))
     const answers = setInterval(() => void port.run('ping').catch(() => {}), 20)
     expect((await slow).failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
-    expect(await port.run('get', 'fast')).toBe('right')
+    proxy.heal({ stuck: 'deliver' })
+    expect(await port.command('get', ['fast'], { timeoutMs: 10_000 })).toBe('right')
     clearInterval(answers)
   })
 
   it('a request that arrives late may run late, as was said', async () => {
-    proxy.delay({ requestMs: 400, match: 'incr' })
+    proxy.blackHole('requests', 'incr')
     const { failure } = await failureOf(port.command('incr', ['n'], quickly))
     expect(failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
+    proxy.heal({ stuck: 'deliver' })
     await until(async () => (await server.call('get', 'n')) === '1', { what: 'the late run' })
-    proxy.heal()
     await works()
     expect(await port.run('get', 'n')).toBe('1')
   })
 
   it('a slow network that still brings answers keeps its connection', async () => {
-    proxy.delay({ replyMs: 400 })
-    const others: Promise<unknown>[] = []
-    const traffic = setInterval(
-      () => others.push(port.command('ping', [], { timeoutMs: 5000 })),
-      20,
-    )
-    await port.command('ping', [], { timeoutMs: 5000 })
-    const slow = await failureOf(port.command('incr', ['n'], quickly))
-    clearInterval(traffic)
-    expect(slow.failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
-    await Promise.all(others)
-    expect(await port.command('get', ['n'], { timeoutMs: 5000 })).toBe('1')
-    expect(breaks).toBe(0)
-    expect(proxy.counters.connections).toBe(1)
+    await inStallWindow(100, async (scale) => {
+      proxy.heal()
+      await works()
+      await server.call('flushall')
+      const { connections } = proxy.counters
+      breaks = 0
+      proxy.delay({ replyMs: 400 * scale })
+      const others: Promise<unknown>[] = []
+      const traffic = setInterval(
+        () => others.push(port.command('ping', [], { timeoutMs: 5000 }).catch(String)),
+        20,
+      )
+      using _traffic = { [Symbol.dispose]: () => clearInterval(traffic) }
+      await port.command('ping', [], { timeoutMs: 5000 })
+      const slow = await failureOf(port.command('incr', ['n'], { timeoutMs: 200 * scale }))
+      clearInterval(traffic)
+      expect(slow.failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
+      expect(new Set(await Promise.all(others))).toEqual(new Set(['PONG']))
+      expect(await port.command('get', ['n'], { timeoutMs: 5000 })).toBe('1')
+      expect(breaks).toBe(0)
+      expect(proxy.counters.connections).toBe(connections)
+    })
   })
 
   it('refused connections are told at once, and nothing runs later', async () => {

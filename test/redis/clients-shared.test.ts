@@ -52,7 +52,7 @@ describe.each(clientKinds)('Holdfasts on one client of $title', (kind) => {
     expect(await next.mutex('job').tryAcquire()).not.toBeNull()
     await next.close()
     user.close()
-  }, 120_000)
+  })
 
   it('keep what differs apart', async () => {
     const user = await kind.make({ port: server.port })

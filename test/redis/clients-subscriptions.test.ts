@@ -1,18 +1,20 @@
 // @module-tag redis
+
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/core/clock.ts'
 import type { SubscriptionListener } from '../../src/engines/redis/port.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { inStallWindow } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 import { clientKindsByProtocol, type OpenPort, openPort } from './clients-support.ts'
 
-/** Ten times as fast, so that the heartbeat of five seconds comes twice a second. */
-const fastClock: Clock = {
-  now: () => systemClock.now() * 10,
-  setTimer: (action, delayMs) => systemClock.setTimer(action, delayMs / 10),
-}
+/** At ten times the speed, the heartbeat of five seconds comes twice a second. */
+const fastClock = (speed: number): Clock => ({
+  now: () => systemClock.now() * speed,
+  setTimer: (action, delayMs) => systemClock.setTimer(action, delayMs / speed),
+})
 
 class Ear implements SubscriptionListener {
   readonly heard: string[] = []
@@ -42,20 +44,16 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
   afterAll(() => server.stop())
   beforeEach(async () => {
     proxy = await startProxy({ targetPort: server.port })
-    port = await openPort(
-      kind,
-      { port: proxy.port, keyPrefix: 'app:' },
-      {
-        clock: fastClock,
-        connectTimeoutMs: 10_000,
-      },
-    )
+    port = await openPort(kind, { port: proxy.port, keyPrefix: 'app:' })
     ear = new Ear()
   })
   afterEach(async () => {
     await port[Symbol.asyncDispose]()
     await proxy.stop()
   })
+
+  const openFast = (speed: number): Promise<OpenPort> =>
+    openPort(kind, { port: proxy.port }, { clock: fastClock(speed), connectTimeoutMs: 10_000 })
 
   const ups = (count: number, what: string): Promise<unknown> =>
     until(() => ear.ups >= count, { what })
@@ -68,7 +66,6 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     expect(await server.call('publish', 'app:news', 'no')).toBe(0)
     await until(() => ear.heard.length > 0, { what: 'the message' })
     expect(ear.heard).toEqual(['ä {1}'])
-    // A second by the fast clock, as the other commands have it, would be too short.
     expect(await port.command('ping', [], { timeoutMs: 10_000 })).toBe('PONG')
   })
 
@@ -121,23 +118,37 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
   })
 
   it('notices a connection that died in silence', async () => {
-    port.subscribe('news', ear)
-    await ups(1, 'the subscription')
-    proxy.blackHole('both')
-    await until(() => ear.breaks === 1, { what: 'the silence to be noticed', timeoutMs: 6000 })
-    proxy.heal({ stuck: 'drop' })
-    await ups(2, 'the subscription to heal')
-    await server.call('publish', 'news', 'after')
-    await until(() => ear.heard.length > 0, { what: 'the message' })
+    await inStallWindow(300, async (scale) => {
+      proxy.heal({ stuck: 'drop' })
+      ear = new Ear()
+      await using fast = await openFast(10 / scale)
+      fast.subscribe('news', ear)
+      await ups(1, 'the subscription')
+      proxy.blackHole('both')
+      await until(() => ear.breaks === 1, {
+        what: 'the silence to be noticed',
+        timeoutMs: 6000 * scale,
+      })
+      proxy.heal({ stuck: 'drop' })
+      await ups(2, 'the subscription to heal')
+      await server.call('publish', 'news', 'after')
+      await until(() => ear.heard.length > 0, { what: 'the message' })
+    })
   })
 
   it('keeps a quiet connection that answers', async () => {
-    port.subscribe('news', ear)
-    await ups(1, 'the subscription')
-    const pings = () => proxy.counters.commands.get('ping') ?? 0
-    await until(() => pings() >= 2, { what: 'two heartbeats' })
-    expect(ear).toMatchObject({ ups: 1, breaks: 0 })
-    expect(proxy.counters.connections).toBe(1)
+    await inStallWindow(300, async (scale) => {
+      ear = new Ear()
+      proxy.counters.commands.clear()
+      const { connections } = proxy.counters
+      await using fast = await openFast(10 / scale)
+      fast.subscribe('news', ear)
+      await ups(1, 'the subscription')
+      const pings = () => proxy.counters.commands.get('ping') ?? 0
+      await until(() => pings() >= 2, { what: 'two heartbeats' })
+      expect(ear).toMatchObject({ ups: 1, breaks: 0 })
+      expect(proxy.counters.connections - connections).toBe(1)
+    })
   })
 
   it('waits for a server that is not there yet', async () => {

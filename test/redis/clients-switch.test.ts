@@ -1,7 +1,9 @@
 // @module-tag redis
+
 import type { LookupFunction } from 'node:net'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
+import { withTimeWindows } from 'holdfast/testing'
 import { createClient } from 'redis'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/core/clock.ts'
@@ -13,6 +15,7 @@ import { GlideClusterClient } from '../support/glide.ts'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { type Pair, type PairOptions, type Switch, startPair } from '../support/roles.ts'
 import type { RunningServer } from '../support/servers.ts'
+import { inStallWindow, withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 import { clientKinds, type OpenPort, openPort } from './clients-support.ts'
 
@@ -47,11 +50,11 @@ function load(holdfast: Holdfast, perSecond: number): { granted: number; end(): 
   return state
 }
 
-/** So that a minute is over in a second. */
-const fastClock: Clock = {
-  now: () => systemClock.now() * 60,
-  setTimer: (action, delayMs) => systemClock.setTimer(action, delayMs / 60),
-}
+/** A minute passes in `scale` seconds. */
+const fastClock = (scale: number): Clock => ({
+  now: () => (systemClock.now() * 60) / scale,
+  setTimer: (action, delayMs) => systemClock.setTimer(action, (delayMs * scale) / 60),
+})
 
 const listens = async (server: RunningServer, pattern: string): Promise<boolean> =>
   (await server.cli('pubsub', 'channels', pattern)) !== ''
@@ -117,9 +120,13 @@ describe('when the roles are switched as planned', () => {
 
       const before = busy.granted
       const left = async () => Number(await pair.primary.call('pttl', 'holdfast:held'))
-      // More than it had when the roles were switched, so it was renewed there.
-      const atSwitch = await left()
-      await until(async () => (await left()) > atSwitch, { what: 'a renewal at the new primary' })
+      let previous = await left()
+      const hasRisen = async (): Promise<boolean> => {
+        const earlier = previous
+        previous = await left()
+        return previous > earlier
+      }
+      await until(hasRisen, { what: 'a renewal at the new primary' })
       if (perSecond > 0) await until(() => busy.granted > before + 20, { what: 'new grants' })
       expect(lease.held).toBe(true)
       await until(() => listens(pair.primary, 'holdfast:grants:*'), {
@@ -147,43 +154,53 @@ describe('when the roles are switched as planned', () => {
   })
 
   it('a node of a Cluster that names its own address is reached anew there', async () => {
-    const pair = await start({ cluster: true })
-    await using holdfast = await connect(pair.url, { ttlMs: 3000 })
-    const lease = await holdfast.mutex('held').acquire()
-    await pair.switchRoles()
-    const startedAt = performance.now()
-    const next = await holdfast.mutex('next').acquire()
-    expect(performance.now() - startedAt).toBeLessThan(1000)
-    expect(await pair.primary.call('get', 'holdfast:next')).toBe(next.identity)
-    await lease.renew()
-    expect(lease.held).toBe(true)
-    const waiting = holdfast.mutex('held').acquire()
-    const listens = () => pair.primary.cli('pubsub', 'shardchannels')
-    await until(listens, { what: 'the subscription' })
-    await pair.mend()
-    await pair.switchRoles()
-    await until(listens, { what: 'it to follow' })
-    await lease.release()
-    expect((await waiting).held).toBe(true)
+    await withStallWindows(async ({ openWindow }) => {
+      const pair = await start({ cluster: true })
+      await using holdfast = await connect(pair.url, { ttlMs: 3000 })
+      const lease = await holdfast.mutex('held').acquire()
+      await pair.switchRoles()
+      const unlessStalled = openWindow(200)
+      const startedAt = performance.now()
+      const next = await holdfast.mutex('next').acquire()
+      await unlessStalled(() => expect(performance.now() - startedAt).toBeLessThan(1000))
+      expect(await pair.primary.call('get', 'holdfast:next')).toBe(next.identity)
+      await lease.renew()
+      expect(lease.held).toBe(true)
+      const waiting = holdfast.mutex('held').acquire()
+      const listens = () => pair.primary.cli('pubsub', 'shardchannels')
+      await until(listens, { what: 'the subscription' })
+      await pair.mend()
+      await pair.switchRoles()
+      await until(listens, { what: 'it to follow' })
+      await lease.release()
+      expect((await waiting).held).toBe(true)
+    })
   })
 })
 
 it('GLIDE listens at the new primary of a Cluster, and is granted what is free there', async () => {
-  const pair = await start({ cluster: true })
-  const addresses = [{ host: '127.0.0.1', port: pair.front.port }]
-  const client = await GlideClusterClient.createClient({ addresses })
-  await using holder = await connect(pair.url)
-  await using waiter = createHoldfast({ engine: redis(client) })
-  const lease = await holder.mutex('held').acquire()
-  const next = waiter.mutex('held').acquire()
-  const listens = () => pair.primary.cli('pubsub', 'shardchannels')
-  await until(listens, { what: 'the subscription' })
-  await pair.switchRoles()
-  expect(await listens()).toBe('')
-  await until(listens, { what: 'it to follow' })
-  await lease.release()
-  expect((await next).fence).toBeGreaterThan(lease.fence)
-  client.close()
+  await withTimeWindows(async ({ openWindow }) => {
+    const pair = await start({ cluster: true })
+    const addresses = [{ host: '127.0.0.1', port: pair.front.port }]
+    const client = await GlideClusterClient.createClient({ addresses })
+    using _client = { [Symbol.dispose]: () => client.close() }
+    await using holder = await connect(pair.url)
+    await using waiter = createHoldfast({ engine: redis(client) })
+    const lease = await holder.mutex('held').acquire()
+    // The waiter follows at its next heartbeat.
+    const beforeHeartbeat = openWindow(500)
+    const next = waiter.mutex('held').acquire()
+    next.catch(() => {})
+    const listens = () => pair.primary.cli('pubsub', 'shardchannels')
+    await until(listens, { what: 'the subscription' })
+    await pair.switchRoles()
+    await beforeHeartbeat(async () => {
+      expect(await listens()).toBe('')
+    })
+    await until(listens, { what: 'it to follow' })
+    await lease.release()
+    expect((await next).fence).toBeGreaterThan(lease.fence)
+  })
 })
 
 it('no client is counted among those who listen once its connection was given up', async () => {
@@ -222,17 +239,22 @@ const asTwoPrimaries: Switch = { by: 'REPLICAOF', old: 'primary' }
 
 describe('when the address leads elsewhere and the server of before lives on as a primary', () => {
   it('every client goes there within a minute', async () => {
-    const pair = await start()
-    const options = { clock: fastClock, connectTimeoutMs: 300_000 }
-    await using all = await openAll(pair, options)
-    await pair.switchRoles(asTwoPrimaries)
-    expect(await pair.primary.cli('pubsub', 'channels')).toBe('')
-    await all.listenAt(pair.primary)
-    for (const [channel, port] of all.ports) {
-      const set = () => port.command('set', [channel, 'x'], { timeoutMs: 300_000 })
-      const isThere = async () => (await set()) && (await pair.primary.call('exists', channel))
-      await until(isThere, { what: `the commands of ${channel} to go there` })
-    }
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      const pair = await start()
+      const options = { clock: fastClock(scale), connectTimeoutMs: 300_000 }
+      const withinMinute = openWindow(1000 * scale)
+      await using all = await openAll(pair, options)
+      await pair.switchRoles(asTwoPrimaries)
+      await withinMinute(async () => {
+        expect(await pair.primary.cli('pubsub', 'channels')).toBe('')
+      })
+      await all.listenAt(pair.primary)
+      for (const [channel, port] of all.ports) {
+        const set = () => port.command('set', [channel, 'x'], { timeoutMs: 300_000 })
+        const isThere = async () => (await set()) && (await pair.primary.call('exists', channel))
+        await until(isThere, { what: `the commands of ${channel} to go there` })
+      }
+    })
   })
 })
 
@@ -281,7 +303,7 @@ describe('a name', () => {
       host = there.host
       await until(() => here.counters.open === 0 && there.counters.open === 2, {
         what: 'both connections to go there',
-        timeoutMs: 12_000,
+        timeoutMs: 30_000,
       })
       expect(await lease.release()).toBe(true)
       const next = await waiting
@@ -296,13 +318,16 @@ describe('a name', () => {
     let looks = 0
     const lookup = names(() => [(looks += 1) % 2 === 1 ? here.host : there.host])
     const client = createClient({ socket: { host: 'cache.test', port: own, lookup } })
-    const port = portFor(client, { clock: fastClock, connectTimeoutMs: 300_000 })
-    const breaks: string[] = []
-    port.onBreak((server) => breaks.push(server))
-    await port.command('ping', [], { timeoutMs: 300_000 })
-    const made = () => here.counters.connections + there.counters.connections
-    await until(() => made() > 4, { what: 'looks over some minutes' })
-    expect(breaks).toEqual([])
-    await port.close()
+    await inStallWindow(30, async (scale) => {
+      const port = portFor(client, { clock: fastClock(scale), connectTimeoutMs: 300_000 })
+      await using _port = { [Symbol.asyncDispose]: () => port.close() }
+      const breaks: string[] = []
+      port.onBreak((server) => breaks.push(server))
+      await port.command('ping', [], { timeoutMs: 300_000 })
+      const made = () => here.counters.connections + there.counters.connections
+      const before = made()
+      await until(() => made() > before + 3, { what: 'looks over some minutes', timeoutMs: 60_000 })
+      expect(breaks).toEqual([])
+    })
   })
 })

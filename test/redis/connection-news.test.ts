@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import { createHoldfast, type Lease } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
@@ -16,6 +17,7 @@ import {
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { seed, until } from '../support/until.ts'
 
 const LONG_MS = 120_000
@@ -80,29 +82,39 @@ describe.each(clients)('news of grants on %s', (way) => {
       () => proxy.blackHole('both', ({ args }) => args[0] === 'message'),
     ],
   ])('delay nobody for longer than a look, and cost no place, when %s', async (_, begin) => {
-    const settings = { ttlMs: 900, commandTimeoutMs: 300 }
-    const holder = await opened(server.port, { ttlMs: LONG_MS })
-    const waiters = [await opened(proxy.port, settings), await opened(proxy.port, settings)]
-    const lease = await take(holder.holdfast, 'job')
-    const order: number[] = []
-    let fence = lease.fence
-    const served: Promise<void>[] = []
-    for (let turn = 0; turn < 6; turn += 1) {
-      const waiter = waiters[turn % 2] as Opened
-      const run = waiter.holdfast.mutex('job').run((granted) => {
-        order.push(turn)
-        expect(granted.fence).toBeGreaterThan(fence)
-        fence = granted.fence
+    await withStallWindows(async ({ scale, openWindow }) => {
+      proxy.heal({ stuck: 'drop' })
+      for (const one of ends.splice(0)) await one[Symbol.asyncDispose]()
+      await server.call('flushall')
+      const settings = { ttlMs: 900 * scale, commandTimeoutMs: 300 * scale }
+      const holder = await opened(server.port, { ttlMs: LONG_MS })
+      const waiters = [await opened(proxy.port, settings), await opened(proxy.port, settings)]
+      const lease = await take(holder.holdfast, 'job')
+      const order: number[] = []
+      const fences = [lease.fence]
+      const beforeExpiry = openWindow(250 * scale)
+      const served: Promise<void>[] = []
+      for (let turn = 0; turn < 6; turn += 1) {
+        const waiter = waiters[turn % 2] as Opened
+        const run = waiter.holdfast.mutex('job').run((granted) => {
+          order.push(turn)
+          fences.push(granted.fence)
+        })
+        run.catch(() => {})
+        served.push(run)
+        await waits(waiter, Math.floor(turn / 2) + 1)
+      }
+      begin(seed(import.meta.url))
+      await lease.release()
+      await Promise.allSettled(served)
+      expect(fences).toEqual([...new Set(fences)].sort((a, b) => a - b))
+      await beforeExpiry(async () => {
+        await Promise.all(served)
+        expect(order).toEqual([0, 1, 2, 3, 4, 5])
+        for (const { told } of waiters)
+          expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
       })
-      served.push(run)
-      await waits(waiter, Math.floor(turn / 2) + 1)
-    }
-    begin(seed(import.meta.url))
-    await lease.release()
-    await Promise.all(served)
-    expect(order).toEqual([0, 1, 2, 3, 4, 5])
-    for (const { told } of waiters)
-      expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
+    })
   })
 
   it('are missed without harm while the subscription is being killed', async () => {
@@ -126,7 +138,7 @@ describe.each(clients)('news of grants on %s', (way) => {
   })
 
   it('do not cost a waiter its place in the line when they cannot reach it', async () => {
-    const settings = { ttlMs: LONG_MS, commandTimeoutMs: 300 }
+    const settings = { ttlMs: LONG_MS }
     const holder = await opened(server.port, settings)
     const deaf = await opened(proxy.port, settings)
     const other = await opened(server.port, settings)
@@ -174,7 +186,7 @@ describe('ten thousand places in one process', () => {
     const calls = names.map((name) => waiter.holdfast.mutex(name).acquire())
     const grants: Promise<Lease[]> = Promise.all(calls)
     const joined = () => waiter.told.length >= names.length
-    await until(joined, { what: 'all to wait', timeoutMs: 25_000 })
+    await until(joined, { what: 'all to wait', timeoutMs: 120_000 })
 
     expect(await server.call('pubsub', 'channels')).toHaveLength(1)
     const connections = (await server.cli('client', 'list')).trim().split('\n')

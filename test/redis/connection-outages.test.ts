@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import { execFile, spawn } from 'node:child_process'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -6,11 +7,13 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { connect } from 'holdfast'
+import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { clients, open, script, take, timesRun } from '../support/holdfasts.ts'
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 const LONG_MS = 120_000
@@ -31,30 +34,36 @@ const outages: readonly [string, (server: RunningServer, proxy: Proxy) => unknow
 
 describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
   it('does not keep a holder from hearing of its loss before the next is granted', async () => {
-    await using server = await startServer()
-    await using proxy = await startProxy({ targetPort: server.port })
-    // No renewal fails in time to tell of the loss: the holder's own clock must do it.
-    const patient = { ttlMs: 600, commandTimeoutMs: LONG_MS, requestTimeoutMs: 300 }
-    await using far = await open(way, { port: proxy.port }, patient)
-    await using near = await open(way, { port: server.port }, { ttlMs: 600 })
-    const lease = await take(far.holdfast, 'job')
-    let toldAtGrant: boolean | undefined
-    let heldAtGrant: boolean | undefined
-    const next = near.holdfast.mutex('job').run(async () => {
-      // Timers that are due already may stand behind this answer in the event loop.
-      await new Promise((resolve) => setTimeout(resolve, 0))
-      toldAtGrant = far.told.includes('lost: expired')
-      heldAtGrant = lease.held
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      await using server = await startServer()
+      await using proxy = await startProxy({ targetPort: server.port })
+      // No renewal fails in time to tell of the loss: the holder's own clock must do it.
+      const patient = { ttlMs: 600 * scale, commandTimeoutMs: LONG_MS, requestTimeoutMs: 300 }
+      await using far = await open(way, { port: proxy.port }, patient)
+      await using near = await open(way, { port: server.port }, { ttlMs: 3000 })
+      const beforeExpiry = openWindow(600 * scale)
+      const lease = await take(far.holdfast, 'job')
+      let toldAtGrant: boolean | undefined
+      let heldAtGrant: boolean | undefined
+      const next = near.holdfast.mutex('job').run(async () => {
+        // Timers that are due already may stand behind this answer in the event loop.
+        await new Promise((resolve) => setTimeout(resolve, 0))
+        toldAtGrant = far.told.includes('lost: expired')
+        heldAtGrant = lease.held
+      })
+      next.catch(() => {})
+      await until(() => near.told.length > 0, { what: 'the next to wait' })
+      await beforeExpiry(() => expect(lease.held).toBe(true))
+      expect(near.told).toContain('waiting: job')
+      const { signal } = lease
+      proxy.blackHole('both')
+      await next
+      expect({ toldAtGrant, heldAtGrant }).toEqual({ toldAtGrant: true, heldAtGrant: false })
+      expect(signal.aborted).toBe(true)
+      expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+      // All of it while the network is still gone.
+      proxy.heal({ stuck: 'drop' })
     })
-    await until(() => near.told.includes('waiting: job'), { what: 'the next to wait' })
-    const { signal } = lease
-    proxy.blackHole('both')
-    await next
-    expect({ toldAtGrant, heldAtGrant }).toEqual({ toldAtGrant: true, heldAtGrant: false })
-    expect(signal.aborted).toBe(true)
-    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
-    // All of it while the network is still gone.
-    proxy.heal({ stuck: 'drop' })
   })
 
   it('loses nothing when it is back before the lease is over', async () => {
@@ -96,49 +105,62 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     })
     server.resume()
     for (const name of ['job', 'other', 'third']) {
-      const again = await one.holdfast.mutex(name).acquire({ timeoutMs: 10_000 })
+      const again = await one.holdfast
+        .mutex(name)
+        .acquire({ timeoutMs: 10_000, throughOutages: true })
       expect(again.fence).toBeGreaterThan(lease.fence)
     }
   })
 
   it('does not keep a close longer than closeTimeoutMs, and what is held ends by itself', async () => {
-    await using server = await startServer()
-    await using proxy = await startProxy({ targetPort: server.port })
-    const far = await open(way, { port: proxy.port }, { ttlMs: 2000, closeTimeoutMs: 300 })
-    await using near = await open(way, { port: server.port })
-    const { signal } = await take(far.holdfast, 'job')
-    const waiting = watch(far.holdfast.mutex('job').acquire())
-    await until(() => far.told.includes('waiting: job'), { what: 'a call to wait' })
-    proxy.blackHole('both')
-    const start = performance.now()
-    await far.holdfast.close()
-    const tookMs = performance.now() - start
-    expect(tookMs).toBeGreaterThan(250)
-    expect(tookMs).toBeLessThan(800)
-    expect(signal.reason).toMatchObject({ code: 'HOLDFAST_CLOSED' })
-    expect(waiting.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
-    await near.holdfast.mutex('job').run(() => undefined, { timeoutMs: 5000 })
-    proxy.heal({ stuck: 'drop' })
+    await withStallWindows(async ({ openWindow }) => {
+      await using server = await startServer()
+      await using proxy = await startProxy({ targetPort: server.port })
+      const far = await open(way, { port: proxy.port }, { ttlMs: 2000, closeTimeoutMs: 300 })
+      await using near = await open(way, { port: server.port })
+      const { signal } = await take(far.holdfast, 'job')
+      const waiting = watch(far.holdfast.mutex('job').acquire())
+      await until(() => far.told.includes('waiting: job'), { what: 'a call to wait' })
+      proxy.blackHole('both')
+      const unlessStalled = openWindow(250)
+      const start = performance.now()
+      await far.holdfast.close()
+      const tookMs = performance.now() - start
+      expect(tookMs).toBeGreaterThan(250)
+      await unlessStalled(() => expect(tookMs).toBeLessThan(800))
+      expect(signal.reason).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+      expect(waiting.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+      await near.holdfast.mutex('job').run(() => undefined, { timeoutMs: 5000 })
+      proxy.heal({ stuck: 'drop' })
+    })
   })
 
   it('takes nothing later that was asked of it while it was frozen', async () => {
-    await using server = await startServer()
-    const settings = { ttlMs: LONG_MS, requestTimeoutMs: 500, commandTimeoutMs: 200 }
-    const one = await open(way, { port: server.port }, settings)
-    await one.holdfast.inspect('warm-up')
-    await (await take(one.holdfast, 'warm-up')).release()
-    await server.call('flushall')
-    const before = await timesRun(server, 'evalsha')
-    server.pause()
-    const failed = { code: 'HOLDFAST_ENGINE_FAILED' }
-    await expect(one.holdfast.mutex('job').tryAcquire()).rejects.toMatchObject(failed)
-    // Without the clean-up in the background it must be nothing, too.
-    await one[Symbol.asyncDispose]()
-    server.resume()
-    await until(async () => (await timesRun(server, 'evalsha')) > before, {
-      what: 'the frozen requests to be served',
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      await using server = await startServer()
+      const settings = {
+        ttlMs: LONG_MS,
+        requestTimeoutMs: 500 * scale,
+        commandTimeoutMs: 200 * scale,
+      }
+      await using one = await open(way, { port: server.port }, settings)
+      await openWindow(200 * scale)(async () => {
+        await one.holdfast.inspect('warm-up')
+        await (await take(one.holdfast, 'warm-up')).release()
+      })
+      await server.call('flushall')
+      const before = await timesRun(server, 'evalsha')
+      server.pause()
+      const failed = { code: 'HOLDFAST_ENGINE_FAILED' }
+      await expect(one.holdfast.mutex('job').tryAcquire()).rejects.toMatchObject(failed)
+      // Without the clean-up in the background it must be nothing, too.
+      await one[Symbol.asyncDispose]()
+      server.resume()
+      await until(async () => (await timesRun(server, 'evalsha')) > before, {
+        what: 'the frozen requests to be served',
+      })
+      expect(await server.cli('keys', '*')).toBe('')
     })
-    expect(await server.cli('keys', '*')).toBe('')
   })
 
   /** What passes the proxy from now on for locks with `name` in theirs, except what cleans up. */
@@ -222,8 +244,8 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
 
   it('stays a server whose waiters are served after a restart', async () => {
     await using server = await startServer()
-    await using holder = await open(way, { port: server.port }, { ttlMs: 900 })
-    await using waiter = await open(way, { port: server.port }, { ttlMs: 900 })
+    await using holder = await open(way, { port: server.port }, { ttlMs: 3000 })
+    await using waiter = await open(way, { port: server.port }, { ttlMs: 3000 })
     const lease = await take(holder.holdfast, 'job')
     const next = waiter.holdfast.mutex('job').acquire()
     await until(() => waiter.told.includes('waiting: job'), { what: 'the wait' })

@@ -1,4 +1,5 @@
 // @module-tag redis
+
 import { EngineError, LeaseLostError } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
@@ -14,6 +15,7 @@ import {
 import { type Proxy, startProxy } from '../support/proxy.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 /** So long that nothing in a test becomes free by waiting for the end of a lease. */
@@ -48,7 +50,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
   const opened = async (port: number, settings: Settings = {}): Promise<Opened> => {
     const one = await open(way, { port }, { ttlMs: LONG_MS, ...settings })
     stack.push(one)
-    await one.holdfast.inspect('warm-up')
+    await until(() => one.holdfast.inspect('warm-up').then(() => true), { what: 'a connection' })
     return one
   }
   const holder = (name: string): Promise<string> => server.cli('get', `holdfast:${name}`)
@@ -123,28 +125,36 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
     })
 
     it('gives back what it may have taken, after its caller was told of the failure', async () => {
-      const settings = { requestTimeoutMs: 300, commandTimeoutMs: 150 }
-      const [{ holdfast }, others] = [await far(settings), await near()]
-      proxy.blackHole('replies', script('acquire'))
-      const failed = holdfast.mutex('job').tryAcquire()
-      await until(() => exists('job'), { what: 'the server to have granted it' })
-      await expect(failed).rejects.toMatchObject({
-        code: 'HOLDFAST_ENGINE_FAILED',
-        outcome: 'unknown',
+      await withStallWindows(async ({ scale, openWindow }) => {
+        proxy.heal({ stuck: 'drop' })
+        const settings = { requestTimeoutMs: 300 * scale, commandTimeoutMs: 150 * scale }
+        const [{ holdfast }, others] = [await far(settings), await near()]
+        proxy.blackHole('replies', script('acquire'))
+        const beforeCleanUp = openWindow(150 * scale)
+        const failed = holdfast.mutex('job').tryAcquire()
+        failed.catch(() => {})
+        await beforeCleanUp(() =>
+          until(() => exists('job'), { what: 'the server to have granted it' }),
+        )
+        await expect(failed).rejects.toMatchObject({
+          code: 'HOLDFAST_ENGINE_FAILED',
+          outcome: 'unknown',
+        })
+        const lease = await others.holdfast.mutex('job').acquire({ timeoutMs: 10_000 })
+        expect(lease.held).toBe(true)
       })
-      const lease = await others.holdfast.mutex('job').acquire({ timeoutMs: 10_000 })
-      expect(lease.held).toBe(true)
     })
 
     it('gives back what was granted after its caller cancelled', async () => {
-      const [{ holdfast }, others] = [await far(), await near()]
-      proxy.delay({ replyMs: 300, match: script('acquire') })
+      const [{ holdfast }, others] = [await far({ commandTimeoutMs: LONG_MS }), await near()]
+      proxy.blackHole('replies', script('acquire'))
       const cancel = new AbortController()
       const call = watch(holdfast.mutex('job').acquire({ signal: cancel.signal }))
       await until(() => exists('job'), { what: 'the server to have granted it' })
       cancel.abort(new Error('not wanted any more'))
       await until(() => call.settled, { what: 'the call to be cancelled' })
       expect(call.error).toBe(cancel.signal.reason)
+      proxy.heal({ stuck: 'deliver' })
       const lease = await others.holdfast.mutex('job').acquire({ timeoutMs: 10_000 })
       expect(lease.held).toBe(true)
     })
@@ -181,7 +191,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
     }
 
     it('counts a lease from when it was asked for', async () => {
-      const { holdfast } = await far({ ttlMs: 3000, commandTimeoutMs: 2000, renew: false })
+      const { holdfast } = await far({ ttlMs: 6000, commandTimeoutMs: 5000, renew: false })
       proxy.delay({ replyMs: 600, match: script('acquire') })
       const lease = await take(holdfast, 'job')
       await expectHonest(lease)

@@ -228,19 +228,23 @@ describeServers('what went wrong', (name) => {
       },
     )
 
-    it.each(['requestMs', 'replyMs'])('and timed out leaves no orphan, by %s', async (way) => {
-      const mutex = (await slow()).mutex('m')
-      const fence = await server.call('get', '{holdfast:m}~fence')
-      proxy.delay({ [way]: 400 })
-      const before = proxy.counters.requests
-      const error = await errorOf(mutex.acquire({ timeoutMs: 100 }))
-      expect(error).toBeInstanceOf(EngineError)
-      await until(async () => (await server.call('get', '{holdfast:m}~fence')) !== fence, {
-        what: 'the server to have granted it',
-      })
-      await until(async () => (await exists()) === 0, { what: 'no lock to be left' })
-      expect(proxy.counters.requests).toBeLessThanOrEqual(before + 3)
-    })
+    it.each(['requests', 'replies'] as const)(
+      'and timed out leaves no orphan: %s',
+      async (side) => {
+        const mutex = (await slow()).mutex('m')
+        const fence = await server.call('get', '{holdfast:m}~fence')
+        proxy.blackHole(side)
+        const before = proxy.counters.requests
+        const error = await errorOf(mutex.acquire({ timeoutMs: 100 }))
+        expect(error).toBeInstanceOf(EngineError)
+        proxy.heal({ stuck: 'deliver' })
+        await until(async () => (await server.call('get', '{holdfast:m}~fence')) !== fence, {
+          what: 'the server to have granted it',
+        })
+        await until(async () => (await exists()) === 0, { what: 'no lock to be left' })
+        expect(proxy.counters.requests).toBeLessThanOrEqual(before + 3)
+      },
+    )
 
     it('and never answered is cleaned up once the server answers again', async () => {
       await inStallWindow(300, async (scale) => {

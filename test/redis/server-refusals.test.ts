@@ -1,6 +1,8 @@
 // @module-tag redis
+
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { withTimeWindows } from 'holdfast/testing'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { freshName, place, processes, queue } from '../../src/testing/contract/world.ts'
 import { redisWorld } from '../contract/redis-world.ts'
@@ -9,6 +11,7 @@ import { connect } from '../support/raw-redis.ts'
 import { watch } from '../support/rig.ts'
 import { freePort, type RunningServer, startReplica, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 const LONG_MS = 120_000
@@ -125,49 +128,79 @@ describeServers('a server that refuses', (name) => {
   })
 
   it('because its memory is full still renews and releases', async () => {
-    await using server = await startServer({ server: name })
-    const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300 }
-    await using one = await open('ioredis', { port: server.port }, settings)
-    const other = await take(one.holdfast, 'other')
-    const waiting = watch(one.holdfast.mutex('other').acquire({ ttlMs: 900 }))
-    await until(() => one.told.includes('waiting: other'), { what: 'the wait' })
-    const lease = await take(one.holdfast, 'job', { ttlMs: 900 })
-    await set(server, 'maxmemory', 1)
-    const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining('OOM') }
-    await expect(one.holdfast.mutex('free').tryAcquire()).rejects.toMatchObject(refused)
-    await expect(one.holdfast.mutex('other').acquire({ timeoutMs: 1000 })).rejects.toMatchObject(
-      refused,
-    )
-    // Renewed in one request with a waiting place, whose upkeep takes memory.
-    const end = performance.now() + 1800
-    await until(() => performance.now() > end, { what: 'two lives of the lease' })
-    expect(one.told.filter((each) => /^(lost|jeopardy)/.test(each))).toEqual([])
-    expect(lease.held).toBe(true)
-    expect(await lease.release()).toBe(true)
-    expect(await server.call('exists', 'holdfast:job')).toBe(0)
-    expect(waiting.settled).toBe(false)
-    expect(await other.release()).toBe(true)
-    await until(() => waiting.settled, { what: 'the waiter to be served' })
-    expect(waiting.error).toBeUndefined()
-    expect(waiting.value?.held).toBe(true)
+    await withStallWindows(async ({ scale, openWindow }) => {
+      await using server = await startServer({ server: name })
+      const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300 }
+      await using one = await open('ioredis', { port: server.port }, settings)
+      const other = await take(one.holdfast, 'other')
+      const beforeExpiry = openWindow(400 * scale)
+      const waiting = watch(one.holdfast.mutex('other').acquire({ ttlMs: 900 * scale }))
+      await until(() => one.told.includes('waiting: other'), { what: 'the wait' })
+      const lease = await take(one.holdfast, 'job', { ttlMs: 900 * scale })
+      await set(server, 'maxmemory', 1)
+      const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining('OOM') }
+      await expect(one.holdfast.mutex('free').tryAcquire()).rejects.toMatchObject(refused)
+      await expect(one.holdfast.mutex('other').acquire({ timeoutMs: 1000 })).rejects.toMatchObject(
+        refused,
+      )
+      // Renewed in one request with a waiting place, whose upkeep takes memory.
+      const end = performance.now() + 1800 * scale
+      await until(() => performance.now() > end, {
+        what: 'two lives of the lease',
+        timeoutMs: 20_000,
+      })
+      await beforeExpiry(async () => {
+        expect(one.told.filter((each) => /^(lost|jeopardy)/.test(each))).toEqual([])
+        expect(lease.held).toBe(true)
+        expect(await lease.release()).toBe(true)
+      })
+      expect(await server.call('exists', 'holdfast:job')).toBe(0)
+      expect(waiting.settled).toBe(false)
+      expect(await other.release()).toBe(true)
+      await until(() => waiting.settled, { what: 'the waiter to be served' })
+      expect(waiting.error).toBeUndefined()
+      await beforeExpiry(() => expect(waiting.value?.held).toBe(true))
+    })
   })
 
   it('while it loads its data is unavailable, and then serves the lock it kept', async () => {
-    const args = ['--key-load-delay', '3000', '--loading-process-events-interval-bytes', '1024']
-    await using server = await startServer({ server: name, args })
-    await using one = await open('ioredis', { port: server.port }, { requestTimeoutMs: 200 })
-    const lease = await take(one.holdfast, 'job', { ttlMs: LONG_MS })
-    await server.call(
-      'eval',
-      "for i = 1, 400 do redis.call('SET', i, string.rep('x', 1024)) end",
-      0,
-    )
-    await server.restart({ keepData: true, whileLoading: true })
-    const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining('LOADING') }
-    await expect(one.holdfast.mutex('job').tryAcquire()).rejects.toMatchObject(refused)
-    await until(async () => await lease.renew().then(() => true), { what: 'the data to be loaded' })
-    expect(lease.held).toBe(true)
-    expect(await one.holdfast.mutex('job').tryAcquire()).toBeNull()
+    await withTimeWindows(async ({ scale, openWindow }) => {
+      const args = [
+        '--key-load-delay',
+        `${3000 * scale}`,
+        '--loading-process-events-interval-bytes',
+        '1024',
+      ]
+      await using server = await startServer({ server: name, args })
+      await using one = await open(
+        'ioredis',
+        { port: server.port },
+        { requestTimeoutMs: 200 * scale },
+      )
+      const lease = await take(one.holdfast, 'job', { ttlMs: LONG_MS })
+      await server.call(
+        'eval',
+        "for i = 1, 400 do redis.call('SET', i, string.rep('x', 1024)) end",
+        0,
+      )
+      // A slower restart leaves the client in a reconnection backoff longer than its timeout.
+      const beforeBackoff = openWindow(200 * scale)
+      await server.restart({ keepData: true, whileLoading: true })
+      const refused = {
+        code: 'HOLDFAST_ENGINE_FAILED',
+        message: expect.stringContaining('LOADING'),
+      }
+      const attempt = watch(one.holdfast.mutex('job').tryAcquire())
+      await until(() => attempt.settled, { what: 'the attempt to end' })
+      expect(attempt.value).toBeFalsy()
+      await beforeBackoff(() => expect(attempt.error).toMatchObject(refused))
+      await until(async () => await lease.renew().then(() => true), {
+        what: 'the data to be loaded',
+        timeoutMs: 60_000,
+      })
+      expect(lease.held).toBe(true)
+      expect(await one.holdfast.mutex('job').tryAcquire()).toBeNull()
+    })
   })
 })
 

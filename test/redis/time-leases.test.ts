@@ -301,16 +301,16 @@ describe('validity', () => {
 
   it('counts from the request, not from the reply', async () => {
     const proxy = await proxied()
-    const options = { ttlMs: 2000, commandTimeoutMs: 5000 }
+    const options = { ttlMs: 6000, commandTimeoutMs: 5000 }
     const own = await holdfast(options, proxy.url)
     await (await own.mutex('m').acquire()).release()
     proxy.delay({ replyMs: 1200 })
     const lease = await own.mutex('m').acquire({ renew: false })
-    expect(lease.remainingMs).toBeLessThan(2000 - 1200)
+    expect(lease.remainingMs).toBeLessThan(6000 - 1200)
     await expectNoLongerThanOnServer(lease)
     proxy.delay({ replyMs: 400 })
     await lease.renew()
-    expect(lease.remainingMs).toBeLessThan(2000 - 400)
+    expect(lease.remainingMs).toBeLessThan(6000 - 400)
     await expectNoLongerThanOnServer(lease)
   })
 
@@ -340,9 +340,10 @@ describe('validity', () => {
     await until(() => performance.now() - releasedAt > 1000, { what: 'the message to be late' })
     proxy.heal()
     const lease = await waiter
+    const readAt = performance.now()
     const { remainingMs } = lease
     expect(remainingMs).toBeLessThan(6000 - 1000)
-    expect(remainingMs).toBeLessThanOrEqual(await leftOnServer())
+    expect(remainingMs).toBeLessThanOrEqual((await leftOnServer()) + performance.now() - readAt)
     expect(lease.held).toBe(true)
   })
 

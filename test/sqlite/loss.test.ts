@@ -85,7 +85,7 @@ describe.each(blows)('a file that is %s', (_, strike, told) => {
     const after = await next
     expect(after.fence).toBeGreaterThan(fence)
     expect(after.at).toBeGreaterThan(at)
-    const again = await holdfast.mutex('still').acquire({ ttlMs: 1000, timeoutMs: 30_000 })
+    const again = await holdfast.mutex('still').acquire({ ttlMs: TTL_MS, timeoutMs: 30_000 })
     expect(again.fence).toBeGreaterThan(still.fence)
     expect(await holdfast.mutex('other').tryAcquire()).toBeNull()
     await using late = await connect(url)

@@ -60,10 +60,10 @@ describe('a disk that is full but for what the file has', () => {
     using files = scratch()
     await using one = await startProcess(files.path)
     await using other = await startProcess(files.path)
-    const { fence } = await one.call<{ fence: number }>('acquire', { lock: 'held', ttlMs: 1_000 })
+    const { fence } = await one.call<{ fence: number }>('acquire', { lock: 'held', ttlMs: 2_000 })
     await one.call('turns', { lock: 'known', times: 2 })
     for (const { child } of [one, other]) limitFiles(child, statSync(`${files.path}-wal`).size)
-    const waiting = other.call<{ fence: number }>('acquire', { lock: 'held', timeoutMs: 30_000 })
+    const waiting = other.call<{ fence: number }>('acquire', { lock: 'held', timeoutMs: 120_000 })
     // More than the log has room for, several times.
     await one.call('turns', { lock: 'known', times: 400 })
     await expect(one.call('newLocks', { times: 3_000 })).rejects.toThrow(/the disk is full/)

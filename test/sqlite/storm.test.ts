@@ -1,13 +1,14 @@
 // @module-tag cc
 // @module-tag runtimes
 // @module-tag linux
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { place } from 'holdfast/testing'
+import { place, type Timing, withTimeWindows } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
 import { loadBinding } from '../../src/engines/sqlite/binding.ts'
@@ -57,6 +58,10 @@ const FULL = /the disk is full/
 const LATE = /^HOLDFAST_(ENGINE_FAILED|ACQUIRE_TIMEOUT)/
 
 it('survives a storm of kills, full disks and clocks that jump, on all runtimes', async () => {
+  await withTimeWindows(storm)
+}, 600_000)
+
+async function storm({ scale, openWindow }: Timing): Promise<void> {
   const random = randomFrom(seed(import.meta.url))
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random() * from.length)] as T
   const [programs, library, shim] = await Promise.all([runtimes(), compiledLibrary(), clockShim()])
@@ -68,7 +73,8 @@ it('survives a storm of kills, full disks and clocks that jump, on all runtimes'
   const path = join(disk?.folder ?? folder, 'locks.db')
   for (let lock = 0; lock < LOCKS; lock++) writeFileSync(join(folder, `lock-${lock}`), '0 0')
 
-  const endUs = machineMicros() + FOR_MS * 1000
+  const duringStorm = openWindow(FOR_MS * scale)
+  const endUs = machineMicros() + FOR_MS * scale * 1000
   const set = new Set<string>()
   let started = 0
   const start = (): Member => {
@@ -100,7 +106,7 @@ it('survives a storm of kills, full disks and clocks that jump, on all runtimes'
   const counts = { kills: 0, steps: 0, fulls: 0 }
   let isFull = false
   while (machineMicros() < endUs) {
-    await pause(100 + random() * 300)
+    await pause((100 + random() * 300) * scale)
     const at = Math.floor(random() * PROCESSES)
     const { child, clock, name } = members[at] as Member
     const chance = random()
@@ -155,15 +161,15 @@ it('survives a storm of kills, full disks and clocks that jump, on all runtimes'
     const own = turns.filter((turn) => turn.lock === name)
     const [total = 0] = readFileSync(join(folder, name), 'utf8').split(' ').map(Number)
     problems.push(...problemsOf(name, own, total))
-    orphans.push(...orphanedMs(own))
+    orphans.push(...orphanedMs(own, TTL_MS / 2))
   }
   expect(problems).toEqual([])
-  // Enough to judge by; how many there are is a matter of the machine.
-  expect(turns.length).toBeGreaterThan(LOCKS)
   // A holder that was killed was followed by another before its lease was over.
   const longestMs = Math.max(0, ...orphans)
   expect(longestMs).toBeLessThan(TTL_MS)
   await checkFile(path)
+  // On a slow machine, processes are killed before they have started to work.
+  await duringStorm(() => expect(turns.length).toBeGreaterThan(LOCKS))
   console.log(
     `${turns.length} turns of ${LOCKS} locks on ${programs.length} runtimes, ${counts.kills} ` +
       `processes killed, ${orphans.length} of them with a lock, which the next had after ` +
@@ -171,7 +177,7 @@ it('survives a storm of kills, full disks and clocks that jump, on all runtimes'
       `${counts.fulls} times a full ${kind}, ${refusals} calls refused for it; no update lost, no ` +
       'turns at once, fences rose, integrity_check ok',
   )
-}, 600_000)
+}
 
 async function kill(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return

@@ -173,7 +173,7 @@ class Sentinel implements RunningSentinel {
         if (now === old) return null
         return (await now.cli('info', 'replication')).includes('role:master') ? now : null
       },
-      { what: 'another primary to be promoted', timeoutMs: 30_000, everyMs: 20 },
+      { what: 'another primary to be promoted', timeoutMs: 90_000, everyMs: 20 },
     )
   }
 

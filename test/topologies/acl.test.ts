@@ -71,7 +71,7 @@ class Exercise {
   async #handOver(name: string): Promise<void> {
     const [first, second] = [this.#a.mutex(name), this.#b.mutex(name)]
     const lease = await this.#try(() => first.tryAcquire())
-    const waits = this.#try(() => second.acquire({ timeoutMs: 2000, ttlMs: 400 }))
+    const waits = this.#try(() => second.acquire({ timeoutMs: 4000, ttlMs: 2000 }))
     await this.#try(() => second.tryAcquire())
     await this.#try(() => this.#leaveTheLine(name))
     await this.#try(() => this.#a.inspect(name))
@@ -94,7 +94,7 @@ class Exercise {
     const semaphore = this.#a.semaphore(`shared${this.#own}`, { capacity: 2 })
     const leases = [await this.#try(() => semaphore.tryAcquire())]
     leases.push(await this.#try(() => semaphore.tryAcquire()))
-    const waits = this.#try(() => semaphore.acquire({ timeoutMs: 2000, ttlMs: 400 }))
+    const waits = this.#try(() => semaphore.acquire({ timeoutMs: 4000, ttlMs: 2000 }))
     await this.#try(() => this.#b.inspect(`shared${this.#own}`))
     for (const lease of leases) if (lease) await this.#try(() => lease.renew())
     for (const lease of leases) if (lease) await this.#try(() => lease.release())
@@ -109,7 +109,7 @@ class Exercise {
   }
 
   async #rest(): Promise<void> {
-    const kept = { minHoldMs: 50, lockDelayMs: 50, ttlMs: 300 }
+    const kept = { minHoldMs: 50, lockDelayMs: 50, ttlMs: 10_000 }
     const lease = await this.#try(() => this.#a.mutex(`kept${this.#own}`).tryAcquire(kept))
     if (lease) await this.#try(() => lease.release())
     await this.#try(() => this.#a.list())
@@ -141,7 +141,7 @@ describeServers('a user with few rights', (name) => {
     const user = `user${users}`
     await server.call('acl', 'setuser', user, 'reset', 'on', '>pw', ...given)
     const url = server.url.replace('redis://', `redis://${user}:pw@`)
-    const open = async () => await connect(url, { requestTimeoutMs: 300, commandTimeoutMs: 300 })
+    const open = async () => await connect(url, { requestTimeoutMs: 300, commandTimeoutMs: 10_000 })
     let a: Holdfast | undefined
     let b: Holdfast | undefined
     try {

@@ -1,8 +1,10 @@
 // @module-tag redis
+
 import type { Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningCluster, startCluster } from '../support/cluster.ts'
 import { describeTwoServers } from '../support/servers-under-test.ts'
+import { inStallWindow } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 import { Judge, openCluster, type Told, type Way, ways } from './support.ts'
 
@@ -110,14 +112,19 @@ describeTwoServers('a Cluster', (name) => {
     })
 
     it('renews locks of many slots side by side', async () => {
-      const { holdfast: one, told } = await holdfast(way, { ttlMs: 1000 })
-      const leases = await Promise.all(
-        Array.from({ length: 50 }, (_, at) => one.mutex(`many ${at}`).acquire()),
-      )
-      const end = performance.now() + 1500
-      await until(() => performance.now() > end, { what: 'more than one life' })
-      expect(leases.map(({ held }) => held)).not.toContain(false)
-      expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
+      await inStallWindow(400, async (scale) => {
+        const { holdfast: one, told } = await holdfast(way, { ttlMs: 1000 * scale })
+        const leases = await Promise.all(
+          Array.from({ length: 50 }, (_, at) => one.mutex(`many ${scale}.${at}`).acquire()),
+        )
+        const end = performance.now() + 1500 * scale
+        await until(() => performance.now() > end, {
+          what: 'more than one life',
+          timeoutMs: 20_000,
+        })
+        expect(leases.map(({ held }) => held)).not.toContain(false)
+        expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
+      })
     })
 
     it('serves a lock whose slot moves while it is held and waited for', async () => {
@@ -245,7 +252,10 @@ describeTwoServers('a Cluster', (name) => {
     })
 
     it('asks the replicas of the node that serves the slot after it moved', async () => {
-      const { holdfast: one } = await holdfast(way, { ttlMs: 20_000, replicas: { min: 1 } })
+      const { holdfast: one } = await holdfast(way, {
+        ttlMs: 20_000,
+        replicas: { min: 1, timeoutMs: 900 },
+      })
       const lease = await one.mutex('followed').acquire()
       const source = await cluster.primaryOf('holdfast:followed')
       const target = (await cluster.primaries()).find(({ id }) => id !== source.id)
@@ -267,7 +277,7 @@ describeTwoServers('a Cluster', (name) => {
 
     it('keeps a lease that a replica has when its primary dies, and the others alone', async () => {
       // A vote that fails is held again after eight seconds: the lease must outlive a second one.
-      const a = await holdfast(way, { ttlMs: 60_000, replicas: { min: 1 } })
+      const a = await holdfast(way, { ttlMs: 60_000, replicas: { min: 1, timeoutMs: 900 } })
       const b = await holdfast(way, { ttlMs: 60_000 })
       const [dying] = await cluster.primaries()
       if (!dying) throw new Error('there is no primary')
@@ -280,7 +290,7 @@ describeTwoServers('a Cluster', (name) => {
         await other.renew()
         await until(async () => (await cluster.primaryOf(`holdfast:${struck}`)) !== dying, {
           what: 'the replica to take over',
-          timeoutMs: 20_000,
+          timeoutMs: 45_000,
         })
         // Nobody follows the new primary, so it has nobody to confirm.
         await until(

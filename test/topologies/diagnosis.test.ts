@@ -94,7 +94,7 @@ describe('a diagnosis of a Cluster', () => {
 describe('a diagnosis where replicas must have a lease', () => {
   it('counts those of the server', async () => {
     await using primary = await startServer({ args: SOUND })
-    const url = (min: number): string => `${primary.url}?replicas=${min}`
+    const url = (min: number): string => `${primary.url}?replicas=${min}&replicasTimeoutMs=900`
     const look = async (min: number): Promise<string[]> => {
       await using holdfast = await connect(url(min), { requestTimeoutMs: 500 })
       return told(await holdfast.diagnose()).filter((each) => !each.includes('trial-failed'))
@@ -128,7 +128,7 @@ describe('a diagnosis behind Sentinels', () => {
     const seen = 'min-replicas-to-write is 0, and replicas.min is not set.'
     const warning = `warning second-primary: ${seen}`
     expect(await look({})).toContain(warning)
-    expect(await look({ replicas: { min: 1 } })).toEqual([])
+    expect(await look({ replicas: { min: 1, timeoutMs: 900 } })).toEqual([])
     const primary = await group.primary()
     await primary.call('config', 'set', 'min-replicas-to-write', 1)
     await until(async () => !(await look({})).includes(warning), { what: 'the setting to count' })

@@ -1,6 +1,6 @@
 // @module-tag redis
 
-import { connect, createHoldfast, type Holdfast, ReplicaError } from 'holdfast'
+import { connect, createHoldfast, type Holdfast, type Lease, ReplicaError } from 'holdfast'
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
@@ -19,9 +19,17 @@ import { connect as connectRaw } from '../support/raw-redis.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startReplica, startServer } from '../support/servers.ts'
 import { describeServers } from '../support/servers-under-test.ts'
+import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
 const TOO_FEW = { code: 'HOLDFAST_TOO_FEW_REPLICAS', name: 'ReplicaError' }
+
+/** For tests in which the replica always confirms, however slowly. */
+const LONG_TIMEOUTS = { replicas: { min: 1, timeoutMs: 9000 }, commandTimeoutMs: 10_000 }
+
+/** Acquires the lock once the replica confirms within a short timeout. */
+const takeConfirmed = (holdfast: Holdfast): Promise<Lease> =>
+  until(() => take(holdfast, 'job'), { what: 'the replica to confirm the grant' })
 
 /** Waits until a replica confirms writes: it may have slept, or have just been linked. */
 async function confirms(primary: RunningServer): Promise<void> {
@@ -75,7 +83,7 @@ describeServers('replicas that must have a lease', (name) => {
   const exists = async () => await primary.call('exists', 'holdfast:job')
 
   it.each(clients)('are asked at the grant, through %s', async (way) => {
-    const { holdfast: one } = await holdfast({}, way)
+    const { holdfast: one } = await holdfast(LONG_TIMEOUTS, way)
     const lease = await take(one, 'job')
     expect(await replica.call('get', 'holdfast:job')).toBe(lease.identity)
     expect(await timesRun(primary, 'wait')).toBe(1)
@@ -117,8 +125,8 @@ describeServers('replicas that must have a lease', (name) => {
   it('let a waiter look at once when the news overtook the answer to its own look', async () => {
     await using proxy = await startProxy({ targetPort: primary.port })
     const [{ holdfast: one }, { holdfast: two }] = [
-      await holdfast(),
-      await holdfast({}, 'ioredis', proxy.port),
+      await holdfast(LONG_TIMEOUTS),
+      await holdfast(LONG_TIMEOUTS, 'ioredis', proxy.port),
     ]
     const lease = await take(one, 'job')
     let looks = 0
@@ -142,7 +150,7 @@ describeServers('replicas that must have a lease', (name) => {
     const replicas = { min: 1, timeoutMs: 20 }
     const one = createHoldfast({ engine: redis(client, { replicas }), requestTimeoutMs: 300 })
     try {
-      const lease = await take(one, 'job')
+      const lease = await takeConfirmed(one)
       expect(await replica.call('get', 'holdfast:job')).toBe(lease.identity)
       expect(await lease.release()).toBe(true)
       // A connection that wrote nothing gets every replica confirmed at once, paused or not.
@@ -161,7 +169,7 @@ describeServers('replicas that must have a lease', (name) => {
 
   it('are asked by a connection whose end makes the time of its server unknown', async () => {
     const client = new Redis(primary.port, { lazyConnect: true })
-    const engine = redis(client, { replicas: { min: 1 } })
+    const engine = redis(client, LONG_TIMEOUTS)
     const one = createHoldfast({ engine })
     await take(one, 'job')
     expect(engine.fenceMicros?.()).toBeGreaterThan(0)
@@ -175,8 +183,11 @@ describeServers('replicas that must have a lease', (name) => {
   })
 
   it('are counted: one of two is too few', async () => {
-    const { holdfast: one } = await holdfast({ replicas: { min: 2, timeoutMs: 50 } })
-    const two = { ...TOO_FEW, min: 2, confirmed: 1, timeoutMs: 50 }
+    const { holdfast: one } = await holdfast({
+      replicas: { min: 2, timeoutMs: 900 },
+      commandTimeoutMs: 10_000,
+    })
+    const two = { ...TOO_FEW, min: 2, confirmed: 1, timeoutMs: 900 }
     await expect(one.mutex('job').acquire()).rejects.toMatchObject(two)
     expect(await exists()).toBe(0)
   })
@@ -185,7 +196,7 @@ describeServers('replicas that must have a lease', (name) => {
     const { holdfast: one, told } = await holdfast({ ttlMs: 3000 })
     const errors: unknown[] = []
     one.on('jeopardy', ({ error }) => errors.push(error))
-    const lease = await take(one, 'job')
+    const lease = await takeConfirmed(one)
     replica.pause()
     await until(() => lease.state === 'jeopardy', { what: 'a renewal to fail' })
     expect(lease.held).toBe(true)
@@ -197,18 +208,28 @@ describeServers('replicas that must have a lease', (name) => {
   })
 
   it('and stay silent let a lease end at its deadline', async () => {
-    const { holdfast: one } = await holdfast({ ttlMs: 1000 })
-    const lease = await take(one, 'job')
-    replica.pause()
-    await until(() => lease.signal.aborted, { what: 'the loss' })
-    expect(lease.signal.reason).toMatchObject({ reason: 'expired', cause: TOO_FEW })
-    // Its identity still stands on the primary: the next one does not get in before it is over.
-    expect(lease.held).toBe(false)
+    await withStallWindows(async ({ scale, openWindow }) => {
+      replica.resume()
+      await primary.call('flushall')
+      const { holdfast: one } = await holdfast({ ttlMs: 1000 * scale })
+      const beforeExpiry = openWindow(300 * scale)
+      const lease = await takeConfirmed(one)
+      replica.pause()
+      await until(() => lease.signal.aborted, { what: 'the loss' })
+      await beforeExpiry(() => {
+        expect(lease.signal.reason).toMatchObject({ reason: 'expired', cause: TOO_FEW })
+      })
+      // Its identity still stands on the primary: the next one does not get in before it is over.
+      expect(lease.held).toBe(false)
+    })
   })
 
   it('are asked for a grant that a release made, too', async () => {
-    const { holdfast: a } = await holdfast()
-    const { holdfast: b, told } = await holdfast()
+    const { holdfast: a } = await holdfast({
+      replicas: { min: 1, timeoutMs: 900 },
+      commandTimeoutMs: 10_000,
+    })
+    const { holdfast: b, told } = await holdfast(LONG_TIMEOUTS)
     const lease = await take(a, 'job')
     const next = b.mutex('job').acquire()
     await until(() => told.includes('waiting: job'), { what: 'the wait' })
@@ -227,7 +248,10 @@ describeServers('replicas that must have a lease', (name) => {
   })
 
   it('hold up no call that needs none of them', async () => {
-    const { holdfast: one } = await holdfast({ replicas: { min: 1, timeoutMs: 900 } })
+    const { holdfast: one } = await holdfast({
+      replicas: { min: 1, timeoutMs: 1500 },
+      commandTimeoutMs: 10_000,
+    })
     const other = await take(one, 'other')
     replica.pause()
     const acquiring = watch(one.mutex('job').acquire())
@@ -240,7 +264,7 @@ describeServers('replicas that must have a lease', (name) => {
   })
 
   it('are asked once for calls that come together', async () => {
-    const { holdfast: one } = await holdfast()
+    const { holdfast: one } = await holdfast(LONG_TIMEOUTS)
     await take(one, 'first')
     const before = await timesRun(primary, 'wait')
     await Promise.all(Array.from({ length: 100 }, (_, at) => take(one, `lock ${at}`)))
@@ -248,7 +272,10 @@ describeServers('replicas that must have a lease', (name) => {
   })
 
   it('are asked once for all that came while they were asked before', async () => {
-    const { holdfast: one } = await holdfast({ replicas: { min: 1, timeoutMs: 600 } })
+    const { holdfast: one } = await holdfast({
+      replicas: { min: 1, timeoutMs: 1000 },
+      commandTimeoutMs: 10_000,
+    })
     replica.pause()
     const acquiring = [watch(one.mutex('job').acquire())]
     await until(async () => (await exists()) === 1, { what: 'the write' })

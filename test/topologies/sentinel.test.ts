@@ -14,7 +14,7 @@ describeTwoServers('behind Sentinels', (name) => {
   let opened: Told[]
   beforeEach(async () => {
     opened = []
-    group = await startSentinel({ server: name, downAfterMs: 500 })
+    group = await startSentinel({ server: name, downAfterMs: 1000 })
   })
   afterEach(async () => {
     for (const each of opened.splice(0)) await each.close()
@@ -32,9 +32,14 @@ describeTwoServers('behind Sentinels', (name) => {
 
   describe.each(ways)('through %s', (way) => {
     it('a lease that a replica has outlives its primary, and so does the line', async () => {
-      const replicas = { min: 1 }
-      const a = await holdfast(way, { replicas })
-      const b = await holdfast(way, { replicas })
+      // After a split vote the Sentinels wait twenty seconds; the lease and the wait must outlast that.
+      const options = {
+        replicas: { min: 1, timeoutMs: 900 },
+        ttlMs: 4 * TTL_MS,
+        requestTimeoutMs: 4 * TTL_MS,
+      }
+      const a = await holdfast(way, options)
+      const b = await holdfast(way, options)
       const lease = await taken(a)
       const next = b.holdfast.mutex('job').acquire()
       await until(() => b.told.includes('waiting: job'), { what: 'the wait' })

@@ -1,5 +1,8 @@
 import type { LockOptions, Mutex } from 'holdfast/redis-semaphore'
+import { withTimeWindows } from 'holdfast/testing'
 import type { Redis } from 'ioredis'
+import { expect } from 'vitest'
+import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import type { SemaphoreDoor } from '../originals.ts'
 import { failure, type Setting, thrown } from '../setting.ts'
@@ -76,15 +79,18 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'use one mutex object again, and twice at once'({ library, client, key }) {
-    const mutex = new library.Mutex(client, key, { acquireTimeout: 100 })
-    await mutex.acquire()
-    const twice = await mutex.tryAcquire()
-    await mutex.release()
-    await mutex.acquire()
-    const again = (await client.get(`mutex:${key}`)) === mutex.identifier
-    await mutex.release()
-    await mutex.release()
-    return [twice, again, mutex.isAcquired, await client.exists(`mutex:${key}`)]
+    return await withTimeWindows(async ({ scale, openWindow }) => {
+      const name = `${key}.${scale}`
+      const mutex = new library.Mutex(client, name, { acquireTimeout: 100 * scale })
+      await openWindow(100 * scale)(() => mutex.acquire())
+      const twice = await mutex.tryAcquire()
+      await mutex.release()
+      await openWindow(100 * scale)(() => mutex.acquire())
+      const again = (await client.get(`mutex:${name}`)) === mutex.identifier
+      await mutex.release()
+      await mutex.release()
+      return [twice, again, mutex.isAcquired, await client.exists(`mutex:${name}`)]
+    })
   },
 
   async 'give up by a signal'({ library, client, key }) {
@@ -101,13 +107,22 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'keep a mutex for longer than its time'({ library, client, key }) {
-    const mutex = new library.Mutex(client, key, { lockTimeout: 300, refreshInterval: 80 })
-    await mutex.acquire()
-    const from = performance.now()
-    await until(() => performance.now() - from > 1000, { what: 'three times its time to pass' })
-    const kept = [mutex.isAcquired, (await client.get(`mutex:${key}`)) === mutex.identifier]
-    await mutex.release()
-    return kept
+    return await inStallWindow(150, async (scale) => {
+      const mutex = new library.Mutex(client, key, {
+        lockTimeout: 300 * scale,
+        refreshInterval: 80 * scale,
+        onLockLost() {},
+      })
+      await mutex.acquire()
+      const from = performance.now()
+      await until(() => performance.now() - from > 1000 * scale, {
+        what: 'three times its time to pass',
+      })
+      const kept = [mutex.isAcquired, (await client.get(`mutex:${key}`)) === mutex.identifier]
+      await mutex.release()
+      expect(kept).toEqual([true, true])
+      return kept
+    })
   },
 
   async 'let a mutex end by itself'({ library, client, key }) {

@@ -1,5 +1,7 @@
 import type { ExecutionError, Lock, Settings } from 'holdfast/redlock'
 import type { Redis } from 'ioredis'
+import { expect } from 'vitest'
+import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import type { RedlockDoor } from '../originals.ts'
 import { failure, type Setting, thrown } from '../setting.ts'
@@ -170,14 +172,20 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'use a lock for longer than its duration'({ library, client, a }) {
-    const redlock = new library.Redlock([client], { automaticExtensionThreshold: 400 })
-    const from = performance.now()
-    const value = await redlock.using([a], 800, async (signal) => {
-      const first = await client.get(a)
-      await until(() => performance.now() - from > 1800, { what: 'two durations to pass' })
-      return [signal.aborted, (await client.get(a)) === first]
+    return await inStallWindow(300, async (scale) => {
+      const redlock = new library.Redlock([client], { automaticExtensionThreshold: 400 * scale })
+      const from = performance.now()
+      const value = await redlock.using([a], 800 * scale, async (signal) => {
+        const first = await client.get(a)
+        await until(() => performance.now() - from > 1800 * scale, {
+          what: 'two durations to pass',
+          timeoutMs: 20_000,
+        })
+        return [signal.aborted, (await client.get(a)) === first]
+      })
+      expect(value).toEqual([false, true])
+      return [value, await client.exists(a)]
     })
-    return [value, await client.exists(a)]
   },
 
   async 'give wrong arguments'({ library, client, a }) {

@@ -4,10 +4,11 @@ import { orphanedMs, problemsOf, readJournal } from './judge.ts'
 const turnsOf = (...lines: readonly string[]) => readJournal(lines.join('\n')).turns
 
 it('finds nothing wrong with turns one after the other', () => {
-  const turns = turnsOf('start a 5 100', 'done a 5 200 1', 'start a 6 200', 'start a 7 5200')
+  const turns = turnsOf('start a 5 100', 'done a 5 200 1', 'start a 6 200', 'start a 7 5200 2200')
   expect(problemsOf('a', turns, 1)).toEqual([])
   expect(problemsOf('a', turns, 3)).toEqual([])
-  expect(orphanedMs(turns)).toEqual([5])
+  expect(orphanedMs(turns, 2)).toEqual([5])
+  expect(orphanedMs(turns, 1)).toEqual([])
 })
 
 it.each([

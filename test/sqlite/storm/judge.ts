@@ -3,6 +3,8 @@ export interface Turn {
   readonly lock: string
   readonly fence: number
   readonly from: number
+  /** When its process requested the lock. */
+  readonly asked: number
   /** Until when it surely stood; missing where its process was killed. */
   to?: number
   /** What it counted. */
@@ -27,8 +29,9 @@ export function readJournal(text: string): Journal {
   for (const line of text.split('\n')) {
     const [what, lock = '', fence, at, value] = line.split(' ')
     const last = turns.at(-1)
-    if (what === 'start') turns.push({ lock, fence: Number(fence), from: Number(at) })
-    else if (what === 'failed') failures.push(JSON.parse(line.split(' ').slice(2).join(' ')))
+    if (what === 'start') {
+      turns.push({ lock, fence: Number(fence), from: Number(at), asked: Number(value) })
+    } else if (what === 'failed') failures.push(JSON.parse(line.split(' ').slice(2).join(' ')))
     else if (what === 'end') hasEnded = true
     else if (last === undefined) continue
     else if (what === 'done') Object.assign(last, { to: Number(at), value: Number(value) })
@@ -70,11 +73,15 @@ export function problemsOf(lock: string, turns: readonly Turn[], total: number):
   return problems
 }
 
-/** How long the lock stayed taken from the grants of holders that were killed. */
-export function orphanedMs(turns: readonly Turn[]): number[] {
+/**
+ * How long the lock stayed taken from the grants of holders that were killed. A lock that was not
+ * requested again within `askedWithinMs` is left out, because it may have been free all along.
+ */
+export function orphanedMs(turns: readonly Turn[], askedWithinMs: number): number[] {
   const inOrder = [...turns].sort((a, b) => a.from - b.from)
   return inOrder.flatMap((turn, index) => {
     const next = inOrder[index + 1]
-    return turn.to === undefined && next !== undefined ? [(next.from - turn.from) / 1000] : []
+    if (turn.to !== undefined || next === undefined) return []
+    return next.asked - turn.from > askedWithinMs * 1000 ? [] : [(next.from - turn.from) / 1000]
   })
 }

@@ -42,9 +42,10 @@ function count(lock, fence) {
 }
 
 async function turn(holdfast, lock) {
+  const askedUs = machineMicros()
   const lease = await holdfast.mutex(lock).acquire({ ttlMs })
   const { fence } = lease
-  note('start', lock, fence, machineMicros())
+  note('start', lock, fence, machineMicros(), askedUs)
   if (random() < 0.5) await pause(random() * 4)
   const seenUs = machineMicros()
   if (lease.remainingMs < LEAST_MS) {
