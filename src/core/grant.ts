@@ -14,6 +14,8 @@ export interface Grant {
 export interface Succession {
   /** Its holder is done. Resolves to whether somebody else has it now. Never rejects. */
   pass(until: number): Promise<boolean>
+  /** The current lease must be released to the engine, not passed on. */
+  preventHandover(): void
   /** The process has it no more: released, or lost. */
   ended(): void
 }

@@ -54,6 +54,25 @@ describe('a handover', () => {
     expect(holdfast.core.handovers.size).toBe(0)
   })
 
+  it('releases to the engine if handover was prevented, then resumes passing', async () => {
+    const { clock, holdfast, calls } = counted()
+    const mutex = holdfast.mutex('m', HANDOVER)
+    const first = await mutex.acquire()
+    const runs = [true, false, false].map((prevents) =>
+      mutex.run((lease) => {
+        if (prevents) lease.preventHandover()
+        return lease.identity
+      }),
+    )
+    await clock.advance(1)
+    await first.release()
+    const [second, third, fourth] = await Promise.all(runs)
+    expect(second).toBe(first.identity)
+    expect(third).not.toBe(second)
+    expect(fourth).toBe(third)
+    expect(calls).toMatchObject({ acquire: 2, release: 2 })
+  })
+
   it('costs a lone caller no further command', async () => {
     const { holdfast, calls } = counted()
     for (let turn = 0; turn < 3; turn++) await holdfast.mutex('m', HANDOVER).run(() => undefined)

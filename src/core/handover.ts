@@ -24,7 +24,7 @@ interface ProcessTurn {
   /** The last fence that may be: no other grant of this lock gets one up to it. */
   top: number
   /** No pass after this moment. */
-  readonly endsAt: number
+  endsAt: number
   /** The engine was asked for more fences and has not answered. */
   reserving?: Promise<void> | undefined
   asked: boolean
@@ -121,6 +121,12 @@ export class Handover implements AcquisitionListener, Succession {
     turn.fence += 1
     this.#handOn(turn)
     return true
+  }
+
+  preventHandover(): void {
+    // Only a held lease calls this, so the turn is its own.
+    const turn = this.#turn as ProcessTurn
+    turn.endsAt = Number.NEGATIVE_INFINITY
   }
 
   ended(): void {

@@ -123,6 +123,11 @@ export class Lease implements AsyncDisposable {
     this.#tending.lapse()
   }
 
+  /** @internal Makes the release go to the engine. Call it only while the lease is held. */
+  preventHandover(): void {
+    this.#tending.preventHandover()
+  }
+
   /** @internal Ends `maxHoldMs` from now, however well it is renewed. */
   limit(maxHoldMs: number): void {
     this.#tending.limit(maxHoldMs)

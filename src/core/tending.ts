@@ -193,6 +193,10 @@ export class LeaseTending implements Tended {
     this.#core.renewal.schedule(this, Number.POSITIVE_INFINITY)
   }
 
+  preventHandover(): void {
+    this.#succession?.preventHandover()
+  }
+
   limit(maxHoldMs: number): void {
     this.#overdueAt = this.#core.clock.now() + maxHoldMs
     this.#core.renewal.watch(this)
