@@ -263,6 +263,7 @@ export interface Engine {
    * Keeps places alive, held and waiting ones, and says where each stands; one call for all.
    * It never takes a lock for a place that does not stand in its line. An engine that knows some
    * standings before the others may `tell` each as soon as it knows it, and resolves to all.
+   * If a reply arrives after the call timed out, the engine may still `tell` which are `held`.
    */
   renew(places: readonly Place[], tell?: Tell): Promise<readonly (Standing | Unknown)[]>
   /**

@@ -187,10 +187,16 @@ export class Renewal {
   /** Never rejects: an error becomes the unknown standing of everybody who was told nothing. */
   async #renew(batch: readonly Tended[], sentAt: number): Promise<void> {
     const open = batch.map(({ schedule }) => schedule)
+    const failed = new Set<number>()
     const tell: Tell = (index, standing) => {
       const schedule = open[index]
       open[index] = undefined
       if (schedule !== undefined) this.#answered(schedule, standing, sentAt)
+      // A confirmation that arrives after its timeout still extends the lease.
+      else if (standing.state === 'held' && failed.delete(index)) {
+        batch[index]?.stands(standing, sentAt)
+      }
+      if (standing.state === 'unknown' && schedule?.tended.leased) failed.add(index)
     }
     try {
       const standings = await this.ask(batch, tell)
