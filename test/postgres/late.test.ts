@@ -44,7 +44,7 @@ describe.skipIf(!(await postgresIsHere()))(
       let releases = 0
       const query = async (text: string, values: string[]) => {
         const answer = await pool.query(text, values)
-        if (text.includes('release_1($1)')) releases += 1
+        if (text.includes('THEN holdfast.release_1(')) releases += 1
         return answer
       }
       const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 300 }) })

@@ -70,7 +70,7 @@ describe.skipIf(!(await postgresIsHere()))('who waits in PostgreSQL', () => {
     })
     const query = async (text: string, values: string[]) => {
       const answer = await pool.query(text, values)
-      if (values[0]?.includes(late.identity)) await heard
+      if (text.includes(late.identity)) await heard
       return answer
     }
     const engine = postgres({ query }, { direct: url() })

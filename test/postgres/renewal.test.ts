@@ -3,6 +3,7 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Tell } from '../../src/core/engine.ts'
+import { joined } from '../../src/engines/postgres/text.ts'
 import { attempt, place, queue, take } from '../../src/testing/contract/world.ts'
 import {
   forgetLocks,
@@ -57,9 +58,9 @@ describe.skipIf(!(await postgresIsHere()))('a renewal', () => {
     await take(b, before)
     await b.release(before)
     await second.query('BEGIN')
-    const query = (text: string, values: string[]) => second.query(text, values)
-    const through = postgres({ query })
-    await take(through, place('b'))
+    const times = [60_000_000, 60_000_000, 60_000_000, 0, 0]
+    const claim = ['b', 'mutex', 1, 1, 'other', ...times, '', 0, 0, '', 0, Number.MAX_SAFE_INTEGER]
+    await second.query('SELECT holdfast.acquire_1($1)', [joined(claim)])
     await first.query('COMMIT')
     await until(async () => isRenewed || (await isBlocked(1)), { what: 'the renewal to go on' })
     await second.query('COMMIT')
@@ -67,7 +68,7 @@ describe.skipIf(!(await postgresIsHere()))('a renewal', () => {
     expect(await renewal).toMatchObject([{ state: 'held' }, { state: 'absent' }])
     expect(await attempt(b, place('b'))).toMatchObject({ state: 'absent' })
     for (const client of [first, second]) client.release()
-    await Promise.all([patient.close(), through.close()])
+    await patient.close()
   })
 
   it('of a lease does not wait for the line of another lock', async () => {

@@ -265,7 +265,8 @@ function sequelize(instance: object, transaction: object | null): ClientFunction
 
 /**
  * Refuses what is one connection or a transaction: a ROLLBACK of the program would undo the
- * renewals that went through it, and let a second holder in.
+ * renewals that went through it, and let a second holder in. This only gives an early error for
+ * known clients; the server checks every call (`invocation.ts`).
  */
 export function checkShared(client: PostgresClient): void {
   const below = clientBelow(client)
@@ -285,7 +286,7 @@ export function checkShared(client: PostgresClient): void {
     queryRunner !== undefined ||
     ctx?.isTX !== undefined ||
     ['rollback', 'savepoint', 'rollbackTransaction', 'afterCommit'].some(has) ||
-    (has('$queryRawUnsafe') && !has('$transaction'))
+    (has('$queryRawUnsafe') && !(has('$transaction') && has('$connect')))
   // A client of `pg` that is no pool.
   if (!isTransaction && !('connectionParameters' in below)) return
   throw new TypeError(
@@ -295,6 +296,33 @@ export function checkShared(client: PostgresClient): void {
   )
 }
 
+/** Where `pg`, Knex and Sequelize keep the size of their pools. Their transactions have none. */
+interface PoolOwner {
+  readonly options?: { readonly max?: number }
+  readonly client?: { readonly pool?: { readonly max?: number } }
+  readonly connectionManager?: { readonly pool?: { readonly maxSize?: number } }
+}
+
+/** Whether the client is known to spread its statements over several connections. */
+export function usesSeveralConnections(given: PostgresClient): boolean {
+  const { $client: owner = given } = given as { readonly $client?: object }
+  const { options, client, connectionManager } = owner as PoolOwner
+  const size = isPool(owner)
+    ? options?.max
+    : (client?.pool?.max ?? connectionManager?.pool?.maxSize)
+  return size !== undefined && size > 1
+}
+
+/** Whether a transaction belongs to postgres.js 3, directly or through Drizzle. */
+export function isPostgresJs3(transaction: PostgresClient): boolean {
+  const { session } = transaction as { readonly session?: { readonly client?: object } }
+  const sql = session?.client ?? transaction
+  if (methodOf(sql, 'typed') === undefined) return false
+  // The driver does not expose its version. A query is not sent until it is awaited.
+  const query = methodOf(sql, 'unsafe')?.('')
+  return query !== undefined && 'canceller' in query
+}
+
 /** What `CompiledQuery.raw` of Kysely makes. */
 function compiled(sql: unknown, parameters: unknown): object {
   const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
@@ -302,7 +330,7 @@ function compiled(sql: unknown, parameters: unknown): object {
 }
 
 /** The statement with its parameters in place. Drizzle takes them only by a tag of its own. */
-function inlined(text: string, values: readonly string[]): string {
+export function inlined(text: string, values: readonly string[]): string {
   const [value] = values
   if (value !== undefined && values.length === 1) {
     // Each take and release of a lock comes by here: a pattern would take longer.
@@ -312,8 +340,9 @@ function inlined(text: string, values: readonly string[]): string {
   return text.replace(/\$(\d+)/g, (_, number: string) => quoted(values[Number(number) - 1] ?? ''))
 }
 
+/** `$` and `?` are escaped because some clients replace placeholders even inside a literal. */
 function quoted(value: string): string {
-  return `E'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`
+  return `E'${value.replace(/[\\'$?]/g, (char) => `\\x${char.charCodeAt(0).toString(16)}`)}'`
 }
 
 /** Settings of a connection that is silent for long, and must not be taken for one that works. */

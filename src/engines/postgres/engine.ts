@@ -3,6 +3,7 @@ import type {
   Claim,
   Engine,
   Guarantees,
+  Held,
   HolderState,
   Kind,
   ListQuery,
@@ -19,32 +20,48 @@ import type {
 import { closedError, EngineError, ShapeError } from '../../core/errors.ts'
 import type { Expectations, Finding } from '../../core/finding.ts'
 import { Mailboxes } from '../../core/mailboxes.ts'
+import { MAX_MS } from '../../core/options.ts'
 import { renewalPatienceMs } from '../../core/patience.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { systemRandom } from '../../system/random.ts'
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../system/timers.ts'
-import { type Query, valueOf } from './clients.ts'
+import {
+  clearInterval,
+  clearTimeout,
+  monotonicMs,
+  setInterval,
+  setTimeout,
+} from '../../system/timers.ts'
+import type { Query } from './clients.ts'
 import { diagnoseServer } from './diagnosis.ts'
 import type { Ear, Hearing } from './ear.ts'
 import { engineError, MISSING, type PostgresTask, passing, sqlState } from './failure.ts'
 import { schemaText, withAge } from './installation.ts'
+import type { Invoke } from './invocation.ts'
 import { Outbox } from './outbox.ts'
+import { PoolDelay } from './pool-delay.ts'
 import { PROTOCOL, SEPARATOR } from './schema.ts'
-import { askPrimary, decode, encode, joined, micros, unlessWithin } from './text.ts'
+import { decode, encode, joined, micros } from './text.ts'
 
 /** How the engine is set up, every gap filled. */
 export interface PostgresSettings {
   readonly query: Query
   /** Whether `query` takes several statements at once, and answers with the rows of the last. */
   readonly takesSeveral: boolean
-  /** Runs a statement for which the connection that `query` chose was in another transaction. */
-  readonly queryElsewhere?: Query
+  readonly invoke: Invoke
   /** Hears of grants; `undefined`: they are found by looking. */
   readonly ear: Ear | undefined
   readonly clock: Clock
   readonly commandTimeoutMs: number
   /** Ends the client, where it is the engine's own. */
   readonly end?: () => Promise<void>
+}
+
+/** How one statement waits for its reply. */
+interface ReplyOptions<T> {
+  /** Applies if it is shorter than `commandTimeoutMs`. */
+  readonly timeoutMs?: number
+  /** Receives a reply that arrives after the statement timed out. */
+  readonly onLate?: (reply: T) => void
 }
 
 const GUARANTEES: Guarantees = {
@@ -78,11 +95,6 @@ const TRY_AGAIN = /^(40|25001|25P02)/
 
 /** How often such a call is repeated. */
 const COLLISIONS = 20
-
-/** What is wrong where no connection of a pool is free of the program's transactions. */
-const ALL_WITHIN =
-  'the client gave only connections with a transaction that has begun and not ended; end each by ' +
-  'COMMIT or ROLLBACK before its connection goes back to the pool'
 
 /** How many requests without an answer are remembered: a server may be silent for hours. */
 const MOST_DOUBTFUL = 10_000
@@ -125,6 +137,7 @@ export class PostgresEngine implements Engine {
   /** Identities whose request for a lock got no answer: it may still be under way in the server. */
   readonly #doubtful = new Set<string>()
   readonly #outbox = new Outbox()
+  readonly #poolDelay: PoolDelay
   /** Ends a call that has no answer yet. */
   readonly #unanswered = new Set<(error: unknown) => void>()
   #looks: NodeJS.Timeout | undefined
@@ -136,6 +149,7 @@ export class PostgresEngine implements Engine {
 
   constructor(settings: PostgresSettings) {
     this.#settings = settings
+    this.#poolDelay = new PoolDelay(settings.commandTimeoutMs)
   }
 
   /** Makes the schema where it is missing; rejects with `EngineError` when there is no server. */
@@ -186,20 +200,21 @@ export class PostgresEngine implements Engine {
         claim.wait ? 1 : 0,
         claim.ticket ?? '',
         process,
-        this.#latestUs(sentAt + commandTimeoutMs),
+        this.#latestUs(sentAt + commandTimeoutMs + this.#poolDelay.estimateMs(monotonicMs())),
       ])
       const answer = (await this.#call(task, 'acquire', call)).split(SEPARATOR)
       const [state, nowUs, kind, capacity] = answer
       if (state === 'again') continue
-      // The server's clock may have been set.
-      if (state === 'late') this.#serverTime = undefined
+      // A wait for a connection cannot explain a time in the future: the server's clock was set.
+      if (state === 'late' && Number(nowUs) > this.#latestUs(clock.now()))
+        this.#serverTime = undefined
       this.#noteTime(sentAt, Number(nowUs))
       if (state === 'shape') {
         throw new ShapeError(name, shape, { kind: kind as Kind, capacity: Number(capacity) })
       }
       // Either the request was late or the server's clock was set; its answer says which.
       if (state !== 'late') return this.#standing(claim, answer, { sentAt, process })
-      if (tries > 1) {
+      if (tries > 1 || claim.isOver?.()) {
         throw passing(task, 'none', 'requests reach the server later than commandTimeoutMs')
       }
     }
@@ -256,10 +271,7 @@ export class PostgresEngine implements Engine {
     { sentAt, process }: { sentAt: number; process: number },
   ): Standing {
     const [state, , ...rest] = answer
-    if (state === 'held') {
-      const [fence, leftUs] = rest
-      return { state, fence: Number(fence), deadline: sentAt + Number(leftUs) / 1000 }
-    }
+    if (state === 'held') return held(answer, sentAt)
     if (state !== 'waiting') return { state: 'absent', ...occupant(rest) }
     const [ahead, ticket, lookUs, aliveUntil, channel, ...taken] = rest
     const exchange = { sentAt, aliveUntil: Number(aliveUntil) }
@@ -292,12 +304,15 @@ export class PostgresEngine implements Engine {
       if (group === undefined) groups.set(waits, [index])
       else group.push(index)
     }
-    if (groups.size < 2 && places.length <= TOGETHER) return await this.#renew(places)
+    if (groups.size < 2 && places.length <= TOGETHER) return await this.#renew(places, tell)
     const standings: (Standing | Unknown)[] = []
     const renewed = [...groups.values()].map(async (group) => {
       for (let from = 0; from < group.length; from += TOGETHER) {
         const batch = group.slice(from, from + TOGETHER)
-        const answers = await this.#renewOrDoubt(batch.map((index) => places[index] as Place))
+        const answers = await this.#renewOrDoubt(
+          batch.map((index) => places[index] as Place),
+          (at, standing) => tell?.(batch[at] as number, standing),
+        )
         for (const [at, index] of batch.entries()) {
           const standing = answers[at] as Standing | Unknown
           standings[index] = standing
@@ -310,16 +325,19 @@ export class PostgresEngine implements Engine {
   }
 
   /** What fails for some of the places must not be said of all. */
-  async #renewOrDoubt(places: readonly Place[]): Promise<readonly (Standing | Unknown)[]> {
+  async #renewOrDoubt(
+    places: readonly Place[],
+    tellLate: Tell,
+  ): Promise<readonly (Standing | Unknown)[]> {
     try {
-      return await this.#renew(places)
+      return await this.#renew(places, tellLate)
     } catch (error) {
       if (!(error instanceof EngineError)) throw error
       return places.map(() => ({ state: 'unknown', error }))
     }
   }
 
-  async #renew(places: readonly Place[]): Promise<readonly Standing[]> {
+  async #renew(places: readonly Place[], tellLate: Tell | undefined): Promise<readonly Standing[]> {
     const [first] = places
     if (first === undefined) return []
     const process = this.#process
@@ -337,8 +355,15 @@ export class PostgresEngine implements Engine {
     // The failure of a request for many locks is not about the first of them.
     const task = { operation: 'renew', lock: places.length > 1 ? undefined : first.name }
     const sentAt = this.#settings.clock.now()
-    const text = await this.#call(task, 'renew', joined(call), renewalPatienceMs(places))
-    const answers = text.split(BETWEEN_PLACES).map((answer) => answer.split(SEPARATOR))
+    const text = await this.#call(task, 'renew', joined(call), {
+      timeoutMs: renewalPatienceMs(places),
+      onLate(late) {
+        for (const [index, answer] of renewalReplies(late).entries()) {
+          if (answer[0] === 'held') tellLate?.(index, held(answer, sentAt))
+        }
+      },
+    })
+    const answers = renewalReplies(text)
     return places.map((place, index) => {
       const standing = this.#standing(place, answers[index] ?? [], { sentAt, process })
       if (standing.state === 'held') this.#mailboxes.settled(place, standing)
@@ -407,7 +432,7 @@ export class PostgresEngine implements Engine {
     const task = { operation: 'diagnose', lock: undefined }
     await this.open()
     await this.#listenSoon()
-    const query: Query = (text, values) => this.#run(task, text, values)
+    const query: Query = (text, values) => this.#run(task, () => this.#settings.query(text, values))
     const { ear, takesSeveral } = this.#settings
     const process = this.#process
     const isHeard = (await this.#call(task, 'heard', String(process))) !== '0'
@@ -475,22 +500,15 @@ export class PostgresEngine implements Engine {
     task: PostgresTask,
     name: string,
     call: string,
-    patienceMs?: number,
+    options?: ReplyOptions<string>,
   ): Promise<string> {
     const answer = `holdfast.${name}_${PROTOCOL}($1)`
-    const whole = name === 'time' ? withAge(answer) : answer
-    const { queryElsewhere } = this.#settings
-    const text = askPrimary(`SELECT ${queryElsewhere ? unlessWithin(whole) : whole} AS answer`)
+    const expression = name === 'time' ? withAge(answer) : answer
     for (let tries = 1; ; tries++) {
       try {
-        const before = this.#isSilent ? this.#level + this.#lockLimit : this.#level
-        const sent = before + text
-        let [row] = await this.#run(task, sent, [call], patienceMs)
-        if (queryElsewhere !== undefined && valueOf(row, 'answer') === null) {
-          ;[row] = await this.#run(task, sent, [call], patienceMs, queryElsewhere)
-          if (row === undefined) throw passing(task, 'none', ALL_WITHIN)
-        }
-        return String(valueOf(row, 'answer'))
+        const preamble = this.#isSilent ? this.#level + this.#lockLimit : this.#level
+        const invocation = { task, expression, argument: call, preamble }
+        return await this.#run(task, () => this.#settings.invoke(invocation), options)
       } catch (error) {
         const state = sqlState((error as Error).cause)
         if (state === '40001' && this.#settings.takesSeveral) this.#level = READ_COMMITTED
@@ -507,7 +525,9 @@ export class PostgresEngine implements Engine {
   async #install(): Promise<void> {
     // Calls for many locks may wait for it: its failure is about none of them.
     const task = { operation: 'install', lock: undefined }
-    this.#installing ??= this.#run(task, this.#lockLimit + schemaText(), [])
+    this.#installing ??= this.#run(task, () =>
+      this.#settings.query(this.#lockLimit + schemaText(), []),
+    )
       .then(() => undefined)
       .finally(() => {
         this.#installing = undefined
@@ -526,16 +546,13 @@ export class PostgresEngine implements Engine {
   }
 
   /** Runs one statement; rejects with `EngineError` when there is no answer in time. */
-  #run(
-    task: PostgresTask,
-    text: string,
-    values: readonly string[],
-    patienceMs = Number.POSITIVE_INFINITY,
-    query = this.#settings.query,
-  ): ReturnType<Query> {
-    const timeoutMs = Math.min(this.#settings.commandTimeoutMs, patienceMs)
+  #run<T>(task: PostgresTask, send: () => Promise<T>, options?: ReplyOptions<T>): Promise<T> {
+    const { commandTimeoutMs } = this.#settings
+    const timeoutMs = Math.min(commandTimeoutMs, options?.timeoutMs ?? commandTimeoutMs)
+    const sentAt = monotonicMs()
+    let delayMs = this.#poolDelay.estimateMs(sentAt)
     // One promise for all of it: every take and release of a lock comes by here.
-    const answer: ReturnType<Query> = new Promise((resolve, reject) => {
+    const answer = new Promise<T>((resolve, reject) => {
       if (this.#closed) return reject(closedError(task.lock))
       let isOver = false
       const failed = (error: unknown): void => {
@@ -546,20 +563,30 @@ export class PostgresEngine implements Engine {
         this.#unanswered.delete(failed)
         reject(this.#failure(task, error))
       }
-      const timer = setTimeout(() => {
+      const timedOut = (): void => {
+        // A late reply to an earlier statement may have revealed a longer queue.
+        const extraMs = this.#poolDelay.estimateMs(monotonicMs()) - delayMs
+        if (extraMs > 0) {
+          delayMs += extraMs
+          timer = setTimeout(timedOut, extraMs)
+          return
+        }
         this.#isSilent = true
         const problem =
-          `there was no answer within ${Math.ceil(timeoutMs)} ms: the server is slow or away, or ` +
+          `there was no answer within ${Math.ceil(timeoutMs + delayMs)} ms: the server is slow or away, or ` +
           'all connections of the client are in use'
         failed(passing(task, 'unknown', problem))
-      }, timeoutMs)
+      }
+      let timer = setTimeout(timedOut, Math.min(MAX_MS, timeoutMs + delayMs))
       this.#unanswered.add(failed)
       traffic.commands += 1
-      query(text, values).then((rows) => {
+      send().then((reply) => {
         clearTimeout(timer)
         this.#unanswered.delete(failed)
         this.#isSilent = false
-        resolve(rows)
+        this.#poolDelay.record(sentAt, monotonicMs(), timeoutMs)
+        if (isOver) options?.onLate?.(reply)
+        else resolve(reply)
       }, failed)
     })
     if (isLogging) void logCommand({ engine: 'postgres', ...task }, answer)
@@ -616,6 +643,15 @@ export class PostgresEngine implements Engine {
       } else if (state === 'look') this.#mailboxes.found(place)
     }
   }
+}
+
+/** The deadline counts from before the request, so it is safe however late the reply is. */
+function held([, , fence, leftUs]: readonly string[], sentAt: number): Held {
+  return { state: 'held', fence: Number(fence), deadline: sentAt + Number(leftUs) / 1000 }
+}
+
+function renewalReplies(text: string): string[][] {
+  return text.split(BETWEEN_PLACES).map((reply) => reply.split(SEPARATOR))
 }
 
 function occupant([isTaken, identity = '', about = '']: readonly string[]): {

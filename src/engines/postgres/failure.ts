@@ -207,6 +207,8 @@ export function shortMessage(thrown: unknown): string {
   const error = origin(thrown)
   // Node gathers what each address of a host answered, and leaves the message empty.
   const [first] = error instanceof AggregateError ? error.errors : [error]
-  const message = first instanceof Error ? first.message : String(first)
+  const whole = first instanceof Error ? first.message : String(first)
+  // Knex prefixes the statement, including its inlined argument.
+  const message = whole.replace(/^SELECT .* FOR UPDATE - /s, '')
   return (message.split('\n').findLast((line) => line.trim() !== '') ?? message).trim()
 }

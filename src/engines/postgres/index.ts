@@ -19,11 +19,13 @@ import {
   type OwnConnection,
   outliveBreaks,
   type PostgresClient,
+  type Query,
   queryOf,
 } from './clients.ts'
 import { Ear, earOf } from './ear.ts'
 import { PostgresEngine } from './engine.ts'
 import { LOCKED_OUT, sqlState } from './failure.ts'
+import { invokeOnClient, invokeOnOwnPool, invokeOnSharedPool } from './invocation.ts'
 
 export { guard } from './guard.ts'
 export { schemaText as postgresSchema } from './installation.ts'
@@ -38,7 +40,10 @@ export interface PostgresOptions {
    * Without one, or with `false`, a process that waits looks 50 times a second.
    */
   readonly direct?: string | false | undefined
-  /** How long one statement may take: 1 to 2147483647, 1000 by default. */
+  /**
+   * How long one statement may take: 1 to 2147483647, 1000 by default. While the pool is busy, the
+   * observed wait for a connection is added, up to ten times this value.
+   */
   readonly commandTimeoutMs?: number | undefined
   /** For tests: another clock than the system's. */
   readonly clock?: Clock | undefined
@@ -73,15 +78,15 @@ function engineThrough(client: PostgresClient, options: PostgresOptions): Postgr
   // What Drizzle and TypeORM send goes through the pool below them.
   const pool = isPool(below) ? below : undefined
   const ask = queryOf(pool ?? client, 'postgres', commandTimeoutMs)
+  const query: Query = (text, values) => apart(() => ask(text, values))
+  const elsewhere: Query = (text, values) =>
+    apart(() => askAround(below, configOf(text, values, commandTimeoutMs)))
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
-    query: (text, values) => apart(() => ask(text, values)),
+    query,
+    invoke: pool ? invokeOnSharedPool(query, elsewhere) : invokeOnClient(query),
     takesSeveral: pool !== undefined,
-    ...(pool && {
-      queryElsewhere: (text, values) =>
-        apart(() => askAround(pool, configOf(text, values, commandTimeoutMs))),
-    }),
     ear: make && earOf(below, { address: direct || undefined, clock }, make),
   })
 }
@@ -142,10 +147,12 @@ function engineAt(url: string, options: PostgresOptions): PostgresEngine {
   })
   // A connection that breaks while nobody uses it would end the program.
   pool.on('error', () => undefined)
+  const query = queryOf(pool, 'connect')
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
-    query: queryOf(pool, 'connect'),
+    query,
+    invoke: invokeOnOwnPool(query),
     takesSeveral: true,
     ear: make && new Ear(make, clock),
     async end() {

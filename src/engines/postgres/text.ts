@@ -27,15 +27,6 @@ export function askPrimary(select: string): string {
   return `${select} FOR UPDATE`
 }
 
-/**
- * Nothing where the statement runs within a transaction that began before it, as on a connection
- * that a program gave back to its pool too early. It tells only of statements without parameters,
- * which are sent in one message.
- */
-export function unlessWithin(answer: string): string {
-  return `CASE WHEN pg_catalog.now() = pg_catalog.statement_timestamp() THEN ${answer} END`
-}
-
 /** Whole microseconds, as the database counts. */
 export function micros(ms: number): number {
   return Math.round(ms * 1000)

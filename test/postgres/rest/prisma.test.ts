@@ -62,6 +62,8 @@ it.skipIf(!(await postgresIsHere()))(
       const [a, b] = holdfasts
       if (a === undefined || b === undefined) return
       for (const [kind, exercise] of exercises) await exercise(a, b, kind)
+      const within = prisma.$transaction(async (one) => postgres(one as PostgresClient))
+      await expect(within).rejects.toThrow('single connection or a transaction')
       const mutex = a.mutex('stock')
       const lease = await mutex.acquire()
       await prisma.$transaction(async (transaction) => {

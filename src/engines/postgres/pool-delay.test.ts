@@ -1,0 +1,23 @@
+import { expect, it } from 'vitest'
+import { PoolDelay } from './pool-delay.ts'
+
+it('adds nothing while replies arrive in time', () => {
+  const delay = new PoolDelay(1000)
+  delay.record(0, 1000, 1000)
+  expect(delay.estimateMs(1000)).toBe(0)
+})
+
+it('follows a late reply and decays with prompt ones', () => {
+  const delay = new PoolDelay(1000)
+  delay.record(0, 1400, 1000)
+  expect(delay.estimateMs(1400)).toBe(1400)
+  delay.record(1400, 1401, 1000)
+  expect(delay.estimateMs(1401)).toBe(700)
+})
+
+it('is bounded and expires, so that an outage is still reported', () => {
+  const delay = new PoolDelay(1000)
+  delay.record(0, 60_000, 1000)
+  expect(delay.estimateMs(74_999)).toBe(10_000)
+  expect(delay.estimateMs(75_000)).toBe(0)
+})

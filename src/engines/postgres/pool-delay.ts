@@ -1,0 +1,35 @@
+/** The estimate is at most this many command timeouts, so that an outage is still reported. */
+const MAX_TIMEOUTS = 10
+
+/** How long a late reply is taken as evidence that the pool is busy. */
+const VALID_MS = 15_000
+
+/**
+ * Estimates how long statements wait for a connection, which most clients do not expose. A reply
+ * that arrives after its timeout shows that the server is up. With the same timeout, every retry
+ * would join the back of the pool's queue and fail again.
+ */
+export class PoolDelay {
+  readonly #maxMs: number
+  #delayMs = 0
+  #validUntil = Number.NEGATIVE_INFINITY
+
+  constructor(commandTimeoutMs: number) {
+    this.#maxMs = commandTimeoutMs * MAX_TIMEOUTS
+  }
+
+  /** The time to add to a statement's timeout. */
+  estimateMs(now: number): number {
+    return now < this.#validUntil ? this.#delayMs : 0
+  }
+
+  /** Records a reply. `timeoutMs` is the statement's timeout without the estimate. */
+  record(sentAt: number, now: number, timeoutMs: number): void {
+    // Decay rather than reset: one quick reply does not mean that the queue is gone.
+    this.#delayMs = Math.floor(this.estimateMs(now) / 2)
+    const tookMs = Math.ceil(now - sentAt)
+    if (tookMs <= timeoutMs) return
+    this.#delayMs = Math.min(this.#maxMs, Math.max(this.#delayMs, tookMs))
+    this.#validUntil = now + VALID_MS
+  }
+}
