@@ -15,13 +15,13 @@ export class AllLease implements AsyncDisposable {
 
   /** @internal */
   constructor(leases: readonly Lease[]) {
-    this.#leases = leases
+    this.#leases = Object.freeze([...leases])
     this.fences = new Map(leases.map((lease) => [lease.name, lease.fence]))
     for (const { signal } of leases) onAbort(signal, () => this.#end(signal))
     this.#notice()
   }
 
-  /** @internal */
+  /** The lease of each lock, in the order of `names`. */
   get leases(): readonly Lease[] {
     return this.#leases
   }

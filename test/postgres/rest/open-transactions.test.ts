@@ -1,0 +1,110 @@
+import { PGlite } from '@electric-sql/pglite'
+import { drizzle } from 'drizzle-orm/node-postgres'
+import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'
+import { connect } from 'holdfast'
+import { guard, type PostgresClient, postgresSchema } from 'holdfast/postgres'
+import knex from 'knex'
+import { Kysely, PostgresDialect } from 'kysely'
+import pg from 'pg'
+import postgresJs from 'postgres'
+import { Sequelize } from 'sequelize'
+import { describe, expect, it } from 'vitest'
+import { queryOf } from '../../../src/engines/postgres/clients.ts'
+import { postgresIsHere } from '../../support/postgres.ts'
+import { databases } from '../databases.ts'
+
+type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
+
+const overPool =
+  (wrap: (pool: pg.Pool) => PostgresClient): Open =>
+  (connectionString, max) => {
+    const pool = new pg.Pool({ connectionString, max })
+    return [wrap(pool), () => pool.end()]
+  }
+
+const simple = {
+  Knex(connection, max) {
+    const client = knex({ client: 'pg', connection, pool: { min: 0, max } })
+    return [client, () => client.destroy()]
+  },
+  Sequelize(url, max) {
+    const client = new Sequelize(url, { logging: false, pool: { max } })
+    return [client, () => client.close()]
+  },
+  'postgres.js'(url, max) {
+    const client = postgresJs(url, { max })
+    return [client, () => client.end()]
+  },
+  'Drizzle over postgres.js'(url, max) {
+    const client = postgresJs(url, { max })
+    return [drizzleOverPostgresJs(client), () => client.end()]
+  },
+  Drizzle: overPool((pool) => drizzle(pool)),
+  Kysely: overPool((pool) => new Kysely({ dialect: new PostgresDialect({ pool }) })),
+  custom: overPool((pool) => ({ query: (text, values) => pool.query(text, values) })),
+} satisfies Record<string, Open>
+
+const extended: Record<string, Open> = {
+  PGlite() {
+    const client = new PGlite()
+    return [client, () => client.close()]
+  },
+  'custom, extended protocol': overPool((pool) => ({
+    query: (text, values) => pool.query({ text, values, queryMode: 'extended' } as pg.QueryConfig),
+  })),
+}
+
+const REFUSED = /a transaction that has begun and not ended/
+
+describe.skipIf(!(await postgresIsHere()))('a transaction left open on a shared client', () => {
+  const { database } = databases()
+
+  it.each(Object.entries({ ...simple, ...extended }))(
+    'neither grants nor renews until it ends: %s',
+    async (name, open) => {
+      const [client, close] = open((await database('open'))(), 1)
+      const query = queryOf(client, 'test')
+      await query(postgresSchema(), [])
+      const options = { requestTimeoutMs: 1, commandTimeoutMs: 20_000, ttlMs: 60_000 }
+      const holdfast = await connect(client, { ...options, closeTimeoutMs: 20_000 })
+      // Placeholders and quotes must survive inlining.
+      const text = "it's \\' \\? ? ?? $1 $$ $(a) :name \n löck 🔒"
+      const lease = await holdfast.mutex(text).acquire()
+      expect((await holdfast.list()).names).toEqual([text])
+
+      await query('BEGIN', [])
+      await expect(holdfast.mutex('job').acquire()).rejects.toThrow(REFUSED)
+      await expect(lease.renew()).rejects.toThrow(REFUSED)
+      // A write would block other processes until the transaction ends.
+      const [row] = await query('SELECT txid_current_if_assigned() IS NOT NULL AS wrote', [])
+      expect(row).toEqual({ wrote: name in extended })
+      await expect(connect(client, options)).rejects.toThrow(REFUSED)
+      await query('ROLLBACK', [])
+
+      expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
+      expect(await lease.release()).toBe(true)
+      await holdfast.close()
+      await close()
+    },
+  )
+
+  it.each(['Knex', 'Sequelize', 'Drizzle'] as const)('cannot be guarded: %s', async (name) => {
+    const url = await database('raw')
+    const holdfast = await connect(url())
+    const [client, close] = simple[name](url(), 5)
+    await queryOf(client, 'test')('BEGIN', [])
+    const guarded = holdfast.mutex('job').run((lease) => guard(lease, client))
+    await expect(guarded).rejects.toThrow(/must be a transaction/)
+    await Promise.all([holdfast.close(), close()])
+  })
+
+  it('is not confused with a client that commits a transaction around each statement', async () => {
+    const db = knex({ client: 'pg', connection: (await database('wrapped'))() })
+    const query = (text: string, values: string[] = []): Promise<unknown> =>
+      db.transaction((transaction) => queryOf(transaction, 'test')(text, values))
+    const holdfast = await connect({ query })
+    expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
+    await holdfast.close()
+    await db.destroy()
+  })
+})
