@@ -28,6 +28,13 @@ describe('a renewal reply that arrives after its timeout', () => {
     expect(lease.remainingMs).toBeLessThan(10_000 - delayMs)
   })
 
+  it('is not needed if the confirmation came before the call failed', async () => {
+    const { clock, holdfast, told } = delayed(500)
+    await holdfast.mutex('m').acquire()
+    await clock.advance(30_000)
+    expect(told).toEqual(['granted: m'])
+  })
+
   it('does not revive an expired lease', async () => {
     const { clock, holdfast, told } = delayed(7000)
     const lease = await holdfast.mutex('m').acquire()
