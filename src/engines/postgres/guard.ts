@@ -20,7 +20,7 @@ import { askPrimary, encode } from './text.ts'
 const OVER = 'HF001'
 
 const UNSAFE_DRIVER: Finding = {
-  code: 'guard-driver',
+  code: 'guard-client',
   severity: 'danger',
   seen: 'guard() was called with a transaction of postgres.js 3.',
   endangers:

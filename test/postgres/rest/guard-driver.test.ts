@@ -37,7 +37,7 @@ it.skipIf(!(await postgresIsHere()))(
       await sql.end()
     }
     expect(warning.mock.calls).toEqual([
-      [expect.stringContaining('4.0.0'), { type: 'HoldfastWarning', code: 'guard-driver' }],
+      [expect.stringContaining('4.0.0'), { type: 'HoldfastWarning', code: 'guard-client' }],
     ])
     await holdfast.close()
   },
