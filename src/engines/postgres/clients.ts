@@ -218,6 +218,16 @@ export function isPool(client: unknown): client is { query(config: object): Prom
   return typeof totalCount === 'number' && typeof query === 'function'
 }
 
+/** The part of PGlite that reports an open transaction. */
+export interface PGlite {
+  exec(text: string, options: object): Promise<readonly Result[]>
+  isInTransaction(): boolean
+}
+
+export function isPGlite(client: object): client is PGlite {
+  return ['execProtocol', 'isInTransaction'].every((name) => methodOf(client, name) !== undefined)
+}
+
 /** They are told apart by what they can do: class names do not survive. */
 function callOf(client: unknown): ClientFunction | undefined {
   if ((typeof client !== 'object' && typeof client !== 'function') || client === null) return
@@ -318,7 +328,7 @@ export function isPostgresJs3(transaction: PostgresClient): boolean {
   const { session } = transaction as { readonly session?: { readonly client?: object } }
   const sql = session?.client ?? transaction
   if (methodOf(sql, 'typed') === undefined) return false
-  // The driver does not expose its version. A query is not sent until it is awaited.
+  // postgres.js does not expose its version. A query is not sent until it is awaited.
   const query = methodOf(sql, 'unsafe')?.('')
   return query !== undefined && 'canceller' in query
 }

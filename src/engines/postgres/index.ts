@@ -14,6 +14,7 @@ import {
   configOf,
   connectionLike,
   end,
+  isPGlite,
   isPool,
   LISTENING,
   type OwnConnection,
@@ -25,7 +26,12 @@ import {
 import { Ear, earOf } from './ear.ts'
 import { PostgresEngine } from './engine.ts'
 import { LOCKED_OUT, sqlState } from './failure.ts'
-import { invokeOnClient, invokeOnOwnPool, invokeOnSharedPool } from './invocation.ts'
+import {
+  invokeOnClient,
+  invokeOnOwnPool,
+  invokeOnPGlite,
+  invokeOnSharedPool,
+} from './invocation.ts'
 
 export { guard } from './guard.ts'
 export { schemaText as postgresSchema } from './installation.ts'
@@ -85,7 +91,11 @@ function engineThrough(client: PostgresClient, options: PostgresOptions): Postgr
     clock,
     commandTimeoutMs,
     query,
-    invoke: pool ? invokeOnSharedPool(query, elsewhere) : invokeOnClient(query),
+    invoke: pool
+      ? invokeOnSharedPool(query, elsewhere)
+      : isPGlite(below)
+        ? invokeOnPGlite(below)
+        : invokeOnClient(query),
     takesSeveral: pool !== undefined,
     ear: make && earOf(below, { address: direct || undefined, clock }, make),
   })

@@ -3,7 +3,7 @@
  * committed: inside a transaction of the application, ROLLBACK would undo a grant or a renewal
  * without the holder noticing.
  */
-import { inlined, type Query, valueOf } from './clients.ts'
+import { inlined, type PGlite, type Query, valueOf } from './clients.ts'
 import { type PostgresTask, passing, shortMessage } from './failure.ts'
 import { askPrimary } from './text.ts'
 
@@ -33,6 +33,8 @@ const SIMPLE_PROTOCOL =
 
 const TRANSACTION_STATUS = askPrimary('SELECT pg_catalog.txid_status($1::text::bigint) AS answer')
 
+const TEXT_OID = 25
+
 const OPEN_TRANSACTION =
   'the client used a connection with a transaction that has begun and not ended, whose ROLLBACK ' +
   'would undo the lock; pass Holdfast the pool rather than a transaction, and start transactions ' +
@@ -54,6 +56,23 @@ export function invokeOnSharedPool(query: Query, elsewhere: Query): Invoke {
     if (valueOf(row, 'answer') === null) [row] = await elsewhere(text, [argument])
     if (row === undefined) throw passing(task, 'none', OPEN_TRANSACTION)
     return String(valueOf(row, 'answer'))
+  }
+}
+
+/** PGlite runs in this process, so its transaction state costs no second statement. */
+export function invokeOnPGlite(client: PGlite): Invoke {
+  return async ({ task, expression, argument }) => {
+    let isOpen = true
+    // Parsers run before PGlite starts the next queued statement, which could be a ROLLBACK.
+    const parse = (value: string): string => {
+      isOpen = client.isInTransaction()
+      return value
+    }
+    const options = { parsers: { [TEXT_OID]: parse } }
+    const text = inlined(`SELECT ${expression} AS answer`, [argument])
+    const [result] = await client.exec(text, options)
+    if (isOpen) throw passing(task, 'unknown', OPEN_TRANSACTION)
+    return String(valueOf(result?.rows[0], 'answer'))
   }
 }
 

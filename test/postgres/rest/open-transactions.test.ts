@@ -2,7 +2,7 @@ import { PGlite } from '@electric-sql/pglite'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'
 import { connect } from 'holdfast'
-import { guard, type PostgresClient, postgresSchema } from 'holdfast/postgres'
+import { guard, type PostgresClient, postgres, postgresSchema } from 'holdfast/postgres'
 import knex from 'knex'
 import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
@@ -96,6 +96,21 @@ describe.skipIf(!(await postgresIsHere()))('a transaction left open on a shared 
     const guarded = holdfast.mutex('job').run((lease) => guard(lease, client))
     await expect(guarded).rejects.toThrow(/must be a transaction/)
     await Promise.all([holdfast.close(), close()])
+  })
+
+  it('is detected on PGlite if BEGIN and ROLLBACK are queued around the call', async () => {
+    const client = await PGlite.create()
+    await client.exec(postgresSchema())
+    const engine = postgres(client, { commandTimeoutMs: 20_000 })
+    await Promise.all([
+      client.query('BEGIN'),
+      expect(engine.inspect('job')).rejects.toThrow(REFUSED),
+      client.query('ROLLBACK'),
+      expect(engine.inspect('job')).resolves.toBeNull(),
+      client.query('BEGIN'),
+    ])
+    await engine.close()
+    await client.close()
   })
 
   it('is not confused with a client that commits a transaction around each statement', async () => {
