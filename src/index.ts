@@ -6,7 +6,7 @@ import type { Engine } from './core/engine.ts'
 import { UnsupportedError } from './core/errors.ts'
 import type { Finding } from './core/finding.ts'
 import { Holdfast } from './core/holdfast.ts'
-import { LEASE, optionNames, tellUnknown } from './core/option-names.ts'
+import { asChecked, LEASE, optionNames, tellUnknown } from './core/option-names.ts'
 import {
   checkObject,
   checkWhole,
@@ -70,6 +70,7 @@ export type {
   HandoverOptions,
   LeaseOptions,
   MutexOptions,
+  RenewOptions,
   RunOptions,
 } from './core/options.ts'
 export type { ReadWriteLock } from './core/read-write-lock.ts'
@@ -183,7 +184,10 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
   const parts = readOptions(options)
   tellUnknown(options, OF_CONNECT, warn)
   // A line break may come along from the file that the URL was read from.
-  const engine = await engineFor(typeof target === 'string' ? target.trim() : target, options)
+  const engine = await engineFor(
+    typeof target === 'string' ? target.trim() : target,
+    asChecked(options),
+  )
   tellDangers(engine, { ...parts.defaults, ...parts })
   return new Holdfast({ ...parts, engine, clock: clockFor(engine, options) })
 }

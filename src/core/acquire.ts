@@ -3,16 +3,26 @@ import { call, type Request } from './caller.ts'
 import { claimOf } from './claim.ts'
 import type { Core } from './core.ts'
 import type { Absent, Claim, Held, Occupant, Place, Standing, Unknown, Waiting } from './engine.ts'
-import { AcquireTimeoutError, closedError, EngineError, ReplicaError } from './errors.ts'
+import {
+  AcquireTimeoutError,
+  closedError,
+  EngineError,
+  LeaseLostError,
+  ReplicaError,
+} from './errors.ts'
 import type { Grant } from './grant.ts'
 import type { Lease } from './lease.ts'
 import type { Schedule, Tended } from './renewal.ts'
 import { backoffMs } from './retry.ts'
 import { trustedUntil } from './tending.ts'
+import { BLAME_SHARE, blameFor, blockedTotal } from './timeout.ts'
 import type { AcquireTrace } from './traces.ts'
 
 /** Share of its ttl that a lease without renewals has at least when it is handed out. */
 export const LEAST_WHOLE = 0.95
+
+/** How many grants may expire unused before a call that does not wait gives up. */
+export const MAX_UNUSED_GRANTS = 10
 
 /** The reason of every abort that ends a wait: without one, each abort would make an error. */
 const SETTLED: Error = new Error('The call is over')
@@ -45,7 +55,7 @@ export function acquire(core: Core, request: Request): Promise<Lease | Absent> {
 
 /** One request for a place, from its first question to the engine to its only end. */
 export class Acquisition implements Tended {
-  readonly place: Place
+  place: Place
   readonly leased = false
   schedule: Schedule | undefined
   readonly #core: Core
@@ -71,7 +81,12 @@ export class Acquisition implements Tended {
   #occupant: Occupant | undefined
   /** How many stood in front when the place joined the line. */
   #ahead: number | undefined
+  /** The time of the last reply, and the clock's total of blocked time at that point. */
   #answeredAt: number
+  #blockedAtAnswer: number
+  readonly #blockedAtStart: number
+  /** Grants that expired, or may have, before this process could use them. */
+  #unusedGrants = 0
   #answered = false
   #failures = 0
   /** Watchers were told that the engine does not answer. */
@@ -90,6 +105,8 @@ export class Acquisition implements Tended {
     this.#listener = listener
     this.#wait = request.timeoutMs > 0
     this.#answeredAt = startedAt
+    this.#blockedAtStart = blockedTotal(core.clock, startedAt)
+    this.#blockedAtAnswer = this.#blockedAtStart
     this.deadline = this.#wait ? startedAt + request.timeoutMs : Number.POSITIVE_INFINITY
   }
 
@@ -106,27 +123,82 @@ export class Acquisition implements Tended {
 
   stands(standing: Standing | Unknown): void {
     if (standing.state === 'unknown') return this.#doubt(standing.error)
-    this.#answered = true
+    this.#receive(standing, false)
+  }
+
+  /** Handles the reply to a claim or to a poll. */
+  #receive(standing: Standing, isOfClaim: boolean): void {
     const now = this.#core.clock.now()
+    const isSuspect = standing.state !== 'held' && this.#mayBlockItself(standing, isOfClaim, now)
+    const blockedMs = this.#blockedSinceAnswer(now)
+    this.#answered = true
     this.#answeredAt = now
+    this.#blockedAtAnswer += blockedMs
     this.#failures = 0
     this.#resume()
+    if (isSuspect) {
+      this.#unusedGrants += 1
+      return this.#restart()
+    }
     switch (standing.state) {
       case 'held':
-        return this.#granted(standing, this.place.ttlMs, now)
+        return this.#granted(standing, this.place.ttlMs, now, blockedMs)
       case 'waiting':
         return this.#waits(standing, now)
       case 'absent':
         this.#occupant = standing.occupant ?? this.#occupant
         // A look at a grant that came too late says nothing about who holds the lock.
-        if (!this.#wait && this.#overdueSince === undefined) {
-          return this.#settle(() => this.#listener.absent(standing))
-        }
+        if (!this.#wait && isOfClaim) return this.#settle(() => this.#listener.absent(standing))
         // The line lost the place; the ticket brings it back where it stood.
         return this.#join()
       default:
         standing satisfies never
     }
+  }
+
+  #blockedSinceAnswer(now: number): number {
+    return blockedTotal(this.#core.clock, now) - this.#blockedAtAnswer
+  }
+
+  /** Whether a grant keeps the lock taken after it has expired. */
+  get #outlivesLease(): boolean {
+    return this.place.minHoldMs > 0 || this.place.lockDelayMs > 0
+  }
+
+  /** Whether a grant that this call never saw may have expired and still keep the lock taken. */
+  #mayBlockItself({ state }: Standing, isOfClaim: boolean, now: number): boolean {
+    if (!this.#outlivesLease) return false
+    if (!isOfClaim) return state === 'absent'
+    const wasOutOfTouch = this.#unanswered !== undefined || this.#blockedSinceAnswer(now) > 0
+    const isLong = now - this.#answeredAt >= this.place.grantTtlMs / 2
+    return wasOutOfTouch && isLong && this.#unusedGrants < MAX_UNUSED_GRANTS
+  }
+
+  /**
+   * Clears the minimum hold and lock delay of an unused grant, then claims again. The new claim has
+   * a new identity, because a delayed copy of the release must not end the next grant.
+   */
+  #restart(): void {
+    // The reply to a claim in flight decides what happens next.
+    this.#joining ??= this.#replacePlace()
+  }
+
+  async #replacePlace(): Promise<void> {
+    const core = this.#core
+    const unused = this.place
+    this.place = { ...unused, identity: core.random.identity() }
+    this.#unanswered = undefined
+    this.#listening?.abort(SETTLED)
+    this.#listening = undefined
+    core.renewal.reset(this)
+    try {
+      await core.reach(() => core.engine.release(unused, { force: true }), this.deadline)
+    } catch (error) {
+      core.abandon(unused, { force: true })
+      // A waiter is granted the lock when that release gets through.
+      if (!this.#wait) return this.#fail(error as Error)
+    }
+    if (!this.#settled) await this.#enter()
   }
 
   /** The time to wait is over. */
@@ -135,12 +207,17 @@ export class Acquisition implements Tended {
   }
 
   /** Why a caller that waited this long has no lease. */
-  overdue(timeoutMs: number): Error {
-    if (!this.#answered) {
+  overdue(timeoutMs: number, blockedAtStart: number = this.#blockedAtStart): Error {
+    const blockedMs = blameFor(this.#core.clock, blockedAtStart, timeoutMs)
+    if (!this.#answered && (blockedMs === 0 || this.#lastError !== undefined)) {
       return this.#lastError ?? this.#silence(`no answer within timeoutMs (${timeoutMs} ms)`)
     }
     const ahead = this.#seen?.ahead ?? this.#ahead
-    return new AcquireTimeoutError(this.place.name, timeoutMs, { occupant: this.#occupant, ahead })
+    return new AcquireTimeoutError(this.place.name, timeoutMs, {
+      occupant: this.#occupant,
+      ahead,
+      blockedMs,
+    })
   }
 
   /** Nobody wants it any more. */
@@ -170,7 +247,7 @@ export class Acquisition implements Tended {
       const forMs = outlasts ? Number.POSITIVE_INFINITY : core.requestTimeoutMs
       const standing = await core.reach(() => this.#ask(claim), this.deadline, this.#failed, forMs)
       this.#joining = undefined
-      if (!this.#settled) this.stands(standing)
+      if (!this.#settled) this.#receive(standing, true)
       else if (standing.state !== 'absent') this.#giveBack(standing)
     } catch (error) {
       this.#joining = undefined
@@ -233,18 +310,35 @@ export class Acquisition implements Tended {
     this.#core.events.emit('resumed', { name, identity })
   }
 
-  #granted(held: Held, lifeMs: number, now: number): void {
+  /** `blockedMs` is how long the event loop was blocked while the grant was on its way. */
+  #granted(held: Held, lifeMs: number, now: number, blockedMs: number): void {
     const core = this.#core
     const until = trustedUntil(held, lifeMs)
-    if (until <= now) {
-      // The answer was slower than the lease is long. A renewal says whether it can still be had.
-      this.#overdueSince ??= now
-      if (now < this.#overdueSince + core.requestTimeoutMs) return core.renewal.schedule(this, 0)
-      return this.#fail(this.#silence('answers take longer than the lease (ttlMs) lasts'))
-    }
+    if (until <= now)
+      return this.#expiredOnArrival(held, now, blockedMs >= lifeMs * BLAME_SHARE ? blockedMs : 0)
     this.#won = held.fence
     this.#settle(() => this.#listener.granted({ place: this.place, fence: held.fence, until }))
     if (this.#joining !== undefined) core.owe(this.#joining)
+  }
+
+  #expiredOnArrival({ fence }: Held, now: number, blockedMs: number): void {
+    const { renewal, requestTimeoutMs } = this.#core
+    if (blockedMs > 0) {
+      this.#overdueSince = undefined
+      if (!this.#wait && ++this.#unusedGrants >= MAX_UNUSED_GRANTS) {
+        return this.#fail(
+          new LeaseLostError(this.place.name, fence, 'expired', undefined, blockedMs),
+        )
+      }
+    } else {
+      this.#overdueSince ??= now
+      if (now >= this.#overdueSince + requestTimeoutMs) {
+        return this.#fail(this.#silence('answers take longer than the lease (ttlMs) lasts'))
+      }
+    }
+    if (this.#outlivesLease) this.#restart()
+    // A renewal says whether the lease can still be had.
+    else renewal.schedule(this, 0)
   }
 
   #waits(waiting: Waiting, now: number): void {
@@ -285,21 +379,25 @@ export class Acquisition implements Tended {
     const listening = controllers.take()
     this.#listening = listening
     try {
-      while (!this.#settled) {
+      while (!this.#settled && this.#listening === listening) {
         this.#awaiting = true
         const news = await engine.wait(this.place, listening.signal)
+        // This concerns an identity that was replaced meanwhile.
+        if (this.#listening !== listening) return
         this.#awaiting = false
         if (this.#settled) break
         const now = clock.now()
         if (news.state === 'held' && this.#isWhole(news, now)) {
           // By push, or by a look, which grants for the whole ttl.
-          this.#granted(news, Math.max(this.place.grantTtlMs, news.deadline - now), now)
+          const lifeMs = Math.max(this.place.grantTtlMs, news.deadline - now)
+          this.#granted(news, lifeMs, now, this.#blockedSinceAnswer(now))
         } else {
           renewal.hurry(this)
         }
       }
       controllers.giveBack(listening)
     } catch {
+      if (this.#listening !== listening) return
       // Without pushes the looks go on; the next one that finds the place waiting listens again.
       this.#awaiting = false
       this.#listening = undefined
@@ -327,7 +425,9 @@ export class Acquisition implements Tended {
     this.#stall(error)
     const patienceMs = this.place.waitTtlMs + requestTimeoutMs
     const outlasts = this.#request.throughOutages === true && error.transient
-    if (!outlasts && clock.now() - this.#answeredAt > patienceMs) return this.#fail(error)
+    const now = clock.now()
+    const silentMs = now - this.#answeredAt - this.#blockedSinceAnswer(now)
+    if (!outlasts && silentMs > patienceMs) return this.#fail(error)
     renewal.schedule(this, backoffMs(this.#failures, random))
   }
 

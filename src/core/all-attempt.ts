@@ -3,7 +3,7 @@ import { acquire } from './acquire.ts'
 import { AllLease } from './all-lease.ts'
 import type { Core } from './core.ts'
 import type { Absent, Occupant } from './engine.ts'
-import { AcquireTimeoutError, EngineError } from './errors.ts'
+import { AcquireTimeoutError, EngineError, type LeaseLostError } from './errors.ts'
 import { Lease } from './lease.ts'
 import type { WantedLock } from './lock.ts'
 
@@ -23,15 +23,14 @@ interface AttemptLimits {
 }
 
 /**
- * Takes one lock after the other. Resolves to `again` when one was lost before all were had and
- * there is time left.
+ * Takes one lock after the other. Resolves to the loss if one was lost before all were acquired.
  * Whatever the outcome but a lease, what was taken is given back.
  */
 export async function attempt(
   core: Core,
   requests: readonly WantedLock[],
   limits: AttemptLimits,
-): Promise<AllLease | Unavailable | 'again'> {
+): Promise<AllLease | Unavailable | LeaseLostError> {
   const taken: Lease[] = []
   const stop = new AbortController()
   const listening: (() => void)[] = []
@@ -62,7 +61,10 @@ export async function attempt(
   } catch (error) {
     const lost = taken.find(({ signal }) => signal.aborted && signal.reason === error)
     if (lost === undefined || core.closed) throw error
-    return core.clock.now() < limits.until ? 'again' : { name: lost.name, occupant: undefined }
+    const loss = error as LeaseLostError
+    // A blocked event loop must not be reported as a lock that is taken.
+    if (loss.blockedMs > 0 || core.clock.now() < limits.until) return loss
+    return { name: lost.name, occupant: undefined }
   } finally {
     for (const end of listening) end()
     // In the background: who waits for the answer shall have it in time.

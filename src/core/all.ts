@@ -1,7 +1,7 @@
 import { attempt, type Unavailable } from './all-attempt.ts'
 import { AllLease } from './all-lease.ts'
 import type { Core } from './core.ts'
-import { AcquireTimeoutError, quote, thrownHere } from './errors.ts'
+import { AcquireTimeoutError, quote } from './errors.ts'
 import { Lock, type WantedLock } from './lock.ts'
 import { OF } from './option-names.ts'
 import {
@@ -17,6 +17,7 @@ import {
 } from './options.ts'
 import { runWith } from './run.ts'
 import { Semaphore } from './semaphore.ts'
+import { acquireAndStart } from './start.ts'
 
 /** One of several locks: a lock, a semaphore with permits, or several locks again. */
 export type AllMember =
@@ -70,21 +71,13 @@ export class AllLocks {
   async acquire(options?: AcquireOptions): Promise<AllLease> {
     this.#core.read(options, OF.acquire)
     const timeoutMs = waitLimit(options)
-    let answer: AllLease | Unavailable
-    try {
-      answer = await this.#take(options, timeoutMs)
-    } catch (error) {
-      throw thrownHere(error)
-    }
-    if (answer instanceof AllLease) return answer
-    throw new AcquireTimeoutError(answer.name, timeoutMs, { occupant: answer.occupant })
+    return await this.#start(options, timeoutMs, (answer) => granted(answer, timeoutMs))
   }
 
   /** Resolves to a lease, or to `null` when one of the locks is taken or waited for. */
   async tryAcquire(options?: LeaseOptions): Promise<AllLease | null> {
     this.#core.read(options, OF.tryAcquire)
-    const answer = await this.#take(options, 0)
-    return answer instanceof AllLease ? answer : null
+    return await this.#start(options, 0, (answer) => (answer instanceof AllLease ? answer : null))
   }
 
   /** Acquires, runs `work` with the lease, releases. See `Lock.run`. */
@@ -96,8 +89,12 @@ export class AllLocks {
     if (runsReentrant(options)) {
       throw new TypeError('reentrant is for single locks: all() cannot share their leases.')
     }
-    const lease = await this.acquire(options)
-    return await runWith(this.#core, { lease, leases: lease.leases }, work)
+    this.#core.read(options, OF.run)
+    const timeoutMs = waitLimit(options)
+    return await this.#start(options, timeoutMs, (answer) => {
+      const lease = granted(answer, timeoutMs)
+      return runWith(this.#core, { lease, leases: lease.leases }, work)
+    })
   }
 
   /** @internal */
@@ -106,10 +103,11 @@ export class AllLocks {
     return this.#requests
   }
 
-  async #take(
+  #start<T>(
     options: AcquireOptions | undefined,
     timeoutMs: number,
-  ): Promise<AllLease | Unavailable> {
+    start: (answer: AllLease | Unavailable) => T | PromiseLike<T>,
+  ): Promise<T> {
     const core = this.#core
     const signal = waitSignal(options)
     const requests = this.#requests.map((request) => ({
@@ -118,18 +116,28 @@ export class AllLocks {
     }))
     const throughOutages = waitsThrough(options)
     const limits = { timeoutMs, until: core.clock.now() + timeoutMs, signal, throughOutages }
-    for (;;) {
-      const answer = await attempt(core, requests, limits)
-      if (answer !== 'again') return answer
-    }
+    return acquireAndStart(core, {
+      timeoutMs,
+      signal,
+      acquire: () => attempt(core, requests, limits),
+      start,
+    })
   }
+}
+
+function granted(answer: AllLease | Unavailable, timeoutMs: number): AllLease {
+  if (answer instanceof AllLease) return answer
+  throw new AcquireTimeoutError(answer.name, timeoutMs, { occupant: answer.occupant })
 }
 
 function requestsOf(core: Core, member: unknown, index: number): readonly WantedLock[] {
   if (member instanceof AllLocks) return member.requests(core)
   if (member instanceof Lock) return [member.request(core, undefined)]
   const { lock } = (member ?? {}) as { lock?: unknown }
-  if (lock instanceof Semaphore) return [lock.request(core, member)]
+  if (lock instanceof Semaphore) {
+    core.read(member, OF.member)
+    return [lock.request(core, member)]
+  }
   throw new TypeError(
     `locks[${index}] must be a mutex, a semaphore, { lock, permits } of a semaphore, the read or ` +
       `write lock of a read-write lock, or all(), got ${show(member)}.`,

@@ -21,6 +21,11 @@ export interface Clock {
    * alive, unless it is `awaited`: a call of the program would end without an answer.
    */
   setTimer(action: () => void, delayMs: number, awaited?: boolean): Timer
+  /**
+   * Total time for which the event loop has been blocked, given the current value of `now()`.
+   * Timeouts for replies exclude that time. Without this method they count all of it.
+   */
+  blockedMs?(now: number): number
 }
 
 /** Chance, handed in from outside. */

@@ -17,6 +17,8 @@ import type { LeaseSettings } from './options.ts'
 import { type Hold, Reentry } from './reentry.ts'
 import { Renewal } from './renewal.ts'
 import { persist, persistAfter, RetryQueue } from './retry.ts'
+import { StartGate } from './start-gate.ts'
+import { blockedTotal, responsiveNow } from './timeout.ts'
 import type { Traces } from './traces.ts'
 
 /** Longest time a silent waiter or an unclaimed grant may cost, whatever the ttl. */
@@ -52,6 +54,7 @@ export class Core {
   readonly closeTimeoutMs: number
   readonly events: Events = new Events()
   readonly renewal: Renewal
+  readonly gate: StartGate
   readonly reentry: Reentry
   readonly traces: Traces
   readonly #warn: Warn
@@ -83,7 +86,8 @@ export class Core {
     this.traces = parts.traces
     this.#warn = parts.warn
     this.reentry = new Reentry(parts.context)
-    this.renewal = new Renewal(parts.engine, this.#clockForAll(parts.clock), parts.traces.renew)
+    this.renewal = new Renewal(parts.engine, parts.clock, parts.traces.renew, this.reentry)
+    this.gate = new StartGate(parts.clock, this.renewal)
     this.#host = parts.host
     this.#pid = parts.pid
     this.#plainAbout = writeAbout({ host: parts.host, pid: parts.pid })
@@ -96,17 +100,6 @@ export class Core {
   #loseAll(cause: EngineError): void {
     for (const tended of this.renewal.tended) {
       if (tended.leased) tended.stands({ state: 'absent', cause }, this.clock.now())
-    }
-  }
-
-  /**
-   * Work that takes a lease may set the timer that all leases share. Listeners that it calls
-   * must not get the right of that work to enter its locks again.
-   */
-  #clockForAll(clock: Clock): Clock {
-    return {
-      now: () => clock.now(),
-      setTimer: (action, delayMs) => clock.setTimer(() => this.reentry.outside(action), delayMs),
     }
   }
 
@@ -221,13 +214,14 @@ export class Core {
     forMs: number = this.requestTimeoutMs,
   ): Promise<T> {
     const { clock, random } = this
-    const until = Math.min(by, clock.now() + forMs)
+    const endsAt = responsiveNow(clock) + forMs
     try {
       return await call()
     } catch (error) {
       // Most calls are answered at once, and pay for nothing of this.
       const signal = this.#ending.signal
-      const limits = { clock, random, until: () => until, signal, queue: this.#retries }
+      const until = (): number => Math.min(by, endsAt + blockedTotal(clock))
+      const limits = { clock, random, until, signal, queue: this.#retries }
       return await persistAfter(error, call, limits, onFailure)
     }
   }
@@ -257,11 +251,11 @@ export class Core {
   abandon(place: Place, options?: ReleaseOptions): void {
     const { clock, random } = this
     const longest = Math.max(place.ttlMs + place.lockDelayMs, place.waitTtlMs)
-    const until = clock.now() + longest + this.requestTimeoutMs
+    const endsAt = responsiveNow(clock) + longest + this.requestTimeoutMs
     const leaving = persist(() => this.engine.release(place, options), {
       clock,
       random,
-      until: () => until,
+      until: () => endsAt + blockedTotal(clock),
       signal: this.#ending.signal,
       queue: this.#retries,
     })

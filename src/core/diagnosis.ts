@@ -2,6 +2,7 @@ import { sleep } from './clock.ts'
 import type { Core } from './core.ts'
 import type { Claim, Place } from './engine.ts'
 import { bySeverity, type Finding } from './finding.ts'
+import { responsiveNow } from './timeout.ts'
 
 /** Life of the leases that are taken to look whether that works. */
 const TRIAL_TTL_MS = 10_000
@@ -138,9 +139,9 @@ async function measure(core: Core, [first, second]: readonly [Place, Place]): Pr
   const places = isTold(core) ? [first, second] : [first]
   let slowestMs = 0
   for (let trip = 0; trip < ROUND_TRIPS; trip += 1) {
-    const sentAt = core.clock.now()
+    const sentAt = responsiveNow(core.clock)
     const [standing] = await core.reach(() => core.engine.renew(places))
-    slowestMs = Math.max(slowestMs, core.clock.now() - sentAt)
+    slowestMs = Math.max(slowestMs, responsiveNow(core.clock) - sentAt)
     if (standing?.state === 'unknown') throw standing.error
     if (standing?.state !== 'held') throw goneFailure()
   }

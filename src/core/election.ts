@@ -2,7 +2,7 @@ import type { About } from './about.ts'
 import { acquire } from './acquire.ts'
 import type { Core } from './core.ts'
 import type { Shape } from './engine.ts'
-import { AcquireTimeoutError, ShapeError, thrownHere } from './errors.ts'
+import { AcquireTimeoutError, ShapeError } from './errors.ts'
 import { inspect } from './inspection.ts'
 import { Leadership } from './leadership.ts'
 import { observe } from './observation.ts'
@@ -19,6 +19,7 @@ import {
   waitSignal,
   waitsThrough,
 } from './options.ts'
+import { acquireAndStart } from './start.ts'
 
 const SHAPE: Shape = { kind: 'election', capacity: 1 }
 
@@ -73,31 +74,33 @@ export class Election {
     const note = options?.note
     if (note !== undefined) checkText('note', note)
     const core = this.#core
-    const place = core.place({ name: this.name, shape: SHAPE, permits: 1, settings, note })
+    const wanted = { name: this.name, shape: SHAPE, permits: 1, settings, note }
     const request = {
-      place,
       keeping: settings,
-      timeoutMs,
       signal,
       throughOutages: waitsThrough(options),
       make: Leadership,
     }
-    let answer: Awaited<ReturnType<typeof acquire>>
-    try {
-      answer = await acquire(core, request)
-    } catch (error) {
-      throw thrownHere(error)
-    }
-    if (answer instanceof Leadership) return answer
-    const { occupant } = answer as { occupant?: never }
-    throw new AcquireTimeoutError(this.name, timeoutMs, { occupant })
+    return await acquireAndStart(core, {
+      timeoutMs,
+      signal,
+      acquire: (leftMs) =>
+        acquire(core, { ...request, place: core.place(wanted), timeoutMs: leftMs }),
+      start: (answer) => {
+        if (answer instanceof Leadership) return answer
+        const { occupant } = answer as { occupant?: never }
+        throw new AcquireTimeoutError(this.name, timeoutMs, { occupant })
+      },
+    })
   }
 
   /**
    * Who leads at this moment, or `null` when nobody does. Rejects with `ShapeError` when the name
    * is a lock of another kind, and with `EngineError` when the engine cannot be reached.
    */
-  async leader(): Promise<Leader | null> {
+  leader(): Promise<Leader | null>
+  async leader(...unused: readonly unknown[]): Promise<Leader | null> {
+    this.#core.read(unused[0], OF.leader)
     return (await this.#look()).leader
   }
 

@@ -45,27 +45,42 @@ export class AcquireTimeoutError extends HoldfastError {
   readonly occupant: Occupant | undefined
   /** Places in front when last seen; `undefined` when the call never stood in the line. */
   readonly ahead: number | undefined
+  /** How long the event loop was blocked, if that used up much of the timeout; otherwise 0. */
+  readonly blockedMs: number
 
   constructor(
     lock: string,
     timeoutMs: number,
-    seen: { occupant?: Occupant | undefined; ahead?: number | undefined },
+    seen: {
+      occupant?: Occupant | undefined
+      ahead?: number | undefined
+      blockedMs?: number | undefined
+    },
   ) {
+    const blockedMs = Math.round(seen.blockedMs ?? 0)
     const holder = seen.occupant ? `; held by ${describeOccupant(seen.occupant)}` : ''
     const line = seen.ahead === undefined ? '' : `; ${seen.ahead} ahead in the line`
+    const blocked = blockedMs > 0 ? `; ${blockedText(blockedMs)}` : ''
     const advice =
-      timeoutMs === 0
-        ? 'Try later, or wait with a larger timeoutMs'
-        : 'Raise timeoutMs, or inspect the lock to see who keeps it'
+      blockedMs > 0
+        ? 'Move blocking work to a worker thread, or raise timeoutMs'
+        : timeoutMs === 0
+          ? 'Try later, or wait with a larger timeoutMs'
+          : 'Raise timeoutMs, or inspect the lock to see who keeps it'
     super(
       'HOLDFAST_ACQUIRE_TIMEOUT',
-      `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${holder}${line}. ${advice}.`,
+      `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${holder}${line}${blocked}. ${advice}.`,
       { lock },
     )
     this.timeoutMs = timeoutMs
     this.occupant = seen.occupant
     this.ahead = seen.ahead
+    this.blockedMs = blockedMs
   }
+}
+
+function blockedText(blockedMs: number): string {
+  return `the event loop was blocked (or the process suspended) for at least ${blockedMs} ms`
 }
 
 /**
@@ -80,8 +95,22 @@ export class LeaseLostError extends HoldfastError {
   override readonly name = 'LeaseLostError'
   readonly reason: LossReason
   readonly fence: number
+  /** How long the event loop was blocked, if that is why the lease expired; otherwise 0. */
+  readonly blockedMs: number
+  /**
+   * Whether the callback of the `run` call that rejected had returned normally. If so, its effects
+   * have happened and a retry would repeat them.
+   */
+  readonly completed: boolean = false
+  /** What the callback returned, if `completed`. Not enumerable, which keeps it out of logs. */
+  declare readonly result: unknown
 
-  constructor(lock: string, fence: number, reason: LossReason, cause?: unknown) {
+  constructor(lock: string, fence: number, reason: LossReason, cause?: unknown, blockedMs = 0) {
+    const blocked =
+      blockedMs > 0
+        ? `: ${blockedText(Math.round(blockedMs))}. Call lease.renew({ ttlMs }) before blocking ` +
+          'work, raise ttlMs, or move that work to a worker thread'
+        : ''
     const ending = {
       expired: 'ended before a renewal was confirmed',
       overdue: 'was held for all of its maxHoldMs',
@@ -94,12 +123,13 @@ export class LeaseLostError extends HoldfastError {
     }[reason]
     super(
       'HOLDFAST_LEASE_LOST',
-      `The lease of lock ${quote(lock)} (fence ${fence}) ${ending}. ` +
+      `The lease of lock ${quote(lock)} (fence ${fence}) ${ending}${blocked}. ` +
         'Stop writing; a resource that checks the fence refuses late writes.',
       cause === undefined ? { lock } : { lock, cause },
     )
     this.reason = reason
     this.fence = fence
+    this.blockedMs = Math.round(blockedMs)
   }
 }
 

@@ -134,7 +134,9 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /** Who holds the lock and who waits for it, without touching it; `null` when nobody does. */
-  async inspect(name: string): Promise<LockReport | null> {
+  inspect(name: string): Promise<LockReport | null>
+  async inspect(name: string, ...unused: readonly unknown[]): Promise<LockReport | null> {
+    this.#core.read(unused[0], OF.inspect)
     checkName(name)
     return await inspect(this.#core, name)
   }
@@ -173,7 +175,9 @@ export class Holdfast implements AsyncDisposable {
    * engine and at what is around it, takes a lock of its own and gives it back. It needs no further
    * rights: what it may not ask is a finding too. An engine that does not answer is a finding.
    */
-  async diagnose(): Promise<readonly Finding[]> {
+  diagnose(): Promise<readonly Finding[]>
+  async diagnose(...unused: readonly unknown[]): Promise<readonly Finding[]> {
+    this.#core.read(unused[0], OF.diagnose)
     this.#core.assertOpen()
     return await diagnose(this.#core)
   }

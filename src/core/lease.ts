@@ -1,9 +1,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
+
 import type { Core } from './core.ts'
 import type { Kind, Shape } from './engine.ts'
 import type { LeaseLostError } from './errors.ts'
 import type { Grant } from './grant.ts'
-import { checkWhole, MAX_MS } from './options.ts'
+import { OF } from './option-names.ts'
+import { checkWhole, MAX_MS, type RenewOptions } from './options.ts'
 import { type Keeping, LeaseTending } from './tending.ts'
 import type { AcquireTrace } from './traces.ts'
 
@@ -35,6 +37,7 @@ export class Lease implements AsyncDisposable {
    * differ in their fences.
    */
   readonly identity: string
+  readonly #core: Core
   readonly #tending: LeaseTending
 
   /** @internal */
@@ -46,12 +49,14 @@ export class Lease implements AsyncDisposable {
     this.shape = place.shape
     this.fence = fence
     this.identity = place.identity
+    this.#core = core
     this.#tending = new LeaseTending(core, grant, keeping, this)
   }
 
   /**
    * Aborts when the lease is lost, with a `LeaseLostError` as its reason, and when the Holdfast is
-   * closed meanwhile. A release does not abort it.
+   * closed meanwhile. A release does not abort it. `aborted`, `reason` and `throwIfAborted()` check
+   * the clock, so they are correct right after blocking work.
    */
   get signal(): AbortSignal {
     return this.#tending.signal
@@ -83,9 +88,10 @@ export class Lease implements AsyncDisposable {
   /**
    * Renews now and resolves when the engine confirmed it. Rejects with `LeaseLostError` when the
    * lease is gone, and with `EngineError` when the engine gave no answer, which loses nothing yet.
+   * Pass `ttlMs` before work that blocks the event loop for longer than the lease would last.
    */
-  renew(): Promise<void> {
-    return this.#tending.renew()
+  renew(options?: RenewOptions): Promise<void> {
+    return this.#tending.renew(options)
   }
 
   /**
@@ -94,13 +100,25 @@ export class Lease implements AsyncDisposable {
    * release is then retried in the background, and the lock ends with its ttl at the latest.
    * Calling it again returns the same promise.
    */
-  release(): Promise<boolean> {
+  release(): Promise<boolean>
+  release(...unused: readonly unknown[]): Promise<boolean> {
+    this.warnOfOptions(unused[0])
     return this.#tending.release()
   }
 
   /** Releases like `release`, but never rejects: a failure is told as an `error` event. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#tending.dispose()
+  }
+
+  /** @internal */
+  get tending(): LeaseTending {
+    return this.#tending
+  }
+
+  /** @internal Releasing takes no options, but JavaScript callers may pass some. */
+  warnOfOptions(options: unknown): void {
+    this.#core.read(options, OF.release)
   }
 
   /** @internal Whether the engine gave it up, or was asked to. */
@@ -115,7 +133,7 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Gives back what was never used: no minimum hold applies. Never rejects. */
   async giveBack(): Promise<void> {
-    await this.#tending.dispose({ force: true })
+    await this.#tending.discard()
   }
 
   /** @internal Renews no more, so that it ends with its ttl at the latest. */

@@ -1,10 +1,10 @@
 import { acquire } from './acquire.ts'
 import type { Core } from './core.ts'
 import type { Absent, Shape } from './engine.ts'
-import { AcquireTimeoutError, quote, thrownHere } from './errors.ts'
+import { AcquireTimeoutError, quote } from './errors.ts'
 import { acquireByHandover } from './handovers.ts'
 import { Lease } from './lease.ts'
-import { OF } from './option-names.ts'
+import { OF, type OptionNames } from './option-names.ts'
 import {
   type AcquireOptions,
   checkFunction,
@@ -19,6 +19,7 @@ import {
   waitsThrough,
 } from './options.ts'
 import { runInside, runWith } from './run.ts'
+import { acquireAndStart, DIRECT_TICKS } from './start.ts'
 
 /** A lock that is to be taken, and how. */
 export interface WantedLock {
@@ -68,30 +69,23 @@ export class Lock<Extra = unknown> {
    * after `timeoutMs`, with the reason of `signal` when that aborts, with `EngineError` when the
    * engine cannot be reached, with `ShapeError` when the name is in use by something else.
    */
-  async acquire(options?: AcquireOptions & Extra): Promise<Lease> {
-    this.#core.read(options, this.#isShared ? OF.acquirePermits : OF.acquire)
-    const timeoutMs = waitLimit(options)
-    let answer: Lease | Absent
-    try {
-      answer = await this.#take(options, timeoutMs)
-    } catch (error) {
-      throw thrownHere(error)
-    }
-    if (answer instanceof Lease) return answer
-    throw new AcquireTimeoutError(this.name, timeoutMs, { occupant: answer.occupant })
+  acquire(options?: AcquireOptions & Extra): Promise<Lease> {
+    return this.#start(options, this.#isShared ? OF.acquirePermits : OF.acquire, (answer) =>
+      this.#granted(answer),
+    )
   }
 
   /** Resolves to a lease, or to `null` when the lock is taken or waited for. Never waits. */
-  async tryAcquire(options?: LeaseOptions & Extra): Promise<Lease | null> {
-    this.#core.read(options, this.#isShared ? OF.tryPermits : OF.tryAcquire)
-    const answer = await this.#take(options, 0)
-    return answer instanceof Lease ? answer : null
+  tryAcquire(options?: LeaseOptions & Extra): Promise<Lease | null> {
+    const names = this.#isShared ? OF.tryPermits : OF.tryAcquire
+    return this.#start(options, names, (answer) => (answer instanceof Lease ? answer : null), 0)
   }
 
   /**
    * Acquires, runs `work` with the lease, releases. Resolves to what `work` returned and rejects
-   * with what it threw; with `LeaseLostError` when `work` ended well but the lease was lost before;
-   * and like `acquire` when the lock was not granted. A failing release changes neither.
+   * with what it threw; with `LeaseLostError` when `work` ended well but the lease was lost before
+   * (see its `completed` and `result`); and like `acquire` when the lock was not granted. A failing
+   * release changes neither. `work` starts only under a valid lease.
    *
    * Inside work that holds the lock already it waits for that work, which waits for it, unless
    * `reentrant` says that it may share the lease.
@@ -102,17 +96,25 @@ export class Lock<Extra = unknown> {
   ): Promise<T> {
     checkFunction('work', work)
     const core = this.#core
+    const names = this.#isShared ? OF.runPermits : OF.run
     if (runsReentrant(options)) {
+      core.read(options, names)
       // What would be refused outside is refused inside too.
       waitLimit(options)
       leaseSettings(options, this.#settings)
       waitsThrough(options)
       waitSignal(options)?.throwIfAborted()
+      if (core.reentry.working && core.gate.isBehind(core.clock.now())) {
+        await core.gate.enter(waitSignal(options))
+        core.gate.leave(DIRECT_TICKS)
+      }
       const held = core.reentry.find(this.name, this.#shape, this.#permits(options))
       if (held !== undefined) return await runInside(core, held, work)
     }
-    const lease = await this.acquire(options)
-    return await runWith(core, { lease, leases: [lease] }, work)
+    return await this.#start(options, names, (answer) => {
+      const lease = this.#granted(answer)
+      return runWith(core, { lease, leases: [lease] }, work)
+    })
   }
 
   /** @internal What is asked for with these options, of the same Holdfast only. */
@@ -124,8 +126,39 @@ export class Lock<Extra = unknown> {
     return { name: this.name, shape: this.#shape, permits, settings: this.#settings }
   }
 
+  /** @internal Warns of options that a helper built on this lock does not know. */
+  readOptions(options: unknown, names: OptionNames): void {
+    this.#core.read(options, names)
+  }
+
   get #isShared(): boolean {
     return this.#shape.kind === 'semaphore'
+  }
+
+  /** Not async: each await between the check of a lease and its user lets other code block. */
+  #start<T>(
+    options: (AcquireOptions & Extra) | undefined,
+    names: OptionNames,
+    start: (answer: Lease | Absent) => T | PromiseLike<T>,
+    timeoutMs?: number,
+  ): Promise<T> {
+    try {
+      this.#core.read(options, names)
+      return acquireAndStart(this.#core, {
+        timeoutMs: timeoutMs ?? waitLimit(options),
+        signal: waitSignal(options),
+        acquire: (leftMs) => this.#take(options, leftMs),
+        start,
+      })
+    } catch (error) {
+      return Promise.reject(error as Error)
+    }
+  }
+
+  /** Only a call that does not wait is answered with `absent`. */
+  #granted(answer: Lease | Absent): Lease {
+    if (answer instanceof Lease) return answer
+    throw new AcquireTimeoutError(this.name, 0, { occupant: answer.occupant })
   }
 
   #take(options: (AcquireOptions & Extra) | undefined, timeoutMs: number): Promise<Lease | Absent> {

@@ -1,6 +1,8 @@
 import { AcquireTimeoutError } from './errors.ts'
 import type { Lease } from './lease.ts'
+import { Lock } from './lock.ts'
 import type { Mutex } from './mutex.ts'
+import { OF } from './option-names.ts'
 import {
   checkFunction,
   checkObject,
@@ -39,6 +41,7 @@ export async function oncePer<T>(
   checkWhole('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
+  if (mutex instanceof Lock) mutex.readOptions(options, OF.oncePer)
   let started = false
   const work = (lease: Lease) => {
     started = true

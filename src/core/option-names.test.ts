@@ -1,6 +1,7 @@
 import { connect, createHoldfast, oncePer } from 'holdfast'
-import { memory } from 'holdfast/memory'
-import { quorum } from 'holdfast/quorum'
+import { MemoryStore, memory } from 'holdfast/memory'
+import { connectQuorum, quorum } from 'holdfast/quorum'
+import { openRedis } from 'holdfast/redis'
 import { sqlite } from 'holdfast/sqlite'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { Finding } from './finding.ts'
@@ -61,9 +62,34 @@ it('tells of every call that takes options, and goes on', async () => {
   await holdfast.names(more()).next()
   await holdfast.forceRelease('m', more())
   expect(await oncePer(mutex, 10, () => 1, more())).toMatchObject({ ran: true })
+  const untyped = (target: object, method: string, ...args: unknown[]): Promise<unknown> =>
+    Reflect.apply(Reflect.get(target, method), target, [...args, more()])
+  const lease = await pool.acquire()
+  await lease.renew(more())
+  await untyped(lease, 'release')
+  await untyped(await election.campaign(), 'resign')
+  await untyped(election, 'leader')
+  await untyped(holdfast, 'inspect', 'm')
+  await untyped(holdfast, 'diagnose')
+  await pool.run(() => pool.run(() => 1, { reentrant: true, ...more() }))
+  holdfast.all([{ lock: pool, permits: 1, ...more() }])
+  memory({ store: new MemoryStore(more()) })
+  await (await connectQuorum([memory(), memory(), memory()], more())).close()
+  // It connects only at the first command.
+  await (await openRedis('unix:///nonexistent/holdfast.sock', more())).close()
   await holdfast.close(more())
   const names = warned.map((text) => /"(extra\d+)"/.exec(text)?.[1])
   expect(names).toEqual(Array.from({ length: number }, (_, at) => `extra${at + 1}`))
+})
+
+it('warns of options that only another call honors', async () => {
+  await using holdfast = await connect('memory:')
+  await holdfast.mutex('a').acquire({ reentrant: true } as object)
+  await oncePer(holdfast.mutex('b'), 10, () => 1, { throughOutages: true } as object)
+  expect(warned).toEqual([
+    expect.stringMatching(/"reentrant".* acquire\..*belongs to run/),
+    expect.stringMatching(/"throughOutages".* oncePer\./),
+  ])
 })
 
 it('tells nothing of known options, and of what is no options', async () => {

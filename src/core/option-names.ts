@@ -2,7 +2,14 @@ import type { CampaignOptions, ObserveOptions } from './election.ts'
 import type { Finding } from './finding.ts'
 import type { CloseOptions } from './holdfast.ts'
 import type { ForceReleaseOptions, ListOptions } from './inspection.ts'
-import type { AcquireOptions, HandoverOptions, LeaseOptions, MutexOptions } from './options.ts'
+import type {
+  AcquireOptions,
+  HandoverOptions,
+  LeaseOptions,
+  MutexOptions,
+  RenewOptions,
+  RunOptions,
+} from './options.ts'
 import type { PermitOptions, SemaphoreOptions } from './semaphore.ts'
 
 /** The options that a call knows. */
@@ -45,6 +52,11 @@ const WAIT: Names<AcquireOptions> = {
 type CallName =
   | 'acquire'
   | 'acquirePermits'
+  | 'run'
+  | 'runPermits'
+  | 'oncePer'
+  | 'renew'
+  | 'member'
   | 'tryAcquire'
   | 'tryPermits'
   | 'campaign'
@@ -56,17 +68,24 @@ type CallName =
   | 'list'
   | 'forceRelease'
   | 'close'
+  | 'release'
+  | 'inspect'
+  | 'diagnose'
+  | 'leader'
 
 /** The calls of core. Where an option belongs to several, the first is named. */
 export const OF: Readonly<Record<CallName, OptionNames>> = {
-  acquire: optionNames<AcquireOptions & { reentrant: true }>('acquire and run', {
+  acquire: optionNames<AcquireOptions>('acquire', WAIT),
+  acquirePermits: optionNames<AcquireOptions & PermitOptions>('acquire of a semaphore', {
+    ...WAIT,
+    permits: true,
+  }),
+  run: optionNames<RunOptions>('run', { ...WAIT, reentrant: true }),
+  runPermits: optionNames<RunOptions & PermitOptions>('run of a semaphore', {
     ...WAIT,
     reentrant: true,
+    permits: true,
   }),
-  acquirePermits: optionNames<AcquireOptions & PermitOptions & { reentrant: true }>(
-    'the calls of a semaphore',
-    { ...WAIT, reentrant: true, permits: true },
-  ),
   tryAcquire: optionNames<LeaseOptions & { signal: true }>('tryAcquire', {
     ...LEASE,
     signal: true,
@@ -83,7 +102,20 @@ export const OF: Readonly<Record<CallName, OptionNames>> = {
   semaphore: optionNames<SemaphoreOptions>('semaphore', { ...LEASE, capacity: true }),
   list: optionNames<ListOptions>('list and names', { prefix: true, limit: true, cursor: true }),
   forceRelease: optionNames<ForceReleaseOptions>('forceRelease', { only: true }),
+  oncePer: optionNames<Omit<RunOptions, 'timeoutMs' | 'throughOutages'> & PermitOptions>(
+    'oncePer',
+    { ...LEASE, signal: true, reentrant: true, permits: true },
+  ),
+  renew: optionNames<RenewOptions>('renew', { ttlMs: true }),
+  member: optionNames<PermitOptions & { lock: true }>('a member of all', {
+    lock: true,
+    permits: true,
+  }),
   close: optionNames<CloseOptions>('close', { finishMs: true }),
+  release: optionNames<object>('release', {}),
+  inspect: optionNames<object>('inspect', {}),
+  diagnose: optionNames<object>('diagnose', {}),
+  leader: optionNames<object>('leader', {}),
 }
 
 /**
@@ -122,10 +154,19 @@ export function tellUnknown(options: unknown, names: OptionNames, warn: Warn): v
   }
 }
 
+function isPlain(options: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(options)
+  return prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
+/** The same options, to pass on to another public call without a second round of warnings. */
+export function asChecked<T extends object>(options: T): T {
+  return isPlain(options) ? Object.assign(Object.create({}) as object, options) : options
+}
+
 function tell(name: string, options: object, names: OptionNames, warn: Warn): void {
   // Handed over as a callback, a call gets what is no options: an event, or the name of a signal.
-  const prototype: unknown = Object.getPrototypeOf(options)
-  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return
+  if (!isPlain(options)) return
   // Names that a program makes up as it goes are no misspelt options.
   if (warned.size >= MOST_WARNED) return
   warned.add(name)
@@ -139,17 +180,23 @@ function tell(name: string, options: object, names: OptionNames, warn: Warn): vo
 }
 
 function adviceFor(name: string, names: OptionNames): string {
+  if (names.all.size === 0) return 'This call takes no options.'
   const others = calls.filter((each) => each !== names)
   const elsewhere = others.find((each) => each.all.has(name))
   const own = meantBy(name, names.all)
-  if (own === undefined && elsewhere !== undefined) return `It belongs to ${elsewhere.of}.`
+  if (own === undefined && elsewhere !== undefined) return `It belongs to ${ownerOf(elsewhere)}.`
   for (const each of [names, ...others]) {
     const meant = meantBy(name, each.all)
     if (meant === undefined) continue
     const unit = meant.endsWith('Ms') ? ', in milliseconds' : ''
-    return `Did you mean ${meant}${each === names ? '' : ` of ${each.of}`}${unit}?`
+    return `Did you mean ${meant}${each === names ? '' : ` of ${ownerOf(each)}`}${unit}?`
   }
   return `Known are ${[...names.all].join(', ')}.`
+}
+
+/** `run` takes every option of `acquire`. */
+function ownerOf(names: OptionNames): string {
+  return names === OF.acquire ? 'acquire and run' : names.of
 }
 
 function meantBy(name: string, all: ReadonlySet<string>): string | undefined {

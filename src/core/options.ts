@@ -87,6 +87,15 @@ export interface RunOptions extends AcquireOptions {
   readonly reentrant?: boolean | undefined
 }
 
+/** Options of `lease.renew`. */
+export interface RenewOptions {
+  /**
+   * Makes the lease last at least this long from now without another renewal: 20 to 2147483647.
+   * Afterwards the lease's own TTL applies again. It does not lift `maxHoldMs`.
+   */
+  readonly ttlMs?: number | undefined
+}
+
 /** Lease options with every gap filled. */
 export interface LeaseSettings {
   readonly ttlMs: number

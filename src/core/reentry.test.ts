@@ -287,13 +287,15 @@ describe('a reentrant run that wants more than the work around holds', () => {
     let most = 0
     const runs: Promise<void>[] = []
     const start = (left: number): void => {
+      const holds = reentry.open([{} as Lease])
       runs.push(
-        reentry.within([{} as Lease], async () => {
+        reentry.within(holds, async () => {
           let length = 0
           for (let hold = storage.getStore(); hold !== undefined; hold = hold.outer) length++
           most = Math.max(most, length)
           await Promise.resolve()
           if (left > 0) start(left - 1)
+          reentry.close(holds)
         }),
       )
     }

@@ -52,19 +52,24 @@ export class Reentry {
     this.#context.run(undefined, work)
   }
 
-  /** Runs `work` inside these leases; it resolves or rejects as `work` does. */
-  async within<T>(leases: readonly Lease[], work: () => T | PromiseLike<T>): Promise<T> {
+  /** Makes the holds of a `run`, innermost last. It must `close` them at its end. */
+  open(leases: readonly Lease[]): readonly Hold[] {
     const holds: Hold[] = []
     let outer = live(this.#context.getStore())
     for (const lease of leases) {
       outer = { owner: this, lease, over: false, outer }
       holds.push(outer)
     }
-    try {
-      return await this.#context.run(outer, work)
-    } finally {
-      for (const hold of holds) hold.over = true
-    }
+    return holds
+  }
+
+  close(holds: readonly Hold[]): void {
+    for (const hold of holds) hold.over = true
+  }
+
+  /** Runs `work` inside these holds. */
+  within<T>(holds: readonly Hold[], work: () => T): T {
+    return this.#context.run(holds.at(-1), work)
   }
 
   /**

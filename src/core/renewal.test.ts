@@ -1,8 +1,10 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
 import { traces } from '../system/traces.ts'
 import { SimulatedClock } from '../testing/simulated-clock.ts'
 import type { Engine, Place, Standing, Unknown } from './engine.ts'
 import { EngineError } from './errors.ts'
+import { Reentry } from './reentry.ts'
 import { Renewal, type Tended } from './renewal.ts'
 
 const HELD: Standing = { state: 'held', fence: 1, deadline: 0 }
@@ -17,7 +19,7 @@ function world(renew: (places: readonly Place[]) => Promise<readonly (Standing |
       return await renew(places)
     },
   } as unknown as Engine
-  const renewal = new Renewal(engine, clock, traces.renew)
+  const renewal = new Renewal(engine, clock, traces.renew, new Reentry(new AsyncLocalStorage()))
   const log: string[] = []
   const tended = (
     name: string,

@@ -2,10 +2,21 @@ import { Chain, type Chained } from './chain.ts'
 import type { Clock, Timer } from './clock.ts'
 import type { Engine, Place, Standing, Tell, Unknown } from './engine.ts'
 import { EngineError } from './errors.ts'
+import type { Reentry } from './reentry.ts'
+import { startTimeout, waitAtMost } from './timeout.ts'
 import type { RenewTrace, Trace } from './traces.ts'
 
 /** Most places in one renewal: bounds how long one call keeps a server busy. */
 const BATCH = 250
+
+/** A timer that is later than this was held up by a blocked event loop. */
+const LATE_MS = 20
+
+/** How long work waits for a renewal before it starts on what is left of its lease. */
+const RENEWAL_WAIT_MS = 250
+
+/** How long a call whose timeout passed during a block may still read its reply. */
+const GRACE_MS = 100
 
 /** Somebody whose place is kept alive: a lease, or a call that waits for one. */
 export interface Tended {
@@ -44,12 +55,18 @@ export class Schedule implements Chained<Schedule> {
   slackMs = 0
   /** Renewals that were sent and not answered yet. */
   unanswered = 0
+  /** Replaces the deadline of a waiter that timed out while the event loop was blocked. */
+  grace: Timer | undefined
   chain: object | undefined
   previous: Schedule | undefined
   next: Schedule | undefined
 
   constructor(tended: Tended) {
     this.tended = tended
+  }
+
+  get deadline(): number {
+    return this.grace === undefined ? this.tended.deadline : Number.POSITIVE_INFINITY
   }
 
   /** A lease is renewed by the clock; a place that waits looks again when it has its answer. */
@@ -71,8 +88,13 @@ export class Renewal {
   readonly #schedules = new Chain<Schedule>()
   #timer: Timer | undefined
   #timerAt = Number.POSITIVE_INFINITY
+  #lateAt = Number.POSITIVE_INFINITY
+  /** Pending while renewals that were sent late have no reply. */
+  #catchingUp: Promise<void> | undefined
+  readonly #reentry: Reentry
 
-  constructor(engine: Engine, clock: Clock, tracing: Trace<RenewTrace>) {
+  constructor(engine: Engine, clock: Clock, tracing: Trace<RenewTrace>, reentry: Reentry) {
+    this.#reentry = reentry
     this.#engine = engine
     this.#clock = clock
     this.#tracing = tracing
@@ -105,7 +127,7 @@ export class Renewal {
     if (schedule === undefined) return
     schedule.dueAt = now + inMs
     schedule.slackMs = slackMs
-    this.#armFor(Math.min(schedule.dueAt, tended.deadline))
+    this.#armFor(Math.min(schedule.dueAt, schedule.deadline))
   }
 
   /**
@@ -123,7 +145,32 @@ export class Renewal {
     const { schedule } = tended
     if (schedule === undefined) return
     tended.schedule = undefined
+    schedule.grace?.cancel()
     this.#schedules.delete(schedule)
+  }
+
+  /** Drops planned polls and ignores the replies to those in flight. The deadline still applies. */
+  reset(tended: Tended): void {
+    if (tended.schedule === undefined) return
+    this.stop(tended)
+    this.tend(tended)
+  }
+
+  /** Whether a blocked event loop has delayed renewals that are not confirmed yet. */
+  isBehind(now: number): boolean {
+    return now > this.#lateAt || this.#catchingUp !== undefined
+  }
+
+  /** Sends overdue renewals and waits briefly for their replies. */
+  async catchUp(): Promise<void> {
+    if (this.#clock.now() > this.#lateAt) this.#runRound()
+    await this.#catchingUp
+  }
+
+  /** Renews valid leases ahead of their schedule and waits briefly for the reply. */
+  renewNow(leases: readonly Tended[], now: number): Promise<void> {
+    const schedules = leases.flatMap(({ schedule }) => schedule ?? [])
+    return waitAtMost(this.#clock, this.#dispatch(schedules, now), RENEWAL_WAIT_MS)
   }
 
   /** Renews them in one engine call, and says where each stands. Rejects as the engine does. */
@@ -136,43 +183,70 @@ export class Renewal {
   /** Ends the timer. Nothing is told any more. */
   close(): void {
     for (const tended of this.tended) this.stop(tended)
+    this.#disarm()
+  }
+
+  #disarm(): void {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#timerAt = Number.POSITIVE_INFINITY
+    this.#lateAt = Number.POSITIVE_INFINITY
   }
 
   #armFor(moment: number): void {
     if (moment >= this.#timerAt) return
-    this.#timer?.cancel()
+    const now = this.#clock.now()
+    const replaced = this.#timer
     this.#timerAt = moment
-    this.#timer = this.#clock.setTimer(() => this.#round(), moment - this.#clock.now())
+    this.#lateAt = Math.min(this.#lateAt, Math.max(moment, now) + LATE_MS)
+    this.#timer = this.#clock.setTimer(this.#runRound, moment - now)
+    replaced?.cancel()
   }
 
+  /** Any work may set the shared timer. Listeners must not inherit its right to reenter locks. */
+  readonly #runRound = (): void => this.#reentry.outside(() => this.#round())
+
   #round(): void {
-    this.#timer = undefined
-    this.#timerAt = Number.POSITIVE_INFINITY
     const now = this.#clock.now()
+    const isLate = now > this.#lateAt
+    this.#disarm()
     // Deadlines first: after a blocked event loop nothing else may happen before they are told.
-    for (const { tended } of this.#schedules.toArray()) {
-      if (tended.schedule === undefined || tended.deadline > now) continue
-      this.stop(tended)
-      tended.expire()
+    for (const schedule of this.#schedules.toArray()) {
+      const { tended } = schedule
+      if (tended.schedule === undefined || schedule.deadline > now) continue
+      const expire = (): void => {
+        this.stop(tended)
+        tended.expire()
+      }
+      if (tended.leased || !isLate) expire()
+      else schedule.grace = startTimeout(this.#clock, expire, GRACE_MS)
     }
-    this.#send(now)
+    this.#send(now, isLate)
     let next = Number.POSITIVE_INFINITY
     for (let schedule = this.#schedules.first; schedule !== undefined; schedule = schedule.next) {
-      next = Math.min(next, schedule.tended.deadline, schedule.plannedAt)
+      next = Math.min(next, schedule.deadline, schedule.plannedAt)
     }
     if (next < Number.POSITIVE_INFINITY) this.#armFor(next)
   }
 
   /** Sends nothing unless something is due; then also what is nearly due. */
-  #send(now: number): void {
+  #send(now: number, isLate: boolean): void {
     const schedules = this.#schedules.toArray()
     if (!schedules.some(({ plannedAt }) => plannedAt <= now)) return
+    const due = schedules.filter(({ plannedAt, slackMs }) => plannedAt - slackMs <= now)
+    const replies = this.#dispatch(due, now)
+    if (!isLate || !due.some(({ tended }) => tended.leased)) return
+    const catchingUp = waitAtMost(this.#clock, replies, RENEWAL_WAIT_MS).then(() => {
+      if (this.#catchingUp === catchingUp) this.#catchingUp = undefined
+    })
+    this.#catchingUp = catchingUp
+  }
+
+  /** Resolves when every renewal has been answered or has failed. */
+  #dispatch(schedules: readonly Schedule[], now: number): Promise<unknown> {
     const batch: Tended[] = []
+    const replies: Promise<void>[] = []
     for (const schedule of schedules) {
-      if (schedule.plannedAt - schedule.slackMs > now) continue
       schedule.unanswered += 1
       schedule.hurriedAt = Number.POSITIVE_INFINITY
       schedule.dueAt = Number.POSITIVE_INFINITY
@@ -180,8 +254,9 @@ export class Renewal {
       schedule.tended.sent?.(now)
     }
     for (let at = 0; at < batch.length; at += BATCH) {
-      void this.#renew(batch.slice(at, at + BATCH), now)
+      replies.push(this.#renew(batch.slice(at, at + BATCH), now))
     }
+    return Promise.all(replies)
   }
 
   /** Never rejects: an error becomes the unknown standing of everybody who was told nothing. */

@@ -1,5 +1,5 @@
 import type { Core } from './core.ts'
-import { closedError, type LeaseLostError, thrownHere } from './errors.ts'
+import { closedError, LeaseLostError, thrownHere } from './errors.ts'
 import type { Lease } from './lease.ts'
 
 /** What `run` needs of a lease. */
@@ -20,16 +20,23 @@ export async function runWith<L extends Finishing, T>(
   { lease, leases }: Holding<L>,
   work: (lease: L) => T | PromiseLike<T>,
 ): Promise<T> {
+  const holds = core.reentry.open(leases)
   let result: T
   try {
-    result = await core.reentry.within(leases, () => work(lease))
+    try {
+      const returned = core.reentry.within(holds, () => work(lease))
+      // Other code could block during a needless await, and the work would seem to have ended late.
+      result = isThenable(returned) ? await returned : returned
+    } finally {
+      core.reentry.close(holds)
+    }
   } catch (error) {
     await lease.finish()
-    throw error
+    throw asIncomplete(error)
   }
   const closedMeanwhile = core.closed
   const loss = await lease.finish()
-  if (loss !== undefined) throw thrownHere(loss)
+  if (loss !== undefined) throw thrownHere(markCompleted(loss, result))
   // close() gave the lock back while the work still ran.
   if (closedMeanwhile) throw closedError(leases[0]?.name)
   return result
@@ -42,9 +49,44 @@ export async function runInside<T>(
   work: (lease: Lease) => T | PromiseLike<T>,
 ): Promise<T> {
   core.assertOpen(lease.name)
-  lease.assertHeld()
-  const result = await work(lease)
+  let result: T
+  try {
+    lease.assertHeld()
+    const returned = work(lease)
+    result = isThenable(returned) ? await returned : returned
+  } catch (error) {
+    throw asIncomplete(error)
+  }
   if (core.closed) throw closedError(lease.name)
-  lease.assertHeld()
+  try {
+    lease.assertHeld()
+  } catch (error) {
+    // The original is shared with the enclosing work, which has not completed.
+    const loss = error as LeaseLostError
+    throw markCompleted(copyOf(loss, loss.cause), result)
+  }
   return result
+}
+
+function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
+  return typeof (value as Partial<PromiseLike<T>> | undefined)?.then === 'function'
+}
+
+function markCompleted(loss: LeaseLostError, result: unknown): LeaseLostError {
+  return Object.defineProperties(loss, {
+    completed: { value: true },
+    result: { value: result, configurable: true },
+  })
+}
+
+/** A nested `run` that completed must not make the work that it interrupted look complete. */
+function asIncomplete(error: unknown): unknown {
+  return error instanceof LeaseLostError && error.completed ? copyOf(error, error) : error
+}
+
+function copyOf(loss: LeaseLostError, cause: unknown): LeaseLostError {
+  const { lock, fence, reason, blockedMs, message } = loss
+  return Object.assign(new LeaseLostError(lock as string, fence, reason, cause, blockedMs), {
+    message,
+  })
 }

@@ -9,8 +9,12 @@ import {
 } from './errors.ts'
 import type { Grant, Succession } from './grant.ts'
 import type { Lease, LeaseState } from './lease.ts'
+import { liveController } from './live-signal.ts'
+import { OF } from './option-names.ts'
+import { checkObject, DEFAULT_LEASE, leaseSettings, type RenewOptions } from './options.ts'
 import type { Schedule, Tended } from './renewal.ts'
 import { backoffMs } from './retry.ts'
+import { blameFor, blockedTotal } from './timeout.ts'
 import type { AcquireTrace, HoldTrace } from './traces.ts'
 
 /** Share of the ttl by which two clocks may drift apart during one lease, plus rounding. */
@@ -42,17 +46,22 @@ export function trustedUntil(held: Pick<Held, 'deadline'>, lifeMs: number): numb
  * ARCHITECTURE.md says by which function a lease ends, and who is told.
  */
 export class LeaseTending implements Tended {
-  readonly place: Place
   readonly leased = true
   readonly working = true
   schedule: Schedule | undefined
   readonly #core: Core
+  readonly #place: Place
   readonly #lease: Lease
   readonly #succession: Succession | undefined
   #renews: boolean
   readonly #grantedAt: number
   #overdueAt: number
+  #maxHoldMs: number
   #until: number
+  /** The end of the longest extension requested with `renew({ ttlMs })`. */
+  #extendedUntil: number | undefined
+  /** The clock's total of blocked time when the lease last had most of its TTL. */
+  #blockedBefore: number
   /** When the last renewal left that the clock called for. */
   #sentAt = Number.NEGATIVE_INFINITY
   /** When the latest of those that were confirmed had left. */
@@ -63,6 +72,8 @@ export class LeaseTending implements Tended {
   #loss: LeaseLostError | undefined
   /** Why the signal is aborted, where it is. */
   #ended: HoldfastError | undefined
+  /** The lease has not been handed to user code yet. */
+  #isUnused = false
   /** Made on first use: most leases end before anybody asks for their signal. */
   #controller: AbortController | undefined
   #releasing: Promise<boolean> | undefined
@@ -71,14 +82,16 @@ export class LeaseTending implements Tended {
 
   constructor(core: Core, { place, until, succession }: Grant, keeping: Keeping, lease: Lease) {
     this.#core = core
-    this.place = place
+    this.#place = place
     this.#lease = lease
     this.#succession = succession
     this.#renews = keeping.renew
     const now = core.clock.now()
     this.#grantedAt = now
     this.#overdueAt = this.#grantedAt + keeping.maxHoldMs
+    this.#maxHoldMs = keeping.maxHoldMs
     this.#until = until
+    this.#blockedBefore = blockedTotal(core.clock, now)
     core.holds()
     core.renewal.tend(this)
     this.#scheduleNext(now)
@@ -89,6 +102,13 @@ export class LeaseTending implements Tended {
     if (!traces.hold.watched) return
     this.#trace = { engine: engine.name, lease: this.#lease, acquire }
     traces.hold.begin(this.#trace, () => undefined)
+  }
+
+  /** Every renewal repeats an extension, so a server that lost the lease restores all of it. */
+  get place(): Place {
+    if (this.#extendedUntil === undefined) return this.#place
+    const ttlMs = Math.round(this.#extendedUntil - this.#core.clock.now())
+    return { ...this.#place, ttlMs: Math.max(ttlMs, this.#place.ttlMs) }
   }
 
   get deadline(): number {
@@ -116,10 +136,26 @@ export class LeaseTending implements Tended {
   get signal(): AbortSignal {
     this.#noticeDeadline()
     if (this.#controller === undefined) {
-      this.#controller = new AbortController()
+      this.#controller = liveController(() => this.#noticeDeadline())
       if (this.#ended !== undefined) this.#controller.abort(this.#ended)
     }
     return this.#controller.signal
+  }
+
+  /** The loss, unless the lease was valid when its release began and only expired afterwards. */
+  get lossBeforeRelease(): LeaseLostError | undefined {
+    return this.#state === 'released' && this.#loss?.reason === 'expired' ? undefined : this.#loss
+  }
+
+  /** The loss, if the lease is lost at `now`. */
+  lossAt(now: number): LeaseLostError | undefined {
+    this.#noticeDeadline(now)
+    return this.#loss
+  }
+
+  /** Whether less than half of the TTL is left. */
+  isShort(now: number): boolean {
+    return this.#until - now < this.#place.ttlMs / 2
   }
 
   assertHeld(minMs: number): void {
@@ -143,7 +179,7 @@ export class LeaseTending implements Tended {
     switch (standing.state) {
       case 'held':
         this.#confirmedAt = Math.max(this.#confirmedAt, sentAt)
-        return this.#confirm(standing)
+        return this.#confirm(standing, sentAt)
       case 'unknown':
         // What failed before the last success puts nothing in jeopardy.
         return sentAt < this.#confirmedAt ? undefined : this.#doubt(standing.error)
@@ -152,6 +188,8 @@ export class LeaseTending implements Tended {
         this.#core.abandon(this.place)
         return this.#lose('refused')
       case 'absent':
+        // After a block, this reply may be read before the timer reports the expiry.
+        if (this.#core.clock.now() >= this.#until) return this.#lose('expired', standing.cause)
         return this.#lose('refused', standing.cause)
       default:
         standing satisfies never
@@ -166,20 +204,27 @@ export class LeaseTending implements Tended {
   }
 
   async shutdown(): Promise<void> {
-    const released = this.dispose()
+    const released = this.#isUnused ? this.discard() : this.dispose()
     // Work that still runs must hear that its lock is being given back.
-    this.#end(closedError(this.place.name))
+    this.#end(closedError(this.#place.name))
     await released
   }
 
-  async renew(): Promise<void> {
-    const { place } = this
+  async renew(options: RenewOptions = {}): Promise<void> {
+    const { name, lockDelayMs } = this.#place
     const core = this.#core
-    core.assertOpen(place.name)
+    checkObject('options', options)
+    core.read(options, OF.renew)
+    const { ttlMs } = options
+    if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
+    core.assertOpen(name)
     this.assertHeld(0)
     let sentAt = 0
     const [standing] = await core.reach(async () => {
       sentAt = core.clock.now()
+      if (ttlMs !== undefined) {
+        this.#extendedUntil = Math.max(this.#extendedUntil ?? sentAt, sentAt + ttlMs)
+      }
       const standings = await core.renewal.ask([this])
       if (standings[0]?.state === 'unknown') throw standings[0].error
       return standings
@@ -198,8 +243,25 @@ export class LeaseTending implements Tended {
   }
 
   limit(maxHoldMs: number): void {
-    this.#overdueAt = this.#core.clock.now() + maxHoldMs
+    this.#maxHoldMs = maxHoldMs
+    this.start(this.#core.clock.now())
+  }
+
+  /** The lease waits behind other callbacks, which does not count towards `maxHoldMs`. */
+  awaitStart(): void {
+    this.#isUnused = true
+    this.#overdueAt = Number.POSITIVE_INFINITY
+  }
+
+  start(now: number): void {
+    this.#isUnused = false
+    this.#overdueAt = now + this.#maxHoldMs
     this.#core.renewal.watch(this)
+  }
+
+  /** Releases a lease that was never used, without minimum hold or lock delay. Never rejects. */
+  async discard(): Promise<void> {
+    await this.dispose({ force: true })
   }
 
   detach(): void {
@@ -214,11 +276,10 @@ export class LeaseTending implements Tended {
   }
 
   async dispose(options?: ReleaseOptions): Promise<LeaseLostError | undefined> {
-    this.#noticeDeadline()
     try {
-      return (await this.release(options)) ? undefined : this.#loss
+      return (await this.release(options)) ? undefined : this.lossBeforeRelease
     } catch (error) {
-      this.#core.events.emit('error', { name: this.place.name, error })
+      this.#core.events.emit('error', { name: this.#place.name, error })
       return undefined
     }
   }
@@ -228,7 +289,8 @@ export class LeaseTending implements Tended {
     const core = this.#core
     if (!this.#lease.held) {
       // Unconfirmed is not gone: an unanswered renewal may have kept the lock on the engine.
-      if (this.#loss?.reason === 'expired') core.abandon(place, options)
+      const isUnused = this.#loss !== undefined && options?.force === true
+      if (isUnused || this.#loss?.reason === 'expired') core.abandon(place, options)
       return false
     }
     this.#state = 'released'
@@ -244,7 +306,9 @@ export class LeaseTending implements Tended {
   async #leave(options: ReleaseOptions | undefined): Promise<boolean> {
     const { place } = this
     const core = this.#core
-    const succession = options?.force === true ? undefined : this.#succession
+    // The next caller did not ask for this holder's extension.
+    const isPassable = options?.force !== true && this.#extendedUntil === undefined
+    const succession = isPassable ? this.#succession : undefined
     if (succession !== undefined && (await succession.pass(this.#until))) return this.#gone()
     try {
       const leaving = core.leave(() => core.engine.release(place, options), this.#until)
@@ -252,7 +316,8 @@ export class LeaseTending implements Tended {
       this.#succession?.ended()
       if (await leaving) return this.#gone()
       // Work that ends before a renewal is due learns only here that somebody broke its lease.
-      this.#loss = this.#lossError('refused')
+      // A release that was delayed past the deadline is no evidence of that.
+      this.#loss = this.#lossError(core.clock.now() < this.#until ? 'refused' : 'expired')
       this.#over(this.#loss)
       core.events.emit('lost', { lease: this.#lease, error: this.#loss })
       return false
@@ -273,11 +338,13 @@ export class LeaseTending implements Tended {
     return true
   }
 
-  #confirm(held: Held): void {
+  #confirm(held: Held, sentAt: number): void {
+    const lifeMs = Math.max(this.#place.ttlMs, (this.#extendedUntil ?? sentAt) - sentAt)
     // Replies may come out of order; each is true of its own moment, so the latest moment counts.
-    this.#until = Math.max(this.#until, trustedUntil(held, this.place.ttlMs))
+    this.#until = Math.max(this.#until, trustedUntil(held, lifeMs))
     const now = this.#core.clock.now()
     if (this.#until <= now) return this.#lose('expired')
+    if (!this.isShort(now)) this.#blockedBefore = blockedTotal(this.#core.clock, now)
     this.#failures = 0
     this.#lastFailure = undefined
     if (this.#state === 'jeopardy') {
@@ -298,16 +365,17 @@ export class LeaseTending implements Tended {
       events.emit('jeopardy', { lease: this.#lease, remainingMs, error })
     }
     if (!this.#renews) return
-    const pauseMs = Math.min(backoffMs(this.#failures, random), this.place.ttlMs / 10)
+    const pauseMs = Math.min(backoffMs(this.#failures, random), this.#place.ttlMs / 10)
     renewal.schedule(this, Math.min(pauseMs, this.#until - clock.now()))
   }
 
   #scheduleNext(now: number): void {
     if (!this.#renews) return
-    const { ttlMs } = this.place
+    const { ttlMs } = this.#place
     // Renewals under way count as confirmed: the next one goes when it would go then.
     const untilThen = Math.max(this.#until, this.#sentAt + ttlMs)
-    const inMs = Math.max(0, untilThen - now - ttlMs * RENEW_BELOW)
+    // An extended lease keeps its interval, so that a forced release is noticed just as soon.
+    const inMs = Math.max(0, Math.min(untilThen - now, ttlMs) - ttlMs * RENEW_BELOW)
     this.#core.renewal.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK), now)
   }
 
@@ -347,6 +415,9 @@ export class LeaseTending implements Tended {
   #lossError(reason: LossReason, cause?: EngineError): LeaseLostError {
     // An earlier failure explains a lease that ran out, and not one that was refused.
     const known = cause ?? (reason === 'refused' ? undefined : this.#lastFailure)
-    return new LeaseLostError(this.place.name, this.#lease.fence, reason, known)
+    const { name, ttlMs } = this.#place
+    const blockedMs =
+      reason === 'expired' ? blameFor(this.#core.clock, this.#blockedBefore, ttlMs) : 0
+    return new LeaseLostError(name, this.#lease.fence, reason, known, blockedMs)
   }
 }

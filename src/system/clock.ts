@@ -1,5 +1,6 @@
 import { uptime } from 'node:os'
 import type { Clock, Timer } from '../core/clock.ts'
+import { withLoopMonitor } from './loop-monitor.ts'
 import { type SuspendSources, Suspends } from './suspends.ts'
 import { calendarMs, clearTimeout, monotonicMs, setTimeout } from './timers.ts'
 
@@ -53,10 +54,9 @@ export function createClock(
 }
 
 /** The clock of this machine. */
-export const systemClock: Clock = createClock({
-  monotonic: monotonicMs,
-  wall: calendarMs,
-})
+export const systemClock: Clock = withLoopMonitor(
+  createClock({ monotonic: monotonicMs, wall: calendarMs }),
+)
 
 /**
  * What a calendar would show that nobody can set, from a zero of its own: it jumps only when the
@@ -76,14 +76,16 @@ export function steadyCalendar(sources: SuspendSources): () => number {
  * machine pauses the locks as well, so that only suspends count: a calendar that the time service
  * sets ahead after the boot would end leases that everybody else respects.
  */
-export const machineClock: Clock = createClock({
-  monotonic: monotonicMs,
-  wall: steadyCalendar({
-    monotonicUs: () => monotonicMs() * 1000,
-    uptimeUs: () => uptime() * 1_000_000,
-    wallMs: calendarMs,
+export const machineClock: Clock = withLoopMonitor(
+  createClock({
+    monotonic: monotonicMs,
+    wall: steadyCalendar({
+      monotonicUs: () => monotonicMs() * 1000,
+      uptimeUs: () => uptime() * 1_000_000,
+      wallMs: calendarMs,
+    }),
   }),
-})
+)
 
 /**
  * A clock whose time stands still while a timer is late. Where the event loop was blocked, nobody

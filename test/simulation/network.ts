@@ -1,6 +1,14 @@
-import { type Claim, type Engine, EngineError, type Place, type Standing } from 'holdfast'
+import {
+  type Claim,
+  type Clock,
+  type Engine,
+  EngineError,
+  type Place,
+  type Standing,
+} from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import type { SimulatedClock } from 'holdfast/testing'
+import { startTimeout } from '../../src/core/timeout.ts'
 import type { Chance } from './chance.ts'
 import type { ProcessClock } from './process-clock.ts'
 
@@ -79,7 +87,7 @@ export class Network {
     this.weather = weather
   }
 
-  send(cut: boolean, arrive: () => void): void {
+  send(cut: boolean, arrive: () => void, afterMs = 0): void {
     const { delayMs, lose = 0, straggle = 0 } = this.weather
     this.counts.messages++
     if (cut || this.chance.happens(lose)) {
@@ -94,7 +102,7 @@ export class Network {
         this.flying--
         arrive()
       },
-      this.chance.between(straggles ? STRAGGLER_MS : delayMs),
+      afterMs + this.chance.between(straggles ? STRAGGLER_MS : delayMs),
     )
   }
 
@@ -114,19 +122,37 @@ export class Wire implements Engine {
   readonly #server: Server
   readonly #network: Network
   readonly #clock: ProcessClock
+  /** The clock of the process at the time when the server handles a request. */
+  readonly #serverSide: Clock
+  readonly #timeouts: Clock
   readonly #wrap: Wrap
   #store: MemoryStore
   #engine: Engine
   /** The server's calendar as told by its last answer, and when that question was sent. */
   #told: { readonly micros: number; readonly atMs: number } | undefined
 
-  constructor(server: Server, network: Network, clock: ProcessClock, wrap: Wrap) {
+  constructor(
+    server: Server,
+    network: Network,
+    clock: ProcessClock,
+    wrap: Wrap,
+    timeouts: Clock = clock,
+  ) {
+    this.#timeouts = timeouts
+    this.#serverSide = {
+      now: () => clock.now() - clock.aheadMs,
+      setTimer: (action, delayMs) => clock.setTimer(action, delayMs),
+    }
     this.#server = server
     this.#network = network
     this.#clock = clock
     this.#wrap = wrap
     this.#store = server.store
-    this.#engine = wrap(memory({ clock, store: server.store }), server.store, clock)
+    this.#engine = wrap(
+      memory({ clock: this.#serverSide, store: server.store }),
+      server.store,
+      clock,
+    )
     this.guarantees = this.#engine.guarantees
   }
 
@@ -135,7 +161,9 @@ export class Wire implements Engine {
     // A server refuses what comes after its sender gave up.
     const lastAt = sentAt + COMMAND_TIMEOUT_MS
     const call = async (engine: Engine) =>
-      this.#clock.now() > lastAt ? undefined : asSent(await engine.acquire(claim), claim, sentAt)
+      this.#serverSide.now() > lastAt
+        ? undefined
+        : asSent(await engine.acquire(claim), claim, sentAt)
     return await this.#call('acquire', call, claim.name)
   }
 
@@ -211,7 +239,7 @@ export class Wire implements Engine {
     if (this.#store !== this.#server.store) {
       void this.#engine.close()
       this.#store = this.#server.store
-      const engine = memory({ clock: this.#clock, store: this.#store })
+      const engine = memory({ clock: this.#serverSide, store: this.#store })
       this.#engine = this.#wrap(engine, this.#store, this.#clock)
     }
     return this.#engine
@@ -233,7 +261,8 @@ export class Wire implements Engine {
           timer.cancel()
           settled()
         })
-      const timer = this.#clock.setTimer(
+      const timer = startTimeout(
+        this.#timeouts,
         () => settle(() => reject(this.#failure(operation, 'unknown', lock))),
         COMMAND_TIMEOUT_MS,
       )
@@ -259,7 +288,9 @@ export class Wire implements Engine {
         network.send(false, () => settle(() => reject(this.#failure(operation, 'none', lock))))
         return
       }
-      for (let copy = network.copies(); copy > 0; copy--) network.send(this.cut.requests, arrive)
+      for (let copy = network.copies(); copy > 0; copy--) {
+        network.send(this.cut.requests, arrive, this.#clock.aheadMs)
+      }
     })
   }
 

@@ -24,6 +24,11 @@ export class ProcessClock implements Clock {
     return 1e6 + (this.#world.now() - this.#startMs) * this.#rate
   }
 
+  /** How far blocking code has taken the process ahead of the world. */
+  get aheadMs(): number {
+    return 0
+  }
+
   setTimer(action: () => void, delayMs: number): Timer {
     const timer = this.#world.setTimer(() => {
       this.#timers.delete(own)

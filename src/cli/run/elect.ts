@@ -6,7 +6,7 @@ import { urlOf } from '../engine.ts'
 import { EXIT, usageError } from '../exit.ts'
 import { ELECT } from '../specs/running.ts'
 import { pauseMs } from './reach.ts'
-import { granted, type Means, underLease, withVoice } from './turn.ts'
+import { granted, type Means, underLease, untilStarted, withVoice } from './turn.ts'
 import { readWish, type Wish } from './wish.ts'
 
 /** Runs a command while leading, and resolves to the exit code. */
@@ -30,9 +30,11 @@ export async function elect(args: readonly string[], world: CommandStreams): Pro
         return await stand(means, current, note)
       }
       const endMs = isEndless ? Number.POSITIVE_INFINITY : current.untilMs
-      const leadership = await (again ? insist(means, campaign, turn > 0, endMs) : campaign())
-      if (leadership === undefined) return EXIT.timeout
-      const { code, lost } = await underLease(leadership, wish, means)
+      const { code, lost } = await untilStarted(async () => {
+        const leadership = await (again ? insist(means, campaign, turn > 0, endMs) : campaign())
+        if (leadership === undefined) return { code: EXIT.timeout, lost: false }
+        return await underLease(leadership, wish, means)
+      }, wish)
       if (!lost || !again) return code
       // Who asked holdfast to end meanwhile does not want it to stand again.
       if (means.signals.endCode !== undefined) return means.signals.endCode

@@ -42,13 +42,14 @@ export interface GuardParts {
 /**
  * Runs a command under a lease and resolves when it ended. While the lease is good the command is
  * left alone. When it is lost, or would be before a grace is over, the command and all that came
- * from it are stopped, so that nothing of it lives when the lock can be somebody else's.
+ * from it are stopped, so that nothing of it lives when the lock can be somebody else's. Resolves
+ * to `undefined` if the lease expired before the command could start.
  */
 export async function runGuarded(
   lease: Lease,
   guarded: GuardedCommand,
   means: GuardParts,
-): Promise<Ending> {
+): Promise<Ending | undefined> {
   const { voice, signals, holdfast } = means
   const { graceMs } = guarded
   const lock = JSON.stringify(lease.name)
@@ -68,6 +69,11 @@ export async function runGuarded(
   const failed = (): void => {
     guardian.dismiss()
     inGroup?.close()
+  }
+  // Starting the helper processes blocks, and holdfast may have been stopped meanwhile.
+  if (!lease.held) {
+    failed()
+    return undefined
   }
   const child = launch(guarded, leads, failed)
   const ended = endOf(child)

@@ -4,7 +4,7 @@ import type { CommandStreams } from '../commands.ts'
 import { urlOf } from '../engine.ts'
 import { usageError } from '../exit.ts'
 import { RUN } from '../specs/running.ts'
-import { granted, underLease, withVoice } from './turn.ts'
+import { granted, underLease, untilStarted, withVoice } from './turn.ts'
 import { readConflictCodes, readShare, readWish, type Share } from './wish.ts'
 
 /** Runs a command while holding a lock, and resolves to the exit code. */
@@ -33,11 +33,13 @@ export async function run(args: readonly string[], world: CommandStreams): Promi
         refusedCode,
         isExpected: once,
       } as const
-      const lease = await granted(means, patience, (holdfast, options) => {
-        return ask(holdfast, wish.name, share, options)
-      })
-      if (lease === undefined) return refusedCode
-      return (await underLease(lease, wish, means)).code
+      return await untilStarted(async () => {
+        const lease = await granted(means, patience, (holdfast, options) => {
+          return ask(holdfast, wish.name, share, options)
+        })
+        if (lease === undefined) return refusedCode
+        return (await underLease(lease, wish, means))?.code
+      }, wish)
     },
   )
 }

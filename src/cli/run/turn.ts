@@ -1,4 +1,5 @@
 import { setTimeout as wait } from 'node:timers/promises'
+import { MAX_UNUSED_GRANTS } from '../../core/acquire.ts'
 import {
   type AcquireOptions,
   EngineError,
@@ -200,6 +201,21 @@ async function withinTime<L>(
   }
 }
 
+/** Repeats an attempt whose lease expired before the command started. */
+export async function untilStarted<T>(
+  attempt: () => Promise<T | undefined>,
+  { name }: Wish,
+): Promise<T> {
+  for (let attempts = 0; attempts < MAX_UNUSED_GRANTS; attempts++) {
+    const outcome = await attempt()
+    if (outcome !== undefined) return outcome
+  }
+  throw new CliError(
+    EXIT.lost,
+    `lock ${JSON.stringify(name)}: the lease kept expiring before the command could start. Raise --ttl.`,
+  )
+}
+
 /** How a turn under a lease ended. */
 export interface RunEnd {
   /** The exit code of holdfast. */
@@ -207,20 +223,27 @@ export interface RunEnd {
   readonly lost: boolean
 }
 
-/** Runs the command of a wish under its lease, releases, and tells how it ended. */
-export async function underLease(lease: Lease, wish: Wish, means: Means): Promise<RunEnd> {
+/**
+ * Runs the command of a wish under its lease, releases, and tells how it ended. Resolves to
+ * `undefined` if the lease expired before the command started: the caller acquires again.
+ */
+export async function underLease(
+  lease: Lease,
+  wish: Wish,
+  means: Means,
+): Promise<RunEnd | undefined> {
   const { holdfast, voice, signals } = means
   const { name, identity: holder, fence } = lease
   const held = { lock: name, holder, fence, engine: holdfast.engine.name, url: means.url }
   // A signal that came with the grant: the command is not even started.
   if (signals.exitCode !== undefined) {
-    await lease.release().catch(() => false)
+    await lease.giveBack()
     if (signals.interruptedByTerminal) await dieOf(means)
     return { code: signals.exitCode, lost: false }
   }
   const { descriptors } = means
   const guarded = { ...wish, descriptors, env: environmentFor(means.env, held) }
-  let ending: Ending
+  let ending: Ending | undefined
   try {
     ending = await runGuarded(lease, guarded, means)
   } catch (error) {
@@ -228,6 +251,11 @@ export async function underLease(lease: Lease, wish: Wish, means: Means): Promis
     await holdfast.forceRelease(name, { only: [holder] }).catch(() => undefined)
     await lease.release().catch(() => false)
     throw error
+  }
+  if (ending === undefined) {
+    await lease.giveBack()
+    await holdfast.core.settled()
+    return undefined
   }
   const kept = await giveBack(lease, voice)
   voice.whisper('ended', `lock ${JSON.stringify(name)}: the command ended with ${ending.code}.`, {
@@ -247,7 +275,7 @@ export async function underLease(lease: Lease, wish: Wish, means: Means): Promis
 /** Whether the lease was still this process's when it was released. */
 async function giveBack(lease: Lease, voice: Voice): Promise<boolean> {
   try {
-    return await lease.release()
+    return (await lease.release()) || lease.tending.lossBeforeRelease === undefined
   } catch (error) {
     const problem = (error as Error).message
     const quoted = JSON.stringify(lease.name)

@@ -9,9 +9,17 @@ import type {
   Shape,
 } from '../../core/engine.ts'
 import { ShapeError } from '../../core/errors.ts'
+import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import { programClock, wallMicros } from '../../system/clock.ts'
+import { warn } from '../../system/warnings.ts'
 import { Line, type LineNotice, type Moment, type Spot } from './line.ts'
 import { NotedLists } from './node-lists.ts'
+
+const NAMES = optionNames<MemoryStoreOptions>('MemoryStore', {
+  clock: true,
+  nowMicros: true,
+  keepFenceMs: true,
+})
 
 /** What a store is made of. */
 export interface MemoryStoreOptions {
@@ -76,6 +84,7 @@ export class MemoryStore {
   #patrol: Iterator<[string, StoredLock]> = this.#entries.entries()
 
   constructor(options: MemoryStoreOptions = {}) {
+    tellUnknown(options, NAMES, warn)
     this.clock = options.clock ?? programClock
     this.nodeLists = new NotedLists(this.clock)
     this.#nowMicros = options.nowMicros ?? wallMicros

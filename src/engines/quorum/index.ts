@@ -59,6 +59,7 @@ export async function connectQuorum(
   options: QuorumOptions = {},
 ): Promise<Engine> {
   const engine = makeQuorum(engines, options)
+  tellUnknown(options, NAMES, warn)
   try {
     await engine.ping()
   } catch (error) {

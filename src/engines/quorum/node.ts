@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/clock.ts'
 import type { Engine } from '../../core/engine.ts'
 import { EngineError } from '../../core/errors.ts'
+import { responsiveNow } from '../../core/timeout.ts'
 
 /** One of the engines that a quorum is made of. */
 export class Node {
@@ -20,7 +21,7 @@ export class Node {
 
   /** Makes a call and notes whether an answer comes. Never throws at once. */
   async call<T>(send: (engine: Engine) => Promise<T>): Promise<T> {
-    this.#unansweredSince ??= this.#clock.now()
+    this.#unansweredSince ??= responsiveNow(this.#clock)
     try {
       const answer = await send(this.engine)
       this.#unansweredSince = undefined
@@ -33,6 +34,9 @@ export class Node {
 
   /** Whether it has left calls without an answer for this long. */
   isSilent(forMs: number): boolean {
-    return this.#unansweredSince !== undefined && this.#clock.now() - this.#unansweredSince >= forMs
+    return (
+      this.#unansweredSince !== undefined &&
+      responsiveNow(this.#clock) - this.#unansweredSince >= forMs
+    )
   }
 }

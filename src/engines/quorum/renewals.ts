@@ -1,6 +1,7 @@
 import type { Held, Place, Standing, Tell, Unknown } from '../../core/engine.ts'
 import { EngineError, type NodeVote, QuorumError, ShapeError } from '../../core/errors.ts'
 import { renewalPatienceMs } from '../../core/patience.ts'
+import { startTimeout } from '../../core/timeout.ts'
 import { ByNode } from './by-node.ts'
 import type { Node } from './node.ts'
 import type { Parts } from './parts.ts'
@@ -36,10 +37,26 @@ export class MajorityRenewals {
     const asked = all.map(asPlace)
     const seated = all.map(withGiveBacks)
     const standings: (Said | undefined)[] = all.map(() => undefined)
+    // Confirmations by node. Those that arrive after the round has timed out still extend a lease.
+    const confirmed = nodes.map(() => ({ state: 'answered' as const, value: [] as Said[] }))
+    const confirm = (node: Node, at: number, said: Said): void => {
+      const [own, each] = [confirmed[node.index], seated[at]]
+      if (said.state !== 'held' || own === undefined || each?.seat?.state !== 'held') return
+      own.value[at] = said
+      if (standings[at]?.state !== 'unknown') return
+      const standing = this.#standing(each, asked[at] as Place, confirmed, { at, final: false })
+      if (standing?.state !== 'held') return
+      standings[at] = standing
+      tell?.(at, standing)
+    }
     const round = ask(
       nodes,
       { ...this.#parts, limitMs: this.#patience(asked) },
-      ({ engine }) => engine.renew(asked),
+      async (node) => {
+        const said = await node.engine.renew(asked, (at, each) => confirm(node, at, each))
+        for (const [at, each] of said.entries()) confirm(node, at, each)
+        return said
+      },
       (answers, final): readonly Said[] | undefined => {
         for (const [at, each] of seated.entries()) {
           if (standings[at] !== undefined) continue
@@ -48,7 +65,7 @@ export class MajorityRenewals {
           standings[at] = standing
           tell?.(at, standing)
         }
-        return standings.includes(undefined) ? undefined : (standings as Said[])
+        return standings.includes(undefined) ? undefined : ([...standings] as Said[])
       },
     )
     const decided = await round.decision
@@ -164,7 +181,7 @@ export class MajorityRenewals {
   async within<T>(promise: Promise<T>): Promise<T | undefined> {
     const { clock, limitMs } = this.#parts
     return await new Promise((resolve, reject) => {
-      const timer = clock.setTimer(() => resolve(undefined), limitMs)
+      const timer = startTimeout(clock, () => resolve(undefined), limitMs)
       const settled = () => timer.cancel()
       promise.then(settled, settled)
       promise.then(resolve, reject)

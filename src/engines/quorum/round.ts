@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../core/clock.ts'
 import { EngineError, type NodeVote } from '../../core/errors.ts'
+import { startTimeout } from '../../core/timeout.ts'
 import type { Node } from './node.ts'
 
 /** What became of the call to one node. */
@@ -77,14 +78,14 @@ export function ask<T, D>(
       if (!hurried && hurry) {
         hurried = true
         timer?.cancel()
-        timer = clock.setTimer(giveUp, limitMs * SILENT_SHARE)
+        timer = startTimeout(clock, giveUp, limitMs * SILENT_SHARE)
       }
     }
     const giveUp = () => {
       for (const [index, answer] of answers.entries()) if (answer === OPEN) answers[index] = LATE
       look()
     }
-    timer = clock.setTimer(giveUp, limitMs)
+    timer = startTimeout(clock, giveUp, limitMs)
     for (const [index, call] of calls.entries()) {
       const settle = (answer: NodeAnswer<T>) => {
         settled[index] = true

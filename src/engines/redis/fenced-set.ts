@@ -1,9 +1,13 @@
 import { StaleFenceError } from '../../core/errors.ts'
+import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import { checkObject, checkWhole, MAX_MS, show } from '../../core/options.ts'
+import { warn } from '../../system/warnings.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { evaluatorFor } from './clients/evaluate.ts'
 import { markKey } from './keys.ts'
 import { fenceGuard as guard, fencedSet as script } from './scripts.generated.ts'
+
+const NAMES = optionNames<FencedWrite>('fencedSet', { fence: true, expireMs: true })
 
 /**
  * How long a mark outlives a value that expires: no holder that was paused for longer is kept out.
@@ -41,6 +45,7 @@ export async function fencedSet(
     throw new TypeError(`value must be a string or a Uint8Array, got ${show(value)}.`)
   }
   checkObject('write', write)
+  tellUnknown(write, NAMES, warn)
   const { fence, expireMs } = write
   checkWhole('fence', fence, 1, Number.MAX_SAFE_INTEGER)
   if (expireMs !== undefined) checkWhole('expireMs', expireMs, 1, MAX_MS)

@@ -1,4 +1,5 @@
 import type { Clock } from '../../core/clock.ts'
+import { startTimeout } from '../../core/timeout.ts'
 import type { RedisPort } from './port.ts'
 
 /** Is told what comes on the channels. Neither call may throw. */
@@ -57,7 +58,7 @@ export class GrantChannels {
         opened.isLate = true
         wake()
       }
-      const timer = this.#clock.setTimer(late, PATIENCE_MS)
+      const timer = startTimeout(this.#clock, late, PATIENCE_MS)
       opened.awaitingReady.add(wake)
     })
     return opened.isUp

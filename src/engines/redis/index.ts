@@ -57,7 +57,7 @@ export interface RedisOptions extends AccessOptions {
   readonly clock?: Clock | undefined
 }
 
-const NAMES = optionNames<RedisOptions>('redis', {
+const SHARED = {
   prefix: true,
   commandTimeoutMs: true,
   connectTimeoutMs: true,
@@ -69,6 +69,13 @@ const NAMES = optionNames<RedisOptions>('redis', {
   password: true,
   database: true,
   address: true,
+} as const
+
+const NAMES = optionNames<RedisOptions>('redis', SHARED)
+const OF_CONNECT = optionNames<RedisUrlOptions & { ttlMs: true }>('connectRedis and openRedis', {
+  ...SHARED,
+  tls: true,
+  ttlMs: true,
 })
 
 const OF_TLS = optionNames<TlsOptions>('tls', {
@@ -134,6 +141,7 @@ export async function connectRedis(
 }
 
 function openLike(client: RedisClient, options: RedisUrlOptions): RedisEngine {
+  tellUnknown(options, OF_CONNECT, warn)
   if (options.tls === undefined) return engineLike(client, options)
   throw new TypeError('The option tls is for URLs: give the certificates to the client.')
 }
@@ -166,6 +174,7 @@ export async function openRedis(
     replicas: options.replicas ?? asked.replicas,
     afterFailover: options.afterFailover ?? asked.afterFailover,
   })
+  tellUnknown(options, OF_CONNECT, warn)
   const { tls } = options
   refuseVainTls(url, parsed, tls)
   if (tls !== undefined) tellUnknown(tls, OF_TLS, warn)

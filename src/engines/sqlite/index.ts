@@ -36,12 +36,9 @@ export interface SqliteOptions {
   readonly clock?: Clock | undefined
 }
 
-const NAMES = optionNames<SqliteOptions>('sqlite', {
-  path: true,
-  commandTimeoutMs: true,
-  fenceTtlMs: true,
-  clock: true,
-})
+const SHARED = { commandTimeoutMs: true, fenceTtlMs: true, clock: true } as const
+const NAMES = optionNames<SqliteOptions>('sqlite', { path: true, ...SHARED })
+const OF_CONNECT = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite', SHARED)
 
 /**
  * Locks in a SQLite file for all processes of one machine, without a server. The file is opened at
@@ -65,6 +62,7 @@ export async function connectSqlite(
   options: Omit<SqliteOptions, 'path'> = {},
 ): Promise<Engine> {
   checkObject('options', options)
+  tellUnknown(options, OF_CONNECT, warn)
   const engine = makeEngine({ ...options, path }, machineClock)
   // Many processes that start at once on a new file take turns; nobody repeats this for them.
   for (let tries = 1; ; tries++) {

@@ -7,6 +7,7 @@ import { AcquireTimeoutError, EngineError, LeaseLostError, QuorumError } from '.
 import type { Finding } from '../../core/finding.ts'
 import { Lease } from '../../core/lease.ts'
 import { checkName } from '../../core/options.ts'
+import { acquireAndStart, WRAPPED_TICKS } from '../../core/start.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { warn } from '../../system/warnings.ts'
 import { asClient, holdfastOf } from '../holdfasts.ts'
@@ -124,16 +125,24 @@ export abstract class Lock {
 
   async #take(core: Core, signal: AbortSignal | undefined): Promise<boolean> {
     const { lease: settings, patienceMs, identifier } = this.#settings
-    const own = this.#used ? (identifier ?? core.random.identity()) : this.#identifier
-    this.#used = true
-    const identity = identifier === undefined ? own : identityFor(identifier, core)
-    const place = this.#place(core, identity)
+    let own = this.#identifier
+    const nextPlace = (): Place => {
+      if (this.#used) own = identifier ?? core.random.identity()
+      this.#used = true
+      return this.#place(core, identifier === undefined ? own : identityFor(identifier, core))
+    }
     const endMs = core.clock.now() + patienceMs
     try {
       // A majority may come back while there is time.
       const throughOutages = this.#target.clients.length > 1
-      const asked = { place, keeping: settings, timeoutMs: patienceMs, signal, throughOutages }
-      const answer = await acquire(core, asked)
+      const asked = { keeping: settings, signal, throughOutages }
+      const answer = await acquireAndStart(core, {
+        timeoutMs: patienceMs,
+        signal,
+        ticks: WRAPPED_TICKS,
+        acquire: (timeoutMs) => acquire(core, { ...asked, place: nextPlace(), timeoutMs }),
+        start: (granted) => granted,
+      })
       if (!(answer instanceof Lease)) return false
       // Another call of this object may have been faster: it holds once.
       if (this.isAcquired) await answer.giveBack()

@@ -1,3 +1,4 @@
+import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import {
   checkWhole,
   type LeaseSettings,
@@ -5,6 +6,7 @@ import {
   MAX_MS,
   MIN_TTL_MS,
 } from '../../core/options.ts'
+import { warn } from '../../system/warnings.ts'
 import type { LostLockError } from './errors.ts'
 import type { Lock } from './lock.ts'
 
@@ -59,9 +61,23 @@ export interface FaceSettings {
   readonly onLockLost: LockLostCallback
 }
 
+const NAMES = optionNames<LockOptions>('redis-semaphore', {
+  lockTimeout: true,
+  acquireTimeout: true,
+  acquireAttemptsLimit: true,
+  retryInterval: true,
+  refreshInterval: true,
+  externallyAcquiredIdentifier: true,
+  identifierSuffix: true,
+  identifier: true,
+  acquiredExternally: true,
+  onLockLost: true,
+})
+
 /** Throws Error like the original for identifiers that contradict, RangeError for wrong numbers. */
 export function readOptions(options: LockOptions, defaults: LeaseSettings): FaceSettings {
   checkIdentifiers(options)
+  tellUnknown(options, NAMES, warn)
   const { acquiredExternally, externallyAcquiredIdentifier } = options
   const times = { ...defaultTimeoutOptions, ...withoutGaps(options) }
   const { refreshInterval = times.lockTimeout } = times

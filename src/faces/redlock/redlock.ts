@@ -4,6 +4,7 @@ import { adopt } from '../../core/adopt.ts'
 import type { Core } from '../../core/core.ts'
 import { EngineError, LeaseLostError } from '../../core/errors.ts'
 import type { Lease } from '../../core/lease.ts'
+import { liveController } from '../../core/live-signal.ts'
 import { show } from '../../core/options.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { endConnectionsOf, holdfastOf } from '../holdfasts.ts'
@@ -74,10 +75,11 @@ export class Redlock extends EventEmitter {
   ): Promise<Lock> {
     checkDuration(duration)
     const wanted = { resources, duration, renew: false }
-    const taken = await this.#take(wanted, settings)
-    const lock = this.#lockFor(taken, resources, this.#drift(duration, settings))
-    for (const lease of taken.leases) lease.detach()
-    return lock
+    return await this.#take(wanted, settings, (taken) => {
+      const lock = this.#lockFor(taken, resources, this.#drift(duration, settings))
+      for (const lease of taken.leases) lease.detach()
+      return lock
+    })
   }
 
   /**
@@ -167,14 +169,19 @@ export class Redlock extends EventEmitter {
           '`automaticExtensionThreshold` setting.',
       )
     }
-    const taken = await this.#take({ resources, duration, renew: true }, settings)
-    return await runWith(taken.leases, routine)
+    const wanted = { resources, duration, renew: true }
+    return await this.#take(wanted, settings, ({ leases }) => runWith(leases, routine))
   }
 
-  async #take(wanted: Wanted, settings: Partial<Settings> | undefined): Promise<Taken> {
+  async #take<T>(
+    wanted: Wanted,
+    settings: Partial<Settings> | undefined,
+    start: (taken: Taken) => T | Promise<T>,
+  ): Promise<T> {
     const timeoutMs = patienceMs(readSettings(settings ?? {}, this.settings))
-    const taken = await this.#tell(() => take(this.#core(), wanted, timeoutMs))
-    return taken ?? this.#refuse({ applied: 0, of: wanted.resources.length })
+    const taken = await this.#tell(() => take(this.#core(), wanted, timeoutMs, start))
+    if (taken === null) this.#refuse({ applied: 0, of: wanted.resources.length })
+    return await taken.started
   }
 
   #lockFor({ value, leases }: Taken, resources: string[], driftMs: number): Lock {
@@ -219,7 +226,7 @@ async function runWith<T>(
   leases: readonly Lease[],
   routine: (signal: RedlockAbortSignal) => Promise<T>,
 ): Promise<T> {
-  const controller = new AbortController()
+  const controller = liveController(() => leases.every((lease) => lease.held))
   const signal: RedlockAbortSignal = controller.signal
   const stops = leases.map((lease) =>
     onAbort(lease.signal, () => {

@@ -1,3 +1,5 @@
+import { optionNames, tellUnknown } from '../../core/option-names.ts'
+import { warn } from '../../system/warnings.ts'
 import type { Settings } from './types.ts'
 
 const DEFAULTS: Settings = Object.freeze({
@@ -8,8 +10,17 @@ const DEFAULTS: Settings = Object.freeze({
   automaticExtensionThreshold: 500,
 })
 
+const NAMES = optionNames<Settings>('Redlock', {
+  driftFactor: true,
+  retryCount: true,
+  retryDelay: true,
+  retryJitter: true,
+  automaticExtensionThreshold: true,
+})
+
 /** Fills up with what else holds; what is no number counts as not given, like in the original. */
 export function readSettings(given: Partial<Settings>, others: Settings = DEFAULTS): Settings {
+  tellUnknown(given, NAMES, warn)
   const number = (name: keyof Settings): number => {
     const value: unknown = given[name]
     return typeof value === 'number' ? value : others[name]

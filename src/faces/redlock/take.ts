@@ -8,6 +8,7 @@ import { AcquireTimeoutError } from '../../core/errors.ts'
 import { Lease } from '../../core/lease.ts'
 import type { WantedLock } from '../../core/lock.ts'
 import { checkName, leaseSettings, show } from '../../core/options.ts'
+import { acquireAndStart, WRAPPED_TICKS } from '../../core/start.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 
@@ -25,25 +26,39 @@ export interface Taken {
   readonly leases: readonly Lease[]
 }
 
-/** Takes all resources or none. Resolves to `null` when the time was over before. */
-export async function take(core: Core, wanted: Wanted, timeoutMs: number): Promise<Taken | null> {
+/**
+ * Acquires all resources or none, and calls `start` while they are valid. Resolves to `null` if the
+ * timeout passed first. The result is wrapped, so that a promise from `start` is not awaited.
+ */
+export async function take<T>(
+  core: Core,
+  wanted: Wanted,
+  timeoutMs: number,
+  start: (taken: Taken) => T,
+): Promise<{ readonly started: T } | null> {
   const until = core.clock.now() + timeoutMs
   const limits = { timeoutMs, until, signal: undefined }
+  let value = ''
   try {
-    for (;;) {
-      // A value is never used twice: what a lost reply left behind is released by it.
-      const value = core.random.identity()
-      const asks = asksFor(core, wanted, value)
-      const [only] = asks
-      if (only !== undefined && asks.length === 1) {
+    return await acquireAndStart(core, {
+      ...limits,
+      ticks: WRAPPED_TICKS,
+      acquire: (leftMs): Promise<unknown> => {
+        // A value is never used twice: what a lost reply left behind is released by it.
+        value = core.random.identity()
+        const asks = asksFor(core, wanted, value)
+        const [only] = asks
+        if (only === undefined || asks.length > 1) return attempt(core, asks, limits)
         const place = core.place(only)
-        const answer = await acquire(core, { ...limits, place, keeping: only.settings })
-        return answer instanceof Lease ? { value, leases: [answer] } : null
-      }
-      const answer = await attempt(core, asks, limits)
-      if (answer === 'again') continue
-      return answer instanceof AllLease ? { value, leases: answer.leases } : null
-    }
+        return acquire(core, { ...limits, timeoutMs: leftMs, place, keeping: only.settings })
+      },
+      start: (answer) => {
+        if (answer instanceof Lease) return { started: start({ value, leases: [answer] }) }
+        return answer instanceof AllLease
+          ? { started: start({ value, leases: answer.leases }) }
+          : null
+      },
+    })
   } catch (error) {
     if (error instanceof AcquireTimeoutError) return null
     throw error

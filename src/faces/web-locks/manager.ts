@@ -4,6 +4,7 @@ import type { Holdfast } from '../../core/holdfast.ts'
 import { Lease } from '../../core/lease.ts'
 import type { LeaseOptions } from '../../core/options.ts'
 import { seize } from '../../core/seize.ts'
+import { acquireAndStart, WRAPPED_TICKS } from '../../core/start.ts'
 import { type LockRequest, readArguments } from './arguments.ts'
 import { Decisions } from './decisions.ts'
 import { exception } from './exception.ts'
@@ -77,19 +78,34 @@ export class LockManager {
     asked.signal?.throwIfAborted()
     const request = { ...asked, lock: toLockName(this.#prefix, asked.name) }
     const decision = this.#decisions.next()
+    let hasStarted = false
     try {
-      const lease = await this.#turns.take(request.lock, asked.signal, (stands) =>
-        this.#grant(request, () => {
+      return await acquireAndStart(this.#holdfast.core, {
+        timeoutMs: asked.ifAvailable ? 0 : Number.POSITIVE_INFINITY,
+        signal: asked.signal,
+        ticks: WRAPPED_TICKS,
+        acquire: async () => {
+          const lease = await this.#turns.take(request.lock, asked.signal, (stands) =>
+            this.#grant(request, () => {
+              decision.made()
+              stands()
+            }),
+          )
+          await decision.due()
+          return lease
+        },
+        start: (lease: Lease | null) => {
+          hasStarted = true
+          const { callback } = asked
+          const answer = lease === null ? callback(null) : hold(lease, asked)
+          // The callback was called, however long it takes.
           decision.made()
-          stands()
-        }),
-      )
-      await decision.due()
-      const { callback } = asked
-      const answer = lease === null ? callback(null) : hold(lease, asked)
-      // The callback was called, however long it takes.
-      decision.made()
-      return await answer
+          return answer
+        },
+      })
+    } catch (error) {
+      if (hasStarted || !isClosed(error)) throw error
+      throw exception('AbortError', 'The Holdfast was closed while the request waited.', error)
     } finally {
       decision.made()
     }
@@ -118,15 +134,10 @@ export class LockManager {
     // What was given up before this request is out of its way.
     if (ifAvailable) await core.settled()
     const place = core.place(ask)
-    try {
-      if (request.steal) return await seize(core, place, keeping)
-      const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY
-      const answer = await acquire(core, { place, keeping, timeoutMs, signal, joined: stands })
-      return answer instanceof Lease ? answer : null
-    } catch (error) {
-      if (!isClosed(error)) throw error
-      throw exception('AbortError', 'The Holdfast was closed while the request waited.', error)
-    }
+    if (request.steal) return await seize(core, place, keeping)
+    const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY
+    const answer = await acquire(core, { place, keeping, timeoutMs, signal, joined: stands })
+    return answer instanceof Lease ? answer : null
   }
 
   #assertOpen(): void {

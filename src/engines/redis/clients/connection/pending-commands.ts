@@ -1,5 +1,6 @@
 import { Chain, type Chained } from '../../../../core/chain.ts'
 import type { Clock, Timer } from '../../../../core/clock.ts'
+import { responsiveNow } from '../../../../core/timeout.ts'
 import type { RedisFailure, Reply } from '../../port.ts'
 import type { Command, Connection } from '../protocol/connection.ts'
 import { limit } from './time-limit.ts'
@@ -85,7 +86,7 @@ class LimitGroup {
 
   add(command: PendingCommand): void {
     command.group = this
-    command.dueAt = this.#clock.now() + this.#timeoutMs
+    command.dueAt = responsiveNow(this.#clock) + this.#timeoutMs
     this.#pending.add(command)
     this.#timer ??= limit(this.#clock, this.#sweep, this.#timeoutMs)
   }
@@ -108,7 +109,7 @@ class LimitGroup {
 
   readonly #sweep = (): void => {
     this.#timer = undefined
-    const now = this.#clock.now()
+    const now = responsiveNow(this.#clock)
     for (
       let command = this.#pending.first;
       command && command.dueAt <= now;

@@ -8,6 +8,7 @@ import { Commands } from './commands.ts'
 import { Meeting, NOTHING } from './meeting.ts'
 import type { CommandOptions } from './pending-commands.ts'
 import { Subscriptions } from './subscriptions.ts'
+import { limit } from './time-limit.ts'
 
 /** Who waits sends next to nothing, and has to notice a switch of roles all the same. */
 const BEAT_MS = 500
@@ -200,7 +201,7 @@ export class ServerConnections {
   async #scout<T>(dial: Dial, use: (connection: Connection) => Promise<T>): Promise<T> {
     const connection = dial({ lost() {}, message() {} })
     const { clock, connectTimeoutMs } = this.#options
-    const timer = clock.setTimer(() => connection.destroy(), connectTimeoutMs)
+    const timer = limit(clock, () => connection.destroy(), connectTimeoutMs)
     this.#scouts.add(connection)
     try {
       await connection.open()

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../../../core/clock.ts'
+import { startTimeout } from '../../../../core/timeout.ts'
 import { setImmediate } from '../../../../system/timers.ts'
 
 /**
@@ -7,11 +8,15 @@ import { setImmediate } from '../../../../system/timers.ts'
  */
 export function limit(clock: Clock, action: () => void, ms: number): Timer {
   let cancelled = false
-  const timer = clock.setTimer(() => {
-    setImmediate(() => {
-      if (!cancelled) action()
-    })
-  }, ms)
+  const timer = startTimeout(
+    clock,
+    () => {
+      setImmediate(() => {
+        if (!cancelled) action()
+      })
+    },
+    ms,
+  )
   return {
     cancel() {
       cancelled = true

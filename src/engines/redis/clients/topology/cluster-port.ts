@@ -1,4 +1,5 @@
 import type { Timer } from '../../../../core/clock.ts'
+import { responsiveNow } from '../../../../core/timeout.ts'
 import { slotOfKey, tagOfSlot } from '../../keys.ts'
 import {
   type PortOptions,
@@ -137,12 +138,13 @@ export class ClusterPort implements RedisPort {
   ): Promise<Reply> {
     this.#anchor.hold()
     const { clock } = this.#options
-    const until = clock.now() + options.timeoutMs
+    const until = responsiveNow(clock) + options.timeoutMs
     let all = withPrefix(this.keyPrefix, name, args, options.key)
     const known = options.server || this.#ownerOf(options)
     let node = known ?? (await this.#serving(options))
     // One and the same limit for all: those with an equal one share a timer.
-    let timeoutMs = known === undefined ? Math.max(1, until - clock.now()) : options.timeoutMs
+    let timeoutMs =
+      known === undefined ? Math.max(1, until - responsiveNow(clock)) : options.timeoutMs
     let asking = false
     for (let redirections = 0; ; redirections += 1) {
       try {
@@ -157,13 +159,13 @@ export class ClusterPort implements RedisPort {
           !redirection ||
           options.pinned ||
           redirections === MOST_REDIRECTIONS ||
-          clock.now() >= until
+          responsiveNow(clock) >= until
         ) {
           this.#doubt(failure)
           throw redirection ? unfollowed(redirection) : failure
         }
         asking = redirection.ask
-        timeoutMs = Math.max(1, until - clock.now())
+        timeoutMs = Math.max(1, until - responsiveNow(clock))
         // It may be a replica now.
         if (!asking) void this.#nodes.get(node)?.askEnd()
         node = this.#follow(redirection)

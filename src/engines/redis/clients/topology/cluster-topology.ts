@@ -41,7 +41,7 @@ export class Topology {
     const late = new Promise<never>((_, reject) => {
       const problem = `no node of the Cluster said within ${timeoutMs} ms who serves what`
       const failure = new RedisFailure('connection', false, problem)
-      timer = clock.setTimer(() => reject(failure), timeoutMs)
+      timer = limit(clock, () => reject(failure), timeoutMs)
     })
     try {
       await Promise.race([this.refresh(), late])

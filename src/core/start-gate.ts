@@ -1,0 +1,109 @@
+import { onAbort } from './abort.ts'
+import { Chain, type Chained } from './chain.ts'
+import { type Clock, sleep } from './clock.ts'
+import type { Renewal } from './renewal.ts'
+import { blockedTotal } from './timeout.ts'
+
+/** After this much blocking, the event loop gets a turn before more work starts. */
+const YIELD_AFTER_MS = 100
+
+const RESOLVED: Promise<void> = Promise.resolve()
+
+interface QueuedStart extends Chained<QueuedStart> {
+  readonly wake: () => void
+}
+
+/**
+ * Starts user work one call at a time. Grants arrive in batches: without the gate their callbacks
+ * would run back to back, with no renewal or release in between.
+ */
+export class StartGate {
+  /** Calls that have not passed yet, including those that still wait for their lock. */
+  expected = 0
+  /** How many calls have started their work. */
+  started = 0
+  readonly #clock: Clock
+  readonly #renewal: Renewal
+  readonly #queue = new Chain<QueuedStart>()
+  #isOccupied = false
+  #ticksLeft = 0
+  #blockedAtYield: number
+
+  constructor(clock: Clock, renewal: Renewal) {
+    this.#clock = clock
+    this.#renewal = renewal
+    this.#blockedAtYield = blockedTotal(clock)
+  }
+
+  /** Whether timers or renewals have to run before more work starts. */
+  isBehind(now: number): boolean {
+    return this.#renewal.isBehind(now) || this.#mustYield(now)
+  }
+
+  /** Enters if that needs no wait. The caller must then `leave`. */
+  tryEnter(now: number): boolean {
+    if (this.#isOccupied || this.isBehind(now)) return false
+    this.#isOccupied = true
+    return true
+  }
+
+  /** Resolves when the caller is inside and must `leave`. Rejects with the signal's reason. */
+  enter(signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const wake = (): void => {
+        stop?.()
+        resolve()
+      }
+      const entry: QueuedStart = { wake, chain: undefined, previous: undefined, next: undefined }
+      const stop =
+        signal &&
+        onAbort(signal, () => {
+          this.#queue.delete(entry)
+          reject(signal.reason as Error)
+        })
+      this.#queue.add(entry)
+      if (!this.#isOccupied) this.#advance()
+    })
+  }
+
+  /**
+   * Admits the next call after `ticks` microtasks. By then the code that awaits this call has run,
+   * and the next call sees how long it blocked.
+   */
+  leave(ticks: number): void {
+    this.#ticksLeft = this.expected > 1 || this.#queue.size > 0 ? ticks : 0
+    this.#tick()
+  }
+
+  readonly #tick = (): void => {
+    if (this.#ticksLeft-- > 0) void RESOLVED.then(this.#tick)
+    else this.#advance()
+  }
+
+  #advance(): void {
+    this.#isOccupied = true
+    if (this.#queue.size > 0 && this.isBehind(this.#clock.now())) void this.#catchUp()
+    else this.#wakeFirst()
+  }
+
+  /** Always admits one call afterwards, so that a process that is always behind makes progress. */
+  async #catchUp(): Promise<void> {
+    if (this.#mustYield(this.#clock.now())) await sleep(this.#clock, 0)
+    await this.#renewal.catchUp()
+    this.#blockedAtYield = blockedTotal(this.#clock)
+    this.#wakeFirst()
+  }
+
+  #wakeFirst(): void {
+    const { first } = this.#queue
+    this.#isOccupied = first !== undefined
+    if (first === undefined) return
+    this.#queue.delete(first)
+    first.wake()
+  }
+
+  #mustYield(now: number): boolean {
+    return blockedTotal(this.#clock, now) - this.#blockedAtYield >= YIELD_AFTER_MS
+  }
+}
