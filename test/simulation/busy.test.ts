@@ -1,0 +1,19 @@
+import { describe, expect, it } from 'vitest'
+import { BUSY_SCENARIOS, playBusy } from './busy.ts'
+
+const HISTORIES = Number(process.env['HOLDFAST_BUSY_HISTORIES'] ?? 4)
+
+describe.each([1, 3])('processes that block their event loop, on %i servers', (nodes) => {
+  it.each(BUSY_SCENARIOS)('$title', { timeout: 3_600_000 }, async (scenario) => {
+    const found: Record<string, string> = {}
+    let total = 0
+    for (let seed = 1; seed <= HISTORIES; seed++) {
+      const { violations, started } = await playBusy(scenario, seed, nodes)
+      total += started
+      for (const [check, detail] of Object.entries(violations))
+        found[check] ??= `seed ${seed}: ${detail}`
+    }
+    expect(found).toEqual({})
+    expect(total / HISTORIES).toBeGreaterThan(40)
+  })
+})
