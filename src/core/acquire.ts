@@ -118,7 +118,7 @@ export class Acquisition implements Tended {
     const { signal } = this.#request
     this.#core.renewal.tend(this)
     this.#stopListening = signal && onAbort(signal, () => this.#fail(signal.reason as Error))
-    this.#join()
+    this.#joining = this.#enter(this.#answeredAt)
   }
 
   stands(standing: Standing | Unknown): void {
@@ -235,7 +235,7 @@ export class Acquisition implements Tended {
   }
 
   /** Never rejects. */
-  async #enter(): Promise<void> {
+  async #enter(now?: number): Promise<void> {
     const core = this.#core
     const ticket = this.#seen?.ticket ?? this.#request.ticket
     const { identity, fence } = this.place
@@ -245,7 +245,13 @@ export class Acquisition implements Tended {
     try {
       const outlasts = this.#wait && this.#request.throughOutages === true
       const forMs = outlasts ? Number.POSITIVE_INFINITY : core.requestTimeoutMs
-      const standing = await core.reach(() => this.#ask(claim), this.deadline, this.#failed, forMs)
+      const standing = await core.reach(
+        () => this.#ask(claim),
+        this.deadline,
+        this.#failed,
+        forMs,
+        now,
+      )
       this.#joining = undefined
       if (!this.#settled) this.#receive(standing, true)
       else if (standing.state !== 'absent') this.#giveBack(standing)
@@ -317,7 +323,7 @@ export class Acquisition implements Tended {
     if (until <= now)
       return this.#expiredOnArrival(held, now, blockedMs >= lifeMs * BLAME_SHARE ? blockedMs : 0)
     this.#won = held.fence
-    this.#settle(() => this.#listener.granted({ place: this.place, fence: held.fence, until }))
+    this.#settle(() => this.#listener.granted({ place: this.place, fence: held.fence, until, now }))
     if (this.#joining !== undefined) core.owe(this.#joining)
   }
 

@@ -17,7 +17,7 @@ import {
 } from './options.ts'
 import { runWith } from './run.ts'
 import { Semaphore } from './semaphore.ts'
-import { acquireAndStart } from './start.ts'
+import { acquireAndStart, WRAPPED_TICKS } from './start.ts'
 
 /** One of several locks: a lock, a semaphore with permits, or several locks again. */
 export type AllMember =
@@ -117,6 +117,7 @@ export class AllLocks {
     const throughOutages = waitsThrough(options)
     const limits = { timeoutMs, until: core.clock.now() + timeoutMs, signal, throughOutages }
     return acquireAndStart(core, {
+      ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
       acquire: () => attempt(core, requests, limits),

@@ -66,6 +66,7 @@ export class Core {
   finishing = false
   /** Leases that are held or being given back. */
   #holding = 0
+  #isClosed = false
   #resting: (() => void) | undefined
   readonly #host: string
   readonly #pid: number
@@ -105,7 +106,7 @@ export class Core {
 
   /** Whether the Holdfast is being closed or was. */
   get closed(): boolean {
-    return this.#closing.signal.aborted
+    return this.#isClosed
   }
 
   /** Aborts when the Holdfast is about to be closed. */
@@ -115,6 +116,7 @@ export class Core {
 
   /** From here on every call is refused. */
   startClosing(): void {
+    this.#isClosed = true
     this.#closing.abort(closedError())
   }
 
@@ -212,9 +214,10 @@ export class Core {
     by: number = Number.POSITIVE_INFINITY,
     onFailure?: (error: EngineError) => void,
     forMs: number = this.requestTimeoutMs,
+    now: number = this.clock.now(),
   ): Promise<T> {
     const { clock, random } = this
-    const endsAt = responsiveNow(clock) + forMs
+    const endsAt = responsiveNow(clock, now) + forMs
     try {
       return await call()
     } catch (error) {
@@ -230,11 +233,12 @@ export class Core {
    * Repeats a release like `reach`, and says whether the place was there. After a lost reply the
    * repeated call finds nothing: the first one had done it.
    */
-  async leave(release: () => Promise<boolean>, by?: number): Promise<boolean> {
+  async leave(release: () => Promise<boolean>, by?: number, now?: number): Promise<boolean> {
     let isDoubtful = false
-    const there = await this.reach(release, by, ({ outcome }) => {
+    const failed = ({ outcome }: EngineError): void => {
       isDoubtful ||= outcome !== 'none'
-    })
+    }
+    const there = await this.reach(release, by, failed, this.requestTimeoutMs, now)
     return there || isDoubtful
   }
 

@@ -19,7 +19,7 @@ import {
   waitSignal,
   waitsThrough,
 } from './options.ts'
-import { acquireAndStart } from './start.ts'
+import { acquireAndStart, WRAPPED_TICKS } from './start.ts'
 
 const SHAPE: Shape = { kind: 'election', capacity: 1 }
 
@@ -82,6 +82,7 @@ export class Election {
       make: Leadership,
     }
     return await acquireAndStart(core, {
+      ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
       acquire: (leftMs) =>

@@ -6,6 +6,8 @@ export interface Grant {
   readonly fence: number
   /** Until when the holder may trust it. */
   readonly until: number
+  /** The current time, if the clock was just read. */
+  readonly now?: number
   /** What passes the lease on inside this process when its holder releases it. */
   readonly succession?: Succession
 }

@@ -1,25 +1,23 @@
 const CHECK: unique symbol = Symbol('check')
 
-type LiveSignal = AbortSignal & { readonly [CHECK]: () => unknown }
+type LiveSignal = AbortSignal & { [CHECK]: () => unknown }
 
-function read(signal: LiveSignal, key: 'aborted' | 'reason'): unknown {
-  signal[CHECK]()
-  return Reflect.get(AbortSignal.prototype, key, signal)
+const NATIVE: AbortSignal = AbortSignal.prototype
+
+function checked(key: 'aborted' | 'reason'): PropertyDescriptor {
+  return {
+    configurable: true,
+    get(this: LiveSignal): unknown {
+      this[CHECK]()
+      return Reflect.get(NATIVE, key, this)
+    },
+  }
 }
 
-const MEMBERS: PropertyDescriptorMap = {
-  aborted: {
-    configurable: true,
-    get(this: LiveSignal): unknown {
-      return read(this, 'aborted')
-    },
-  },
-  reason: {
-    configurable: true,
-    get(this: LiveSignal): unknown {
-      return read(this, 'reason')
-    },
-  },
+/** Not a subclass: some HTTP clients accept a signal by the name of its constructor. */
+const LIVE = Object.create(NATIVE, {
+  aborted: checked('aborted'),
+  reason: checked('reason'),
   throwIfAborted: {
     configurable: true,
     writable: true,
@@ -27,7 +25,7 @@ const MEMBERS: PropertyDescriptorMap = {
       if (this.aborted) throw this.reason
     },
   },
-}
+}) as object
 
 /**
  * A controller whose signal calls `check` before every read, so that `check` can abort it when a
@@ -35,7 +33,7 @@ const MEMBERS: PropertyDescriptorMap = {
  */
 export function liveController(check: () => unknown): AbortController {
   const controller = new AbortController()
-  Object.defineProperty(controller.signal, CHECK, { value: check })
-  Object.defineProperties(controller.signal, MEMBERS)
+  const signal = Object.setPrototypeOf(controller.signal, LIVE) as LiveSignal
+  signal[CHECK] = check
   return controller
 }

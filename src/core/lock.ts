@@ -106,7 +106,9 @@ export class Lock<Extra = unknown> {
       waitSignal(options)?.throwIfAborted()
       if (core.reentry.working && core.gate.isBehind(core.clock.now())) {
         await core.gate.enter(waitSignal(options))
+        await core.gate.catchUp()
         core.gate.leave(DIRECT_TICKS)
+        waitSignal(options)?.throwIfAborted()
       }
       const held = core.reentry.find(this.name, this.#shape, this.#permits(options))
       if (held !== undefined) return await runInside(core, held, work)

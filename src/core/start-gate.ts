@@ -40,15 +40,17 @@ export class StartGate {
     return this.#renewal.isBehind(now) || this.#mustYield(now)
   }
 
-  /** Enters if that needs no wait. The caller must then `leave`. */
-  tryEnter(now: number): boolean {
-    if (this.#isOccupied || this.isBehind(now)) return false
+  /**
+   * Enters at once, or returns a promise to await first, which rejects with the signal's reason.
+   * A caller that has entered must `leave`.
+   */
+  enter(signal: AbortSignal | undefined): Promise<void> | undefined {
+    if (this.#isOccupied) return this.#enqueue(signal)
     this.#isOccupied = true
-    return true
+    return undefined
   }
 
-  /** Resolves when the caller is inside and must `leave`. Rejects with the signal's reason. */
-  enter(signal: AbortSignal | undefined): Promise<void> {
+  #enqueue(signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       const wake = (): void => {
@@ -63,7 +65,6 @@ export class StartGate {
           reject(signal.reason as Error)
         })
       this.#queue.add(entry)
-      if (!this.#isOccupied) this.#advance()
     })
   }
 
@@ -77,22 +78,16 @@ export class StartGate {
   }
 
   readonly #tick = (): void => {
-    if (this.#ticksLeft-- > 0) void RESOLVED.then(this.#tick)
-    else this.#advance()
-  }
-
-  #advance(): void {
-    this.#isOccupied = true
-    if (this.#queue.size > 0 && this.isBehind(this.#clock.now())) void this.#catchUp()
+    // Waking a queued call takes a microtask itself.
+    if (this.#ticksLeft-- > Math.min(1, this.#queue.size)) void RESOLVED.then(this.#tick)
     else this.#wakeFirst()
   }
 
-  /** Always admits one call afterwards, so that a process that is always behind makes progress. */
-  async #catchUp(): Promise<void> {
+  /** Lets timers and renewals run. Call it once per entry, or a busy process never starts work. */
+  async catchUp(): Promise<void> {
     if (this.#mustYield(this.#clock.now())) await sleep(this.#clock, 0)
     await this.#renewal.catchUp()
     this.#blockedAtYield = blockedTotal(this.#clock)
-    this.#wakeFirst()
   }
 
   #wakeFirst(): void {

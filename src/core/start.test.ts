@@ -59,6 +59,22 @@ describe('a batch of blocking callbacks', () => {
     },
   )
 
+  it('cancels a call that waits behind other callbacks', async () => {
+    const { world, holdfast, loop, mutex, other, failure } = setup()
+    const controller = new AbortController()
+    const { signal } = new AbortController()
+    const batch = watch(
+      thirty((name) => holdfast.mutex(name).run(() => loop.block(500), { signal })),
+    )
+    loop.setTimer(() => controller.abort('cancelled'), 1000)
+    expect(await failure(mutex.acquire({ signal: controller.signal, minHoldMs: DAY_MS }))).toBe(
+      'cancelled',
+    )
+    await world.clock.advance(1000)
+    expect(await world.finish(other.inspect('m'))).toBeNull()
+    expect(batch.settled).toBe(false)
+  })
+
   it('keeps a shorter lease of the same process alive', async () => {
     const { world, holdfast, loop, mutex } = setup()
     const lease = await world.finish(mutex.acquire({ ttlMs: 1500 }))
@@ -113,6 +129,16 @@ describe('a grant that is not used in time', () => {
     watch(other.mutex('m').acquire())
     expect(await failure(call)).toMatchObject({ timeoutMs: 15_000 })
     expect(world.clock.now()).toBeLessThan(15_100)
+  })
+
+  it('does not blame the engine if too little of the timeout is left for a reply', async () => {
+    const { mutex, blockAtGrant, failure, world } = setup()
+    world.network.weather = { delayMs: [100, 100] }
+    blockAtGrant(11_000)
+    expect(await failure(mutex.acquire({ timeoutMs: 11_300 }))).toMatchObject({
+      timeoutMs: 11_300,
+      blockedMs: expect.closeTo(10_975, -2),
+    })
   })
 
   it.each(['abort', 'close'])('is released on %s', async (ending) => {

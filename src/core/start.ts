@@ -1,24 +1,27 @@
 import { MAX_UNUSED_GRANTS } from './acquire.ts'
 import { AllLease } from './all-lease.ts'
 import type { Core } from './core.ts'
-import { AcquireTimeoutError, closedError, LeaseLostError, thrownHere } from './errors.ts'
+import { AcquireTimeoutError, EngineError, LeaseLostError, thrownHere } from './errors.ts'
 import { Lease } from './lease.ts'
 import type { LeaseTending } from './tending.ts'
 import { blockedTotal, waitAtMost } from './timeout.ts'
 
-/** Microtasks until a caller resumes, if it awaits the call directly or through one wrapper. */
+/** Microtasks until a caller resumes, if it awaits the call directly. */
 export const DIRECT_TICKS = 2
 
-/** The same for a compatibility layer, which adds several async functions of its own. */
+/** The same for a call that reaches its caller through several async functions. */
 export const WRAPPED_TICKS = 8
 
-/** A call that hands a lease to user code. */
-export interface StartRequest<A, T> {
+interface StartLimits {
   /** `Infinity` waits forever, 0 does not wait. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   /** See `StartGate.leave`. */
   readonly ticks?: number
+}
+
+/** A call that hands a lease to user code. */
+export interface StartRequest<A, T> extends StartLimits {
   /**
    * Acquires under a new identity. Resolves to a lease, to a loss that calls for another attempt,
    * or to any other value if the lock is unavailable.
@@ -33,54 +36,19 @@ export interface StartRequest<A, T> {
  * is released without its minimum hold and acquired again, within the caller's timeout.
  */
 export async function acquireAndStart<A, T>(core: Core, request: StartRequest<A, T>): Promise<T> {
-  const { clock, gate } = core
-  const { timeoutMs, signal, ticks = DIRECT_TICKS } = request
-  const until = Number.isFinite(timeoutMs) ? clock.now() + timeoutMs : timeoutMs
-  let leftMs = timeoutMs
-  let answer: A | LeaseLostError
-  let unused: readonly LeaseTending[] = NONE
-  gate.expected += 1
+  const call = new PendingStart(core, request)
+  core.gate.expected += 1
   try {
-    for (let attempts = 1; ; attempts++) {
-      answer = await request.acquire(leftMs)
-      unused = leasesOf(answer)
-      let loss = answer instanceof LeaseLostError ? answer : undefined
-      let refresh: Refresh | undefined
-      for (const lease of unused) lease.awaitStart()
-      while (unused.length > 0) {
-        let now = clock.now()
-        if (!gate.tryEnter(now)) {
-          await gate.enter(signal)
-          now = clock.now()
-        }
-        gate.leave(ticks)
-        for (const lease of unused) loss ??= lease.lossAt(now)
-        if (core.closed) throw closedError(unused[0]?.place.name)
-        if (loss !== undefined) break
-        refresh = refreshIfShort(core, unused, now, refresh)
-        if (refresh === undefined) {
-          for (const lease of unused) lease.start(now)
-          gate.started += 1
-          break
-        }
-        await refresh.done
-        signal?.throwIfAborted()
-      }
-      if (loss === undefined) break
-      discard(core, unused)
-      unused = NONE
-      leftMs = await timeForRetry(core, loss, { timeoutMs, until, attempts })
-    }
+    do {
+      call.receive(await request.acquire(call.leftMs))
+      for (let wait = call.check(); wait !== undefined; wait = call.check()) await wait
+    } while (call.mustRetry)
   } catch (error) {
-    discard(core, unused)
-    const isOfRetry = error instanceof AcquireTimeoutError && leftMs !== timeoutMs
-    throw thrownHere(
-      isOfRetry ? new AcquireTimeoutError(error.lock as string, timeoutMs, error) : error,
-    )
+    throw thrownHere(call.fail(error))
   } finally {
-    gate.expected -= 1
+    core.gate.expected -= 1
   }
-  return request.start(answer as A)
+  return request.start(call.answer as A)
 }
 
 const NONE: readonly LeaseTending[] = []
@@ -90,46 +58,132 @@ function leasesOf(answer: unknown): readonly LeaseTending[] {
   return answer instanceof AllLease ? answer.leases.map(({ tending }) => tending) : NONE
 }
 
-function discard(core: Core, leases: readonly LeaseTending[]): void {
-  for (const lease of leases) core.owe(lease.discard())
-}
+/** The state of one call, from its first attempt until its work starts. */
+class PendingStart {
+  answer: unknown
+  /** The timeout of the next attempt. */
+  leftMs: number
+  mustRetry = false
+  readonly #core: Core
+  readonly #request: StartLimits
+  readonly #until: number
+  #leases: readonly LeaseTending[] = NONE
+  #stage: 'outside' | 'entered' | 'caught up' = 'outside'
+  #losses = 0
+  /** The blocked time that those losses reported. */
+  #blockedMs = 0
+  /** The state of the process when the leases were last renewed for this start. */
+  #renewedAt: { readonly started: number; readonly blockedMs: number } | undefined
 
-/** A renewal before the work starts, and the state of the process when it was sent. */
-interface Refresh {
-  readonly done: Promise<unknown>
-  readonly started: number
-  readonly blockedMs: number
-}
-
-/** Renews leases with less than half their TTL left: blocking work cannot renew them later. */
-function refreshIfShort(
-  { clock, gate, renewal }: Core,
-  leases: readonly LeaseTending[],
-  now: number,
-  last: Refresh | undefined,
-): Refresh | undefined {
-  if (!leases.some((lease) => lease.isShort(now))) return undefined
-  const { started } = gate
-  const blockedMs = blockedTotal(clock, now)
-  // Another renewal helps only if other callbacks used up the last one, not if the engine is slow.
-  if (started === last?.started || blockedMs === last?.blockedMs) return undefined
-  return { done: renewal.renewNow(leases, now), started, blockedMs }
-}
-
-/** Resolves to the timeout of the next attempt, or rejects if there is to be none. */
-async function timeForRetry(
-  core: Core,
-  loss: LeaseLostError,
-  { timeoutMs, until, attempts }: { timeoutMs: number; until: number; attempts: number },
-): Promise<number> {
-  if (timeoutMs > 0) {
-    const leftMs = Math.ceil(until - core.clock.now())
-    if (leftMs > 0) return leftMs
-    throw new AcquireTimeoutError(loss.lock as string, timeoutMs, { blockedMs: loss.blockedMs })
+  constructor(core: Core, request: StartLimits) {
+    const { timeoutMs } = request
+    this.#core = core
+    this.#request = request
+    this.leftMs = timeoutMs
+    const hasDeadline = timeoutMs > 0 && Number.isFinite(timeoutMs)
+    this.#until = hasDeadline ? core.clock.now() + timeoutMs : Number.POSITIVE_INFINITY
   }
-  // "Unavailable" would be untrue: no other holder was seen.
-  if (attempts === MAX_UNUSED_GRANTS) throw loss
-  // A call that does not wait would otherwise be refused because of its own unused grant.
-  await waitAtMost(core.clock, core.settled(), core.requestTimeoutMs)
-  return 0
+
+  receive(answer: unknown): void {
+    this.answer = answer
+    this.mustRetry = false
+    this.#renewedAt = undefined
+    this.#leases = leasesOf(answer)
+    for (const lease of this.#leases) lease.awaitStart()
+  }
+
+  /** Returns what to await before the next check, or nothing once the call can start or retry. */
+  check(): Promise<void> | undefined {
+    if (this.mustRetry) return undefined
+    if (this.#leases === NONE)
+      return this.answer instanceof LeaseLostError ? this.#retry(this.answer) : undefined
+    const core = this.#core
+    const { gate } = core
+    const { signal, ticks = DIRECT_TICKS } = this.#request
+    if (this.#stage === 'outside') {
+      this.#stage = 'entered'
+      const queued = gate.enter(signal)
+      if (queued !== undefined) return queued
+    }
+    const now = core.clock.now()
+    const hasWaited = this.#stage === 'caught up'
+    if (!hasWaited && gate.isBehind(now)) {
+      this.#stage = 'caught up'
+      return gate.catchUp()
+    }
+    this.#stage = 'outside'
+    gate.leave(ticks)
+    if (hasWaited) signal?.throwIfAborted()
+    return this.#checkLeases(now)
+  }
+
+  #checkLeases(now: number): Promise<void> | undefined {
+    const core = this.#core
+    const leases = this.#leases
+    let isShort = false
+    for (const lease of leases) {
+      core.assertOpen(lease.place.name)
+      const loss = lease.lossAt(now)
+      if (loss !== undefined) return this.#retry(loss)
+      isShort ||= lease.isShort(now)
+    }
+    if (isShort && this.#mayRenew(now)) return this.#renew(now)
+    for (const lease of leases) lease.start(now)
+    core.gate.started += 1
+    return undefined
+  }
+
+  /** Releases what was not used, and returns the error for the caller. */
+  fail(error: unknown): unknown {
+    this.#discard()
+    if (this.#losses === 0) return error
+    // A retry had only the rest of the timeout, which may have been too short for any reply.
+    const isUnanswered =
+      error instanceof EngineError &&
+      error.cause === undefined &&
+      this.#core.clock.now() >= this.#until
+    if (!isUnanswered && !(error instanceof AcquireTimeoutError)) return error
+    const { lock, occupant, ahead, blockedMs = 0 } = error as Partial<AcquireTimeoutError>
+    const seen = { occupant, ahead, blockedMs: blockedMs + this.#blockedMs }
+    return new AcquireTimeoutError(lock as string, this.#request.timeoutMs, seen)
+  }
+
+  /** Another renewal helps only if other callbacks used up the last, not if the engine is slow. */
+  #mayRenew(now: number): boolean {
+    const { clock, gate } = this.#core
+    const last = this.#renewedAt
+    return gate.started !== last?.started && blockedTotal(clock, now) !== last?.blockedMs
+  }
+
+  /** Blocking work cannot renew later, so it must not start on the last part of its TTL. */
+  async #renew(now: number): Promise<void> {
+    const { clock, gate, renewal } = this.#core
+    this.#renewedAt = { started: gate.started, blockedMs: blockedTotal(clock, now) }
+    await renewal.renewNow(this.#leases, now)
+    this.#request.signal?.throwIfAborted()
+  }
+
+  /** Prepares the next attempt, or rejects if there is to be none. */
+  async #retry(loss: LeaseLostError): Promise<void> {
+    const core = this.#core
+    const { timeoutMs } = this.#request
+    this.#discard()
+    this.mustRetry = true
+    this.#losses += 1
+    this.#blockedMs += loss.blockedMs
+    if (timeoutMs > 0) {
+      this.leftMs = Math.ceil(this.#until - core.clock.now())
+      if (this.leftMs <= 0) throw new AcquireTimeoutError(loss.lock as string, timeoutMs, {})
+      return
+    }
+    // "Unavailable" would be untrue: no other holder was seen.
+    if (this.#losses === MAX_UNUSED_GRANTS) throw loss
+    // A call that does not wait would otherwise be refused because of its own unused grant.
+    await waitAtMost(core.clock, core.settled(), core.requestTimeoutMs)
+  }
+
+  #discard(): void {
+    for (const lease of this.#leases) this.#core.owe(lease.discard())
+    this.#leases = NONE
+  }
 }

@@ -80,13 +80,13 @@ export class LeaseTending implements Tended {
   /** What watchers outside see of the hold, until they are told of its end. */
   #trace: HoldTrace | undefined
 
-  constructor(core: Core, { place, until, succession }: Grant, keeping: Keeping, lease: Lease) {
+  constructor(core: Core, grant: Grant, keeping: Keeping, lease: Lease) {
+    const { place, until, succession, now = core.clock.now() } = grant
     this.#core = core
     this.#place = place
     this.#lease = lease
     this.#succession = succession
     this.#renews = keeping.renew
-    const now = core.clock.now()
     this.#grantedAt = now
     this.#overdueAt = this.#grantedAt + keeping.maxHoldMs
     this.#maxHoldMs = keeping.maxHoldMs
@@ -284,10 +284,13 @@ export class LeaseTending implements Tended {
     }
   }
 
+  /** Gives the lock to the next caller of this process, or back to the engine. */
   async #release(options: ReleaseOptions | undefined): Promise<boolean> {
     const { place } = this
     const core = this.#core
-    if (!this.#lease.held) {
+    const now = core.clock.now()
+    this.#noticeDeadline(now)
+    if (this.#state === 'lost' || this.#state === 'released') {
       // Unconfirmed is not gone: an unanswered renewal may have kept the lock on the engine.
       const isUnused = this.#loss !== undefined && options?.force === true
       if (isUnused || this.#loss?.reason === 'expired') core.abandon(place, options)
@@ -295,23 +298,12 @@ export class LeaseTending implements Tended {
     }
     this.#state = 'released'
     core.renewal.stop(this)
-    try {
-      return await this.#leave(options)
-    } finally {
-      core.rests()
-    }
-  }
-
-  /** Gives the lock to the next caller of this process, or back to the engine. */
-  async #leave(options: ReleaseOptions | undefined): Promise<boolean> {
-    const { place } = this
-    const core = this.#core
     // The next caller did not ask for this holder's extension.
     const isPassable = options?.force !== true && this.#extendedUntil === undefined
     const succession = isPassable ? this.#succession : undefined
-    if (succession !== undefined && (await succession.pass(this.#until))) return this.#gone()
     try {
-      const leaving = core.leave(() => core.engine.release(place, options), this.#until)
+      if (succession !== undefined && (await succession.pass(this.#until))) return this.#gone()
+      const leaving = core.leave(() => core.engine.release(place, options), this.#until, now)
       // The next caller of this process asks the engine after this release.
       this.#succession?.ended()
       if (await leaving) return this.#gone()
@@ -325,6 +317,8 @@ export class LeaseTending implements Tended {
       core.abandon(place, options)
       this.#over(error)
       throw error
+    } finally {
+      core.rests()
     }
   }
 
