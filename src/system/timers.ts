@@ -25,6 +25,10 @@ export const queueMicrotask: typeof globalThis.queueMicrotask = original(
   'queueMicrotask',
   globalThis.queueMicrotask,
 )
+export const nextTick: (action: () => void) => void = original(
+  'nextTick',
+  Reflect.get(process, 'nextTick'),
+)
 export const hrtime: () => [number, number] = original('hrtime', process.hrtime).bind(process)
 
 /** Milliseconds of this process's monotonic clock. */

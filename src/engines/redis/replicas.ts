@@ -1,6 +1,6 @@
 import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import { checkObject, checkWhole } from '../../core/options.ts'
-import { queueMicrotask } from '../../system/timers.ts'
+import { nextTick } from '../../system/timers.ts'
 import { warn } from '../../system/warnings.ts'
 import { RedisFailure, type RedisPort, type Reply, type Routing } from './port.ts'
 
@@ -136,7 +136,7 @@ class ServerQueue {
       if (this.#busy) return
       this.#busy = true
       // Calls of one turn of the event loop travel together.
-      queueMicrotask(() => void this.#drain())
+      nextTick(() => void this.#drain())
     })
   }
 

@@ -4,7 +4,7 @@ import { isLogging, logCommand } from '../../system/command-log.ts'
 import {
   clearTimeout,
   monotonicMs,
-  queueMicrotask,
+  nextTick,
   setImmediate,
   setTimeout,
 } from '../../system/timers.ts'
@@ -187,7 +187,8 @@ export class Database {
     this.#scheduled = true
     this.#inARow += 1
     if (this.#inARow < TURNS) {
-      queueMicrotask(() => this.#flush())
+      // Not a microtask: the callers of one transaction resume several microtasks apart.
+      nextTick(() => this.#flush())
     } else {
       this.#inARow = 0
       setImmediate(() => this.#flush())

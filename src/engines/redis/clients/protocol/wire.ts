@@ -1,5 +1,6 @@
 import { isIP, type NetConnectOpts, connect as overTcp, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as overTls } from 'node:tls'
+import { nextTick } from '../../../../system/timers.ts'
 import type { Reply } from '../../port.ts'
 import { addressesOf, type Destination, includesAny } from './address-lookup.ts'
 import {
@@ -59,9 +60,6 @@ export const traffic: { commands: number } = { commands: 0 }
  */
 let received: Buffer | undefined
 const RECEIVED_BYTES = 65_536
-
-/** `later.then(f)` runs `f` as a microtask, behind those that are queued already. */
-const later = Promise.resolve()
 
 /**
  * Most commands in one write. The server works on one write while the next one is made; with all in
@@ -325,7 +323,8 @@ class Wire implements Connection {
       this.#socket?.write(frame, 'latin1')
       return
     }
-    if (this.#collected === 0) void later.then(this.#flush)
+    // Not a microtask: the callers of one batch of replies resume several microtasks apart.
+    if (this.#collected === 0) nextTick(this.#flush)
     this.#unwritten += frame
     this.#collected += 1
     if (this.#collected === WRITTEN_TOGETHER) this.#flush()
