@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import { connect } from 'holdfast'
 import { guard } from 'holdfast/postgres'
 import pg from 'pg'
@@ -13,6 +14,18 @@ describe.skipIf(!(await postgresIsHere()))('PostgreSQL', () => {
   afterAll(() => server[Symbol.asyncDispose]())
 
   busyProcessTests(() => server.url)
+
+  it.each(['URL', 'pool'])('reads a pending reply instead of timing out: %s', async (kind) => {
+    const pool = new pg.Pool({ connectionString: server.url })
+    onTestFinished(() => pool.end())
+    await using holdfast = await (kind === 'URL' ? connect(server.url) : connect(pool))
+    await setImmediate()
+    // The engine does not retry. One statement is sent, and the other needs a new connection.
+    const replies = Promise.all([holdfast.engine.inspect('a'), holdfast.engine.inspect('b')])
+    await new Promise((resolve) => process.nextTick(resolve))
+    block(1200)
+    expect(await replies).toEqual([null, null])
+  })
 
   it.each([false, true])('reports whether a guarded write committed: %s', async (completed) => {
     await using holdfast = await connect(server.url, { ttlMs: TTL_MS })

@@ -1,5 +1,8 @@
 import type { EventEmitter } from 'node:events'
+import type { Timer } from '../../core/clock.ts'
 import { show } from '../../core/options.ts'
+import { responsiveNow, startTimeout } from '../../core/timeout.ts'
+import { systemClock } from '../../system/clock.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
 
 /** Runs one statement, whose parameters and answers are texts, and resolves to its rows. */
@@ -24,8 +27,8 @@ export interface OwnConnection {
   query(text: string): Promise<{ readonly rows: readonly PostgresRow[] }>
   end(): Promise<void>
   on(event: 'notification', listener: (message: { readonly payload?: string }) => void): unknown
-  on(event: 'error' | 'end', listener: (error?: Error) => void): unknown
-  readonly connection?: { readonly stream?: { destroy(): unknown } }
+  on(event: 'connect' | 'error' | 'end', listener: (error?: Error) => void): unknown
+  readonly connection?: { readonly stream?: { destroy(error?: Error): unknown } }
 }
 
 /** How long a connection has to say goodbye. */
@@ -112,10 +115,11 @@ const TRANSACTION =
 type ClientFunction = (...args: unknown[]) => PromiseLike<unknown>
 
 /**
- * The way to run statements through a client. Throws TypeError for anything else. A pool of `pg` is
- * told how long they may take: it would keep a connection for ever whose server has gone silent.
+ * The way to run statements through a client. Throws TypeError for anything else. On a `pg` pool
+ * they have a timeout: it would keep a connection for ever whose server has gone silent.
  */
 export function queryOf(client: unknown, caller: string, timeoutMs?: number): Query {
+  if (timeoutMs !== undefined && isStockPool(client)) return poolQuery(client, timeoutMs)
   const call = isPool(client)
     ? (text: unknown, values: unknown) =>
         client.query(configOf(String(text), values as readonly string[], timeoutMs))
@@ -132,7 +136,7 @@ export function queryOf(client: unknown, caller: string, timeoutMs?: number): Qu
 }
 
 /** Without parameters it is one message each way instead of four or five. */
-export function configOf(text: string, values: readonly string[], timeoutMs?: number): object {
+function configOf(text: string, values: readonly string[], timeoutMs?: number): object {
   return { text: inlined(text, values), ...(timeoutMs && { query_timeout: timeoutMs }) }
 }
 
@@ -168,7 +172,11 @@ interface Asked {
  * Sends a statement that gives no answer within a transaction of the program on one connection of
  * the pool after the other, as long as there are more. Resolves to no row where none answers.
  */
-export async function askAround(pool: object, config: object): Promise<readonly PostgresRow[]> {
+export async function askAround(
+  pool: object,
+  text: string,
+  timeoutMs: number,
+): Promise<readonly PostgresRow[]> {
   const lending = pool as LendingPool
   if (typeof lending.connect !== 'function') return []
   const hasMore = (): boolean =>
@@ -176,7 +184,7 @@ export async function askAround(pool: object, config: object): Promise<readonly 
   const all: Asked[] = []
   try {
     do {
-      const asked = await ask(lending, config)
+      const asked = await ask(lending, text, timeoutMs)
       all.push(asked)
       const rows = lastRows(await asked.answer)
       if (valueOf(rows[0], 'answer') !== null) return rows
@@ -188,22 +196,62 @@ export async function askAround(pool: object, config: object): Promise<readonly 
   }
 }
 
-function ask(pool: LendingPool, config: object): Promise<Asked> {
+/** A pool whose `query` was overridden must still see every statement. */
+function isStockPool(client: unknown): boolean {
+  if (!isPool(client)) return false
+  let owner: object | null = client
+  while (owner !== null && !Object.hasOwn(owner, 'query')) owner = Reflect.getPrototypeOf(owner)
+  return owner !== null && Object.hasOwn(owner, 'connect') && Object.hasOwn(owner, 'idleCount')
+}
+
+/**
+ * Like `pool.query` with `query_timeout`, except after a blocked event loop: `pg` would then drop
+ * the connection without reading the reply. A statement that waited for a connection for longer
+ * than `maxWaitMs` is not sent.
+ */
+export function poolQuery(pool: unknown, timeoutMs: number, maxWaitMs?: number): Query {
+  return async (text, values) => {
+    const sendBy = maxWaitMs && responsiveNow(systemClock) + maxWaitMs
+    const asked = await ask(pool as LendingPool, inlined(text, values), timeoutMs, sendBy)
+    try {
+      return lastRows(await asked.answer)
+    } finally {
+      asked.giveBack()
+    }
+  }
+}
+
+function ask(pool: LendingPool, text: string, timeoutMs: number, sendBy?: number): Promise<Asked> {
   return new Promise((resolve, reject) => {
     // Not by its promise. The pool does not listen to what it lends, and an error that comes before
     // somebody else does would end the program.
     pool.connect((error, connection) => {
       if (connection === undefined) return reject(error as Error)
+      if (sendBy !== undefined && responsiveNow(systemClock) > sendBy) {
+        connection.release()
+        return reject(new Error('timed out waiting for a connection'))
+      }
       let failure: unknown
+      let timer: Timer
       const failed = (reason: unknown): void => {
         failure = reason
       }
       connection.on('error', failed)
-      const answer = connection.query(config)
-      answer.catch(failed)
+      const answer = new Promise((resolveAnswer, rejectAnswer) => {
+        const fail = (reason: unknown): void => {
+          failed(reason)
+          rejectAnswer(reason as Error)
+        }
+        timer = startTimeout(systemClock, () => fail(new Error('Query read timeout')), timeoutMs)
+        connection.query({ text }).then((result) => {
+          timer.cancel()
+          resolveAnswer(result)
+        }, fail)
+      })
       resolve({
         answer,
         giveBack() {
+          timer.cancel()
           connection.release(failure)
           connection.off('error', failed)
         },

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../core/clock.ts'
+import { startTimeout } from '../../core/timeout.ts'
 import { end, type OwnConnection } from './clients.ts'
 import { shortMessage } from './failure.ts'
 import { ADVISORY_CLASS } from './schema.ts'
@@ -123,7 +124,7 @@ export class Ear {
     }
     this.#connection = connection
     const lost = () => this.#lost(connection)
-    this.#limit = this.#clock.setTimer(lost, 2 * BEAT_MS)
+    this.#limit = startTimeout(this.#clock, lost, 2 * BEAT_MS)
     connection.on('error', lost)
     connection.on('end', lost)
     connection.on('notification', ({ payload = '' }) => {
@@ -171,7 +172,7 @@ export class Ear {
     const other = this.#make()
     const stop = () => void end(other)
     // A pooler may have no second connection to the server for us, and let us wait for minutes.
-    const timer = this.#clock.setTimer(stop, BEAT_MS)
+    const timer = startTimeout(this.#clock, stop, BEAT_MS)
     connection.on('end', stop)
     other.on('error', stop)
     try {
@@ -206,7 +207,7 @@ export class Ear {
   #ask(connection: OwnConnection): void {
     if (this.#limit !== undefined) return
     const lost = () => this.#lost(connection, 0)
-    this.#limit = this.#clock.setTimer(lost, BEAT_MS)
+    this.#limit = startTimeout(this.#clock, lost, BEAT_MS)
     connection.query(askPrimary('SELECT 1')).then(() => {
       if (this.#connection !== connection) return
       this.#limit?.cancel()

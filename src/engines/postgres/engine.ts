@@ -20,17 +20,12 @@ import type {
 import { closedError, EngineError, ShapeError } from '../../core/errors.ts'
 import type { Expectations, Finding } from '../../core/finding.ts'
 import { Mailboxes } from '../../core/mailboxes.ts'
-import { MAX_MS } from '../../core/options.ts'
 import { renewalPatienceMs } from '../../core/patience.ts'
+import { responsiveNow, startTimeout } from '../../core/timeout.ts'
+import { systemClock } from '../../system/clock.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { systemRandom } from '../../system/random.ts'
-import {
-  clearInterval,
-  clearTimeout,
-  monotonicMs,
-  setInterval,
-  setTimeout,
-} from '../../system/timers.ts'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../system/timers.ts'
 import type { Query } from './clients.ts'
 import { diagnoseServer } from './diagnosis.ts'
 import type { Ear, Hearing } from './ear.ts'
@@ -200,7 +195,9 @@ export class PostgresEngine implements Engine {
         claim.wait ? 1 : 0,
         claim.ticket ?? '',
         process,
-        this.#latestUs(sentAt + commandTimeoutMs + this.#poolDelay.estimateMs(monotonicMs())),
+        this.#latestUs(
+          sentAt + commandTimeoutMs + this.#poolDelay.estimateMs(responsiveNow(systemClock)),
+        ),
       ])
       const answer = (await this.#call(task, 'acquire', call)).split(SEPARATOR)
       const [state, nowUs, kind, capacity] = answer
@@ -549,7 +546,7 @@ export class PostgresEngine implements Engine {
   #run<T>(task: PostgresTask, send: () => Promise<T>, options?: ReplyOptions<T>): Promise<T> {
     const { commandTimeoutMs } = this.#settings
     const timeoutMs = Math.min(commandTimeoutMs, options?.timeoutMs ?? commandTimeoutMs)
-    const sentAt = monotonicMs()
+    const sentAt = responsiveNow(systemClock)
     let delayMs = this.#poolDelay.estimateMs(sentAt)
     // One promise for all of it: every take and release of a lock comes by here.
     const answer = new Promise<T>((resolve, reject) => {
@@ -559,16 +556,16 @@ export class PostgresEngine implements Engine {
         // A connection may break long after its call was given up.
         if (isOver) return
         isOver = true
-        clearTimeout(timer)
+        timer.cancel()
         this.#unanswered.delete(failed)
         reject(this.#failure(task, error))
       }
       const timedOut = (): void => {
         // A late reply to an earlier statement may have revealed a longer queue.
-        const extraMs = this.#poolDelay.estimateMs(monotonicMs()) - delayMs
+        const extraMs = this.#poolDelay.estimateMs(responsiveNow(systemClock)) - delayMs
         if (extraMs > 0) {
           delayMs += extraMs
-          timer = setTimeout(timedOut, extraMs)
+          timer = startTimeout(systemClock, timedOut, extraMs, true)
           return
         }
         this.#isSilent = true
@@ -577,14 +574,14 @@ export class PostgresEngine implements Engine {
           'all connections of the client are in use'
         failed(passing(task, 'unknown', problem))
       }
-      let timer = setTimeout(timedOut, Math.min(MAX_MS, timeoutMs + delayMs))
+      let timer = startTimeout(systemClock, timedOut, timeoutMs + delayMs, true)
       this.#unanswered.add(failed)
       traffic.commands += 1
       send().then((reply) => {
-        clearTimeout(timer)
+        timer.cancel()
         this.#unanswered.delete(failed)
         this.#isSilent = false
-        this.#poolDelay.record(sentAt, monotonicMs(), timeoutMs)
+        this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)
         if (isOver) options?.onLate?.(reply)
         else resolve(reply)
       }, failed)

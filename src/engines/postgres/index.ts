@@ -3,6 +3,7 @@ import type { Engine } from '../../core/engine.ts'
 import { EngineError, UnsupportedError } from '../../core/errors.ts'
 import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import { checkObject, checkWhole, MAX_MS, show } from '../../core/options.ts'
+import { startTimeout } from '../../core/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
 import { apart } from '../../system/context.ts'
 import { loadPackage } from '../../system/packages.ts'
@@ -11,15 +12,16 @@ import {
   askAround,
   checkShared,
   clientBelow,
-  configOf,
   connectionLike,
   end,
+  inlined,
   isPGlite,
   isPool,
   LISTENING,
   type OwnConnection,
   outliveBreaks,
   type PostgresClient,
+  poolQuery,
   type Query,
   queryOf,
 } from './clients.ts'
@@ -86,7 +88,7 @@ function engineThrough(client: PostgresClient, options: PostgresOptions): Postgr
   const ask = queryOf(pool ?? client, 'postgres', commandTimeoutMs)
   const query: Query = (text, values) => apart(() => ask(text, values))
   const elsewhere: Query = (text, values) =>
-    apart(() => askAround(below, configOf(text, values, commandTimeoutMs)))
+    apart(() => askAround(below, inlined(text, values), commandTimeoutMs))
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
@@ -115,6 +117,7 @@ export async function connectPostgres(
     checkShared(to)
   }
   const engine = typeof to === 'string' ? engineAt(to, options) : engineThrough(to, options)
+  tellUnknown(options, NAMES, warn)
   for (let tries = 1; ; tries++) {
     try {
       await engine.open()
@@ -142,7 +145,14 @@ function engineAt(url: string, options: PostgresOptions): PostgresEngine {
     constructor(settings: object) {
       super(settings)
       connections.add(this)
-      this.on('end', () => connections.delete(this))
+      const giveUp = (): unknown =>
+        this.connection?.stream?.destroy(new Error('connection timeout'))
+      const timer = startTimeout(systemClock, giveUp, commandTimeoutMs)
+      this.on('connect', () => timer.cancel())
+      this.on('end', () => {
+        timer.cancel()
+        connections.delete(this)
+      })
     }
   }
   const pool = new Pool({
@@ -150,14 +160,13 @@ function engineAt(url: string, options: PostgresOptions): PostgresEngine {
     connectionString: url,
     max: CONNECTIONS,
     fallback_application_name: 'holdfast',
-    connectionTimeoutMillis: commandTimeoutMs,
-    // Or connections that are silent for ever would fill the pool.
-    query_timeout: commandTimeoutMs,
+    // Only bounds the queue during an outage: this timer of pg also counts a blocked event loop.
+    connectionTimeoutMillis: Math.min(MAX_MS, commandTimeoutMs + 60_000),
     keepAlive: true,
   })
   // A connection that breaks while nobody uses it would end the program.
   pool.on('error', () => undefined)
-  const query = queryOf(pool, 'connect')
+  const query = poolQuery(pool, commandTimeoutMs, commandTimeoutMs)
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
