@@ -323,7 +323,9 @@ export class Acquisition implements Tended {
     if (until <= now)
       return this.#expiredOnArrival(held, now, blockedMs >= lifeMs * BLAME_SHARE ? blockedMs : 0)
     this.#won = held.fence
-    this.#settle(() => this.#listener.granted({ place: this.place, fence: held.fence, until, now }))
+    this.#settle(() =>
+      this.#listener.granted({ place: this.place, fence: held.fence, until, now, blockedMs }),
+    )
     if (this.#joining !== undefined) core.owe(this.#joining)
   }
 

@@ -1,7 +1,10 @@
 /// <reference lib="esnext.disposable" preserve="true" />
+
 import { onAbort } from './abort.ts'
 import type { LeaseLostError } from './errors.ts'
 import type { Lease, LeaseState } from './lease.ts'
+import { liveController } from './live-signal.ts'
+import type { RenewOptions } from './options.ts'
 
 /**
  * The leases of several locks as one. It is held while all of them are. When one is lost, `signal`
@@ -11,7 +14,8 @@ export class AllLease implements AsyncDisposable {
   /** The fence of each lock, by its name. See `Lease.fence`. */
   readonly fences: ReadonlyMap<string, number>
   readonly #leases: readonly Lease[]
-  readonly #controller = new AbortController()
+  readonly #controller: AbortController = liveController(() => this.held)
+  #hasEnded = false
 
   /** @internal */
   constructor(leases: readonly Lease[]) {
@@ -65,15 +69,17 @@ export class AllLease implements AsyncDisposable {
   }
 
   /** Renews all of them now. Rejects like `Lease.renew` when one was not confirmed. */
-  async renew(): Promise<void> {
-    await Promise.all(this.#leases.map((lease) => lease.renew()))
+  async renew(options?: RenewOptions): Promise<void> {
+    await Promise.all(this.#leases.map((lease) => lease.renew(options)))
   }
 
   /**
    * Gives all locks back. Resolves to `false` when one of them was already gone. Rejects with the
    * first `EngineError` after all were tried; see `Lease.release`.
    */
-  async release(): Promise<boolean> {
+  release(): Promise<boolean>
+  async release(...unused: readonly unknown[]): Promise<boolean> {
+    this.#leases[0]?.warnOfOptions(unused[0])
     const outcomes = await Promise.allSettled(this.#leases.map((lease) => lease.release()))
     let all = true
     for (const outcome of outcomes) {
@@ -100,7 +106,8 @@ export class AllLease implements AsyncDisposable {
   }
 
   #end({ reason }: AbortSignal): void {
-    if (this.#controller.signal.aborted) return
+    if (this.#hasEnded) return
+    this.#hasEnded = true
     for (const lease of this.#leases) lease.lapse()
     this.#controller.abort(reason)
   }

@@ -8,6 +8,8 @@ export interface Grant {
   readonly until: number
   /** The current time, if the clock was just read. */
   readonly now?: number
+  /** How long the event loop was blocked while the grant was on its way. */
+  readonly blockedMs?: number
   /** What passes the lease on inside this process when its holder releases it. */
   readonly succession?: Succession
 }

@@ -8,6 +8,7 @@ import type { Grant, Succession } from './grant.ts'
 import { Heir } from './heir.ts'
 import type { HandoverLimits } from './options.ts'
 import { trustedUntil } from './tending.ts'
+import { blameFor } from './timeout.ts'
 
 /**
  * A lease is passed on only while more than this share of its ttl is left. The next renewal makes
@@ -81,18 +82,20 @@ export class Handover implements AcquisitionListener, Succession {
   }
 
   overdue(heir: Heir, timeoutMs: number): Error {
-    if (this.#acquisition !== undefined) return this.#acquisition.overdue(timeoutMs)
+    const { blockedAtStart } = heir
+    if (this.#acquisition !== undefined) return this.#acquisition.overdue(timeoutMs, blockedAtStart)
+    const blockedMs = blameFor(this.#core.clock, blockedAtStart, timeoutMs)
     const { name } = heir.place
     const ahead = this.#heirs.toArray().indexOf(heir)
-    return new AcquireTimeoutError(name, timeoutMs, { occupant: this.#occupant, ahead })
+    return new AcquireTimeoutError(name, timeoutMs, { occupant: this.#occupant, ahead, blockedMs })
   }
 
-  granted({ place, fence, until }: Grant): void {
+  granted({ place, fence, until, blockedMs }: Grant): void {
     this.#acquisition = undefined
     const endsAt = this.#core.clock.now() + this.#limits.withinMs
     const turn: ProcessTurn = { place, until, fence, top: fence, endsAt, asked: false }
     this.#turn = turn
-    this.#handOn(turn)
+    this.#handOn(turn, blockedMs)
     if (this.#heirs.size > 0) this.#reserve(turn)
   }
 
@@ -150,11 +153,11 @@ export class Handover implements AcquisitionListener, Succession {
   }
 
   /** Somebody waits: when the last heir leaves, `left` gives up the acquisition that ends here. */
-  #handOn(turn: ProcessTurn): void {
+  #handOn(turn: ProcessTurn, blockedMs = 0): void {
     const first = this.#heirs.first as Heir
     this.#heirs.delete(first)
     const { place, fence, until } = turn
-    first.granted({ place, fence, until, succession: this })
+    first.granted({ place, fence, until, blockedMs, succession: this })
   }
 
   /** Once a turn, and only when somebody waits: a lone caller costs no further command. */

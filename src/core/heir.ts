@@ -6,6 +6,7 @@ import type { Occupant, Place } from './engine.ts'
 import { closedError } from './errors.ts'
 import type { Grant } from './grant.ts'
 import type { Schedule, Tended } from './renewal.ts'
+import { blockedTotal } from './timeout.ts'
 
 /** What an heir needs of the handover that it waits at. */
 interface Handing {
@@ -19,6 +20,8 @@ interface Handing {
 export class Heir implements Tended, Chained<Heir> {
   readonly caller: Caller
   readonly leased = false
+  /** The clock's total of blocked time when the call began. */
+  readonly blockedAtStart: number
   schedule: Schedule | undefined
   chain: object | undefined
   previous: Heir | undefined
@@ -32,6 +35,7 @@ export class Heir implements Tended, Chained<Heir> {
     const { signal } = caller.request
     this.#core = core
     this.caller = caller
+    this.blockedAtStart = blockedTotal(core.clock, caller.startedAt)
     this.#handing = handing
     this.#stopListening = signal && onAbort(signal, () => this.#leave(signal.reason as Error))
     core.renewal.tend(this)

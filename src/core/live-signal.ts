@@ -22,7 +22,7 @@ const LIVE = Object.create(NATIVE, {
     configurable: true,
     writable: true,
     value(this: LiveSignal): void {
-      if (this.aborted) throw this.reason
+      if (this.aborted) throw this.reason as Error
     },
   },
 }) as object

@@ -48,7 +48,9 @@ export async function acquireAndStart<A, T>(core: Core, request: StartRequest<A,
   } finally {
     core.gate.expected -= 1
   }
-  return request.start(call.answer as A)
+  const started = request.start(call.answer as A)
+  // Awaiting a lease would let other code run before its caller does.
+  return (started instanceof Promise ? await started : started) as T
 }
 
 const NONE: readonly LeaseTending[] = []
@@ -125,7 +127,7 @@ class PendingStart {
       core.assertOpen(lease.place.name)
       const loss = lease.lossAt(now)
       if (loss !== undefined) return this.#retry(loss)
-      isShort ||= lease.isShort(now)
+      isShort ||= lease.needsRenewal(now)
     }
     if (isShort && this.#mayRenew(now)) return this.#renew(now)
     for (const lease of leases) lease.start(now)

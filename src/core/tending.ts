@@ -81,7 +81,7 @@ export class LeaseTending implements Tended {
   #trace: HoldTrace | undefined
 
   constructor(core: Core, grant: Grant, keeping: Keeping, lease: Lease) {
-    const { place, until, succession, now = core.clock.now() } = grant
+    const { place, until, succession, now = core.clock.now(), blockedMs = 0 } = grant
     this.#core = core
     this.#place = place
     this.#lease = lease
@@ -91,7 +91,7 @@ export class LeaseTending implements Tended {
     this.#overdueAt = this.#grantedAt + keeping.maxHoldMs
     this.#maxHoldMs = keeping.maxHoldMs
     this.#until = until
-    this.#blockedBefore = blockedTotal(core.clock, now)
+    this.#blockedBefore = blockedTotal(core.clock, now) - blockedMs
     core.holds()
     core.renewal.tend(this)
     this.#scheduleNext(now)
@@ -143,7 +143,7 @@ export class LeaseTending implements Tended {
   }
 
   /** The loss, unless the lease was valid when its release began and only expired afterwards. */
-  get lossBeforeRelease(): LeaseLostError | undefined {
+  get #lossBeforeRelease(): LeaseLostError | undefined {
     return this.#state === 'released' && this.#loss?.reason === 'expired' ? undefined : this.#loss
   }
 
@@ -153,8 +153,13 @@ export class LeaseTending implements Tended {
     return this.#loss
   }
 
-  /** Whether less than half of the TTL is left. */
-  isShort(now: number): boolean {
+  /** Whether to renew before the work starts. `renew: false` only gets back what a block took. */
+  needsRenewal(now: number): boolean {
+    if (!this.#isShort(now)) return false
+    return this.#renews || blameFor(this.#core.clock, this.#blockedBefore, this.#place.ttlMs) > 0
+  }
+
+  #isShort(now: number): boolean {
     return this.#until - now < this.#place.ttlMs / 2
   }
 
@@ -219,6 +224,8 @@ export class LeaseTending implements Tended {
     if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
     core.assertOpen(name)
     this.assertHeld(0)
+    // The next caller did not ask for this holder's extension.
+    if (ttlMs !== undefined) this.preventHandover()
     let sentAt = 0
     const [standing] = await core.reach(async () => {
       sentAt = core.clock.now()
@@ -277,7 +284,7 @@ export class LeaseTending implements Tended {
 
   async dispose(options?: ReleaseOptions): Promise<LeaseLostError | undefined> {
     try {
-      return (await this.release(options)) ? undefined : this.lossBeforeRelease
+      return (await this.release(options)) ? undefined : this.#lossBeforeRelease
     } catch (error) {
       this.#core.events.emit('error', { name: this.#place.name, error })
       return undefined
@@ -298,9 +305,7 @@ export class LeaseTending implements Tended {
     }
     this.#state = 'released'
     core.renewal.stop(this)
-    // The next caller did not ask for this holder's extension.
-    const isPassable = options?.force !== true && this.#extendedUntil === undefined
-    const succession = isPassable ? this.#succession : undefined
+    const succession = options?.force === true ? undefined : this.#succession
     try {
       if (succession !== undefined && (await succession.pass(this.#until))) return this.#gone()
       const leaving = core.leave(() => core.engine.release(place, options), this.#until, now)
@@ -338,7 +343,7 @@ export class LeaseTending implements Tended {
     this.#until = Math.max(this.#until, trustedUntil(held, lifeMs))
     const now = this.#core.clock.now()
     if (this.#until <= now) return this.#lose('expired')
-    if (!this.isShort(now)) this.#blockedBefore = blockedTotal(this.#core.clock, now)
+    if (!this.#isShort(now)) this.#blockedBefore = blockedTotal(this.#core.clock, now)
     this.#failures = 0
     this.#lastFailure = undefined
     if (this.#state === 'jeopardy') {

@@ -183,7 +183,8 @@ function watch(
 
 function why(lease: Lease): string {
   const reason: unknown = lease.signal.reason
-  const loss = (reason as { reason?: unknown }).reason
+  const { reason: loss, blockedMs = 0 } = reason as { reason?: unknown; blockedMs?: number }
+  if (blockedMs > 0) return `holdfast was stopped or suspended for at least ${duration(blockedMs)}`
   if (loss === 'refused') {
     return 'released, taken over or deleted by somebody else, or lost with the data of the engine'
   }

@@ -1,5 +1,4 @@
 import { setTimeout as wait } from 'node:timers/promises'
-import { MAX_UNUSED_GRANTS } from '../../core/acquire.ts'
 import {
   type AcquireOptions,
   EngineError,
@@ -201,12 +200,14 @@ async function withinTime<L>(
   }
 }
 
+const MAX_START_ATTEMPTS = 10
+
 /** Repeats an attempt whose lease expired before the command started. */
 export async function untilStarted<T>(
   attempt: () => Promise<T | undefined>,
   { name }: Wish,
 ): Promise<T> {
-  for (let attempts = 0; attempts < MAX_UNUSED_GRANTS; attempts++) {
+  for (let attempts = 0; attempts < MAX_START_ATTEMPTS; attempts++) {
     const outcome = await attempt()
     if (outcome !== undefined) return outcome
   }
@@ -274,8 +275,11 @@ export async function underLease(
 
 /** Whether the lease was still this process's when it was released. */
 async function giveBack(lease: Lease, voice: Voice): Promise<boolean> {
+  const { remainingMs } = lease
+  const validUntil = performance.now() + remainingMs
   try {
-    return (await lease.release()) || lease.tending.lossBeforeRelease === undefined
+    // A lease that expired only while its release was delayed did cover the command.
+    return (await lease.release()) || (remainingMs > 0 && performance.now() >= validUntil)
   } catch (error) {
     const problem = (error as Error).message
     const quoted = JSON.stringify(lease.name)
