@@ -17,6 +17,8 @@ import type { LeaseSettings } from './options.ts'
 import { type Hold, Reentry } from './reentry.ts'
 import { Renewal } from './renewal.ts'
 import { persist, persistAfter, RetryQueue } from './retry.ts'
+import { StartGate } from './start-gate.ts'
+import { blockedTotal, responsiveNow } from './timeout.ts'
 import type { Traces } from './traces.ts'
 
 /** Longest time a silent waiter or an unclaimed grant may cost, whatever the ttl. */
@@ -52,6 +54,7 @@ export class Core {
   readonly closeTimeoutMs: number
   readonly events: Events = new Events()
   readonly renewal: Renewal
+  readonly gate: StartGate
   readonly reentry: Reentry
   readonly traces: Traces
   readonly #warn: Warn
@@ -63,6 +66,7 @@ export class Core {
   finishing = false
   /** Leases that are held or being given back. */
   #holding = 0
+  #isClosed = false
   #resting: (() => void) | undefined
   readonly #host: string
   readonly #pid: number
@@ -83,7 +87,8 @@ export class Core {
     this.traces = parts.traces
     this.#warn = parts.warn
     this.reentry = new Reentry(parts.context)
-    this.renewal = new Renewal(parts.engine, this.#clockForAll(parts.clock), parts.traces.renew)
+    this.renewal = new Renewal(parts.engine, parts.clock, parts.traces.renew, this.reentry)
+    this.gate = new StartGate(parts.clock, this.renewal)
     this.#host = parts.host
     this.#pid = parts.pid
     this.#plainAbout = writeAbout({ host: parts.host, pid: parts.pid })
@@ -99,20 +104,9 @@ export class Core {
     }
   }
 
-  /**
-   * Work that takes a lease may set the timer that all leases share. Listeners that it calls
-   * must not get the right of that work to enter its locks again.
-   */
-  #clockForAll(clock: Clock): Clock {
-    return {
-      now: () => clock.now(),
-      setTimer: (action, delayMs) => clock.setTimer(() => this.reentry.outside(action), delayMs),
-    }
-  }
-
   /** Whether the Holdfast is being closed or was. */
   get closed(): boolean {
-    return this.#closing.signal.aborted
+    return this.#isClosed
   }
 
   /** Aborts when the Holdfast is about to be closed. */
@@ -122,6 +116,7 @@ export class Core {
 
   /** From here on every call is refused. */
   startClosing(): void {
+    this.#isClosed = true
     this.#closing.abort(closedError())
   }
 
@@ -219,15 +214,17 @@ export class Core {
     by: number = Number.POSITIVE_INFINITY,
     onFailure?: (error: EngineError) => void,
     forMs: number = this.requestTimeoutMs,
+    now: number = this.clock.now(),
   ): Promise<T> {
     const { clock, random } = this
-    const until = Math.min(by, clock.now() + forMs)
+    const endsAt = responsiveNow(clock, now) + forMs
     try {
       return await call()
     } catch (error) {
       // Most calls are answered at once, and pay for nothing of this.
       const signal = this.#ending.signal
-      const limits = { clock, random, until: () => until, signal, queue: this.#retries }
+      const until = (): number => Math.min(by, endsAt + blockedTotal(clock))
+      const limits = { clock, random, until, signal, queue: this.#retries }
       return await persistAfter(error, call, limits, onFailure)
     }
   }
@@ -236,11 +233,12 @@ export class Core {
    * Repeats a release like `reach`, and says whether the place was there. After a lost reply the
    * repeated call finds nothing: the first one had done it.
    */
-  async leave(release: () => Promise<boolean>, by?: number): Promise<boolean> {
+  async leave(release: () => Promise<boolean>, by?: number, now?: number): Promise<boolean> {
     let isDoubtful = false
-    const there = await this.reach(release, by, ({ outcome }) => {
+    const failed = ({ outcome }: EngineError): void => {
       isDoubtful ||= outcome !== 'none'
-    })
+    }
+    const there = await this.reach(release, by, failed, this.requestTimeoutMs, now)
     return there || isDoubtful
   }
 
@@ -257,11 +255,11 @@ export class Core {
   abandon(place: Place, options?: ReleaseOptions): void {
     const { clock, random } = this
     const longest = Math.max(place.ttlMs + place.lockDelayMs, place.waitTtlMs)
-    const until = clock.now() + longest + this.requestTimeoutMs
+    const endsAt = responsiveNow(clock) + longest + this.requestTimeoutMs
     const leaving = persist(() => this.engine.release(place, options), {
       clock,
       random,
-      until: () => until,
+      until: () => endsAt + blockedTotal(clock),
       signal: this.#ending.signal,
       queue: this.#retries,
     })

@@ -3,6 +3,7 @@ import type { Engine } from '../../core/engine.ts'
 import { EngineError, UnsupportedError } from '../../core/errors.ts'
 import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import { checkObject, checkWhole, MAX_MS, show } from '../../core/options.ts'
+import { startTimeout } from '../../core/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
 import { apart } from '../../system/context.ts'
 import { loadPackage } from '../../system/packages.ts'
@@ -11,19 +12,28 @@ import {
   askAround,
   checkShared,
   clientBelow,
-  configOf,
   connectionLike,
   end,
+  inlined,
+  isPGlite,
   isPool,
   LISTENING,
   type OwnConnection,
   outliveBreaks,
   type PostgresClient,
+  poolQuery,
+  type Query,
   queryOf,
 } from './clients.ts'
 import { Ear, earOf } from './ear.ts'
 import { PostgresEngine } from './engine.ts'
 import { LOCKED_OUT, sqlState } from './failure.ts'
+import {
+  invokeOnClient,
+  invokeOnOwnPool,
+  invokeOnPGlite,
+  invokeOnSharedPool,
+} from './invocation.ts'
 
 export { guard } from './guard.ts'
 export { schemaText as postgresSchema } from './installation.ts'
@@ -38,7 +48,10 @@ export interface PostgresOptions {
    * Without one, or with `false`, a process that waits looks 50 times a second.
    */
   readonly direct?: string | false | undefined
-  /** How long one statement may take: 1 to 2147483647, 1000 by default. */
+  /**
+   * How long one statement may take: 1 to 2147483647, 1000 by default. While the pool is busy, the
+   * observed wait for a connection is added, up to ten times this value.
+   */
   readonly commandTimeoutMs?: number | undefined
   /** For tests: another clock than the system's. */
   readonly clock?: Clock | undefined
@@ -73,15 +86,19 @@ function engineThrough(client: PostgresClient, options: PostgresOptions): Postgr
   // What Drizzle and TypeORM send goes through the pool below them.
   const pool = isPool(below) ? below : undefined
   const ask = queryOf(pool ?? client, 'postgres', commandTimeoutMs)
+  const query: Query = (text, values) => apart(() => ask(text, values))
+  const elsewhere: Query = (text, values) =>
+    apart(() => askAround(below, inlined(text, values), commandTimeoutMs))
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
-    query: (text, values) => apart(() => ask(text, values)),
+    query,
+    invoke: pool
+      ? invokeOnSharedPool(query, elsewhere)
+      : isPGlite(below)
+        ? invokeOnPGlite(below)
+        : invokeOnClient(query),
     takesSeveral: pool !== undefined,
-    ...(pool && {
-      queryElsewhere: (text, values) =>
-        apart(() => askAround(pool, configOf(text, values, commandTimeoutMs))),
-    }),
     ear: make && earOf(below, { address: direct || undefined, clock }, make),
   })
 }
@@ -100,6 +117,7 @@ export async function connectPostgres(
     checkShared(to)
   }
   const engine = typeof to === 'string' ? engineAt(to, options) : engineThrough(to, options)
+  tellUnknown(options, NAMES, warn)
   for (let tries = 1; ; tries++) {
     try {
       await engine.open()
@@ -127,7 +145,14 @@ function engineAt(url: string, options: PostgresOptions): PostgresEngine {
     constructor(settings: object) {
       super(settings)
       connections.add(this)
-      this.on('end', () => connections.delete(this))
+      const giveUp = (): unknown =>
+        this.connection?.stream?.destroy(new Error('connection timeout'))
+      const timer = startTimeout(systemClock, giveUp, commandTimeoutMs)
+      this.on('connect', () => timer.cancel())
+      this.on('end', () => {
+        timer.cancel()
+        connections.delete(this)
+      })
     }
   }
   const pool = new Pool({
@@ -135,17 +160,18 @@ function engineAt(url: string, options: PostgresOptions): PostgresEngine {
     connectionString: url,
     max: CONNECTIONS,
     fallback_application_name: 'holdfast',
-    connectionTimeoutMillis: commandTimeoutMs,
-    // Or connections that are silent for ever would fill the pool.
-    query_timeout: commandTimeoutMs,
+    // Only bounds the queue during an outage: this timer of pg also counts a blocked event loop.
+    connectionTimeoutMillis: Math.min(MAX_MS, commandTimeoutMs + 60_000),
     keepAlive: true,
   })
   // A connection that breaks while nobody uses it would end the program.
   pool.on('error', () => undefined)
+  const query = poolQuery(pool, commandTimeoutMs, commandTimeoutMs)
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
-    query: queryOf(pool, 'connect'),
+    query,
+    invoke: invokeOnOwnPool(query),
     takesSeveral: true,
     ear: make && new Ear(make, clock),
     async end() {

@@ -1,16 +1,10 @@
-import { execFile } from 'node:child_process'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
+// @module-tag older-drivers
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { olderDriver } from '../../support/ecosystem.ts'
 import { exercises } from '../../support/matrix.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
-
-const run = promisify(execFile)
 
 type Work = (transaction: PostgresClient) => Promise<void>
 
@@ -20,34 +14,18 @@ interface Opened {
   readonly close: () => Promise<unknown>
 }
 
-/** As many programs have them; those that are installed here are in `clients.test.ts`. */
-const packages = [
-  'postgres@3.4.11',
-  'knex@2.5.1',
-  'typeorm@0.3.27',
-  'pg@8.11.6',
-  'pg-promise@12.7.1',
-]
-
 describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
-  let folder: string
   beforeAll(async () => {
     server = await startPostgres()
-    folder = await mkdtemp(join(tmpdir(), 'holdfast-clients-'))
-    await writeFile(join(folder, 'package.json'), '{ "private": true }')
-    const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', ...packages]
-    await run('npm', install, { cwd: folder })
-  }, 400_000)
+  })
   afterAll(async () => {
     await server[Symbol.asyncDispose]()
-    await rm(folder, { recursive: true, force: true })
   })
-  const load = (name: string) => createRequire(join(folder, 'any.js'))(name)
 
   const libraries: Record<string, () => Opened | Promise<Opened>> = {
     'postgres.js 3'() {
-      const client = load('postgres')(server.url)
+      const client = olderDriver('postgres')(server.url)
       return {
         client,
         transaction: (work) => client.begin(work),
@@ -55,7 +33,7 @@ describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] 
       }
     },
     'Knex 2'() {
-      const client = load('knex')({ client: 'pg', connection: server.url })
+      const client = olderDriver('knex')({ client: 'pg', connection: server.url })
       return {
         client,
         transaction: (work) => client.transaction(work),
@@ -63,7 +41,7 @@ describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] 
       }
     },
     'pg-promise 12'() {
-      const library = load('pg-promise')()
+      const library = olderDriver('pg-promise')()
       const client = library(server.url)
       return {
         client,
@@ -72,7 +50,7 @@ describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] 
       }
     },
     async 'TypeORM 0.3'() {
-      const { DataSource } = load('typeorm')
+      const { DataSource } = olderDriver('typeorm')
       const client = await new DataSource({ type: 'postgres', url: server.url }).initialize()
       return {
         client,
