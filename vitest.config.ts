@@ -30,7 +30,7 @@ const projects = groupsOf(tier, process.env['HOLDFAST_TEST_SERVERS'] || undefine
     test: {
       name,
       include: files,
-      provide: { servers },
+      provide: { servers, isVersionMatrix: name.startsWith('versions:') },
       tags,
       ...(name === 'serial' && { maxWorkers: 1, maxConcurrency: 4, sequence: { groupOrder: 1 } }),
       execArgv: ['--no-warnings'],

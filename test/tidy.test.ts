@@ -390,6 +390,17 @@ describe('the package', () => {
     expect(loose.map(([name, version]) => `${name}@${version}: pin it`)).toEqual([])
   })
 
+  it('has none of its tools shadowed by another version in the ecosystem tests', () => {
+    const { packages } = JSON.parse(read('test/ecosystem/package-lock.json'))
+    const shadowed = Object.entries(manifest.devDependencies)
+      // The tests start each compiler by its path.
+      .filter(([name]) => name !== 'typescript')
+      .filter(
+        ([name, version]) => (packages[`node_modules/${name}`]?.version ?? version) !== version,
+      )
+    expect(shadowed, 'pin these in test/ecosystem/package.json').toEqual([])
+  })
+
   it('has its version at the top of the changelog', () => {
     const top = /^## \[?(?<version>\d+\.\d+\.\d+[\w.-]*)/m.exec(read('CHANGELOG.md'))
     expect(top?.groups?.['version'], 'add the version to CHANGELOG.md').toBe(manifest.version)

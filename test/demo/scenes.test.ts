@@ -3,9 +3,9 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { until } from '../support/until.ts'
 import { build, type Event, holdfast } from './run.ts'
 
@@ -69,7 +69,7 @@ describeServers('the demo', (name) => {
   }))
 })
 
-describe('the demo on a file of its own', () => {
+describeOnce('the demo on a file of its own', () => {
   scenes(() => ({
     engine: 'sqlite',
     args: [],
@@ -158,7 +158,7 @@ function scenes(house: () => House): void {
   })
 }
 
-describe('the demo', () => {
+describeOnce('the demo', () => {
   let server: RunningServer
 
   beforeAll(async () => {

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { type RunningServer, startReplica, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { until } from '../support/until.ts'
 import type { OpenPort } from './clients-support.ts'
 import { clientKinds, clientKindsByProtocol, failureOf, openPort } from './clients-support.ts'
@@ -95,7 +95,7 @@ describeServers('replies', (name) => {
   })
 })
 
-describe('states of the server', () => {
+describeOnce('states of the server', () => {
   let server: RunningServer
   beforeAll(async () => {
     server = await startServer()

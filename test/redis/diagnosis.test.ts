@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { connect, createHoldfast, type Finding } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, expect, it, vi } from 'vitest'
 import { startProxy } from '../support/proxy.ts'
 import { connect as connectRaw } from '../support/raw-redis.ts'
 import { type RunningServer, startReplica, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { until } from '../support/until.ts'
 
 /** A server on which nothing endangers a promise. */
@@ -175,7 +175,7 @@ describeServers('a diagnosis', (name) => {
   })
 })
 
-describe('a diagnosis', () => {
+describeOnce('a diagnosis', () => {
   afterEach(() => {
     vi.useRealTimers()
   })
@@ -219,7 +219,7 @@ describe('a diagnosis', () => {
   })
 })
 
-describe('connect', () => {
+describeOnce('connect', () => {
   const warnings: Error[] = []
   const note = (warning: Error): number => warnings.push(warning)
 

@@ -2,10 +2,10 @@
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { isPartOfLock, lockKeys, slotOf } from '../../src/engines/redis/keys.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { until } from '../support/until.ts'
 
 const NAMES = [
@@ -193,7 +193,7 @@ describeServers('names', (name) => {
   })
 })
 
-describe('keys of waiters that vanished', () => {
+describeOnce('keys of waiters that vanished', () => {
   it('carry a time to live too', async () => {
     await using server = await startServer()
     const own = await connect(server.url)

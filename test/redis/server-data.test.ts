@@ -14,7 +14,7 @@ import {
 import { connect } from '../support/raw-redis.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { timeoutErrorOf } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
@@ -227,52 +227,53 @@ describeServers('data that changes under a lock', (name) => {
   })
 })
 
-describe.each(ways)('database and prefix given to %s', (way) => {
-  it('are used for every key of a lock, and for nothing else', async () => {
-    await using server = await startServer()
-    await loadScripts(server)
-    const keyPrefix = way === 'a URL' ? '' : 'app:'
-    const place = { port: server.port, db: 3, ...(keyPrefix === '' ? {} : { keyPrefix }) }
-    await using one = await open(way, place, { prefix: 'locks:' })
-    await using two = await open(way, place, { prefix: 'locks:' })
-    const lease = await take(one.holdfast, 'job')
-    const next = two.holdfast.mutex('job').acquire()
-    await until(() => two.told.includes('waiting: job'), { what: 'the wait' })
-    expect(await two.holdfast.mutex('job').tryAcquire()).toBeNull()
+for (const way of ways)
+  describeOnce(`database and prefix given to ${way}`, () => {
+    it('are used for every key of a lock, and for nothing else', async () => {
+      await using server = await startServer()
+      await loadScripts(server)
+      const keyPrefix = way === 'a URL' ? '' : 'app:'
+      const place = { port: server.port, db: 3, ...(keyPrefix === '' ? {} : { keyPrefix }) }
+      await using one = await open(way, place, { prefix: 'locks:' })
+      await using two = await open(way, place, { prefix: 'locks:' })
+      const lease = await take(one.holdfast, 'job')
+      const next = two.holdfast.mutex('job').acquire()
+      await until(() => two.told.includes('waiting: job'), { what: 'the wait' })
+      expect(await two.holdfast.mutex('job').tryAcquire()).toBeNull()
 
-    const raw = await connect(server.port)
-    expect(await raw.call('dbsize')).toBe(0)
-    await raw.call('select', 3)
-    expect(await raw.call('get', `${keyPrefix}locks:job`)).toBe(lease.identity)
-    const keys = (await raw.call('keys', '*')) as string[]
-    expect(keys).toHaveLength(5)
-    expect(keys.filter((key) => !key.startsWith(keyPrefix))).toEqual([])
-    expect(keys.filter((key) => !key.includes('locks:job'))).toEqual([])
-    raw.close()
+      const raw = await connect(server.port)
+      expect(await raw.call('dbsize')).toBe(0)
+      await raw.call('select', 3)
+      expect(await raw.call('get', `${keyPrefix}locks:job`)).toBe(lease.identity)
+      const keys = (await raw.call('keys', '*')) as string[]
+      expect(keys).toHaveLength(5)
+      expect(keys.filter((key) => !key.startsWith(keyPrefix))).toEqual([])
+      expect(keys.filter((key) => !key.includes('locks:job'))).toEqual([])
+      raw.close()
 
-    expect((await one.holdfast.inspect('job'))?.waiting).toBe(1)
-    expect((await one.holdfast.list()).names).toEqual(['job'])
-    await lease.renew()
-    expect(await lease.release()).toBe(true)
-    const granted = await next
-    expect(granted.fence).toBeGreaterThan(lease.fence)
-    expect(await granted.release()).toBe(true)
-    expect(await server.call('dbsize')).toBe(0)
+      expect((await one.holdfast.inspect('job'))?.waiting).toBe(1)
+      expect((await one.holdfast.list()).names).toEqual(['job'])
+      await lease.renew()
+      expect(await lease.release()).toBe(true)
+      const granted = await next
+      expect(granted.fence).toBeGreaterThan(lease.fence)
+      expect(await granted.release()).toBe(true)
+      expect(await server.call('dbsize')).toBe(0)
+    })
+
+    it('share a lock with the plain recipe when the prefix is empty', async () => {
+      await using server = await startServer()
+      await using one = await open(way, { port: server.port }, { prefix: '' })
+      const lease = await take(one.holdfast, 'job')
+      expect(await server.call('set', 'job', 'mine', 'NX', 'PX', 5000)).toBeNull()
+      await lease.release()
+      expect(await server.call('set', 'job', 'mine', 'NX', 'PX', 5000)).toBe('OK')
+      expect(await one.holdfast.mutex('job').tryAcquire()).toBeNull()
+      const next = watch(one.holdfast.mutex('job').acquire())
+      await until(() => one.told.includes('waiting: job'), { what: 'the wait' })
+      // The recipe tells nobody that it has left, and its time is not over for a while.
+      await server.call('del', 'job')
+      await until(() => next.settled, { what: 'a look at the foreign key', timeoutMs: 2500 })
+      expect(next.value?.held).toBe(true)
+    })
   })
-
-  it('share a lock with the plain recipe when the prefix is empty', async () => {
-    await using server = await startServer()
-    await using one = await open(way, { port: server.port }, { prefix: '' })
-    const lease = await take(one.holdfast, 'job')
-    expect(await server.call('set', 'job', 'mine', 'NX', 'PX', 5000)).toBeNull()
-    await lease.release()
-    expect(await server.call('set', 'job', 'mine', 'NX', 'PX', 5000)).toBe('OK')
-    expect(await one.holdfast.mutex('job').tryAcquire()).toBeNull()
-    const next = watch(one.holdfast.mutex('job').acquire())
-    await until(() => one.told.includes('waiting: job'), { what: 'the wait' })
-    // The recipe tells nobody that it has left, and its time is not over for a while.
-    await server.call('del', 'job')
-    await until(() => next.settled, { what: 'a look at the foreign key', timeoutMs: 2500 })
-    expect(next.value?.held).toBe(true)
-  })
-})

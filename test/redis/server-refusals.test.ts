@@ -10,7 +10,7 @@ import { clients, open, take } from '../support/holdfasts.ts'
 import { connect } from '../support/raw-redis.ts'
 import { watch } from '../support/rig.ts'
 import { freePort, type RunningServer, startReplica, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
@@ -204,7 +204,7 @@ describeServers('a server that refuses', (name) => {
   })
 })
 
-describe('a replica', () => {
+describeOnce('a replica', () => {
   let told: unknown[]
   beforeEach(() => {
     told = []

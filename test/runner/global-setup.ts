@@ -46,8 +46,9 @@ function omitDefaultVersion(
   projects: readonly TestProject[],
   versions: ReadonlyMap<string, string | void>,
 ): void {
-  for (const project of projects.filter(({ name }) => name.startsWith('versions:'))) {
-    const { servers } = project.getProvidedContext()
+  for (const project of projects) {
+    const { servers, isVersionMatrix } = project.getProvidedContext()
+    if (!isVersionMatrix) continue
     const isDefault = (name: string): boolean =>
       versions.has(name) && versions.get(name) === versions.get('redis')
     project.provide(

@@ -5,6 +5,8 @@ declare module 'vitest' {
   interface ProvidedContext {
     /** The Redis and Valkey versions that this project tests. */
     servers: ServerName[]
+    /** The project repeats files of another project on further versions. */
+    isVersionMatrix: boolean
   }
 }
 
@@ -19,6 +21,11 @@ export function describeServers(title: string, body: Body): void {
 export function describeTwoServers(title: string, body: Body): void {
   const ends = inject('servers').filter((_, at, all) => at === 0 || at === all.length - 1)
   describeOn(ends, title, body)
+}
+
+/** Declares the version-independent tests of such a file, which the version matrix leaves out. */
+export function describeOnce(title: string, body: () => void): void {
+  if (!inject('isVersionMatrix')) describe(title, body)
 }
 
 function describeOn(servers: readonly ServerName[], title: string, body: Body): void {

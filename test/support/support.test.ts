@@ -6,13 +6,13 @@ import { createConnection, createServer } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { withTimeWindows } from 'holdfast/testing'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest'
 import { obtain } from '../../scripts/servers.mjs'
 import { type Proxy, startProxy } from './proxy.ts'
 import { connect, type RawConnection } from './raw-redis.ts'
 import { encode, FrameReader, ReplyError } from './resp.ts'
 import { freePort, type RunningServer, startReplica, startServer } from './servers.ts'
-import { describeServers } from './servers-under-test.ts'
+import { describeOnce, describeServers } from './servers-under-test.ts'
 import { randomFrom, until } from './until.ts'
 
 function runs(pid: number): boolean {
@@ -24,7 +24,7 @@ function runs(pid: number): boolean {
   }
 }
 
-describe('until', () => {
+describeOnce('until', () => {
   it('gives the first truthy value', async () => {
     let calls = 0
     expect(await until(() => (++calls === 3 ? 'third' : null), { what: 'three calls' })).toBe(
@@ -52,7 +52,7 @@ describe('until', () => {
   })
 })
 
-describe('frames', () => {
+describeOnce('frames', () => {
   it('come out the same however the bytes are cut', () => {
     const bytes = Buffer.concat([
       encode(['set', 'a', 'ü\r\n']),
@@ -138,7 +138,7 @@ describeServers('a started server', (server) => {
   })
 })
 
-describe('servers', () => {
+describeOnce('servers', () => {
   it('start many at once, each on a port of its own', async () => {
     const many = await Promise.all(Array.from({ length: 8 }, () => startServer()))
     expect(new Set(many.map(({ port }) => port)).size).toBe(8)
@@ -193,7 +193,7 @@ describe('servers', () => {
   })
 })
 
-describe('a raw connection', () => {
+describeOnce('a raw connection', () => {
   it('throws errors of the server and receives messages', async () => {
     await using one = await startServer()
     const client = await connect(one.port)
@@ -208,7 +208,7 @@ describe('a raw connection', () => {
   })
 })
 
-describe('the proxy', () => {
+describeOnce('the proxy', () => {
   let server: RunningServer
   let proxy: Proxy
   let client: RawConnection

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import * as scripts from '../../src/engines/redis/scripts.generated.ts'
 import { type RunningServer, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { until } from '../support/until.ts'
 
 const page = readFileSync(new URL('../../docs/acl.md', import.meta.url), 'utf8')
@@ -16,7 +16,7 @@ const rights = rules.filter((rule) => /^[~&+]/.test(rule))
 /** Without these a waiter is served all the same, by its own looks. */
 const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping']
 
-describe('docs/acl.md', () => {
+describeOnce('docs/acl.md', () => {
   it('allows every command of the scripts, and no other', () => {
     const sources = Object.values(scripts).map(({ source }) => source)
     const called = sources.flatMap((source) =>

@@ -3,7 +3,7 @@
 import { connect, createHoldfast, type Holdfast, type Lease, ReplicaError } from 'holdfast'
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { GlideClient } from '../support/glide.ts'
 import {
   clients,
@@ -18,7 +18,7 @@ import { startProxy } from '../support/proxy.ts'
 import { connect as connectRaw } from '../support/raw-redis.ts'
 import { watch } from '../support/rig.ts'
 import { type RunningServer, startReplica, startServer } from '../support/servers.ts'
-import { describeServers } from '../support/servers-under-test.ts'
+import { describeOnce, describeServers } from '../support/servers-under-test.ts'
 import { withStallWindows } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 
@@ -299,7 +299,7 @@ describeServers('replicas that must have a lease', (name) => {
   })
 })
 
-describe('the option replicas', () => {
+describeOnce('the option replicas', () => {
   const made: Redis[] = []
   afterAll(() => {
     for (const client of made) client.disconnect()
