@@ -24,7 +24,8 @@ it.each([
 ] as const)(
   'a job goes on over a planned switch, and the next one gets its turn: %o',
   async (how) => {
-    const ttl = ['--ttl', '5']
+    // A short grace period leaves the switch more than three seconds after a renewal is due.
+    const ttl = ['--ttl', '6', '--grace', '0.1']
     const job = desk.holdfast(['run', 'job', ...ttl, '-c', 'echo ready; read _; echo done'])
     await until(() => job.out.includes('ready'), { what: 'the job to begin' })
     const next = desk.holdfast(['run', '-v', 'job', ...ttl, '--', 'echo', 'next'])
@@ -41,7 +42,7 @@ it.each([
     }
     await until(renewed, { what: 'the lease to be renewed at the new primary' })
     job.type('\n')
-    expect(await job.end()).toMatchObject({ code: 0, out: 'ready\ndone\n' })
+    expect(await job.end(), job.err).toMatchObject({ code: 0, out: 'ready\ndone\n' })
     expect(await next.end()).toMatchObject({ code: 0, out: 'next\n' })
     await pair.mend()
   },

@@ -1,9 +1,11 @@
 import { connect, createHoldfast } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
+import { withTimeWindows } from 'holdfast/testing'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { joined } from '../../src/engines/postgres/text.ts'
 import { freshName, place, queue } from '../../src/testing/contract/world.ts'
+import { inStallWindow } from '../support/timing.ts'
 import { until } from '../support/until.ts'
 import { databases } from './databases.ts'
 
@@ -124,11 +126,17 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     }
     // As by a migration whose other steps take long.
     await admin.query(`BEGIN; ${postgresSchema()}`)
-    await expect(connect(url())).rejects.toThrow(/another transaction keeps the tables/)
+    // The server gives up after three quarters of the timeout.
+    await inStallWindow(200, async (scale) => {
+      const connecting = connect(url(), { commandTimeoutMs: 1000 * scale })
+      await expect(connecting).rejects.toThrow(/another transaction keeps the tables/)
+    })
     expect(await waiting()).toBeLessThan(2)
     await admin.query('COMMIT')
 
-    const holdfast = await connect(url(), { commandTimeoutMs: 200 })
+    const holdfast = await withTimeWindows(({ scale, openWindow }) =>
+      openWindow(200 * scale)(() => connect(url(), { commandTimeoutMs: 200 * scale })),
+    )
     await admin.query('BEGIN; LOCK TABLE holdfast.lock')
     const names = ['a', 'b', 'c', 'd', 'e']
     const all = names.map((name) => holdfast.mutex(name).acquire({ timeoutMs: 3000 }))
