@@ -15,7 +15,7 @@ import type { Lease } from './lease.ts'
 import type { Schedule, Tended } from './renewal.ts'
 import { backoffMs } from './retry.ts'
 import { trustedUntil } from './tending.ts'
-import { BLAME_SHARE, blameFor, blockedTotal } from './timeout.ts'
+import { BLAME_SHARE, blameFor, blockedTotal, responsiveNow } from './timeout.ts'
 import type { AcquireTrace } from './traces.ts'
 
 /** Share of its ttl that a lease without renewals has at least when it is handed out. */
@@ -37,6 +37,8 @@ export interface AcquisitionListener {
   readonly renews: boolean
   /** Whether what it was granted is given back, by itself or by whom it was passed on to. */
   hasReturned(place: Place): boolean
+  /** The release of the last lease made of its grant, once that has begun. */
+  readonly releasing: Promise<unknown> | undefined
   granted(grant: Grant): void
   absent(standing: Absent): void
   fail(reason: Error): void
@@ -245,13 +247,14 @@ export class Acquisition implements Tended {
     try {
       const outlasts = this.#wait && this.#request.throughOutages === true
       const forMs = outlasts ? Number.POSITIVE_INFINITY : core.requestTimeoutMs
-      const standing = await core.reach(
-        () => this.#ask(claim),
-        this.deadline,
-        this.#failed,
-        forMs,
-        now,
-      )
+      const endsAt = responsiveNow(core.clock, now) + forMs
+      let standing: Standing
+      try {
+        standing = await this.#ask(claim)
+      } catch (error) {
+        const ask = (): Promise<Standing> => this.#ask(claim)
+        standing = await core.retry(error, ask, endsAt, this.deadline, this.#failed.bind(this))
+      }
       this.#joining = undefined
       if (!this.#settled) this.#receive(standing, true)
       else if (standing.state !== 'absent') this.#giveBack(standing)
@@ -270,7 +273,10 @@ export class Acquisition implements Tended {
     // What nobody was given has no minimum hold.
     if (this.#won === undefined) return this.#core.abandon(this.place, { force: true })
     const isSame = found?.state === 'held' && found.fence === this.#won
-    if (!isSame && this.#listener.hasReturned(this.place)) this.#core.abandon(this.place)
+    if (isSame || !this.#listener.hasReturned(this.place)) return
+    // If this overtook the holder's own release, that one would report the lease as lost.
+    const released = Promise.allSettled([this.#listener.releasing])
+    this.#core.owe(released.then(() => this.#core.abandon(this.place)))
   }
 
   /** What is known of all requests: where the last one did not run, one before it may have. */
@@ -296,7 +302,7 @@ export class Acquisition implements Tended {
 
   readonly #isOver = (): boolean => this.#settled
 
-  readonly #failed = (error: EngineError): void => {
+  #failed(error: EngineError): void {
     this.#lastError = error
     if (error.outcome === 'unknown') this.#unanswered = error
     if (error.transient) this.#stall(error)

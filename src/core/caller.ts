@@ -57,6 +57,10 @@ export class Caller {
     return this.request.keeping.renew
   }
 
+  get releasing(): Promise<unknown> | undefined {
+    return this.#lease?.tending.releasing
+  }
+
   hasReturned(): boolean {
     return this.#lease?.returned === true
   }

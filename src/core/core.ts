@@ -205,28 +205,33 @@ export class Core {
   }
 
   /**
-   * Repeats an engine call for up to `forMs`, or until the earlier moment `by`. Rejects with
-   * `HOLDFAST_CLOSED` when the Holdfast ends between two tries. `onFailure` hears of each failure
-   * of the engine.
+   * Repeats an engine call for up to `requestTimeoutMs`, or until the earlier moment `by`. Rejects
+   * with `HOLDFAST_CLOSED` when the Holdfast ends between two tries.
    */
-  async reach<T>(
-    call: () => Promise<T>,
-    by: number = Number.POSITIVE_INFINITY,
-    onFailure?: (error: EngineError) => void,
-    forMs: number = this.requestTimeoutMs,
-    now: number = this.clock.now(),
-  ): Promise<T> {
-    const { clock, random } = this
-    const endsAt = responsiveNow(clock, now) + forMs
+  async reach<T>(call: () => Promise<T>, by?: number): Promise<T> {
+    const endsAt = responsiveNow(this.clock) + this.requestTimeoutMs
     try {
       return await call()
     } catch (error) {
-      // Most calls are answered at once, and pay for nothing of this.
-      const signal = this.#ending.signal
-      const until = (): number => Math.min(by, endsAt + blockedTotal(clock))
-      const limits = { clock, random, until, signal, queue: this.#retries }
-      return await persistAfter(error, call, limits, onFailure)
+      return await this.retry(error, call, endsAt, by)
     }
+  }
+
+  /**
+   * The rest of `reach`, for hot paths that make the first attempt themselves. `endsAt` is a time
+   * of `responsiveNow`. `onFailure` receives each failure of the engine.
+   */
+  retry<T>(
+    first: unknown,
+    call: () => Promise<T>,
+    endsAt: number,
+    by: number = Number.POSITIVE_INFINITY,
+    onFailure?: (error: EngineError) => void,
+  ): Promise<T> {
+    const { clock, random } = this
+    const until = (): number => Math.min(by, endsAt + blockedTotal(clock))
+    const limits = { clock, random, until, signal: this.#ending.signal, queue: this.#retries }
+    return persistAfter(first, call, limits, onFailure)
   }
 
   /**
@@ -234,12 +239,16 @@ export class Core {
    * repeated call finds nothing: the first one had done it.
    */
   async leave(release: () => Promise<boolean>, by?: number, now?: number): Promise<boolean> {
-    let isDoubtful = false
-    const failed = ({ outcome }: EngineError): void => {
-      isDoubtful ||= outcome !== 'none'
+    const endsAt = responsiveNow(this.clock, now) + this.requestTimeoutMs
+    try {
+      return await release()
+    } catch (error) {
+      let isDoubtful = false
+      const there = await this.retry(error, release, endsAt, by, ({ outcome }) => {
+        isDoubtful ||= outcome !== 'none'
+      })
+      return there || isDoubtful
     }
-    const there = await this.reach(release, by, failed, this.requestTimeoutMs, now)
-    return there || isDoubtful
   }
 
   /** Makes `close` wait for work of a caller that was already answered. It must not reject. */

@@ -51,6 +51,7 @@ export class Handover implements AcquisitionListener, Succession {
   /** The place of all heirs in the engine's line. */
   #acquisition: Acquisition | undefined
   #turn: ProcessTurn | undefined
+  #lastHolder: Caller | undefined
 
   constructor(core: Core, limits: HandoverLimits, over: () => void) {
     this.#core = core
@@ -60,6 +61,10 @@ export class Handover implements AcquisitionListener, Succession {
 
   get renews(): boolean {
     return this.#heirs.first?.caller.renews === true
+  }
+
+  get releasing(): Promise<unknown> | undefined {
+    return this.#lastHolder?.releasing
   }
 
   hasReturned({ identity }: Place): boolean {
@@ -157,6 +162,7 @@ export class Handover implements AcquisitionListener, Succession {
     const first = this.#heirs.first as Heir
     this.#heirs.delete(first)
     const { place, fence, until } = turn
+    this.#lastHolder = first.caller
     first.granted({ place, fence, until, blockedMs, succession: this })
   }
 

@@ -169,7 +169,7 @@ export class Renewal {
 
   /** Renews valid leases ahead of their schedule and waits briefly for the reply. */
   renewNow(leases: readonly Tended[], now: number): Promise<void> {
-    const schedules = leases.flatMap(({ schedule }) => schedule ?? [])
+    const schedules = leases.map(({ schedule }) => schedule).filter((each) => each !== undefined)
     return waitAtMost(this.#clock, this.#dispatch(schedules, now), RENEWAL_WAIT_MS)
   }
 

@@ -1,6 +1,7 @@
 import type { Core } from './core.ts'
 import { closedError, LeaseLostError, thrownHere } from './errors.ts'
 import type { Lease } from './lease.ts'
+import { WRAPPED_TICKS } from './start.ts'
 
 /** What `run` needs of a lease. */
 interface Finishing {
@@ -52,6 +53,7 @@ export async function runInside<T>(
   let result: T
   try {
     lease.assertHeld()
+    core.gate.linger(WRAPPED_TICKS)
     const returned = work(lease)
     result = isThenable(returned) ? await returned : returned
   } catch (error) {

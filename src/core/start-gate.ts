@@ -27,6 +27,7 @@ export class StartGate {
   readonly #queue = new Chain<QueuedStart>()
   #isOccupied = false
   #ticksLeft = 0
+  #mayLinger = false
   #blockedAtYield: number
 
   constructor(clock: Clock, renewal: Renewal) {
@@ -74,7 +75,15 @@ export class StartGate {
    */
   leave(ticks: number): void {
     this.#ticksLeft = this.expected > 1 || this.#queue.size > 0 ? ticks : 0
+    this.#mayLinger = true
     this.#tick()
+  }
+
+  /** Delays an admission that is counting down, for work whose result takes longer to surface. */
+  linger(ticks: number): void {
+    if (this.#mayLinger) this.#ticksLeft = ticks
+    // Once only, or a loop of reentrant calls would keep every other call out.
+    this.#mayLinger = false
   }
 
   readonly #tick = (): void => {

@@ -93,6 +93,13 @@ describe('a batch of blocking callbacks', () => {
     expect(await world.finish(held)).toBe(true)
   })
 
+  it('does not fail finished reentrant work because the next callback blocks', async () => {
+    const { world, holdfast, loop, mutex } = setup()
+    const call = mutex.run(() => mutex.run(() => 1, { reentrant: true }))
+    watch(holdfast.mutex('slow').run(() => loop.block(12_000)))
+    expect(await world.finish(call)).toBe(1)
+  })
+
   it('fails only the callback that outlasts its lease', async () => {
     const { world, holdfast, loop } = setup()
     const calls = [0, 12_000, 0].map((ms, at) =>
@@ -216,6 +223,20 @@ describe('a grant that is not used in time', () => {
     expect(await world.finish(other.inspect('m'))).toBeNull()
   })
 
+  it('is not claimed again if a listener cancels the call as the grant arrives', async () => {
+    const { world, holdfast, loop, wire, mutex, other, failure } = setup()
+    const controller = new AbortController()
+    holdfast.on('resumed', () => controller.abort('cancelled'))
+    wire.cut.answers = true
+    const call = mutex.acquire({ minHoldMs: DAY_MS, signal: controller.signal })
+    loop.block(11_000)
+    await world.clock.advance(10)
+    wire.cut.answers = false
+    expect(await failure(call)).toBe('cancelled')
+    expect(await world.finish(other.inspect('m'))).toBeNull()
+    expect(holdfast.core.renewal.tended).toEqual([])
+  })
+
   it('does not spin if replies are slower than the TTL', async () => {
     const { world, mutex, other, failure } = setup()
     world.network.weather = { delayMs: [200, 200] }
@@ -245,6 +266,40 @@ describe('a block during a call', () => {
     const call = mutex.acquire({ timeoutMs: 500 })
     loop.block(2000)
     expect(await failure(call)).toMatchObject({ blockedMs: expect.closeTo(1975, -2) })
+  })
+
+  it.each([false, true])('blames the engine only if it failed (down: %s)', async (isDown) => {
+    const { world, loop, wire, mutex, failure } = setup()
+    if (isDown) world.servers[0]!.stop()
+    else world.network.weather = { delayMs: [400, 400] }
+    const call = mutex.acquire({ timeoutMs: 500 })
+    await world.clock.advance(5)
+    wire.cut.requests = true
+    loop.block(600)
+    const code = isDown ? 'HOLDFAST_ENGINE_FAILED' : 'HOLDFAST_ACQUIRE_TIMEOUT'
+    expect(await failure(call)).toMatchObject({ code })
+  })
+
+  it('reports expiry, not a takeover, if it delays a renewal', async () => {
+    const { world, loop, wire, mutex, failure } = setup()
+    const lease = await world.finish(mutex.acquire())
+    // An embedded engine replies before any timer can fire.
+    wire.renew = async () => {
+      loop.block(11_000)
+      return [{ state: 'absent' }]
+    }
+    expect(await failure(lease.renew())).toMatchObject({ reason: 'expired' })
+  })
+
+  it('starts work even if overdue renewals get no reply', async () => {
+    const { world, holdfast, loop, wire, mutex } = setup()
+    await world.finish(holdfast.mutex('other').acquire({ ttlMs: 600 }))
+    wire.renew = () => new Promise(() => undefined)
+    const call = mutex.run(() => 1)
+    loop.block(250)
+    await world.clock.advance(260)
+    loop.block(250)
+    expect(await world.finish(call, 1000)).toBe(1)
   })
 
   it('does not fail work whose release it delays', async () => {
@@ -364,3 +419,31 @@ describe('renew({ ttlMs })', () => {
     await expect(lease.renew({ ttlMs: 2 ** 31 - 1 })).rejects.toThrow(/lockDelayMs/)
   })
 })
+
+it('rejects rather than throws for an invalid timeout', async () => {
+  await expect(setup().mutex.acquire({ timeoutMs: '1' as never })).rejects.toThrow(TypeError)
+})
+
+it.each([false, true])(
+  'cleans up a late claim after the release (handover: %s)',
+  async (handover) => {
+    const { world, holdfast, loop, wire, other } = setup()
+    const first = await world.finish(other.mutex('m').acquire())
+    const call = holdfast.mutex('m', { handover }).run(() => 1)
+    await world.clock.advance(10)
+    const [acquire, release] = [wire.acquire.bind(wire), wire.release.bind(wire)]
+    // The queue entry expires during the block. The grant then overtakes the reply to the new claim.
+    vi.spyOn(wire, 'acquire').mockImplementationOnce(async (claim) => {
+      const standing = await acquire(claim)
+      await first.release()
+      await sleep(loop, 50)
+      return standing
+    })
+    vi.spyOn(wire, 'release').mockImplementationOnce(async (place) => {
+      await sleep(loop, 100)
+      return await release(place)
+    })
+    loop.block(11_000)
+    expect(await world.finish(call)).toBe(1)
+  },
+)

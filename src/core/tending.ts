@@ -126,6 +126,10 @@ export class LeaseTending implements Tended {
     return this.#loss !== undefined && this.#loss.reason !== 'expired'
   }
 
+  get releasing(): Promise<unknown> | undefined {
+    return this.#releasing
+  }
+
   get remainingMs(): number {
     const now = this.#core.clock.now()
     this.#noticeDeadline(now)

@@ -5,6 +5,7 @@ import {
   clearTimeout,
   monotonicMs,
   nextTick,
+  queueMicrotask,
   setImmediate,
   setTimeout,
 } from '../../system/timers.ts'
@@ -51,6 +52,7 @@ export class Database {
   readonly #file: DatabaseFile
   #queue: Job[] = []
   #scheduled = false
+  #wasBatch = false
   #inARow = 0
   #tries = 0
   #retry: NodeJS.Timeout | undefined
@@ -187,8 +189,9 @@ export class Database {
     this.#scheduled = true
     this.#inARow += 1
     if (this.#inARow < TURNS) {
-      // Not a microtask: the callers of one transaction resume several microtasks apart.
-      nextTick(() => this.#flush())
+      // The callers of one transaction resume several microtasks apart, and nextTick collects them.
+      const defer = this.#wasBatch ? nextTick : queueMicrotask
+      defer(() => this.#flush())
     } else {
       this.#inARow = 0
       setImmediate(() => this.#flush())
@@ -198,6 +201,7 @@ export class Database {
   #flush(): void {
     this.#scheduled = false
     if (this.#closed || this.#losing || this.#queue.length === 0) return
+    this.#wasBatch = this.#queue.length > 1
     if (this.#queue.length === 1 && this.#hurry(this.#queue[0] as Job)) return
     const batch = this.#queue.slice(0, this.#apart > 0 ? 1 : BATCH)
     let stage: 'begin' | 'work' | 'commit' = 'begin'

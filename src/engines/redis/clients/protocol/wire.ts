@@ -102,6 +102,7 @@ class Wire implements Connection {
   #login: Login | undefined
   #credentials: Credentials | undefined
   #isGreeted = false
+  #isFlushDue = false
   /** Whether the server has said anything. */
   #isHeard = false
   /** What it refused in the greeting without harm, unless it then closes the connection. */
@@ -324,13 +325,19 @@ class Wire implements Connection {
       return
     }
     // Not a microtask: the callers of one batch of replies resume several microtasks apart.
-    if (this.#collected === 0) nextTick(this.#flush)
+    if (!this.#isFlushDue) nextTick(this.#flushRest)
+    this.#isFlushDue = true
     this.#unwritten += frame
     this.#collected += 1
     if (this.#collected === WRITTEN_TOGETHER) this.#flush()
   }
 
-  readonly #flush = (): void => {
+  readonly #flushRest = (): void => {
+    this.#isFlushDue = false
+    this.#flush()
+  }
+
+  #flush(): void {
     if (this.#collected === 0) return
     this.#socket?.write(this.#unwritten, 'latin1')
     this.#unwritten = ''
