@@ -2,6 +2,7 @@
 
 import { connect, createHoldfast } from 'holdfast'
 import { quorum } from 'holdfast/quorum'
+import { type Timing, withTimeWindows } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { openRedis } from '../../src/engines/redis/index.ts'
 import { loadScripts, timesRun } from '../support/holdfasts.ts'
@@ -49,29 +50,39 @@ describe('what a quorum sends', () => {
     // Whatever connections need at first.
     const warm = await holdfast.mutex('warm').acquire()
     // A call returns with the majority; the slowest node must not be counted late.
-    const copies = async (): Promise<number> => {
-      const found = await Promise.all(servers.map((each) => each.call('exists', 'holdfast:warm')))
+    const copies = async (name: string): Promise<number> => {
+      const found = await Promise.all(
+        servers.map((each) => each.call('exists', `holdfast:${name}`)),
+      )
       return found.filter(Boolean).length
     }
-    await until(async () => (await copies()) === 3, { what: 'every node to grant' })
+    await until(async () => (await copies('warm')) === 3, { what: 'every node to grant' })
     await warm.release()
-    await until(async () => (await copies()) === 0, { what: 'every node to release' })
-    const before = await Promise.all(servers.map((server) => timesRun(server, 'evalsha')))
+    await until(async () => (await copies('warm')) === 0, { what: 'every node to release' })
+    const counts = () => Promise.all(servers.map((server) => timesRun(server, 'evalsha')))
     const fences: number[] = []
-    for (let round = 0; round < 40; round++) {
-      const name = round % 2 === 0 ? 'same' : `new ${round}`
+    // Only the time spent in acquire() counts towards a window.
+    let acquiringMs = 0
+    const turn = async (name: string, { openWindow }: Timing): Promise<void> => {
+      const before = await counts()
+      // The proposed fencing token is 20 ms ahead; a slower request needs a second round.
+      const beforeProposal = openWindow(20)
+      const startedAt = performance.now()
       const lease = await holdfast.mutex(name).acquire()
+      acquiringMs += performance.now() - startedAt
       if (name === 'same') fences.push(lease.fence)
+      await until(async () => (await copies(name)) === 3, { what: 'every node to grant' })
       await lease.release()
+      await until(async () => (await copies(name)) === 0, { what: 'every node to release' })
+      const sent = (await counts()).map((count, index) => count - (before[index] ?? 0))
+      await beforeProposal(() => expect(sent).toEqual([2, 2, 2]))
     }
-    // The slowest node may still be at the last of them.
-    await until(
-      async () => {
-        const after = await Promise.all(servers.map((server) => timesRun(server, 'evalsha')))
-        return after.every((count, index) => count - (before[index] ?? 0) === 80)
-      },
-      { what: 'two commands for each turn on each node' },
-    )
+    for (let round = 0; round < 40; round++) {
+      await withTimeWindows(
+        (timing) => turn(round % 2 === 0 ? 'same' : `new ${round}.${timing.scale}`, timing),
+        { now: () => acquiringMs },
+      )
+    }
     expect(fences).toEqual([...fences].sort((a, b) => a - b))
   })
 

@@ -32,7 +32,7 @@ describeTwoServers('behind Sentinels', (name) => {
 
   describe.each(ways)('through %s', (way) => {
     it('a lease that a replica has outlives its primary, and so does the line', async () => {
-      // After a split vote the Sentinels wait twenty seconds; the lease and the wait must outlast that.
+      // After a split vote the Sentinels wait 20 s; the lease and the wait must outlast that.
       const options = {
         replicas: { min: 1, timeoutMs: 900 },
         ttlMs: 4 * TTL_MS,
