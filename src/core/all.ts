@@ -17,7 +17,8 @@ import {
 } from './options.ts'
 import { runWith } from './run.ts'
 import { Semaphore } from './semaphore.ts'
-import { acquireAndStart, WRAPPED_TICKS } from './start.ts'
+import { acquireAndStart } from './start.ts'
+import { WRAPPED_TICKS } from './start-gate.ts'
 
 /** One of several locks: a lock, a semaphore with permits, or several locks again. */
 export type AllMember =

@@ -57,7 +57,7 @@ export class Core {
   readonly gate: StartGate
   readonly reentry: Reentry
   readonly traces: Traces
-  readonly #warn: Warn
+  readonly warn: Warn
   /** For those who wait for news of the engine. */
   readonly controllers: Controllers = new Controllers()
   /** Where callers of this process pass a mutex among themselves, by what they ask for. */
@@ -85,7 +85,7 @@ export class Core {
     this.requestTimeoutMs = parts.requestTimeoutMs
     this.closeTimeoutMs = parts.closeTimeoutMs
     this.traces = parts.traces
-    this.#warn = parts.warn
+    this.warn = parts.warn
     this.reentry = new Reentry(parts.context)
     this.renewal = new Renewal(parts.engine, parts.clock, parts.traces.renew, this.reentry)
     this.gate = new StartGate(parts.clock, this.renewal)
@@ -122,7 +122,7 @@ export class Core {
 
   /** Tells of options that the call does not know. */
   read(options: unknown, names: OptionNames): void {
-    if (options !== undefined) tellUnknown(options, names, this.#warn)
+    if (options !== undefined) tellUnknown(options, names, this.warn)
   }
 
   /** Throws unless the engine serves this kind of lock. */

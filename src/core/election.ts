@@ -19,7 +19,8 @@ import {
   waitSignal,
   waitsThrough,
 } from './options.ts'
-import { acquireAndStart, WRAPPED_TICKS } from './start.ts'
+import { acquireAndStart } from './start.ts'
+import { WRAPPED_TICKS } from './start-gate.ts'
 
 const SHAPE: Shape = { kind: 'election', capacity: 1 }
 

@@ -19,7 +19,8 @@ import {
   waitsThrough,
 } from './options.ts'
 import { runInside, runWith } from './run.ts'
-import { acquireAndStart, DIRECT_TICKS } from './start.ts'
+import { acquireAndStart } from './start.ts'
+import { DIRECT_TICKS } from './start-gate.ts'
 
 /** A lock that is to be taken, and how. */
 export interface WantedLock {

@@ -3,6 +3,7 @@ import { MemoryStore, memory } from 'holdfast/memory'
 import { connectQuorum, quorum } from 'holdfast/quorum'
 import { openRedis } from 'holdfast/redis'
 import { sqlite } from 'holdfast/sqlite'
+import { webLocks } from 'holdfast/web-locks'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { Finding } from './finding.ts'
 import { OF, type OptionNames, tellUnknown } from './option-names.ts'
@@ -31,11 +32,17 @@ it.each<[string, OptionNames, string]>([
   ['colour', OF.close, 'Known are finishMs.'],
 ])('tells %s', (name, names, advice) => {
   const told: Finding[] = []
-  // Told once in a process, whatever the call: each name is used in one test.
+  // Reported once per process and kind of call.
   tellUnknown({ [name]: 1 }, names, (finding) => told.push(finding))
-  tellUnknown({ [name]: 1 }, OF.acquire, (finding) => told.push(finding))
+  tellUnknown({ [name]: 1 }, names, (finding) => told.push(finding))
   expect(told).toMatchObject([{ code: 'unknown-option', advice }])
-  expect(told[0]?.seen).toBe(`The option "${name}" is none of ${names.of}.`)
+  expect(told[0]?.seen).toBe(`Unknown option "${name}" for ${names.of}.`)
+})
+
+it('warns again if another call gets the same unknown option', () => {
+  const warn = vi.fn()
+  for (const names of [OF.tryAcquire, OF.close]) tellUnknown({ shade: 1 }, names, warn)
+  expect(warn).toHaveBeenCalledTimes(2)
 })
 
 it('tells of every call that takes options, and goes on', async () => {
@@ -77,6 +84,7 @@ it('tells of every call that takes options, and goes on', async () => {
   await (await connectQuorum([memory(), memory(), memory()], more())).close()
   // It connects only at the first command.
   await (await openRedis('unix:///nonexistent/holdfast.sock', more())).close()
+  await webLocks(holdfast).request('w', more(), () => 1)
   await holdfast.close(more())
   const names = warned.map((text) => /"(extra\d+)"/.exec(text)?.[1])
   expect(names).toEqual(Array.from({ length: number }, (_, at) => `extra${at + 1}`))

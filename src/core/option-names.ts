@@ -144,13 +144,13 @@ const MOST_WARNED = 100
 const warned = new Set<string>()
 
 /**
- * Tells of each option that the call does not know, once in a process: what is misspelt would have
- * no effect, and nobody would notice. The call goes on, since programs pass objects of their own.
+ * Warns of each unknown option, once per process and kind of call, so that a misspelt option does
+ * not go unnoticed. The call goes on, since programs pass objects of their own.
  */
 export function tellUnknown(options: unknown, names: OptionNames, warn: Warn): void {
   // Every take of a lock with options comes by here: nothing is made while all of them are known.
   for (const name in options as object) {
-    if (!names.all.has(name) && !warned.has(name)) tell(name, options as object, names, warn)
+    if (!names.all.has(name)) tell(name, options as object, names, warn)
   }
 }
 
@@ -169,11 +169,13 @@ function tell(name: string, options: object, names: OptionNames, warn: Warn): vo
   if (!isPlain(options)) return
   // Names that a program makes up as it goes are no misspelt options.
   if (warned.size >= MOST_WARNED) return
-  warned.add(name)
+  const seen = `Unknown option ${JSON.stringify(name)} for ${names.of}.`
+  if (warned.has(seen)) return
+  warned.add(seen)
   warn({
     code: 'unknown-option',
     severity: 'warning',
-    seen: `The option ${JSON.stringify(name)} is none of ${names.of}.`,
+    seen,
     endangers: 'It has no effect.',
     advice: adviceFor(name, names),
   })

@@ -91,6 +91,8 @@ export class Renewal {
   #lateAt = Number.POSITIVE_INFINITY
   /** Pending while renewals that were sent late have no reply. */
   #catchingUp: Promise<void> | undefined
+  /** Resolves when every extension requested so far has settled. */
+  #extensions: Promise<void> = Promise.resolve()
   readonly #reentry: Reentry
 
   constructor(engine: Engine, clock: Clock, tracing: Trace<RenewTrace>, reentry: Reentry) {
@@ -171,6 +173,16 @@ export class Renewal {
   renewNow(leases: readonly Tended[], now: number): Promise<void> {
     const schedules = leases.map(({ schedule }) => schedule).filter((each) => each !== undefined)
     return waitAtMost(this.#clock, this.#dispatch(schedules, now), RENEWAL_WAIT_MS)
+  }
+
+  /**
+   * Awaits an extension and, briefly, the others in flight: if its caller blocked now, their leases
+   * would expire with the replies unread.
+   */
+  async withOtherExtensions(extension: Promise<void>): Promise<void> {
+    this.#extensions = Promise.allSettled([this.#extensions, extension]).then(() => undefined)
+    await extension
+    await waitAtMost(this.#clock, this.#extensions, RENEWAL_WAIT_MS)
   }
 
   /** Renews them in one engine call, and says where each stands. Rejects as the engine does. */

@@ -1,7 +1,7 @@
 import type { Core } from './core.ts'
 import { closedError, LeaseLostError, thrownHere } from './errors.ts'
 import type { Lease } from './lease.ts'
-import { WRAPPED_TICKS } from './start.ts'
+import { WRAPPED_TICKS } from './start-gate.ts'
 
 /** What `run` needs of a lease. */
 interface Finishing {

@@ -7,6 +7,12 @@ import { blockedTotal } from './timeout.ts'
 /** After this much blocking, the event loop gets a turn before more work starts. */
 const YIELD_AFTER_MS = 100
 
+/** Microtasks until a caller resumes, if it awaits the call directly. */
+export const DIRECT_TICKS = 2
+
+/** The same for a call that reaches its caller through several async functions. */
+export const WRAPPED_TICKS = 8
+
 const RESOLVED: Promise<void> = Promise.resolve()
 
 interface QueuedStart extends Chained<QueuedStart> {

@@ -412,9 +412,52 @@ describe('renew({ ttlMs })', () => {
     expect(await world.finish(mutex.run((lease: Lease) => lease.remainingMs))).toBeLessThan(10_000)
   })
 
+  it.each([
+    [120_000, 500],
+    [15_000, 1000],
+    [30_000, 20_000],
+  ])('gives each of 30 callbacks %i ms before it blocks for %i', async (ttlMs, blockMs) => {
+    const { world, holdfast, loop, wire } = setup()
+    const renew = wire.renew.bind(wire)
+    let calls = 0
+    // As behind a connection pool, the replies arrive in groups.
+    vi.spyOn(wire, 'renew').mockImplementation(async (places) => {
+      await sleep(loop, calls++ % 30 < 20 ? 0 : 20)
+      return await renew(places)
+    })
+    const runs = Array.from({ length: 30 }, (_, at) =>
+      holdfast.mutex(`order ${at}`).run(async (lease) => {
+        await lease.renew({ ttlMs })
+        const { remainingMs } = lease
+        loop.block(blockMs)
+        return remainingMs
+      }),
+    )
+    const remaining = await world.finish(Promise.all(runs), 1_000_000)
+    expect(Math.min(...remaining)).toBeGreaterThan(0.95 * ttlMs)
+  })
+
+  it.each([true, false])('ends on the server by maxHoldMs (renew: %s)', async (renew) => {
+    const { world, mutex, loop, other } = setup()
+    const lease = await world.finish(mutex.acquire({ maxHoldMs: 20_000, renew }))
+    await world.finish(lease.renew({ ttlMs: DAY_MS }))
+    loop.block(60_000)
+    await world.finish(other.mutex('m').acquire({ timeoutMs: 21_000 }))
+    expect(lease.signal.reason).toMatchObject({ reason: 'overdue' })
+  })
+
+  it('renews and warns if it gets a number, and ignores the argument of a callback', async () => {
+    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+    const lease = await rig().process().holdfast.mutex('m').acquire()
+    for (const argument of [30_000, null, 'SIGHUP']) await lease.renew(argument as never)
+    expect(warning.mock.calls.map(([text]) => text)).toEqual([
+      expect.stringContaining('renew({ ttlMs })'),
+    ])
+    warning.mockRestore()
+  })
+
   it('validates its argument', async () => {
     const lease = await rig().process().holdfast.mutex('m').acquire({ lockDelayMs: 10 })
-    await expect(lease.renew(30_000 as never)).rejects.toThrow(TypeError)
     await expect(lease.renew({ ttlMs: 1 })).rejects.toThrow(RangeError)
     await expect(lease.renew({ ttlMs: 2 ** 31 - 1 })).rejects.toThrow(/lockDelayMs/)
   })
@@ -432,7 +475,7 @@ it.each([false, true])(
     const call = holdfast.mutex('m', { handover }).run(() => 1)
     await world.clock.advance(10)
     const [acquire, release] = [wire.acquire.bind(wire), wire.release.bind(wire)]
-    // The queue entry expires during the block. The grant then overtakes the reply to the new claim.
+    // The queue entry expires during the block. The grant overtakes the reply to the new claim.
     vi.spyOn(wire, 'acquire').mockImplementationOnce(async (claim) => {
       const standing = await acquire(claim)
       await first.release()

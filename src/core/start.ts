@@ -3,14 +3,9 @@ import { AllLease } from './all-lease.ts'
 import type { Core } from './core.ts'
 import { AcquireTimeoutError, EngineError, LeaseLostError, thrownHere } from './errors.ts'
 import { Lease } from './lease.ts'
+import { DIRECT_TICKS } from './start-gate.ts'
 import type { LeaseTending } from './tending.ts'
 import { blockedTotal, waitAtMost } from './timeout.ts'
-
-/** Microtasks until a caller resumes, if it awaits the call directly. */
-export const DIRECT_TICKS = 2
-
-/** The same for a call that reaches its caller through several async functions. */
-export const WRAPPED_TICKS = 8
 
 interface StartLimits {
   /** `Infinity` waits forever, 0 does not wait. */

@@ -7,13 +7,15 @@ import {
   LeaseLostError,
   type LossReason,
 } from './errors.ts'
+import type { Finding } from './finding.ts'
 import type { Grant, Succession } from './grant.ts'
 import type { Lease, LeaseState } from './lease.ts'
 import { liveController } from './live-signal.ts'
 import { OF } from './option-names.ts'
-import { checkObject, DEFAULT_LEASE, leaseSettings, type RenewOptions } from './options.ts'
+import { DEFAULT_LEASE, leaseSettings, type RenewOptions } from './options.ts'
 import type { Schedule, Tended } from './renewal.ts'
 import { backoffMs } from './retry.ts'
+import { WRAPPED_TICKS } from './start-gate.ts'
 import { blameFor, blockedTotal } from './timeout.ts'
 import type { AcquireTrace, HoldTrace } from './traces.ts'
 
@@ -26,6 +28,14 @@ const RENEW_BELOW = 2 / 3
 
 /** Share of the ttl by which a renewal may travel early, with others. */
 const SLACK = 1 / 6
+
+const BARE_DURATION: Finding = {
+  code: 'unknown-option',
+  severity: 'warning',
+  seen: 'lease.renew() was called with a number.',
+  endangers: 'The number has no effect.',
+  advice: 'To extend the lease, call renew({ ttlMs }).',
+}
 
 /** How long a lease is kept. */
 export interface Keeping {
@@ -60,6 +70,8 @@ export class LeaseTending implements Tended {
   #until: number
   /** The end of the longest extension requested with `renew({ ttlMs })`. */
   #extendedUntil: number | undefined
+  /** An extension whose caller has not resumed yet. Each renewal restarts it. */
+  #awaitedExtensionMs: number | undefined
   /** The clock's total of blocked time when the lease last had most of its TTL. */
   #blockedBefore: number
   /** When the last renewal left that the clock called for. */
@@ -180,6 +192,7 @@ export class LeaseTending implements Tended {
    */
   sent(now: number): void {
     this.#sentAt = now
+    if (this.#awaitedExtensionMs !== undefined) this.#planExtension(this.#awaitedExtensionMs, now)
     this.#scheduleNext(now)
   }
 
@@ -219,29 +232,59 @@ export class LeaseTending implements Tended {
     await released
   }
 
-  async renew(options: RenewOptions = {}): Promise<void> {
+  async renew(options?: RenewOptions): Promise<void> {
     const { name, lockDelayMs } = this.#place
     const core = this.#core
-    checkObject('options', options)
+    // Not an error: `renew` has always accepted any argument, and may be passed as a callback.
+    if (typeof options === 'number') core.warn(BARE_DURATION)
     core.read(options, OF.renew)
-    const { ttlMs } = options
+    const ttlMs = options?.ttlMs
     if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
     core.assertOpen(name)
     this.assertHeld(0)
-    // The next caller did not ask for this holder's extension.
-    if (ttlMs !== undefined) this.preventHandover()
+    await (ttlMs === undefined ? this.#renewOnce() : this.#extend(ttlMs))
+    this.assertHeld(0)
+  }
+
+  async #renewOnce(ttlMs?: number): Promise<void> {
+    const core = this.#core
     let sentAt = 0
     const [standing] = await core.reach(async () => {
       sentAt = core.clock.now()
-      if (ttlMs !== undefined) {
-        this.#extendedUntil = Math.max(this.#extendedUntil ?? sentAt, sentAt + ttlMs)
-      }
+      if (ttlMs !== undefined) this.#planExtension(ttlMs, sentAt)
       const standings = await core.renewal.ask([this])
       if (standings[0]?.state === 'unknown') throw standings[0].error
       return standings
     }, this.#until)
     if (standing !== undefined) this.stands(standing, sentAt)
-    this.assertHeld(0)
+  }
+
+  /** Blocking work follows an extension, so its caller resumes through the gate, like new work. */
+  async #extend(ttlMs: number): Promise<void> {
+    const { clock, gate, renewal } = this.#core
+    // The next caller did not ask for this holder's extension.
+    this.preventHandover()
+    const blockedBefore = blockedTotal(clock)
+    const extending = this.#renewOnce(ttlMs)
+    this.#awaitedExtensionMs = ttlMs
+    try {
+      await renewal.withOtherExtensions(extending)
+      await gate.enter(undefined)
+      await gate.catchUp()
+      // Other callbacks have used up part of the extension.
+      if (blockedTotal(clock) - blockedBefore > ttlMs * DRIFT) {
+        await renewal.renewNow([this], clock.now())
+      }
+      gate.leave(WRAPPED_TICKS)
+    } finally {
+      this.#awaitedExtensionMs = undefined
+    }
+  }
+
+  #planExtension(ttlMs: number, now: number): void {
+    // Just past `maxHoldMs`: a holder that hangs must not keep the lock for the whole extension.
+    const limitMs = (this.#overdueAt - now) * (1 + 2 * DRIFT) + 2 * ROUNDING_MS
+    this.#extendedUntil = Math.max(this.#extendedUntil ?? now, now + Math.min(ttlMs, limitMs))
   }
 
   lapse(): void {

@@ -56,6 +56,15 @@ export function startOf(pid: number): string {
   return entryOf(pid)?.start ?? ''
 }
 
+/** Whether a process is running. On Linux, one that was killed but not yet reaped is not. */
+export function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0) && entryOf(pid)?.ended !== true
+  } catch {
+    return false
+  }
+}
+
 /** The holders around a process, outermost first. Linux only; none where it cannot be read. */
 function marksOf(pid: number): string[] {
   if (process.platform !== 'linux') return []

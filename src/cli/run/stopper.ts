@@ -1,5 +1,5 @@
 import { machineMs } from '../../system/monotonic.ts'
-import { Family, type Root } from './processes.ts'
+import { Family, isAlive, type Root } from './processes.ts'
 import { stopAll } from './stop.ts'
 import { Voice } from './voice.ts'
 
@@ -15,14 +15,6 @@ const name = JSON.stringify(lock)
 const root: Root = { pid: Number(pid), start, leads: leads === '1', holder }
 /** Holdfast sent SIGTERM already. */
 const signalled = begun === '1'
-
-function isAlive(process_: number): boolean {
-  try {
-    return process.kill(process_, 0)
-  } catch {
-    return false
-  }
-}
 
 /** The grace began when this process did, or before: its start-up must not come on top. */
 function graceLeftMs(): number {

@@ -8,7 +8,8 @@ import { AcquireTimeoutError } from '../../core/errors.ts'
 import { Lease } from '../../core/lease.ts'
 import type { WantedLock } from '../../core/lock.ts'
 import { checkName, leaseSettings, show } from '../../core/options.ts'
-import { acquireAndStart, WRAPPED_TICKS } from '../../core/start.ts'
+import { acquireAndStart } from '../../core/start.ts'
+import { WRAPPED_TICKS } from '../../core/start-gate.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 

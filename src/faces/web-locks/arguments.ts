@@ -1,5 +1,14 @@
+import { optionNames, tellUnknown } from '../../core/option-names.ts'
 import { show } from '../../core/options.ts'
-import type { LockGrantedCallback, LockMode } from './types.ts'
+import { warn } from '../../system/warnings.ts'
+import type { LockGrantedCallback, LockMode, LockOptions } from './types.ts'
+
+const NAMES = optionNames<LockOptions>('request of Web Locks', {
+  ifAvailable: true,
+  mode: true,
+  signal: true,
+  steal: true,
+})
 
 /** The arguments of `request`, converted the way Web IDL says. */
 export interface LockRequest {
@@ -37,6 +46,7 @@ function readOptions(options: unknown): Omit<LockRequest, 'name' | 'callback'> {
     }
   }
   const from = (options ?? {}) as Record<string, unknown>
+  tellUnknown(from, NAMES, warn)
   const ifAvailable = Boolean(from['ifAvailable'])
   const mode = readMode(from['mode'])
   const signal = readSignal(from['signal'])
