@@ -432,7 +432,7 @@ it.each([false, true])(
     const call = holdfast.mutex('m', { handover }).run(() => 1)
     await world.clock.advance(10)
     const [acquire, release] = [wire.acquire.bind(wire), wire.release.bind(wire)]
-    // The queue entry expires during the block. The grant then overtakes the reply to the new claim.
+    // The queue entry expires in the block. The grant overtakes the reply to the new claim.
     vi.spyOn(wire, 'acquire').mockImplementationOnce(async (claim) => {
       const standing = await acquire(claim)
       await first.release()

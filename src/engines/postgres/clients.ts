@@ -1,9 +1,10 @@
 import type { EventEmitter } from 'node:events'
 import type { Timer } from '../../core/clock.ts'
 import { show } from '../../core/options.ts'
-import { responsiveNow, startTimeout } from '../../core/timeout.ts'
+import { responsiveNow } from '../../core/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
+import { statementTimeout } from './statement-timeout.ts'
 
 /** Runs one statement, whose parameters and answers are texts, and resolves to its rows. */
 export type Query = (text: string, values: readonly string[]) => Promise<readonly PostgresRow[]>
@@ -227,7 +228,8 @@ function ask(pool: LendingPool, text: string, timeoutMs: number, sendBy?: number
     // somebody else does would end the program.
     pool.connect((error, connection) => {
       if (connection === undefined) return reject(error as Error)
-      if (sendBy !== undefined && responsiveNow(systemClock) > sendBy) {
+      const now = responsiveNow(systemClock)
+      if (sendBy !== undefined && now > sendBy) {
         connection.release()
         return reject(new Error('timed out waiting for a connection'))
       }
@@ -242,7 +244,7 @@ function ask(pool: LendingPool, text: string, timeoutMs: number, sendBy?: number
           failed(reason)
           rejectAnswer(reason as Error)
         }
-        timer = startTimeout(systemClock, () => fail(new Error('Query read timeout')), timeoutMs)
+        timer = statementTimeout(() => fail(new Error('Query read timeout')), timeoutMs, now)
         connection.query({ text }).then((result) => {
           timer.cancel()
           resolveAnswer(result)

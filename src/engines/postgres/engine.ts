@@ -35,6 +35,7 @@ import type { Invoke } from './invocation.ts'
 import { Outbox } from './outbox.ts'
 import { PoolDelay } from './pool-delay.ts'
 import { PROTOCOL, SEPARATOR } from './schema.ts'
+import { statementTimeout } from './statement-timeout.ts'
 import { decode, encode, joined, micros } from './text.ts'
 
 /** How the engine is set up, every gap filled. */
@@ -574,7 +575,7 @@ export class PostgresEngine implements Engine {
           'all connections of the client are in use'
         failed(passing(task, 'unknown', problem))
       }
-      let timer = startTimeout(systemClock, timedOut, timeoutMs + delayMs, true)
+      let timer = statementTimeout(timedOut, timeoutMs + delayMs, sentAt)
       this.#unanswered.add(failed)
       traffic.commands += 1
       send().then((reply) => {

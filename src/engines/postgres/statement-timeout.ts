@@ -1,0 +1,39 @@
+import type { Timer } from '../../core/clock.ts'
+import { MAX_MS } from '../../core/options.ts'
+import { responsiveNow, startTimeout } from '../../core/timeout.ts'
+import { systemClock } from '../../system/clock.ts'
+import { clearTimeout, setTimeout } from '../../system/timers.ts'
+
+/** How far one monitoring timer reaches beyond the statement that started it. */
+const SPARE_MS = 100
+
+let monitor: Timer | undefined
+let monitoredUntil = Number.NEGATIVE_INFINITY
+
+/**
+ * `startTimeout` at the cost of one native timer, since nearly every statement cancels its timeout.
+ * `startedAt` is a time of `responsiveNow`.
+ */
+export function statementTimeout(action: () => void, ms: number, startedAt: number): Timer {
+  const endsAt = startedAt + ms
+  if (endsAt > monitoredUntil) {
+    // The clock measures blocked time only while one of its own timers is pending.
+    const replaced = monitor
+    monitor = startTimeout(systemClock, () => undefined, ms + SPARE_MS)
+    monitoredUntil = endsAt + SPARE_MS
+    replaced?.cancel()
+  }
+  let rest: Timer | undefined
+  const timer = setTimeout(
+    () => {
+      rest = startTimeout(systemClock, action, endsAt - responsiveNow(systemClock), true)
+    },
+    Math.min(ms, MAX_MS),
+  )
+  return {
+    cancel() {
+      clearTimeout(timer)
+      rest?.cancel()
+    },
+  }
+}
