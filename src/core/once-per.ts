@@ -2,7 +2,7 @@ import { AcquireTimeoutError } from './errors.ts'
 import type { Lease } from './lease.ts'
 import { Lock } from './lock.ts'
 import type { Mutex } from './mutex.ts'
-import { OF } from './option-names.ts'
+import { asChecked, OF } from './option-names.ts'
 import {
   checkFunction,
   checkObject,
@@ -49,7 +49,7 @@ export async function oncePer<T>(
   }
   try {
     const minHoldMs = options.minHoldMs ?? Math.floor(periodMs / 2)
-    const value = await mutex.run(work, { ...options, minHoldMs, timeoutMs: 0 })
+    const value = await mutex.run(work, asChecked({ ...options, minHoldMs, timeoutMs: 0 }))
     return { ran: true, value }
   } catch (error) {
     if (!started && error instanceof AcquireTimeoutError) return { ran: false }
