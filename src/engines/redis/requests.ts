@@ -139,10 +139,12 @@ export class Requests {
         server = name
       },
     }
-    // Spread into a literal, the lists would be walked word by word.
+    // Loops are faster here than spread or concat.
     const words = (first: string, own = args): (string | number)[] => {
-      const start: (string | number)[] = [first, keys.length]
-      return start.concat(keys, own)
+      const all: (string | number)[] = [first, keys.length]
+      for (const word of keys) all.push(word)
+      for (const word of own) all.push(word)
+      return all
     }
     const routing = (first: string): PortCommand[2] =>
       argsFor ? { ...options, argsFor: (other) => words(first, argsFor(other)) } : options
