@@ -91,7 +91,7 @@ export class Renewal {
   #lateAt = Number.POSITIVE_INFINITY
   /** Pending while renewals that were sent late have no reply. */
   #catchingUp: Promise<void> | undefined
-  /** Resolves when every extension requested so far has settled. */
+  /** Resolves when the tracked extensions have settled. */
   #extensions: Promise<void> = Promise.resolve()
   readonly #reentry: Reentry
 
@@ -175,14 +175,15 @@ export class Renewal {
     return waitAtMost(this.#clock, this.#dispatch(schedules, now), RENEWAL_WAIT_MS)
   }
 
-  /**
-   * Awaits an extension and, briefly, the others in flight: if its caller blocked now, their leases
-   * would expire with the replies unread.
-   */
-  async withOtherExtensions(extension: Promise<void>): Promise<void> {
+  trackExtension(extension: Promise<void>): void {
     this.#extensions = Promise.allSettled([this.#extensions, extension]).then(() => undefined)
-    await extension
-    await waitAtMost(this.#clock, this.#extensions, RENEWAL_WAIT_MS)
+  }
+
+  /** Waits briefly for extensions in flight, once each, so a dead node delays work only once. */
+  awaitExtensions(): Promise<void> {
+    const pending = this.#extensions
+    this.#extensions = Promise.resolve()
+    return waitAtMost(this.#clock, pending, RENEWAL_WAIT_MS)
   }
 
   /** Renews them in one engine call, and says where each stands. Rejects as the engine does. */

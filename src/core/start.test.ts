@@ -437,6 +437,22 @@ describe('renew({ ttlMs })', () => {
     expect(Math.min(...remaining)).toBeGreaterThan(0.95 * ttlMs)
   })
 
+  it.each([1, 2, 3])(
+    'waits for extensions that start %i ms apart before a long block',
+    async (gapMs) => {
+      const { world, holdfast, loop } = setup()
+      const runs = Array.from({ length: 8 }, async (_, at) => {
+        await sleep(loop, at * gapMs)
+        return await holdfast.mutex(`order ${at}`).run(async (lease) => {
+          await lease.renew({ ttlMs: 600_000 })
+          loop.block(12_000)
+          return lease.held
+        })
+      })
+      expect(await world.finish(Promise.all(runs))).toEqual(runs.map(() => true))
+    },
+  )
+
   it.each([true, false])('ends on the server by maxHoldMs (renew: %s)', async (renew) => {
     const { world, mutex, loop, other } = setup()
     const lease = await world.finish(mutex.acquire({ maxHoldMs: 20_000, renew }))

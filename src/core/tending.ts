@@ -266,11 +266,14 @@ export class LeaseTending implements Tended {
     this.preventHandover()
     const blockedBefore = blockedTotal(clock)
     const extending = this.#renewOnce(ttlMs)
+    renewal.trackExtension(extending)
     this.#awaitedExtensionMs = ttlMs
     try {
-      await renewal.withOtherExtensions(extending)
+      await extending
       await gate.enter(undefined)
       await gate.catchUp()
+      // If this caller blocked now, those leases would expire with their replies unread.
+      await renewal.awaitExtensions()
       // Other callbacks have used up part of the extension.
       if (blockedTotal(clock) - blockedBefore > ttlMs * DRIFT) {
         await renewal.renewNow([this], clock.now())
