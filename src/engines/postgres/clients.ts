@@ -149,7 +149,7 @@ function lastRows(answer: unknown): readonly PostgresRow[] {
 
 /** A connection that a pool of `pg` lends. */
 interface LentConnection {
-  query(config: object): Promise<unknown>
+  query(text: string): Promise<unknown>
   release(error?: unknown): void
   on(event: 'error', listener: (error: unknown) => void): unknown
   off(event: 'error', listener: (error: unknown) => void): unknown
@@ -245,7 +245,8 @@ function ask(pool: LendingPool, text: string, timeoutMs: number, sendBy?: number
           rejectAnswer(reason as Error)
         }
         timer = statementTimeout(() => fail(new Error('Query read timeout')), timeoutMs, now)
-        connection.query({ text }).then((result) => {
+        // As a string: pg copies a config object, which is measurably slower.
+        connection.query(text).then((result) => {
           timer.cancel()
           resolveAnswer(result)
         }, fail)
