@@ -506,3 +506,18 @@ it.each([false, true])(
     expect(await world.finish(call)).toBe(1)
   },
 )
+
+it('ignores a late grant notification for an identity that was replaced', async () => {
+  const { world, loop, wire, mutex, other } = setup()
+  const first = await world.finish(other.mutex('m').acquire())
+  vi.spyOn(wire, 'wait').mockImplementationOnce(async (_, signal) => {
+    await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    return { state: 'held', fence: 1, deadline: loop.now() + 10_000 }
+  })
+  const call = mutex.run(({ fence }) => fence, { minHoldMs: 1000 })
+  await world.clock.advance(10)
+  loop.block(11_000)
+  await world.clock.advance(12_000)
+  await world.finish(first.release())
+  expect(await world.finish(call)).toBeGreaterThan(first.fence)
+})

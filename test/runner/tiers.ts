@@ -25,9 +25,10 @@ const EXTENDED = [
   'test/cli/{compile-cache,completion,container,json,look,make,operator}.test.ts',
   'test/cli/{readers,secrets,signals,terminal,users}.test.ts',
   'test/sqlite/{container,copies,rights}.test.ts',
-  // Exhaustive models
-  'test/model/{pause,quorum-*}.test.ts',
-  'test/simulation/{protocol,mutants}.test.ts',
+  // Models and simulations
+  'test/model/**',
+  'test/simulation/{mutants,protocol,simulation}.test.ts',
+  'test/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
   // Topologies
   'test/topologies/**',
   'test/contract/{redis,postgres}-*',
@@ -36,8 +37,8 @@ const EXTENDED = [
   // Fault injection
   'test/chaos/**',
   'test/cli/{loss,outages}.test.ts',
-  'test/postgres/{crash,full-disk,late}.test.ts',
-  'test/quorum/failures.test.ts',
+  'test/postgres/{busy-pool,crash,full-disk,late}.test.ts',
+  'test/quorum/{busy-process,failures}.test.ts',
   'test/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
   'test/sqlite/{loss,no-room,storm}.test.ts',
   // Documentation and tooling

@@ -1,4 +1,4 @@
-import { type ObtainableName, obtain, type ServerBinary } from '../../scripts/servers.mjs'
+import type { ObtainableName, ServerBinary } from '../../scripts/servers.mjs'
 
 let declared: readonly string[] | undefined
 
@@ -12,5 +12,7 @@ export async function declaredServer(name: ObtainableName): Promise<ServerBinary
   if (declared !== undefined && !declared.includes(name)) {
     throw new Error(`This test starts ${name} without declaring it. Add the tag "${name}".`)
   }
+  // Imported here because every test file loads this module, and most start no server.
+  const { obtain } = await import('../../scripts/servers.mjs')
   return await obtain(name)
 }
