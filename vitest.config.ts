@@ -15,9 +15,9 @@ const alias = [
   { find: /^holdfast\/quorum$/, replacement: source('engines/quorum/index.ts') },
   { find: /^holdfast\/memory$/, replacement: source('engines/memory/index.ts') },
   { find: /^holdfast\/opentelemetry$/, replacement: source('opentelemetry/index.ts') },
-  { find: /^holdfast\/web-locks$/, replacement: source('faces/web-locks/index.ts') },
-  { find: /^holdfast\/redlock$/, replacement: source('faces/redlock/index.ts') },
-  { find: /^holdfast\/redis-semaphore$/, replacement: source('faces/redis-semaphore/index.ts') },
+  { find: /^holdfast\/web-locks$/, replacement: source('compat/web-locks/index.ts') },
+  { find: /^holdfast\/redlock$/, replacement: source('compat/redlock/index.ts') },
+  { find: /^holdfast\/redis-semaphore$/, replacement: source('compat/redis-semaphore/index.ts') },
   { find: /^holdfast\/testing$/, replacement: source('testing/index.ts') },
 ]
 

@@ -3,7 +3,7 @@
  * minute. What counts is the working tree, or the last commit where the tree is clean.
  *
  *   npm run test:changed
- *   npm run test:changed -- src/core/lease.ts      as if this file had changed
+ *   npm run test:changed -- src/core/lease/lease.ts      as if this file had changed
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -18,21 +18,28 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const JUDGES = [
   [
     /^src\/engines\/redis\//,
-    ['src/engines/redis', 'test/model/redis.test.ts', 'test/redis/handoff.test.ts'],
+    ['src/engines/redis', 'test/engines/model/redis.test.ts', 'test/engines/redis/handoff.test.ts'],
   ],
   [
     /^src\/engines\/postgres\//,
-    ['src/engines/postgres', 'test/model/postgres.test.ts', 'test/postgres/guard.test.ts'],
+    [
+      'src/engines/postgres',
+      'test/engines/model/postgres.test.ts',
+      'test/engines/postgres/guard.test.ts',
+    ],
   ],
-  [/^src\/engines\/sqlite\//, ['src/engines/sqlite', 'test/contract/sqlite.test.ts']],
-  [/^src\/engines\/quorum\//, ['test/contract/quorum-memory.test.ts', 'test/quorum/simulated']],
+  [/^src\/engines\/sqlite\//, ['src/engines/sqlite', 'test/engines/contract/sqlite.test.ts']],
+  [
+    /^src\/engines\/quorum\//,
+    ['test/engines/contract/quorum-memory.test.ts', 'test/engines/quorum/simulated'],
+  ],
   [
     /^src\/(core|system|engines\/memory)\//,
-    ['src/core', 'src/system', 'test/contract/memory.test.ts'],
+    ['src/core', 'src/system', 'test/engines/contract/memory.test.ts'],
   ],
   [/^src\/cli\//, ['src/cli', 'test/cli/words.test.ts']],
-  [/^src\/testing\//, ['src/testing', 'test/contract/memory.test.ts']],
-  [/^src\/faces\/([\w-]+)\//, ['src/faces', 'test/web-locks/memory.test.ts']],
+  [/^src\/testing\//, ['src/testing', 'test/engines/contract/memory.test.ts']],
+  [/^src\/compat\/([\w-]+)\//, ['src/compat', 'test/compat/web-locks/memory.test.ts']],
   [/^src\/(opentelemetry)\//, ['src/opentelemetry']],
   [/^src\//, ['src/index.test.ts']],
 ]

@@ -1,4 +1,4 @@
-import type { Warn } from './core/option-names.ts'
+import type { Warn } from './core/options/option-names.ts'
 import type { PostgresOptions } from './engines/postgres/index.ts'
 import type { QuorumOptions } from './engines/quorum/index.ts'
 import type { RedisUrlOptions } from './engines/redis/index.ts'

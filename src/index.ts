@@ -1,12 +1,12 @@
 import { hostname } from 'node:os'
 import { tellUnserved, tellVainParameters } from './connect-options.ts'
-import type { Clock, Random } from './core/clock.ts'
-import type { CoreParts } from './core/core.ts'
-import type { Engine } from './core/engine.ts'
-import { UnsupportedError } from './core/errors.ts'
-import type { Finding } from './core/finding.ts'
+import type { Clock, Random } from './core/contract/clock.ts'
+import type { Engine } from './core/contract/engine.ts'
+import { UnsupportedError } from './core/contract/errors.ts'
+import type { Finding } from './core/contract/finding.ts'
 import { Holdfast } from './core/holdfast.ts'
-import { asChecked, LEASE, optionNames, tellUnknown } from './core/option-names.ts'
+import type { CoreParts } from './core/lease/runtime.ts'
+import { asChecked, LEASE, optionNames, tellUnknown } from './core/options/option-names.ts'
 import {
   checkObject,
   checkWhole,
@@ -15,7 +15,7 @@ import {
   leaseSettings,
   MAX_MS,
   show,
-} from './core/options.ts'
+} from './core/options/options.ts'
 import { sharedMemory } from './engines/memory/shared-store.ts'
 import type { PostgresClient, PostgresOptions } from './engines/postgres/index.ts'
 import type { QuorumOptions } from './engines/quorum/index.ts'
@@ -27,12 +27,17 @@ import { traces } from './system/traces.ts'
 import { variable } from './system/variables.ts'
 import { warn } from './system/warnings.ts'
 
-export type { About } from './core/about.ts'
-export type { AllLocks, AllMember } from './core/all.ts'
-export type { AllLease } from './core/all-lease.ts'
-export type { Clock, Random, Timer } from './core/clock.ts'
-export type { CampaignOptions, Election, Leader, ObserveOptions } from './core/election.ts'
-export type * from './core/engine.ts'
+export type {
+  BreakReport,
+  ForceReleaseOptions,
+  HolderReport,
+  ListOptions,
+  LockReport,
+  NamesOptions,
+  WaiterReport,
+} from './core/admin/inspection.ts'
+export type { Clock, Random, Timer } from './core/contract/clock.ts'
+export type * from './core/contract/engine.ts'
 export {
   AcquireTimeoutError,
   DeadlockError,
@@ -47,24 +52,22 @@ export {
   ReplicaError,
   ShapeError,
   UnsupportedError,
-} from './core/errors.ts'
-export type { HoldfastEvents, Listener } from './core/events.ts'
-export type { Expectations, Finding, Severity } from './core/finding.ts'
+} from './core/contract/errors.ts'
+export type { Expectations, Finding, Severity } from './core/contract/finding.ts'
+export type { About } from './core/contract/owner-info.ts'
 export type { CloseOptions, Holdfast } from './core/holdfast.ts'
-export type {
-  BreakReport,
-  ForceReleaseOptions,
-  HolderReport,
-  ListOptions,
-  LockReport,
-  NamesOptions,
-  WaiterReport,
-} from './core/inspection.ts'
-export type { Leadership } from './core/leadership.ts'
-export type { Lease, LeaseState } from './core/lease.ts'
-export type { Lock } from './core/lock.ts'
-export type { Mutex } from './core/mutex.ts'
-export { type OncePerOutcome, oncePer } from './core/once-per.ts'
+export type { HoldfastEvents, Listener } from './core/lease/events.ts'
+export type { Lease, LeaseState } from './core/lease/lease.ts'
+export type { AcquireTrace, HoldTrace, RenewedPlace, RenewTrace } from './core/lease/traces.ts'
+export type { AllLocks, AllMember } from './core/locks/all.ts'
+export type { AllLease } from './core/locks/all-lease.ts'
+export type { CampaignOptions, Election, Leader, ObserveOptions } from './core/locks/election.ts'
+export type { Leadership } from './core/locks/leadership.ts'
+export type { Lock } from './core/locks/lock.ts'
+export type { Mutex } from './core/locks/mutex.ts'
+export { type OncePerOutcome, oncePer } from './core/locks/once-per.ts'
+export type { ReadWriteLock } from './core/locks/read-write-lock.ts'
+export type { PermitOptions, Semaphore, SemaphoreOptions } from './core/locks/semaphore.ts'
 export type {
   AcquireOptions,
   HandoverOptions,
@@ -72,10 +75,7 @@ export type {
   MutexOptions,
   RenewOptions,
   RunOptions,
-} from './core/options.ts'
-export type { ReadWriteLock } from './core/read-write-lock.ts'
-export type { PermitOptions, Semaphore, SemaphoreOptions } from './core/semaphore.ts'
-export type { AcquireTrace, HoldTrace, RenewedPlace, RenewTrace } from './core/traces.ts'
+} from './core/options/options.ts'
 
 /** Options of a Holdfast; the lease options are defaults for all of its locks. */
 export interface HoldfastOptions extends LeaseOptions {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../test/support/rig.ts'
-import { sleep } from './clock.ts'
+import { sleep } from './contract/clock.ts'
 
 it('close can be handed to a test runner, which waits for a callback where it takes one', () => {
   const { holdfast } = rig().process()

@@ -1,13 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { onAbort } from './abort.ts'
-import { AllLocks, type AllMember } from './all.ts'
-import { sleep } from './clock.ts'
-import { Core, type CoreParts } from './core.ts'
-import { diagnose } from './diagnosis.ts'
-import { Election } from './election.ts'
-import type { Engine, LockPage } from './engine.ts'
-import type { HoldfastEvents, Listener } from './events.ts'
-import type { Finding } from './finding.ts'
+
+import { diagnose } from './admin/diagnosis.ts'
 import {
   type BreakReport,
   type ForceReleaseOptions,
@@ -18,9 +11,18 @@ import {
   list,
   type NamesOptions,
   names,
-} from './inspection.ts'
-import { Mutex } from './mutex.ts'
-import { OF, type OptionNames } from './option-names.ts'
+} from './admin/inspection.ts'
+import { sleep } from './contract/clock.ts'
+import type { Engine, LockPage } from './contract/engine.ts'
+import type { Finding } from './contract/finding.ts'
+import type { HoldfastEvents, Listener } from './lease/events.ts'
+import { Core, type CoreParts } from './lease/runtime.ts'
+import { AllLocks, type AllMember } from './locks/all.ts'
+import { Election } from './locks/election.ts'
+import { Mutex } from './locks/mutex.ts'
+import { ReadWriteLock } from './locks/read-write-lock.ts'
+import { Semaphore, type SemaphoreOptions } from './locks/semaphore.ts'
+import { OF, type OptionNames } from './options/option-names.ts'
 import {
   checkFunction,
   checkName,
@@ -33,9 +35,8 @@ import {
   MAX_MS,
   type MutexOptions,
   show,
-} from './options.ts'
-import { ReadWriteLock } from './read-write-lock.ts'
-import { Semaphore, type SemaphoreOptions } from './semaphore.ts'
+} from './options/options.ts'
+import { onAbort } from './util/abort.ts'
 
 const EVENTS = [
   'waiting',

@@ -6,8 +6,8 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api'
-import { AcquireTimeoutError, HoldfastError } from '../core/errors.ts'
-import type { AcquireTrace } from '../core/traces.ts'
+import { AcquireTimeoutError, HoldfastError } from '../core/contract/errors.ts'
+import type { AcquireTrace } from '../core/lease/traces.ts'
 import {
   ACQUIRE_OUTCOME,
   AHEAD,

@@ -1,5 +1,10 @@
 import type { Attributes } from '@opentelemetry/api'
-import { type ErrorCode, HoldfastError, LeaseLostError, type LossReason } from '../core/errors.ts'
+import {
+  type ErrorCode,
+  HoldfastError,
+  LeaseLostError,
+  type LossReason,
+} from '../core/contract/errors.ts'
 
 /** Attributes of spans and metrics. On metrics, each has few values. */
 export const ENGINE = 'holdfast.engine'

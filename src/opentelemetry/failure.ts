@@ -1,5 +1,5 @@
 import { type Span, SpanStatusCode } from '@opentelemetry/api'
-import { HoldfastError } from '../core/errors.ts'
+import { HoldfastError } from '../core/contract/errors.ts'
 
 /**
  * Marks a span as failed. The message and the stack of an error name the lock: they are recorded

@@ -6,8 +6,8 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api'
-import { LeaseLostError } from '../core/errors.ts'
-import type { HoldTrace } from '../core/traces.ts'
+import { LeaseLostError } from '../core/contract/errors.ts'
+import type { HoldTrace } from '../core/lease/traces.ts'
 import type { Origin } from './acquires.ts'
 import {
   errorAttributes,

@@ -1,5 +1,5 @@
 import { uptime } from 'node:os'
-import type { Clock, Timer } from '../core/clock.ts'
+import type { Clock, Timer } from '../core/contract/clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
 import { type SuspendSources, Suspends } from './suspends.ts'
 import { calendarMs, clearTimeout, monotonicMs, setTimeout } from './timers.ts'

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import type { Context } from '../core/context.ts'
+import type { Context } from '../core/contract/context.ts'
 
 const storage = new AsyncLocalStorage<unknown>()
 

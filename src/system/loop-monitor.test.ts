@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
-import { BlockingClock } from '../../test/simulation/blocking-clock.ts'
-import { blockedTotal, startTimeout } from '../core/timeout.ts'
+import { BlockingClock } from '../../test/guarantees/simulation/blocking-clock.ts'
+import { blockedTotal, startTimeout } from '../core/timing/timeout.ts'
 import { SimulatedClock } from '../testing/simulated-clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
 

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../core/clock.ts'
+import type { Clock, Timer } from '../core/contract/clock.ts'
 
 /** The probe interval, and so the most that one turn of the event loop adds to a timeout. */
 const PROBE_MS = 50

@@ -1,4 +1,4 @@
-import { UnsupportedError } from '../core/errors.ts'
+import { UnsupportedError } from '../core/contract/errors.ts'
 import { loadPackage } from './packages.ts'
 import { hrtime } from './timers.ts'
 

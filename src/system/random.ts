@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { closeSync, constants, openSync, readSync } from 'node:fs'
-import type { Random } from '../core/clock.ts'
+import type { Random } from '../core/contract/clock.ts'
 
 const IDENTITY_BYTES = 16
 const POOL_BYTES = 256 * IDENTITY_BYTES

@@ -1,5 +1,5 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel'
-import type { Trace, Traces } from '../core/traces.ts'
+import type { Trace, Traces } from '../core/lease/traces.ts'
 
 /** The channels of this process, by Node's conventions for tracing channels. */
 export const traces: Traces = {

@@ -1,4 +1,4 @@
-import type { Finding } from '../core/finding.ts'
+import type { Finding } from '../core/contract/finding.ts'
 
 const warned = new Set<string>()
 

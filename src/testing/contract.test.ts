@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Guarantees, Kind } from '../core/engine.ts'
+import type { Guarantees, Kind } from '../core/contract/engine.ts'
 import { memory } from '../engines/memory/index.ts'
 import { place } from './contract/world.ts'
 import { engineContract } from './contract.ts'

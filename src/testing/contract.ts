@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import type { Guarantees } from '../core/engine.ts'
+import type { Guarantees } from '../core/contract/engine.ts'
 import { capacities } from './contract/capacities.ts'
 import { capacity, exclusion, readersAndWriters } from './contract/exclusion.ts'
 import { expiry, ownLives } from './contract/expiry.ts'

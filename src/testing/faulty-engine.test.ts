@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Engine } from '../core/engine.ts'
+import type { Engine } from '../core/contract/engine.ts'
 import { MemoryStore, memory } from '../engines/memory/index.ts'
 import { place } from './contract/world.ts'
 import { type Fault, faultyEngine } from './faulty-engine.ts'

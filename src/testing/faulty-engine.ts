@@ -1,4 +1,4 @@
-import { type Clock, type Random, sleep } from '../core/clock.ts'
+import { type Clock, type Random, sleep } from '../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
@@ -10,8 +10,8 @@ import type {
   ReleaseOptions,
   Standing,
   Unknown,
-} from '../core/engine.ts'
-import { EngineError, type Outcome } from '../core/errors.ts'
+} from '../core/contract/engine.ts'
+import { EngineError, type Outcome } from '../core/contract/errors.ts'
 
 /** Calls that faults can strike. `push` is the grant that a waiter should hear of. */
 export type Operation = 'acquire' | 'push' | 'renew' | 'release' | 'inspect' | 'list'

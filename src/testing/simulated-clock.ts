@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import type { Clock, Random, Timer } from '../core/clock.ts'
+import type { Clock, Random, Timer } from '../core/contract/clock.ts'
 
 interface Alarm {
   readonly dueMs: number

@@ -55,12 +55,12 @@ const examples: Example[] = pages.flatMap((page) =>
 /** Blocks that are not run here, by page and language, and what sees to them instead. */
 const otherwise: Readonly<Record<string, string>> = {
   'ARCHITECTURE.md ': 'a picture of the folders',
-  'README.md sh': 'what CI, test/demo, test/package and test/cli do',
+  'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
   'README.zh-CN.md python': 'run by recipes.test.ts',
   'CONTRIBUTING.md sh': 'the scripts of package.json; the test below knows their names',
   'bench/README.md sh': 'the scripts of package.json; the test below knows their names',
-  'docs/acl.md acl': 'loaded into servers by test/redis and test/topologies',
+  'docs/acl.md acl': 'loaded into servers by test/engines/redis and test/engines/redis/topologies',
   'docs/cli.md sh': 'needs programs of the reader; test/cli tries every option',
   'docs/cli.md crontab': 'run by a real cron in cron.test.ts',
   'docs/fencing.md ': 'what a run of an example prints',
@@ -71,13 +71,13 @@ const otherwise: Readonly<Record<string, string>> = {
   'docs/migrating.md sh': 'run by recipes.test.ts',
   'docs/migrating.md python': 'run by recipes.test.ts',
   'docs/migrating.md go': 'needs Go, which no test obtains',
-  'docs/postgres.md js': 'only shows an option, which test/contract uses',
+  'docs/postgres.md js': 'only shows an option, which test/engines/contract uses',
   'docs/postgres.md sh': 'run by test/cli',
-  'docs/postgres.md sql': 'run by test/postgres',
-  'docs/quorum.md js': 'only shows an address; test/quorum connects to such',
+  'docs/postgres.md sql': 'run by test/engines/postgres',
+  'docs/quorum.md js': 'only shows an address; test/engines/quorum connects to such',
   'docs/sqlite.md sh': 'makes a folder for all users of the machine, which takes root',
-  'docs/telemetry.md ': 'what test/redis/command-log.test.ts expects',
-  'test/chaos/RECORD.md sh': 'how to repeat a run that takes hours',
+  'docs/telemetry.md ': 'what test/engines/redis/command-log.test.ts expects',
+  'test/guarantees/chaos/RECORD.md sh': 'how to repeat a run that takes hours',
 }
 
 describe('examples in the documents', () => {
@@ -189,7 +189,7 @@ describe('examples in the documents', () => {
 
 describe('docs/errors.md', () => {
   it('has one heading for each code, and no other', () => {
-    const errors = readFileSync(join(root, 'src/core/errors.ts'), 'utf8')
+    const errors = readFileSync(join(root, 'src/core/contract/errors.ts'), 'utf8')
     const codes = new Set([...errors.matchAll(/'(HOLDFAST_[A-Z_]+)'/g)].map(([, code]) => code))
     const page = readFileSync(join(root, 'docs/errors.md'), 'utf8')
     const headings = [...page.matchAll(/^## (\S+)$/gm)].map(([, code]) => code)

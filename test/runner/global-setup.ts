@@ -1,5 +1,5 @@
 import type { TestProject } from 'vitest/node'
-import { build } from '../demo/run.ts'
+import { build } from '../cli/demo/run.ts'
 import { compiledLibrary } from '../support/workers.ts'
 import { REQUIREMENTS } from './requirements.ts'
 import { tagsIn } from './tags.ts'

@@ -30,7 +30,7 @@ it.each([
 ])('names the suites of a missing server and %s', (_, variables, status) => {
   // With an empty PATH there is neither a server nor a package manager to download one.
   const env = { PATH: folder, HOLDFAST_SERVERS_DIR: folder, NO_COLOR: '1', ...variables }
-  const args = ['node_modules/vitest/vitest.mjs', 'run', 'test/quorum/matrix.test.ts']
+  const args = ['node_modules/vitest/vitest.mjs', 'run', 'test/engines/quorum/matrix.test.ts']
   const result = spawnSync(process.execPath, args, { cwd: root, env, encoding: 'utf8' })
   expect(result.stdout).toMatch(
     /NOT RUN: tests tagged "redis".*\nTo run them: .*install redis.*\n {2}test\/quorum\/matrix/,

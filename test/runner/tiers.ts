@@ -8,55 +8,57 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 /** Tests that need no server, most of them on the simulated clock. */
 const UNIT = [
   'src/**/*.test.ts',
-  'test/*.test.ts',
-  'test/{simulation,quorum/simulated}/*.test.ts',
-  'test/model/!(redis|sqlite|postgres).test.ts',
-  'test/{contract,web-locks}/*memory.test.ts',
-  'test/chaos/judge.test.ts',
+  'test/project/*.test.ts',
+  'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
+  'test/engines/model/!(redis|sqlite|postgres).test.ts',
+  'test/{engines/contract,compat/web-locks}/*memory.test.ts',
+  'test/guarantees/chaos/judge.test.ts',
 ]
 
 /** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
 const EXTENDED = [
   // Matrices of clients, runtimes, shells and other packages
-  'test/{ecosystem,faces,telemetry}/**',
-  'test/redis/clients-*',
+  'test/{ecosystem,opentelemetry}/**',
+  'test/compat/**/!(memory).test.ts',
+  'test/engines/redis/clients-*',
   'test/package/!(pack).test.ts',
-  'test/{web-locks/redis,web-locks/sqlite,postgres/web-locks}.test.ts',
+  'test/engines/postgres/web-locks.test.ts',
   'test/cli/{compile-cache,completion,container,json,look,make,operator}.test.ts',
   'test/cli/{readers,secrets,signals,terminal,users}.test.ts',
-  'test/sqlite/{container,copies,rights}.test.ts',
+  'test/engines/sqlite/{container,copies,rights}.test.ts',
   // Models and simulations
-  'test/model/**',
-  'test/simulation/{mutants,protocol,simulation}.test.ts',
-  'test/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
+  'test/engines/model/**',
+  'test/guarantees/simulation/{mutants,protocol,simulation}.test.ts',
+  'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
   // Topologies
-  'test/topologies/**',
-  'test/contract/{redis,postgres}-*',
-  'test/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
+  'test/engines/redis/topologies/**',
+  'test/engines/contract/{redis,postgres}-*',
+  'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
   'test/cli/{replicas,switch}.test.ts',
   // Fault injection
-  'test/chaos/**',
+  'test/guarantees/chaos/**',
   'test/cli/{loss,outages}.test.ts',
-  'test/postgres/{busy-pool,crash,full-disk,late}.test.ts',
-  'test/quorum/{busy-process,failures}.test.ts',
-  'test/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
-  'test/sqlite/{loss,no-room,storm}.test.ts',
+  'test/engines/postgres/{busy-pool,crash,full-disk,late}.test.ts',
+  'test/engines/quorum/{busy-process,failures}.test.ts',
+  'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
+  'test/engines/sqlite/{loss,no-room,storm}.test.ts',
   // Documentation and tooling
-  'test/{bench,demo,docs,examples,runner,support}/**',
-  'test/embed-lua.test.ts',
+  'test/{bench,cli/demo,docs,examples,runner,support}/**',
+  'test/project/embed-lua.test.ts',
 ]
 
 /** Files that load or time many processes. They run last and one at a time. */
 const SERIAL = [
-  'test/chaos/!(judge).test.ts',
-  'test/{bench/suite,cli/loss,demo/scenes,docs/schedule,package/runtimes,sqlite/storm}.test.ts',
+  'test/guarantees/chaos/!(judge).test.ts',
+  'test/{bench/suite,cli/loss,cli/demo/scenes,docs/schedule,package/runtimes}.test.ts',
+  'test/engines/sqlite/storm.test.ts',
 ]
 
 /** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */
 const EVERY_VERSION = [
-  'test/{contract,model}/*',
-  'test/redis/!(clients-*)',
-  'test/redis/clients-switch.test.ts',
+  'test/engines/{contract,model}/*',
+  'test/engines/redis/!(clients-*)',
+  'test/engines/redis/clients-switch.test.ts',
 ]
 
 /** Test files that run with the same settings. */

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Engine, Place } from '../../core/engine.ts'
-import { ShapeError } from '../../core/errors.ts'
+import type { Engine, Place } from '../../core/contract/engine.ts'
+import { ShapeError } from '../../core/contract/errors.ts'
 import { place, SimulatedClock } from '../../testing/index.ts'
 import { MemoryStore, memory } from './index.ts'
 

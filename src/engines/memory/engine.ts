@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
@@ -11,10 +11,10 @@ import type {
   Place,
   ReleaseOptions,
   Standing,
-} from '../../core/engine.ts'
-import { closedError, ShapeError } from '../../core/errors.ts'
-import { Mailboxes } from '../../core/mailboxes.ts'
+} from '../../core/contract/engine.ts'
+import { closedError, ShapeError } from '../../core/contract/errors.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
+import { Mailboxes } from '../shared/mailboxes.ts'
 import type { LineNotice, Spot } from './line.ts'
 import { MemoryStore, type WaitingProcess } from './store.ts'
 

@@ -1,5 +1,5 @@
-import type { Engine } from '../../core/engine.ts'
-import { optionNames, tellUnknown } from '../../core/option-names.ts'
+import type { Engine } from '../../core/contract/engine.ts'
+import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import { MemoryEngine, type MemoryOptions } from './engine.ts'
 

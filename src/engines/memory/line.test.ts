@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ALL, type Claim, type Shape } from '../../core/engine.ts'
+import { ALL, type Claim, type Shape } from '../../core/contract/engine.ts'
 import { Line, type Moment, type Spot } from './line.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }

@@ -6,7 +6,7 @@ import type {
   Occupant,
   Place,
   Shape,
-} from '../../core/engine.ts'
+} from '../../core/contract/engine.ts'
 
 /** What the store can tell at one look. */
 export interface Moment {

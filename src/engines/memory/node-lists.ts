@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.ts'
-import type { Enlisted, NodeList } from '../../core/engine.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Enlisted, NodeList } from '../../core/contract/engine.ts'
 
 /** Other lists that are told of. */
 const SHOWN = 8

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.ts'
-import type { Engine } from '../../core/engine.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Engine } from '../../core/contract/engine.ts'
 import { ownClock, wallMicros } from '../../system/clock.ts'
 import { MemoryEngine } from './engine.ts'
 import { MemoryStore } from './store.ts'

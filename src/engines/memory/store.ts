@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Kind,
@@ -7,9 +7,9 @@ import type {
   LockState,
   Place,
   Shape,
-} from '../../core/engine.ts'
-import { ShapeError } from '../../core/errors.ts'
-import { optionNames, tellUnknown } from '../../core/option-names.ts'
+} from '../../core/contract/engine.ts'
+import { ShapeError } from '../../core/contract/errors.ts'
+import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
 import { programClock, wallMicros } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
 import { Line, type LineNotice, type Moment, type Spot } from './line.ts'

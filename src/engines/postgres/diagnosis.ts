@@ -1,4 +1,4 @@
-import type { Finding } from '../../core/finding.ts'
+import type { Finding } from '../../core/contract/finding.ts'
 import { type Query, valueOf } from './clients.ts'
 import { askPrimary } from './text.ts'
 

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import { SimulatedClock } from 'holdfast/testing'
 import { expect, it } from 'vitest'
-import { sleep } from '../../core/clock.ts'
+import { sleep } from '../../core/contract/clock.ts'
 import type { OwnConnection } from './clients.ts'
 import { Ear, type Hearing } from './ear.ts'
 

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../core/clock.ts'
-import { startTimeout } from '../../core/timeout.ts'
+import type { Clock, Timer } from '../../core/contract/clock.ts'
+import { startTimeout } from '../../core/timing/timeout.ts'
 import { end, type OwnConnection } from './clients.ts'
 import { shortMessage } from './failure.ts'
 import { ADVISORY_CLASS } from './schema.ts'

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '../../core/clock.ts'
+import { type Clock, sleep } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
@@ -16,16 +16,16 @@ import type {
   Tell,
   Unknown,
   WaiterState,
-} from '../../core/engine.ts'
-import { closedError, EngineError, ShapeError } from '../../core/errors.ts'
-import type { Expectations, Finding } from '../../core/finding.ts'
-import { Mailboxes } from '../../core/mailboxes.ts'
-import { renewalPatienceMs } from '../../core/patience.ts'
-import { responsiveNow, startTimeout } from '../../core/timeout.ts'
+} from '../../core/contract/engine.ts'
+import { closedError, EngineError, ShapeError } from '../../core/contract/errors.ts'
+import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { responsiveNow, startTimeout } from '../../core/timing/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { systemRandom } from '../../system/random.ts'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../system/timers.ts'
+import { Mailboxes } from '../shared/mailboxes.ts'
+import { renewalPatienceMs } from '../shared/timeouts.ts'
 import type { Query } from './clients.ts'
 import { diagnoseServer } from './diagnosis.ts'
 import type { Ear, Hearing } from './ear.ts'

@@ -1,4 +1,4 @@
-import { EngineError, type Outcome } from '../../core/errors.ts'
+import { EngineError, type Outcome } from '../../core/contract/errors.ts'
 
 /** What a call needs to be named in its error. */
 export interface PostgresTask {

@@ -1,8 +1,8 @@
-import type { AllLease } from '../../core/all-lease.ts'
-import { LeaseLostError, quote } from '../../core/errors.ts'
-import type { Finding } from '../../core/finding.ts'
-import type { Lease } from '../../core/lease.ts'
-import { checkObject, show } from '../../core/options.ts'
+import { LeaseLostError, quote } from '../../core/contract/errors.ts'
+import type { Finding } from '../../core/contract/finding.ts'
+import type { Lease } from '../../core/lease/lease.ts'
+import type { AllLease } from '../../core/locks/all-lease.ts'
+import { checkObject, show } from '../../core/options/options.ts'
 import { warn } from '../../system/warnings.ts'
 import {
   isPostgresJs3,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { EngineError } from '../../core/errors.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 import { Outbox } from './outbox.ts'
 
 /** A call that is answered, or fails, when the test says so. */

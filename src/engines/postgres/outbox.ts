@@ -1,4 +1,4 @@
-import { EngineError } from '../../core/errors.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 
 /**
  * How many calls are on their way at once. More would stand in the queue of the client's pool, in

@@ -1,6 +1,6 @@
-import type { Timer } from '../../core/clock.ts'
-import { MAX_MS } from '../../core/options.ts'
-import { responsiveNow, startTimeout } from '../../core/timeout.ts'
+import type { Timer } from '../../core/contract/clock.ts'
+import { MAX_MS } from '../../core/options/options.ts'
+import { responsiveNow, startTimeout } from '../../core/timing/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
 

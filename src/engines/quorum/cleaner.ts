@@ -1,7 +1,7 @@
-import { type Clock, type Random, sleep } from '../../core/clock.ts'
-import type { Place, Standing } from '../../core/engine.ts'
-import { closedError } from '../../core/errors.ts'
-import { persist, RetryQueue } from '../../core/retry.ts'
+import { type Clock, type Random, sleep } from '../../core/contract/clock.ts'
+import type { Place, Standing } from '../../core/contract/engine.ts'
+import { closedError } from '../../core/contract/errors.ts'
+import { persist, RetryQueue } from '../../core/timing/retry.ts'
 import type { Node } from './node.ts'
 
 /** How much longer than the place itself could last its give-back is tried. */

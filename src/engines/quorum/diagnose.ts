@@ -1,4 +1,4 @@
-import type { Expectations, Finding } from '../../core/finding.ts'
+import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import type { Parts } from './parts.ts'
 import { ask, type NodeAnswer } from './round.ts'
 import { refused } from './view.ts'

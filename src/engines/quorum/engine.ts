@@ -1,5 +1,4 @@
-import { anyOf } from '../../core/abort.ts'
-import type { Clock, Random } from '../../core/clock.ts'
+import type { Clock, Random } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
@@ -13,10 +12,11 @@ import type {
   Standing,
   Tell,
   Unknown,
-} from '../../core/engine.ts'
-import { closedError, UnsupportedError } from '../../core/errors.ts'
-import type { Expectations, Finding } from '../../core/finding.ts'
-import { LOOK } from '../../core/mailboxes.ts'
+} from '../../core/contract/engine.ts'
+import { closedError, UnsupportedError } from '../../core/contract/errors.ts'
+import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { anyOf } from '../../core/util/abort.ts'
+import { LOOK } from '../shared/mailboxes.ts'
 import { Attempt } from './attempt.ts'
 import { Cleaner } from './cleaner.ts'
 import { diagnoseAll } from './diagnose.ts'

@@ -1,5 +1,5 @@
-import type { Enlisted } from '../../core/engine.ts'
-import type { Finding } from '../../core/finding.ts'
+import type { Enlisted } from '../../core/contract/engine.ts'
+import type { Finding } from '../../core/contract/finding.ts'
 import type { Node } from './node.ts'
 import type { Parts } from './parts.ts'
 import { ask } from './round.ts'

@@ -1,4 +1,4 @@
-import { EngineError, UnsupportedError } from '../../core/errors.ts'
+import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
 import type { Node } from './node.ts'
 import type { Parts } from './parts.ts'
 import { ask, HURRY } from './round.ts'

@@ -1,5 +1,5 @@
-import type { Random } from '../../core/clock.ts'
-import type { Place, Standing } from '../../core/engine.ts'
+import type { Random } from '../../core/contract/clock.ts'
+import type { Place, Standing } from '../../core/contract/engine.ts'
 import type { Node } from './node.ts'
 import type { RoundLimits } from './round.ts'
 

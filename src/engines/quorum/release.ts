@@ -1,5 +1,5 @@
-import type { Place, ReleaseOptions, Standing } from '../../core/engine.ts'
-import { QuorumError } from '../../core/errors.ts'
+import type { Place, ReleaseOptions, Standing } from '../../core/contract/engine.ts'
+import { QuorumError } from '../../core/contract/errors.ts'
 import type { Parts } from './parts.ts'
 import { ask, firstFailure, type NodeAnswer, silentVote } from './round.ts'
 import type { Seat } from './seat.ts'

@@ -1,8 +1,8 @@
-import { onAbort } from '../../core/abort.ts'
-import { ByIdentity } from '../../core/by-identity.ts'
-import { Chain } from '../../core/chain.ts'
-import type { Clock } from '../../core/clock.ts'
-import type { Claim, Place } from '../../core/engine.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Claim, Place } from '../../core/contract/engine.ts'
+import { onAbort } from '../../core/util/abort.ts'
+import { Chain } from '../../core/util/linked-list.ts'
+import { ByIdentity } from '../shared/identity-map.ts'
 import { LATE_MS, Seat, seatOf } from './seat.ts'
 
 /** How long a lease that nobody ended is remembered after its deadline. */

@@ -1,6 +1,6 @@
 /**
  * The decisions of the protocol, apart from everything that sends and waits: the engine runs by
- * them, and test/model explores them exhaustively.
+ * them, and test/engines/model explores them exhaustively.
  */
 
 /** How many of all configured nodes decide, whether or not they answer. */

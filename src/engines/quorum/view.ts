@@ -1,5 +1,5 @@
-import type { HolderState, ListQuery, LockPage, LockState } from '../../core/engine.ts'
-import { QuorumError, ShapeError } from '../../core/errors.ts'
+import type { HolderState, ListQuery, LockPage, LockState } from '../../core/contract/engine.ts'
+import { QuorumError, ShapeError } from '../../core/contract/errors.ts'
 import type { Parts } from './parts.ts'
 import { ask, firstFailure, type NodeAnswer, silentVote } from './round.ts'
 import { majorityDeadline, majorityValue } from './tally.ts'

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.ts'
-import type { Expectations, Finding } from '../../core/finding.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { clusterFindings, serverFindings } from './diagnosis-server.ts'

@@ -14,11 +14,12 @@ import type {
   Tell,
   Unknown,
   Waiting,
-} from '../../core/engine.ts'
-import { EngineError, type ReplicaError, ShapeError } from '../../core/errors.ts'
-import type { Expectations, Finding } from '../../core/finding.ts'
-import { type Exchange, Mailboxes } from '../../core/mailboxes.ts'
-import { renewalPatienceMs } from '../../core/patience.ts'
+} from '../../core/contract/engine.ts'
+import { EngineError, type ReplicaError, ShapeError } from '../../core/contract/errors.ts'
+import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
+import { type ServerTime, ServerTimes } from '../shared/server-clock.ts'
+import { renewalPatienceMs } from '../shared/timeouts.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { passing } from './failure.ts'
 import { GrantChannels } from './grant-channels.ts'
@@ -37,7 +38,6 @@ import type { ReplicaWrites } from './replicas.ts'
 import { claimed, clockIn, inFull, lockState, number, renewed, shapeOf, text } from './replies.ts'
 import { Requests, type ScriptAnswer } from './requests.ts'
 import { inspect } from './scripts.generated.ts'
-import { type ServerTime, ServerTimes } from './server-time.ts'
 import type { RedisSettings } from './settings.ts'
 import { SharedLook } from './shared-look.ts'
 

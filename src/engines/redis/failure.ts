@@ -1,4 +1,4 @@
-import { EngineError, type Outcome } from '../../core/errors.ts'
+import { EngineError, type Outcome } from '../../core/contract/errors.ts'
 import { type FailureKind, RedisFailure, type Reply } from './port.ts'
 
 const engine = 'redis'

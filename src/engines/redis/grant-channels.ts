@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.ts'
-import { startTimeout } from '../../core/timeout.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import { startTimeout } from '../../core/timing/timeout.ts'
 import type { RedisPort } from './port.ts'
 
 /** Is told what comes on the channels. Neither call may throw. */

@@ -1,10 +1,10 @@
-import type { Clock, Timer } from '../../core/clock.ts'
+import type { Clock, Timer } from '../../core/contract/clock.ts'
+import type { ServerTimes } from '../shared/server-clock.ts'
 import { historyKey } from './keys.ts'
 import type { RedisPort, Reply } from './port.ts'
 import { number, text } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { greet } from './scripts.generated.ts'
-import type { ServerTimes } from './server-time.ts'
 import type { RedisSettings } from './settings.ts'
 
 /** How long a server keeps its record after a greeting, besides the longest life of leases. */

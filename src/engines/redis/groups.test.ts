@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import type { Place, Standing } from '../../core/engine.ts'
-import { EngineError } from '../../core/errors.ts'
+import type { Place, Standing } from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 import { renewInGroups } from './groups.ts'
 
 const places = Array.from({ length: 1203 }, (_, at) => ({ identity: String(at) }) as Place)

@@ -1,5 +1,5 @@
-import type { Place, Standing, Tell, Unknown } from '../../core/engine.ts'
-import { EngineError } from '../../core/errors.ts'
+import type { Place, Standing, Tell, Unknown } from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 
 type Standings = readonly (Standing | Unknown)[]
 

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.ts'
-import type { Held, Place, Standing } from '../../core/engine.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Held, Place, Standing } from '../../core/contract/engine.ts'
 
 /** Fewer than this are not worth a look whether they are over. */
 const FEW = 1000

@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.ts'
-import type { Engine } from '../../core/engine.ts'
-import { optionNames, tellUnknown } from '../../core/option-names.ts'
-import { checkObject, checkText, checkWhole, MAX_MS, show } from '../../core/options.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Engine } from '../../core/contract/engine.ts'
+import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
+import { checkObject, checkText, checkWhole, MAX_MS, show } from '../../core/options/options.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -19,7 +19,7 @@ import {
 import type { RedisSettings } from './settings.ts'
 import { maskUrl, type ParsedRedisUrl, parseRedisUrl } from './url.ts'
 
-export { StaleFenceError } from '../../core/errors.ts'
+export { StaleFenceError } from '../../core/contract/errors.ts'
 export { type FencedWrite, fencedSet, fenceGuard } from './fenced-set.ts'
 export type { AccessOptions, Address, RedisClient, ReplicaOptions, TlsOptions }
 export { maskUrl }

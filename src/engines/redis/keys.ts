@@ -1,4 +1,4 @@
-import { bucketOf } from '../../core/bucket.ts'
+import { bucketOf } from '../shared/bucket.ts'
 
 /** The keys of one lock. All are in the slot of `lock` on a Redis Cluster. */
 export interface LockKeys {

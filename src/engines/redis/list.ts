@@ -1,4 +1,4 @@
-import type { ListQuery, LockPage } from '../../core/engine.ts'
+import type { ListQuery, LockPage } from '../../core/contract/engine.ts'
 import { isPartOfLock } from './keys.ts'
 import type { RedisPort, Reply } from './port.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Mailboxes } from '../../core/mailboxes.ts'
+import { Mailboxes } from '../shared/mailboxes.ts'
 import { deliver } from './news.ts'
 
 const LOOK = { state: 'waiting', lookMs: 0 }

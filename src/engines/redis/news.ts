@@ -1,4 +1,4 @@
-import type { Mailboxes } from '../../core/mailboxes.ts'
+import type { Mailboxes } from '../shared/mailboxes.ts'
 
 /**
  * Hands out a message of a server: lines of the form "identity fence granted-at-us ttl-ms

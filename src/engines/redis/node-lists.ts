@@ -1,4 +1,4 @@
-import type { Enlisted, NodeList } from '../../core/engine.ts'
+import type { Enlisted, NodeList } from '../../core/contract/engine.ts'
 import { nodeListKeys } from './keys.ts'
 import type { Reply } from './port.ts'
 import { number, text } from './replies.ts'

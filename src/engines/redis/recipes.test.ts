@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Claim, Kind } from '../../core/engine.ts'
+import type { Claim, Kind } from '../../core/contract/engine.ts'
 import { lockKeys } from './keys.ts'
 import { allOf, recipeOf, type ScriptCall } from './recipes.ts'
 import { inspect } from './scripts.generated.ts'

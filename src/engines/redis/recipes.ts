@@ -1,5 +1,5 @@
-import { withCapacity } from '../../core/about.ts'
-import type { Claim, Place, Shape } from '../../core/engine.ts'
+import type { Claim, Place, Shape } from '../../core/contract/engine.ts'
+import { withCapacity } from '../../core/contract/owner-info.ts'
 import type { LockKeys } from './keys.ts'
 import type { Script } from './script.ts'
 import * as scripts from './scripts.generated.ts'

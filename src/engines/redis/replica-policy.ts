@@ -1,5 +1,5 @@
-import type { Place } from '../../core/engine.ts'
-import { type Outcome, ReplicaError } from '../../core/errors.ts'
+import type { Place } from '../../core/contract/engine.ts'
+import { type Outcome, ReplicaError } from '../../core/contract/errors.ts'
 import type { ReplicaSettings } from './replicas.ts'
 
 /** What follows from how many replicas have a grant. Without settings none is asked. */

@@ -1,5 +1,5 @@
-import { optionNames, tellUnknown } from '../../core/option-names.ts'
-import { checkObject, checkWhole } from '../../core/options.ts'
+import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
+import { checkObject, checkWhole } from '../../core/options/options.ts'
 import { nextTick } from '../../system/timers.ts'
 import { warn } from '../../system/warnings.ts'
 import { RedisFailure, type RedisPort, type Reply, type Routing } from './port.ts'

@@ -1,5 +1,5 @@
-import { splitCapacity } from '../../core/about.ts'
-import type { Kind, LockState, Occupant, Shape, Standing } from '../../core/engine.ts'
+import type { Kind, LockState, Occupant, Shape, Standing } from '../../core/contract/engine.ts'
+import { splitCapacity } from '../../core/contract/owner-info.ts'
 import { unreadable } from './failure.ts'
 import type { Reply } from './port.ts'
 

@@ -1,4 +1,4 @@
-import { closedError } from '../../core/errors.ts'
+import { closedError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { engineError } from './failure.ts'
 import { namingPermission } from './permissions.ts'

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 
 /** How the engine is set up, every gap filled. */
 export interface RedisSettings {

@@ -1,5 +1,5 @@
-import type { Place, Standing, Unknown } from '../../core/engine.ts'
-import { EngineError } from '../../core/errors.ts'
+import type { Place, Standing, Unknown } from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 
 type Renew = (places: readonly Place[]) => Promise<readonly (Standing | Unknown)[]>
 

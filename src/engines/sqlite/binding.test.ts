@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { UnsupportedError } from '../../core/errors.ts'
+import { UnsupportedError } from '../../core/contract/errors.ts'
 import { loadBinding } from './binding.ts'
 
 it('prefers what Node has', () => {

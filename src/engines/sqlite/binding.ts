@@ -1,4 +1,4 @@
-import { UnsupportedError } from '../../core/errors.ts'
+import { UnsupportedError } from '../../core/contract/errors.ts'
 import { loadPackage } from '../../system/packages.ts'
 
 /** What a statement takes and gives. All numbers here are whole and below 2^53. */

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { closedError, HoldfastError } from '../../core/errors.ts'
+import { closedError, HoldfastError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import {
   clearTimeout,

@@ -1,6 +1,6 @@
 import { realpathSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
-import type { Finding } from '../../core/finding.ts'
+import type { Finding } from '../../core/contract/finding.ts'
 import type { Binding } from './binding.ts'
 import { isInContainerOnly } from './container.ts'
 import { isFuse, mountType } from './file-system.ts'

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
@@ -11,11 +11,11 @@ import type {
   ReleaseOptions,
   Standing,
   Unknown,
-} from '../../core/engine.ts'
-import { closedError, EngineError } from '../../core/errors.ts'
-import type { Finding } from '../../core/finding.ts'
-import { Mailboxes } from '../../core/mailboxes.ts'
+} from '../../core/contract/engine.ts'
+import { closedError, EngineError } from '../../core/contract/errors.ts'
+import type { Finding } from '../../core/contract/finding.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
+import { Mailboxes } from '../shared/mailboxes.ts'
 import type { Binding } from './binding.ts'
 import { Database } from './database.ts'
 import { fileFindings, observe } from './diagnosis.ts'

@@ -1,5 +1,5 @@
 import { dirname } from 'node:path'
-import { EngineError, HoldfastError, type Outcome } from '../../core/errors.ts'
+import { EngineError, HoldfastError, type Outcome } from '../../core/contract/errors.ts'
 import { machinePath } from './machine-path.ts'
 
 /** SQLite's primary result codes that the engine treats in their own way. */

@@ -1,6 +1,6 @@
 import { homedir, userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
-import { show } from '../../core/options.ts'
+import { show } from '../../core/options/options.ts'
 import { fileError } from './failure.ts'
 import { machinePath } from './machine-path.ts'
 

@@ -1,5 +1,5 @@
-import { splitCapacity, withCapacity } from '../../core/about.ts'
-import type { HolderState, LockState, Occupant, Place, Shape } from '../../core/engine.ts'
+import type { HolderState, LockState, Occupant, Place, Shape } from '../../core/contract/engine.ts'
+import { splitCapacity, withCapacity } from '../../core/contract/owner-info.ts'
 import type { Holder } from './holders.ts'
 import type { LockRow } from './lock-row.ts'
 import { decode, encode } from './schema.ts'

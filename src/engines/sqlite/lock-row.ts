@@ -1,4 +1,4 @@
-import type { Kind, Shape } from '../../core/engine.ts'
+import type { Kind, Shape } from '../../core/contract/engine.ts'
 import type { Tuple } from './binding.ts'
 import { type Holder, type Holders, ManyHolders, OneHolder } from './holders.ts'
 import { encode, NEVER_US } from './schema.ts'

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../system/timers.ts'
 
 /** How often to look where the system tells of no changes, or not of this one. */

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/clock.ts'
-import type { EngineError } from '../../core/errors.ts'
+import type { Clock } from '../../core/contract/clock.ts'
+import type { EngineError } from '../../core/contract/errors.ts'
 import type { Binding } from './binding.ts'
 import type { MachineClock } from './machine-clock.ts'
 import type { GrantNotice, Transaction } from './transaction.ts'

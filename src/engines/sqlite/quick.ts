@@ -1,4 +1,4 @@
-import type { Claim, Place } from '../../core/engine.ts'
+import type { Claim, Place } from '../../core/contract/engine.ts'
 import { storedAbout } from './inspect.ts'
 import { encode } from './schema.ts'
 import type { Spot } from './spot.ts'
@@ -7,7 +7,8 @@ import type { Transaction } from './transaction.ts'
 /*
  * What the line (line.ts) does with a lock of one permit that nobody else wants, in one statement
  * that is a transaction by itself. Others are kept out for half as long. Where anything else is to
- * be done, the statement changes nothing, and the answer is undefined. test/model/sqlite.test.ts
+ * be done, the statement changes nothing, and the answer is undefined.
+ * test/engines/model/sqlite.test.ts
  * compares both with the memory engine.
  */
 

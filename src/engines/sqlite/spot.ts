@@ -1,4 +1,4 @@
-import type { Occupant } from '../../core/engine.ts'
+import type { Occupant } from '../../core/contract/engine.ts'
 
 /** Where a place stands, in microseconds left: the line knows no clock of any caller. */
 export type Spot =

@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import { ALL } from '../../core/engine.ts'
+import { ALL } from '../../core/contract/engine.ts'
 import {
   asAbsent,
   asHeld,

@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import type { Engine, Place, Shape } from '../../core/engine.ts'
+import type { Engine, Place, Shape } from '../../core/contract/engine.ts'
 import {
   asHeld,
   attempt,

@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import { ALL, type Engine, type Place } from '../../core/engine.ts'
+import { ALL, type Engine, type Place } from '../../core/contract/engine.ts'
 import {
   asAbsent,
   asHeld,

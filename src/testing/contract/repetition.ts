@@ -1,6 +1,6 @@
 import { strict as assert } from 'node:assert'
-import type { Engine } from '../../core/engine.ts'
-import { EngineError } from '../../core/errors.ts'
+import type { Engine } from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 import {
   asAbsent,
   asHeld,

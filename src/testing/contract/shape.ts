@@ -1,6 +1,6 @@
 import { strict as assert } from 'node:assert'
-import type { Shape } from '../../core/engine.ts'
-import { ShapeError } from '../../core/errors.ts'
+import type { Shape } from '../../core/contract/engine.ts'
+import { ShapeError } from '../../core/contract/errors.ts'
 import {
   asAbsent,
   asHeld,

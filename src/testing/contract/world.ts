@@ -1,6 +1,6 @@
 import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
-import type { Clock } from '../../core/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import {
   type Absent,
   ALL,
@@ -13,8 +13,8 @@ import {
   type Shape,
   type Standing,
   type Waiting,
-} from '../../core/engine.ts'
-import { EngineError } from '../../core/errors.ts'
+} from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 import type { Timing } from '../time-window.ts'
 
 /** Engines over one store, and the time they run in. A fresh one is started for every test. */

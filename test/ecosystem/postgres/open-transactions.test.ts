@@ -11,7 +11,7 @@ import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
 import { describe, expect, it } from 'vitest'
 import { queryOf } from '../../../src/engines/postgres/clients.ts'
-import { databases } from '../../postgres/databases.ts'
+import { databases } from '../../engines/postgres/databases.ts'
 
 type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
 

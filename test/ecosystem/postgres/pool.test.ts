@@ -8,7 +8,7 @@ import postgresJs from 'postgres'
 import { DataSource } from 'typeorm'
 import { describe, expect, it } from 'vitest'
 import { freshName } from '../../../src/testing/contract/world.ts'
-import { databases } from '../../postgres/databases.ts'
+import { databases } from '../../engines/postgres/databases.ts'
 import { until } from '../../support/until.ts'
 
 describe('the pool of a program', { tags: ['postgresql'] }, () => {

@@ -22,7 +22,7 @@ if now > tonumber(ARGV[2]) then return { 'late', now_us } end
 -- A short form of `take` below, with what a free lock needs and nothing else: every function costs
 -- a script its making, and every call of the server more than all reckoning. Texts are joined,
 -- since a number costs as much to write as a call; two fences of 16 digits (until the year 2286)
--- compare as their texts do. test/model/redis.test.ts compares both with the memory engine.
+-- compare as their texts do. test/engines/model/redis.test.ts compares both with the memory engine.
 local now_text = time[1] .. string.sub('00000' .. time[2], -6)
 -- How an engine made of engines asks for a fence that all of them can draw.
 local least = ARGV[8] or ''

@@ -22,8 +22,8 @@ if holder == identity and not ARGV[4] then
   end
   -- A short form of `advance`: makes the first waiter the holder, where that takes no more than
   -- most waiters need. Returns the time, and the message where it is to be told by reply. Where it
-  -- returns nil it has at most used up a fence. test/redis/handoff.test.ts and
-  -- test/model/redis.test.ts find where the two differ.
+  -- returns nil it has at most used up a fence. test/engines/redis/handoff.test.ts and
+  -- test/engines/model/redis.test.ts find where the two differ.
   local function pass_on()
     local front, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
     -- With neither a delay nor a minimum hold.

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import type { Clock, Timer } from '../../../../core/clock.ts'
+import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import type { RedisPort, Reply, SubscriptionListener } from '../../port.ts'
 import { ask, type Command, type Connection, type Watcher } from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'

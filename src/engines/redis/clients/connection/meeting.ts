@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../../core/clock.ts'
+import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { RedisFailure, type Reply } from '../../port.ts'
 import type { Subscriptions } from './subscriptions.ts'
 

@@ -1,4 +1,4 @@
-import type { Timer } from '../../../../core/clock.ts'
+import type { Timer } from '../../../../core/contract/clock.ts'
 import { type PortOptions, RedisFailure } from '../../port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'

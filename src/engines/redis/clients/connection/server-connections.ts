@@ -1,4 +1,4 @@
-import type { Timer } from '../../../../core/clock.ts'
+import type { Timer } from '../../../../core/contract/clock.ts'
 import { systemRandom } from '../../../../system/random.ts'
 import { type PortOptions, RedisFailure, type Reply } from '../../port.ts'
 import { ask, type Connection, type Dial } from '../protocol/connection.ts'

@@ -1,4 +1,4 @@
-import type { Timer } from '../../../../core/clock.ts'
+import type { Timer } from '../../../../core/contract/clock.ts'
 import { loadPackage } from '../../../../system/packages.ts'
 import { queueMicrotask } from '../../../../system/timers.ts'
 import type { Address, PortOptions, RedisPort } from '../../port.ts'

@@ -1,5 +1,5 @@
-import type { Timer } from '../../../../core/clock.ts'
-import { responsiveNow } from '../../../../core/timeout.ts'
+import type { Timer } from '../../../../core/contract/clock.ts'
+import { responsiveNow } from '../../../../core/timing/timeout.ts'
 import { slotOfKey, tagOfSlot } from '../../keys.ts'
 import {
   type PortOptions,

@@ -1,4 +1,4 @@
-import type { Timer } from '../../../../core/clock.ts'
+import type { Timer } from '../../../../core/contract/clock.ts'
 import { type PortOptions, RedisFailure, type Reply } from '../../port.ts'
 import { limit } from '../connection/time-limit.ts'
 import { failureOf } from '../protocol/failure.ts'

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../../core/clock.ts'
+import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 
 /** After this long the next one is asked as well. */
 const STAGGER_MS = 250

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../../core/clock.ts'
+import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { limit } from '../connection/time-limit.ts'
 
 /** How long others are waited for after the first answer. */

@@ -1,0 +1,129 @@
+import type {
+  Claim,
+  Engine,
+  Guarantees,
+  ListQuery,
+  NodeList,
+  Place,
+  ReleaseOptions,
+  Tell,
+} from '../core/contract/engine.ts'
+import { EngineError } from '../core/contract/errors.ts'
+import type { Expectations } from '../core/contract/finding.ts'
+import { type RedisClient, redis } from '../engines/redis/index.ts'
+
+/** What clients of ioredis and node-redis have for listeners; GLIDE has none. */
+interface Emitter {
+  on?(event: 'end' | 'ready', listener: () => void): unknown
+  /** Of ioredis. */
+  readonly status?: unknown
+}
+
+/** What a client says to a call after its end, in the words of ioredis. */
+export class ClientEndedError extends Error {
+  override readonly name = 'Error'
+
+  constructor() {
+    super('Connection is closed.')
+  }
+}
+
+/**
+ * The engine of a client that somebody else may end. Its connections end with the client, so that
+ * the process can exit; from then on every call is refused, until the client is connected again.
+ */
+export class ClientEngine implements Engine {
+  readonly name: string
+  readonly guarantees: Guarantees
+  readonly #client: RedisClient
+  readonly #onEnd: () => void
+  #inner: Engine | undefined
+  #ended: boolean
+
+  constructor(client: RedisClient, onEnd: () => void) {
+    this.#client = client
+    this.#onEnd = onEnd
+    // Wrong clients are told here. Nothing is connected before the first call.
+    this.#inner = redis(client, { prefix: '' })
+    this.name = this.#inner.name
+    this.guarantees = this.#inner.guarantees
+    const emitter = client as Emitter
+    this.#ended = emitter.status === 'end'
+    emitter.on?.('end', () => void this.end())
+    emitter.on?.('ready', () => {
+      this.#ended = false
+    })
+  }
+
+  /** The client has ended: what is held ends with its ttl. */
+  async end(): Promise<void> {
+    if (this.#ended) return
+    this.#ended = true
+    const inner = this.#inner
+    this.#inner = undefined
+    this.#onEnd()
+    await inner?.close()
+  }
+
+  async acquire(claim: Claim): ReturnType<Engine['acquire']> {
+    return await this.#engine('acquire', claim.name).acquire(claim)
+  }
+
+  async wait(place: Place, signal: AbortSignal): ReturnType<Engine['wait']> {
+    return await this.#engine('wait', place.name).wait(place, signal)
+  }
+
+  async renew(places: readonly Place[], tell?: Tell): ReturnType<Engine['renew']> {
+    return await this.#engine('renew').renew(places, tell)
+  }
+
+  async release(place: Place, options?: ReleaseOptions): Promise<boolean> {
+    return await this.#engine('release', place.name).release(place, options)
+  }
+
+  async inspect(name: string): ReturnType<Engine['inspect']> {
+    return await this.#engine('inspect', name).inspect(name)
+  }
+
+  async list(query: ListQuery): ReturnType<Engine['list']> {
+    return await this.#engine('list').list(query)
+  }
+
+  fenceMicros(): number | undefined {
+    return this.#ended ? undefined : this.#inner?.fenceMicros?.()
+  }
+
+  async origin(): Promise<string | undefined> {
+    return await this.#engine('origin').origin?.()
+  }
+
+  async enlist(entry: NodeList): ReturnType<NonNullable<Engine['enlist']>> {
+    const engine = this.#engine('enlist') as Required<Engine>
+    return await engine.enlist(entry)
+  }
+
+  async diagnose(expected: Expectations): ReturnType<NonNullable<Engine['diagnose']>> {
+    return (await this.#engine('diagnose').diagnose?.(expected)) ?? []
+  }
+
+  async close(): Promise<void> {
+    await this.end()
+  }
+
+  #engine(operation: string, lock?: string): Engine {
+    if (!this.#ended) {
+      this.#inner ??= redis(this.#client, { prefix: '' })
+      return this.#inner
+    }
+    const cause = new ClientEndedError()
+    throw new EngineError({
+      engine: this.name,
+      operation,
+      outcome: 'none',
+      transient: false,
+      problem: 'the client that was handed in has ended',
+      lock,
+      cause,
+    })
+  }
+}

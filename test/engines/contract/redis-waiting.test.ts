@@ -1,0 +1,20 @@
+// @module-tag redis
+import { engineContract } from 'holdfast/testing'
+import { afterAll, beforeAll, describe, it } from 'vitest'
+import { type RunningServer, startServer } from '../../support/servers.ts'
+import { redisWorld } from './redis-world.ts'
+
+describe('the redis engine that waits after a failover', () => {
+  let server: RunningServer
+  beforeAll(async () => {
+    server = await startServer()
+  })
+  afterAll(() => server.stop())
+  // Most of the time is waiting for leases to end.
+  engineContract({
+    describe,
+    it: it.concurrent,
+    name: "redis (afterFailover: 'wait')",
+    start: () => redisWorld(server, { afterFailover: 'wait' }),
+  })
+})

@@ -1,0 +1,75 @@
+import type { Holdfast } from 'holdfast'
+import pg from 'pg'
+import { afterAll, beforeAll } from 'vitest'
+import { ADVISORY_CLASS } from '../../../src/engines/postgres/schema.ts'
+import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { until } from '../../support/until.ts'
+
+/** An empty database: gives its URL for a user. */
+export interface Database {
+  (user?: string): string
+  /** Its name in the server. */
+  readonly called: string
+}
+
+/** A server for the tests of one file. */
+export interface Databases {
+  readonly server: RunningPostgres
+  /** Connected as the one who may do everything. */
+  readonly owner: pg.Client
+  readonly database: (name: string) => Promise<Database>
+  /** Makes a user who may log in and no more; resolves to its name in the server. */
+  readonly user: (name: string) => Promise<string>
+  /** How many connections listen for grants in a database. */
+  readonly listeners: (database: Database) => Promise<number>
+}
+
+/** Starts a server before the tests of a `describe`, and ends it after them. */
+export function databases(): Databases {
+  let server: RunningPostgres
+  let owner: pg.Client
+  let made = 0
+  beforeAll(async () => {
+    server = await startPostgres()
+    owner = new pg.Client(server.url)
+    await owner.connect()
+  })
+  afterAll(async () => {
+    await owner.end()
+    await server[Symbol.asyncDispose]()
+  })
+  return {
+    get server() {
+      return server
+    },
+    get owner() {
+      return owner
+    },
+    async database(name) {
+      const called = `${name}_${++made}`
+      await owner.query(`CREATE DATABASE ${called}`)
+      const url = (user = 'holdfast') => `postgres://${user}@127.0.0.1:${server.port}/${called}`
+      return Object.assign(url, { called })
+    },
+    async user(name) {
+      const called = `${name}_${++made}`
+      await owner.query(`CREATE ROLE ${called} LOGIN`)
+      return called
+    },
+    async listeners({ called }) {
+      const { rows } = await owner.query(`SELECT count(*)::int AS listening
+        FROM pg_locks l JOIN pg_database d ON d.oid = l.database
+        WHERE d.datname = '${called}' AND locktype = 'advisory' AND classid = ${ADVISORY_CLASS}`)
+      return rows[0].listening as number
+    },
+  }
+}
+
+/** Hands a lock from one caller to another that waits for it. */
+export async function handOver(holdfast: Holdfast): Promise<void> {
+  const lease = await holdfast.mutex('a').acquire()
+  const next = holdfast.mutex('a').acquire()
+  await until(async () => (await holdfast.inspect('a'))?.waiting === 1, { what: 'a line' })
+  await lease.release()
+  await (await next).release()
+}

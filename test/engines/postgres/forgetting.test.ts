@@ -1,0 +1,162 @@
+import type { Engine } from 'holdfast'
+import { postgres, postgresSchema } from 'holdfast/postgres'
+import pg from 'pg'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import {
+  attempt,
+  EXCLUSIVE,
+  place,
+  placesOf,
+  queue,
+  take,
+} from '../../../src/testing/contract/world.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { until } from '../../support/until.ts'
+
+const DAY_US = 86_400_000_000
+
+/** The tables whose rows hold moments, and these. */
+const MOMENTS = {
+  lock: ['used_us', 'quiet_us', 'ends_us', 'granted_us', 'ticket', 'front', 'fence'],
+  holder: ['ends_us', 'granted_us', 'fence'],
+  waiter: ['ends_us', 'ticket'],
+  epoch: ['fresh_until_us', 'used_until_us'],
+  meta: ['used_until_us', 'older_until_us'],
+} as const
+
+describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
+  let server: RunningPostgres
+  let pool: pg.Pool
+  let a: Engine
+  let b: Engine
+  beforeAll(async () => {
+    server = await startPostgres()
+    pool = new pg.Pool({ connectionString: server.url })
+    const options = { commandTimeoutMs: 30_000 }
+    ;[a, b] = [postgres(pool, options), postgres(pool, options)]
+    await pool.query(postgresSchema())
+  })
+  afterAll(async () => {
+    await Promise.all([a.close(), b.close()])
+    await pool.end()
+    await server[Symbol.asyncDispose]()
+  })
+  beforeEach(async () => {
+    await forgetLocks(pool)
+  })
+
+  /** Lets days go by: all that is stored is so much older then. */
+  async function pass(days: number): Promise<void> {
+    for (const [table, columns] of Object.entries(MOMENTS)) {
+      const moved = columns.map(
+        (name) => `${name} = CASE ${name} WHEN 9007199254740991 THEN ${name}
+          ELSE greatest(0, ${name} - ${days * DAY_US}) END`,
+      )
+      await pool.query(`UPDATE holdfast.${table} SET ${moved.join(', ')}`)
+    }
+  }
+
+  /** The names that are left after a look at all of them. */
+  async function left(): Promise<readonly string[]> {
+    await pool.query("UPDATE holdfast.epoch SET fresh_until_us = 0, patrolled = ''")
+    const one = place('new')
+    await take(a, one)
+    await a.release(one)
+    const { rows } = await pool.query(`SELECT name FROM holdfast.lock UNION
+      SELECT lock FROM holdfast.holder UNION SELECT lock FROM holdfast.waiter ORDER BY name`)
+    return rows.map(({ name }) => name as string)
+  }
+
+  describe.each(EXCLUSIVE)('$title', (form) => {
+    it('has one holder after a week without any', async () => {
+      const fresh = placesOf(form)
+      const before = fresh()
+      await take(a, before)
+      await a.release(before)
+      await pass(7)
+      const holder = fresh()
+      await take(a, holder)
+      expect(await attempt(b, fresh())).toMatchObject({ state: 'absent' })
+      expect(await a.renew([holder])).toMatchObject([{ state: 'held' }])
+      expect(await a.release(holder)).toBe(true)
+    })
+
+    it('is passed on to one holder after a lease of more than a day', async () => {
+      const fresh = placesOf(form)
+      const [first, next] = [fresh({ ttlMs: 7 * 86_400_000 }), fresh()]
+      await take(a, first)
+      await pass(2)
+      await queue(b, next)
+      await pool.query('UPDATE holdfast.lock SET used_us = 1')
+      await pool.query('UPDATE holdfast.epoch SET fresh_until_us = 0')
+      await a.release(first)
+      expect(await attempt(a, fresh())).toMatchObject({ state: 'absent' })
+      expect(await b.renew([next])).toMatchObject([{ state: 'held' }])
+    })
+
+    it('is forgotten with a minimum hold, a holder and a waiter that are over', async () => {
+      const { shape, permits } = form
+      const rested = place('rested', { shape, permits, minHoldMs: 1000 })
+      await take(a, rested)
+      await a.release(rested)
+      await take(a, place('dead', { shape, permits }))
+      await queue(a, place('dead', { shape, permits }))
+      await pass(2)
+      expect(await left()).toEqual(['new'])
+    })
+
+    it('stays while anything of it lasts', async () => {
+      const { shape, permits } = form
+      const DAYS_MS = 5 * 86_400_000
+      const rests = place('rests', { shape, permits, minHoldMs: DAYS_MS })
+      await take(a, rests)
+      await a.release(rests)
+      await take(a, place('held', { shape, permits, ttlMs: DAYS_MS }))
+      await take(a, place('delayed', { shape, permits, lockDelayMs: DAYS_MS }))
+      const guarded = place('guarded', { shape, permits })
+      const { fence } = await take(a, guarded)
+      const transaction = await pool.connect()
+      await transaction.query('BEGIN')
+      await transaction.query('SELECT holdfast.guard_1($1, $2, $3)', [
+        guarded.name,
+        guarded.identity,
+        String(fence),
+      ])
+      await pass(2)
+      expect(await left()).toEqual(['delayed', 'guarded', 'held', 'new', 'rests'])
+      await transaction.query('ROLLBACK')
+      transaction.release()
+      expect(await left()).toEqual(['delayed', 'held', 'new', 'rests'])
+    })
+  })
+
+  it('do not keep a list of the others waiting', async () => {
+    await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
+      SELECT 'idle:' || number, 'mutex', 1, holdfast.now_1() FROM generate_series(1, 25000) number`)
+    for (const name of ['a', 'idle:held', 'z']) await take(a, place(name))
+    const pages: (readonly string[])[] = []
+    let cursor: string | undefined
+    do {
+      const page = await a.list({ prefix: '', limit: 10, ...(cursor && { cursor }) })
+      pages.push(page.names)
+      cursor = page.cursor
+    } while (cursor !== undefined)
+    expect(pages).toEqual([['a'], [], ['idle:held', 'z']])
+    // What comes behind the prefix is not looked at.
+    expect(await a.list({ prefix: 'a', limit: 10 })).toEqual({ names: ['a'] })
+  })
+
+  it('are forgotten faster than new ones come', async () => {
+    await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
+      SELECT 'old:' || number, 'mutex', 1, 1 FROM generate_series(1, 5000) number`)
+    await pool.query('UPDATE holdfast.epoch SET fresh_until_us = 0')
+    const isDone = async () => {
+      const one = placesOf(EXCLUSIVE[0]!)()
+      await take(a, one)
+      await a.release(one)
+      const { rows } = await pool.query('SELECT 1 FROM holdfast.lock WHERE used_us = 1 LIMIT 1')
+      return rows.length === 0
+    }
+    await until(isDone, { what: 'the old names to be forgotten' })
+  })
+})

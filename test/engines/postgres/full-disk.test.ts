@@ -1,0 +1,66 @@
+import { chmodSync, chownSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { connect, EngineError } from 'holdfast'
+import pg from 'pg'
+import { expect, it } from 'vitest'
+import { startPostgres } from '../../support/postgres.ts'
+import { reaper } from '../../support/reaper.ts'
+import { mountSmall } from '../../support/small-disk.ts'
+
+it('a full disk costs no lease, refuses new locks with the reason, and leaves nothing broken', {
+  tags: ['root', 'postgresql'],
+}, async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-full-'))
+  reaper.watchFolder(folder)
+  // The server runs as another user.
+  chmodSync(folder, 0o755)
+  const place = join(folder, 'tables')
+  using _small = mountSmall(place, 4096)
+  await using server = await startPostgres()
+  const { uid, gid } = statSync(server.data)
+  chownSync(place, uid, gid)
+  // The log has its own disk: where that one is full, the server stops, which is a crash.
+  const client = new pg.Client(server.url)
+  await client.connect()
+  await client.query(`CREATE TABLESPACE small LOCATION '${place}'`)
+  await client.query("ALTER ROLE holdfast SET default_tablespace = 'small'")
+  await client.end()
+
+  const holdfast = await connect(server.url, { ttlMs: 3000, requestTimeoutMs: 500 })
+  const lease = await holdfast.mutex('held').acquire()
+  const filler = join(place, 'filler')
+  // Until it is full: what does not fit is left out.
+  for (let kib = 4096; kib >= 4; kib /= 2) {
+    try {
+      writeFileSync(`${filler}${kib}`, new Uint8Array(kib * 1024))
+    } catch {
+      rmSync(`${filler}${kib}`, { force: true })
+    }
+  }
+  let refused: unknown
+  const taken: string[] = []
+  for (let at = 0; refused === undefined && at < 5000; at++) {
+    const name = `${'a long name '.repeat(15)}${at}`
+    const one = await holdfast
+      .mutex(name)
+      .acquire({ timeoutMs: 0 })
+      .catch((error: unknown) => {
+        refused = error
+      })
+    if (one) taken.push(name)
+    await one?.release()
+  }
+  expect(refused).toBeInstanceOf(EngineError)
+  expect((refused as Error).message).toContain('the disk of the server is full')
+  await lease.renew()
+  expect(lease.held).toBe(true)
+  expect(await holdfast.mutex('held').tryAcquire()).toBeNull()
+  expect(await lease.release()).toBe(true)
+
+  for (let kib = 4096; kib >= 4; kib /= 2) rmSync(`${filler}${kib}`, { force: true })
+  for (const name of ['held', taken[0] ?? '', 'a new one']) {
+    expect(await holdfast.mutex(name).run(({ held }) => held, { timeoutMs: 0 })).toBe(true)
+  }
+  await holdfast.close()
+})

@@ -1,0 +1,164 @@
+import { connect, type Holdfast, LeaseLostError } from 'holdfast'
+import { guard, postgresSchema } from 'holdfast/postgres'
+import { withTimeWindows } from 'holdfast/testing'
+import pg from 'pg'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { until } from '../../support/until.ts'
+import { databases } from './databases.ts'
+
+describe('guard', { tags: ['postgresql'] }, () => {
+  const here = databases()
+  let a: Holdfast
+  let b: Holdfast
+  let transaction: pg.Client
+  const names = (function* () {
+    for (let number = 1; ; number++) yield `stock:${number}`
+  })()
+  const fresh = (): string => names.next().value as string
+
+  beforeAll(async () => {
+    ;[a, b] = await Promise.all([connect(here.server.url), connect(here.server.url)])
+  })
+  afterAll(async () => {
+    await Promise.all([a.close(), b.close()])
+  })
+  beforeEach(async () => {
+    transaction = new pg.Client(here.server.url)
+    await transaction.connect()
+  })
+  afterEach(async () => {
+    await transaction.end()
+  })
+
+  it('keeps everybody out until the transaction has ended, beyond the lease', async () => {
+    const lease = await withTimeWindows(async ({ scale, openWindow }) => {
+      await transaction.query('ROLLBACK; BEGIN')
+      const beforeExpiry = openWindow(300 * scale)
+      const guarded = await a.mutex(fresh()).acquire({ ttlMs: 300 * scale, renew: false })
+      await beforeExpiry(() => guard(guarded, transaction))
+      return guarded
+    })
+    const { name } = lease
+    let granted = false
+    const next = b
+      .mutex(name)
+      .acquire()
+      .then((later) => {
+        granted = true
+        return later
+      })
+    await until(() => !lease.held, { what: 'the lease to end' })
+    // The lock of a lease that is over and unguarded is granted within some hundredths of a second.
+    const free = await a.mutex(fresh()).acquire({ ttlMs: 300, renew: false })
+    await b.mutex(free.name).run(() => undefined)
+    expect(granted).toBe(false)
+    expect(await b.mutex(name).tryAcquire()).toBeNull()
+    await transaction.query('COMMIT')
+    const later = await next
+    expect(later.fence).toBeGreaterThan(lease.fence)
+    await later.release()
+  })
+
+  it.each(['released', 'broken'])('keeps a lock that was %s meanwhile', async (how) => {
+    const name = fresh()
+    const lease = await a.mutex(name).acquire()
+    await transaction.query('BEGIN')
+    await guard(lease, transaction)
+    if (how === 'released') expect(await lease.release()).toBe(true)
+    else await b.forceRelease(name)
+    expect(await b.mutex(name).tryAcquire()).toBeNull()
+    await transaction.query('ROLLBACK')
+    await b.mutex(name).run(() => undefined, { timeoutMs: 5000 })
+  })
+
+  it('keeps the permits of one holder of a semaphore, and no others', async () => {
+    const name = fresh()
+    const options = { capacity: 3 }
+    const lease = await a.semaphore(name, options).acquire({ permits: 2 })
+    await transaction.query('BEGIN')
+    await guard(lease, transaction)
+    await lease.release()
+    expect(await b.semaphore(name, options).tryAcquire({ permits: 2 })).toBeNull()
+    await (await b.semaphore(name, options).tryAcquire({ permits: 1 }))?.release()
+    await transaction.query('COMMIT')
+    const all = await b.semaphore(name, options).acquire({ permits: 3, timeoutMs: 5000 })
+    await all.release()
+  })
+
+  it.each(['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'])(
+    'refuses a lease that is over, in %s',
+    async (level) => {
+      const name = fresh()
+      const lease = await a.mutex(name).acquire()
+      await transaction.query(`BEGIN ISOLATION LEVEL ${level}`)
+      await transaction.query('SELECT 1 FROM holdfast.lock')
+      // The holder does not know yet.
+      await b.forceRelease(name)
+      const other = await b.mutex(name).acquire()
+      const refusal = await guard(lease, transaction).catch((error: unknown) => error)
+      if (level === 'READ COMMITTED') {
+        expect(refusal).toBeInstanceOf(LeaseLostError)
+        expect(refusal).toMatchObject({ reason: 'refused', fence: lease.fence, lock: name })
+      } else {
+        // An old snapshot shows the lease; it must not be believed.
+        expect(refusal).toMatchObject({ code: '40001' })
+      }
+      await transaction.query('ROLLBACK')
+      await other.release()
+    },
+  )
+
+  it('delays neither renewals nor others in a long transaction', async () => {
+    for (const level of ['READ COMMITTED', 'REPEATABLE READ']) {
+      const name = fresh()
+      const lease = await a.mutex(name).acquire()
+      await transaction.query(`BEGIN ISOLATION LEVEL ${level}`)
+      await guard(lease, transaction)
+      await lease.renew()
+      expect(await b.mutex(name).tryAcquire()).toBeNull()
+      await guard(lease, transaction).catch((error: unknown) => {
+        // It was renewed since the snapshot.
+        expect(error).toMatchObject({ code: '40001' })
+      })
+      await transaction.query('ROLLBACK')
+      await lease.release()
+    }
+  })
+
+  it('guards a transaction that may only read', async () => {
+    const lease = await a.mutex(fresh()).acquire()
+    await transaction.query('BEGIN READ ONLY')
+    await guard(lease, transaction)
+    await transaction.query('COMMIT')
+    expect(await lease.release()).toBe(true)
+  })
+
+  it('refuses a transaction of another database', async () => {
+    const lease = await a.mutex(fresh()).acquire()
+    const elsewhere = await here.database('elsewhere')
+    const other = new pg.Client(elsewhere())
+    await other.connect()
+    await other.query('BEGIN')
+    await expect(guard(lease, other)).rejects.toThrow(/must be one of the database that keeps lock/)
+    await other.query('ROLLBACK')
+    await other.query(postgresSchema())
+    await other.query('BEGIN')
+    await expect(guard(lease, other)).rejects.toThrow(/or is one of another database/)
+    await other.end()
+    expect(await lease.release()).toBe(true)
+  })
+
+  it('refuses what is no transaction, and what is no lease', async () => {
+    const lease = await a.mutex(fresh()).acquire()
+    await expect(guard(lease, transaction)).rejects.toThrow(/must be a transaction/)
+    const pool = new pg.Pool({ connectionString: here.server.url })
+    await expect(guard(lease, pool)).rejects.toThrow(/must be a transaction/)
+    await pool.end()
+    await expect(guard({} as never, transaction)).rejects.toThrow(/must be a lease/)
+    await expect(guard(lease, {} as never)).rejects.toThrow(
+      /given an object. Hand in a client of pg after/,
+    )
+    await lease.release()
+    await expect(guard(lease, transaction)).rejects.toBeInstanceOf(LeaseLostError)
+  })
+})

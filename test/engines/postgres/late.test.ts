@@ -1,0 +1,168 @@
+import { connect, createHoldfast } from 'holdfast'
+import { postgres, postgresSchema } from 'holdfast/postgres'
+import { withTimeWindows } from 'holdfast/testing'
+import pg from 'pg'
+import { describe, expect, it } from 'vitest'
+import { joined } from '../../../src/engines/postgres/text.ts'
+import { freshName, place, queue } from '../../../src/testing/contract/world.ts'
+import { inStallWindow } from '../../support/timing.ts'
+import { until } from '../../support/until.ts'
+import { databases } from './databases.ts'
+
+describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql'] }, () => {
+  const here = databases()
+  const { database } = here
+
+  it('takes no lock for a first call that waited too long for a connection', async () => {
+    const url = await database('late')
+    const pool = new pg.Pool({ connectionString: url() })
+    const waiting: (() => Promise<unknown>)[] = []
+    const query = (text: string, values: string[]) => {
+      if (!text.includes('acquire')) return pool.query(text, values)
+      return new Promise((resolve) => {
+        waiting.push(async () => resolve(await pool.query(text, values)))
+      })
+    }
+    const engine = postgres({ query })
+    await pool.query(postgresSchema())
+    const claim = place(freshName())
+    await expect(queue(engine, claim)).rejects.toThrow(/no answer within 1000 ms/)
+    const end = performance.now() + 1000
+    await until(() => performance.now() > end, { what: 'the request to be late' })
+    expect(waiting).toHaveLength(1)
+    await waiting[0]?.()
+    expect(await engine.inspect(claim.name)).toBeNull()
+    await engine.close()
+    await pool.end()
+  })
+
+  it('takes no new lock for a call that gave up while the server waited for a disk', async () => {
+    const url = await database('disk')
+    const pool = new pg.Pool({ connectionString: url() })
+    await pool.query(postgresSchema())
+    let releases = 0
+    const query = async (text: string, values: string[]) => {
+      const answer = await pool.query(text, values)
+      if (text.includes('THEN holdfast.release_1(')) releases += 1
+      return answer
+    }
+    const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 1000 }) })
+    const admin = new pg.Client(url())
+    await admin.connect()
+    // Kept by whoever notes that locks are in use, until that is on the disk.
+    await admin.query('BEGIN; SELECT 1 FROM holdfast.meta FOR UPDATE')
+    const acquiring = holdfast.mutex('a').acquire({ ttlMs: 600_000, timeoutMs: 1100 })
+    await expect(acquiring).rejects.toThrow(/no answer/)
+    // It finds nothing: the row of the lock is not there for others yet.
+    await until(() => releases > 0, { what: 'a release' })
+    await admin.query('COMMIT')
+    const isMade = async () => (await admin.query('SELECT 1 FROM holdfast.lock')).rows.length > 0
+    await until(isMade, { what: 'the end of the call' })
+    await until(async () => (await holdfast.inspect('a')) === null, { what: 'a free lock' })
+    await holdfast.close()
+    await Promise.all([pool.end(), admin.end()])
+  })
+
+  it.each(['free', 'taken'])(
+    'takes nothing for a call that came too late to a %s lock',
+    async (is) => {
+      const url = await database(is)
+      const holdfast = await connect(url())
+      const lease = await holdfast.mutex('a').acquire()
+      if (is === 'free') await lease.release()
+      const [admin, caller] = [new pg.Client(url()), new pg.Client(url())] as const
+      await Promise.all([admin.connect(), caller.connect()])
+      const now = async () => Number((await admin.query('SELECT holdfast.now_1()')).rows[0].now_1)
+      await admin.query('BEGIN; SELECT 1 FROM holdfast.lock FOR UPDATE')
+      const [life, waits, latest] = [5_000_000, is === 'taken' ? 1 : 0, (await now()) + 1_000_000]
+      const times = [life, life, life, 0, 0]
+      const parts = ['a', 'mutex', 1, 1, 'late', ...times, '', 0, waits, '', 0, latest]
+      const answer = caller.query('SELECT holdfast.acquire_1($1) AS said', [joined(parts)])
+      const isBlocked = async () => {
+        const { rows } = await here.owner.query(`SELECT 1 FROM pg_stat_activity
+        WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
+        return rows.length > 0
+      }
+      await until(isBlocked, { what: 'the call to wait' })
+      await until(async () => (await now()) > latest, { what: 'the call to be late' })
+      await admin.query('COMMIT')
+      expect((await answer).rows[0].said).toMatch(/^late/)
+      expect(await holdfast.inspect('a')).toEqual(
+        is === 'free' ? null : expect.objectContaining({ waiting: 0 }),
+      )
+      await Promise.all([holdfast.close(), admin.end(), caller.end()])
+    },
+  )
+
+  it('lists what is taken while another transaction keeps the rows', async () => {
+    const url = await database('listed')
+    const holdfast = await connect(url())
+    const short = { ttlMs: 100, renew: false }
+    const kept = { ...short, minHoldMs: 60_000 }
+    await holdfast.mutex('over').acquire(short)
+    await holdfast.mutex('kept').acquire(kept)
+    await holdfast.semaphore('over together', { capacity: 2 }).acquire(short)
+    const last = await holdfast.semaphore('kept together', { capacity: 2 }).acquire(kept)
+    await until(() => !last.held, { what: 'the leases to be over' })
+    const admin = new pg.Client(url())
+    await admin.connect()
+    await admin.query('BEGIN; SELECT 1 FROM holdfast.lock FOR UPDATE')
+    const isOver = async () => (await holdfast.list()).names.length === 2
+    await until(isOver, { what: 'two names' })
+    expect((await holdfast.list()).names).toEqual(['kept', 'kept together'])
+    await admin.query('COMMIT')
+    expect((await holdfast.list()).names).toEqual(['kept', 'kept together'])
+    await Promise.all([holdfast.close(), admin.end()])
+  })
+
+  it('leaves few connections on a server where its calls wait for somebody else', async () => {
+    const url = await database('locked')
+    const admin = new pg.Client(url())
+    await admin.connect()
+    const waiting = async (): Promise<number> => {
+      const { rows } = await here.owner.query(`SELECT count(*)::int AS waiting FROM pg_stat_activity
+        WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
+      return rows[0].waiting as number
+    }
+    // As by a migration whose other steps take long.
+    await admin.query(`BEGIN; ${postgresSchema()}`)
+    // The server gives up after three quarters of the timeout.
+    await inStallWindow(200, async (scale) => {
+      const connecting = connect(url(), { commandTimeoutMs: 1000 * scale })
+      await expect(connecting).rejects.toThrow(/another transaction keeps the tables/)
+    })
+    expect(await waiting()).toBeLessThan(2)
+    await admin.query('COMMIT')
+
+    const holdfast = await withTimeWindows(({ scale, openWindow }) =>
+      openWindow(200 * scale)(() => connect(url(), { commandTimeoutMs: 200 * scale })),
+    )
+    await admin.query('BEGIN; LOCK TABLE holdfast.lock')
+    const names = ['a', 'b', 'c', 'd', 'e']
+    const all = names.map((name) => holdfast.mutex(name).acquire({ timeoutMs: 3000 }))
+    await Promise.allSettled(all)
+    expect(await waiting()).toBeLessThan(11)
+    await admin.query('COMMIT')
+    await holdfast.mutex('a').run(() => undefined)
+    await Promise.all([holdfast.close(), admin.end()])
+  })
+
+  it('connects where a migration ends before the last try', async () => {
+    const url = await database('moved')
+    const admin = new pg.Client(url())
+    await admin.connect()
+    const tries = new Set<string>()
+    const count = async (): Promise<number> => {
+      const { rows } = await here.owner.query(`SELECT query_start::text FROM pg_stat_activity
+        WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
+      for (const { query_start } of rows) tries.add(query_start)
+      return tries.size
+    }
+    await admin.query(`BEGIN; ${postgresSchema()}`)
+    const connecting = connect(url())
+    await until(async () => (await count()) === 2, { what: 'the second try' })
+    await admin.query('COMMIT')
+    const holdfast = await connecting
+    await Promise.all([holdfast.close(), admin.end()])
+  })
+})

@@ -1,0 +1,105 @@
+import type { Engine } from 'holdfast'
+import { postgres, postgresSchema } from 'holdfast/postgres'
+import pg from 'pg'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import type { Tell } from '../../../src/core/contract/engine.ts'
+import { joined } from '../../../src/engines/postgres/text.ts'
+import { attempt, place, queue, take } from '../../../src/testing/contract/world.ts'
+import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { until } from '../../support/until.ts'
+
+describe('a renewal', { tags: ['postgresql'] }, () => {
+  let server: RunningPostgres
+  let pool: pg.Pool
+  let a: Engine
+  let b: Engine
+  beforeAll(async () => {
+    server = await startPostgres()
+    pool = new pg.Pool({ connectionString: server.url })
+    ;[a, b] = [postgres(pool), postgres(pool)]
+    await pool.query(postgresSchema())
+  })
+  afterAll(async () => {
+    await Promise.all([a.close(), b.close()])
+    await pool.end()
+    await server[Symbol.asyncDispose]()
+  })
+  beforeEach(async () => {
+    await forgetLocks(pool)
+  })
+
+  /** Whether as many calls wait for others in the database. */
+  async function isBlocked(calls: number): Promise<boolean> {
+    const { rows } = await pool.query(`SELECT 1 FROM pg_stat_activity
+      WHERE cardinality(pg_blocking_pids(pid)) > 0`)
+    return rows.length === calls
+  }
+
+  it('leaves a lock alone that came into being after it began', async () => {
+    const patient = postgres(pool, { commandTimeoutMs: 20_000 })
+    const [first, second] = [await pool.connect(), await pool.connect()]
+    // The renewal has seen which names there are, and waits for one of them.
+    const held = place('a')
+    await take(a, held)
+    await first.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'a' FOR UPDATE")
+    let isRenewed = false
+    const renewal = patient.renew([held, place('b')]).finally(() => {
+      isRenewed = true
+    })
+    await until(() => isBlocked(1), { what: 'the renewal to wait' })
+
+    // Now comes the other name, and its lock is being taken while the renewal goes on.
+    const before = place('b')
+    await take(b, before)
+    await b.release(before)
+    await second.query('BEGIN')
+    const times = [60_000_000, 60_000_000, 60_000_000, 0, 0]
+    const claim = ['b', 'mutex', 1, 1, 'other', ...times, '', 0, 0, '', 0, Number.MAX_SAFE_INTEGER]
+    await second.query('SELECT holdfast.acquire_1($1)', [joined(claim)])
+    await first.query('COMMIT')
+    await until(async () => isRenewed || (await isBlocked(1)), { what: 'the renewal to go on' })
+    await second.query('COMMIT')
+
+    expect(await renewal).toMatchObject([{ state: 'held' }, { state: 'absent' }])
+    expect(await attempt(b, place('b'))).toMatchObject({ state: 'absent' })
+    for (const client of [first, second]) client.release()
+    await patient.close()
+  })
+
+  it('of a lease does not wait for the line of another lock', async () => {
+    const lease = place('lease')
+    await take(a, lease)
+    await take(b, place('busy'))
+    const waiting = place('busy')
+    await queue(a, waiting)
+    const busy = await pool.connect()
+    await busy.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'busy' FOR UPDATE")
+    const told: unknown[] = []
+    const tell: Tell = (index, { state }) => told.push([index, state])
+    const standings = await a.renew([waiting, lease], tell).catch((error: unknown) => error)
+    await busy.query('ROLLBACK')
+    busy.release()
+    expect(standings).toMatchObject([{ state: 'unknown' }, { state: 'held' }])
+    expect(told).toEqual([
+      [1, 'held'],
+      [0, 'unknown'],
+    ])
+  })
+
+  it.each(['mutex', 'semaphore'] as const)(
+    'of places in the line of a %s tells where they stand, and rewrites no more than them',
+    async (kind) => {
+      const shape = { kind, capacity: 1 }
+      await take(b, place('a', { shape }))
+      const line = Array.from({ length: 5 }, () => place('a', { shape }))
+      for (const one of line) await queue(a, one)
+      const version = async () =>
+        (await pool.query('SELECT ctid FROM holdfast.lock')).rows[0].ctid as string
+      const before = await version()
+      const order = [2, 0, 4, 3, 1]
+      const standings = await a.renew(order.map((index) => line[index]!))
+      expect(standings).toMatchObject(order.map((ahead) => ({ state: 'waiting', ahead })))
+      expect(await version()).toBe(before)
+    },
+  )
+})

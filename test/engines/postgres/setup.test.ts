@@ -1,0 +1,246 @@
+// @module-tag openssl
+import { chmod, chown, copyFile, readFile, stat, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { connect, createHoldfast, type EngineError, type Holdfast } from 'holdfast'
+import { guard, postgres } from 'holdfast/postgres'
+import pg from 'pg'
+import postgresJs from 'postgres'
+import { describe, expect, it } from 'vitest'
+import { freshName } from '../../../src/testing/contract/world.ts'
+import { makeCertificates } from '../../support/certificates.ts'
+import { freePort } from '../../support/servers.ts'
+import { until } from '../../support/until.ts'
+import { databases, handOver } from './databases.ts'
+
+describe('PostgreSQL', { tags: ['postgresql'] }, () => {
+  const here = databases()
+  const { database, listeners } = here
+
+  it('is not slowed down by a planner that avoids loops', async () => {
+    const url = await database('planned')
+    const client = new pg.Client(url())
+    const plans: string[] = []
+    client.on('notice', ({ message = '' }) => plans.push(message))
+    await client.connect()
+    await client.query(`LOAD 'auto_explain'; SET auto_explain.log_min_duration = 0;
+      SET auto_explain.log_analyze = on; SET auto_explain.log_nested_statements = on;
+      SET client_min_messages = log; SET enable_nestloop = off`)
+    const query = (text: string, values: string[]) => client.query(text, values)
+    const holdfast = createHoldfast({ engine: postgres({ query }) })
+    await handOver(holdfast)
+    expect(plans.some((plan) => plan.includes('Nested Loop'))).toBe(true)
+    // To compile such a plan takes some hundred times as long as to run it.
+    expect(plans.filter((plan) => plan.includes('JIT:'))).toEqual([])
+    await Promise.all([holdfast.close(), client.end()])
+  })
+
+  it('blames no schema for what the server lacks', async () => {
+    const url = await database('wordless')
+    const client = new pg.Client(url())
+    await client.connect()
+    await client.query('DROP EXTENSION plpgsql')
+    await client.end()
+    const refused = await connect(url()).catch((error: EngineError) => error)
+    expect((refused as Error).message).toContain('language "plpgsql" does not exist')
+    expect((refused as Error).message).not.toContain('DROP SCHEMA')
+  })
+
+  it('connects through the client it is handed, and to no file of this machine', async () => {
+    const pool = new pg.Pool({ connectionString: here.server.url })
+    const sql = postgresJs(here.server.url)
+    for (const client of [pool, sql]) {
+      const holdfast = await connect(client, { ttlMs: 5000, commandTimeoutMs: 900 })
+      expect(holdfast.engine.name).toBe('postgres')
+      await holdfast.mutex('a').run(() => undefined)
+      await holdfast.close()
+    }
+    await Promise.all([pool.end(), sql.end()])
+    await expect(connect(pool)).rejects.toThrow(/after calling end/)
+    await expect(connect(new pg.Client(here.server.url))).rejects.toThrow(/single connection/)
+  })
+
+  it('takes every name and label for text', async () => {
+    const url = await database('texts')
+    const holdfast = await connect(url())
+    const texts = [
+      "it's",
+      "\\'; DROP TABLE holdfast.lock; --",
+      '$1 $2 %s ?',
+      '"\\\\"',
+      'a\nb',
+      'löck 🔒',
+    ]
+    for (const text of texts) {
+      const lease = await holdfast.mutex(text).acquire({ label: text })
+      const seen = await holdfast.inspect(text)
+      expect(seen?.holders).toMatchObject([{ about: { label: text }, fence: lease.fence }])
+    }
+    const { names } = await holdfast.list()
+    expect([...names].sort()).toEqual([...texts].sort())
+    await holdfast.close()
+  })
+
+  it('serves programs whose transactions are serializable', async () => {
+    const url = await database('levels')
+    await here.owner.query(
+      `ALTER DATABASE ${url.called} SET default_transaction_isolation = serializable`,
+    )
+    const program = new pg.Pool({ connectionString: url() })
+    let refused = 0
+    // The same pool for a client that takes one statement only.
+    const single = {
+      query: (text: string, values: string[]) =>
+        program.query(text, values).catch((error: unknown) => {
+          refused += 1
+          throw error
+        }),
+    }
+    const others = [postgres(program), postgres(single)].map((engine) => createHoldfast({ engine }))
+    const all = [...(await Promise.all([connect(url()), connect(url())])), ...others]
+    let inside = 0
+    const turn = (one: Holdfast) =>
+      one.mutex('a').run(async () => {
+        expect(++inside).toBe(1)
+        await Promise.resolve()
+        inside--
+      })
+    // Whether calls meet is up to chance.
+    const isMet = async () => {
+      await Promise.all([...all, ...all, ...all, ...all, ...all].map(turn))
+      return refused > 0
+    }
+    await until(isMet, { what: 'a call that the server refuses', timeoutMs: 30_000 })
+    const found = await Promise.all(all.map((one) => one.diagnose()))
+    const codes = found.map((findings) => findings.map(({ code }) => code))
+    expect(codes).toEqual([[], [], [], ['isolation', 'not-listening']])
+    await Promise.all(all.map((one) => one.close()))
+    await program.end()
+  })
+
+  it('says what is wrong with a URL, and nothing of its password', async () => {
+    const unreadable = ['postgres://u:secret@:x/y', 'postgres://u:secret@a:b/c', 'postgresql:db']
+    for (const url of [...unreadable, 'postgres://u:secret@a,b/c']) {
+      const error = await connect(url).catch((reason: Error) => reason)
+      expect(error).toBeInstanceOf(TypeError)
+      expect((error as Error).message).toMatch(/postgres URL cannot be read/)
+      expect((error as Error).message).not.toContain('secret')
+    }
+    // The password needs an escape; a socket needs no host.
+    await expect(connect('postgres://u:a/b@c/d')).rejects.toThrow(/%2F/)
+    await expect(connect('postgres://u@/d?host=/nowhere')).rejects.toThrow(/connection failed/)
+    await expect(connect(here.server.url, { direct: 'redis://a' })).rejects.toThrow(/option direct/)
+    const away = `postgres://127.0.0.1:${await freePort()}/a`
+    await expect(connect(away)).rejects.toMatchObject({
+      outcome: 'none',
+      transient: true,
+      message: expect.stringMatching(/^connect failed on postgres: the connection failed/),
+    })
+    await expect(connect(`${here.server.url}_missing`)).rejects.toThrow(/no such database/)
+    const checked = `${here.server.url}?sslmode=verify-full`
+    const once = { outcome: 'none', transient: false }
+    for (const [url, message] of [
+      [checked, /takes no encrypted connections; .* leave sslmode out/],
+      [`${checked}&sslrootcert=/nowhere.pem`, /a file .* cannot be read \(.*nowhere\.pem/],
+    ] as const) {
+      const refused = { ...once, message: expect.stringMatching(message) }
+      await expect(connect(url)).rejects.toMatchObject(refused)
+    }
+    expect(() => postgres({} as never)).toThrow(/pool of pg/)
+    expect(() => postgres('postgres://a' as never)).toThrow(/a text; connect\(\) takes a URL/)
+    expect(() => postgres(new pg.Pool(), { direct: 5 as never })).toThrow(/direct must be a URL/)
+    expect(() => postgres(new pg.Pool(), { commandTimeoutMs: 0 })).toThrow(RangeError)
+  })
+
+  it('says what to do where there is no password', async () => {
+    const url = await database('asking')
+    const rules = join(here.server.data, 'pg_hba.conf')
+    const others = await readFile(rules, 'utf8')
+    await writeFile(rules, `host ${url.called} all all scram-sha-256\n${others}`)
+    await here.owner.query('SELECT pg_reload_conf()')
+    const answer = () =>
+      connect(url()).then(
+        (holdfast) => holdfast.close(),
+        (error: EngineError) => error,
+      )
+    await until(async () => (await answer()) !== undefined, { what: 'the new rules' })
+    expect(await answer()).toMatchObject({
+      outcome: 'none',
+      transient: false,
+      message: expect.stringMatching(/asks for a password, and the client has none/),
+    })
+  })
+
+  it('says what a server wants that takes encrypted connections only', async () => {
+    const url = await database('encrypted')
+    const certificates = await makeCertificates()
+    const { uid, gid } = await stat(here.server.data)
+    for (const [from, to] of [
+      [certificates.cert, 'server.crt'],
+      [certificates.key, 'server.key'],
+    ] as const) {
+      const copy = join(here.server.data, to)
+      await copyFile(from, copy)
+      await chown(copy, uid, gid)
+      await chmod(copy, 0o600)
+    }
+    const rules = join(here.server.data, 'pg_hba.conf')
+    const others = await readFile(rules, 'utf8')
+    await writeFile(rules, `hostnossl ${url.called} all all reject\n${others}`)
+    await here.owner.query('ALTER SYSTEM SET ssl = on')
+    await here.owner.query('SELECT pg_reload_conf()')
+    const isRefused = () =>
+      connect(url()).then(
+        (holdfast) => holdfast.close().then(() => false),
+        () => true,
+      )
+    await until(isRefused, { what: 'the new rules' })
+
+    // What it says is the same where encryption would not help.
+    await expect(connect(url())).rejects.toThrow(/without encryption; add \?sslmode=.*pg_hba.conf/)
+    const checked = `${url()}?sslmode=verify-full`
+    await expect(connect(checked)).rejects.toMatchObject({
+      outcome: 'none',
+      message: expect.stringContaining('certificate was not accepted'),
+    })
+    for (const one of [`${checked}&sslrootcert=${certificates.ca}`, `${url()}?sslmode=no-verify`]) {
+      const holdfast = await connect(one)
+      const lease = await holdfast.mutex('a').acquire()
+      const next = holdfast.mutex('a').acquire()
+      await until(async () => (await listeners(url)) === 1, { what: 'who listens' })
+      await lease.release()
+      await (await next).release()
+      await holdfast.close()
+    }
+    await certificates.remove()
+  })
+
+  it.each(['camel', 'pascal'] as const)(
+    'reads the answers of a client that writes columns in %s case',
+    async (change) => {
+      const sql = postgresJs(here.server.url, { transform: postgresJs[change] })
+      const holdfast = createHoldfast({ engine: postgres(sql) })
+      const lease = await holdfast.mutex(freshName()).acquire()
+      await sql.begin((transaction) => guard(lease, transaction))
+      expect((await holdfast.diagnose()).map(({ code }) => code)).toEqual(['not-listening'])
+      await lease.release()
+      await holdfast.close()
+      await sql.end()
+    },
+  )
+
+  it('lets the process end where the server lets nobody connect any more', async () => {
+    const url = await database('silent')
+    const awaited = () =>
+      process.getActiveResourcesInfo().filter((one) => /Timeout|TCP/.test(one)).length
+    const before = awaited()
+    const holdfast = await connect(url(), { commandTimeoutMs: 30_000, closeTimeoutMs: 500 })
+    process.kill(here.server.pid, 'SIGSTOP')
+    const names = Array.from({ length: 9 }, (_, at) => `${at}`)
+    const all = Promise.allSettled(names.map((name) => holdfast.mutex(name).acquire()))
+    await holdfast.close()
+    await all
+    await until(() => awaited() <= before, { what: 'nothing to keep the process' }).finally(() =>
+      process.kill(here.server.pid, 'SIGCONT'),
+    )
+  })
+})

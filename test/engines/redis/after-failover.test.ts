@@ -1,0 +1,250 @@
+// @module-tag redis
+import { connect, type Holdfast, type Lease } from 'holdfast'
+import { describe, expect, it } from 'vitest'
+import { type Pair, startPair } from '../../support/roles.ts'
+import { type RunningServer, startServer } from '../../support/servers.ts'
+import { until } from '../../support/until.ts'
+
+const TTL_MS = 2000
+const WAITS = { afterFailover: 'wait', ttlMs: TTL_MS } as const
+
+/** Two processes that know the server. */
+async function two(url: string): Promise<[Holdfast, Holdfast]> {
+  const [one, other] = [await connect(url, WAITS), await connect(url, WAITS)]
+  for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
+  return [one, other]
+}
+
+/** Promoted behind connections that stay open, as a proxy may lead them to another server. */
+async function otherHistory(server: RunningServer): Promise<void> {
+  // A script compares the history again after a second.
+  await new Promise((resolve) => setTimeout(resolve, 1100))
+  await server.call('replicaof', '127.0.0.1', 1)
+  await server.call('replicaof', 'no', 'one')
+}
+
+/** The replica takes over without what was written since it was stopped. */
+async function failOver(pair: Pair): Promise<void> {
+  const { primary, replica } = pair
+  await primary.kill()
+  replica.resume()
+  await replica.call('replicaof', 'no', 'one')
+  pair.lead(replica)
+  pair.front.dropConnections()
+}
+
+const locks: Readonly<
+  Record<string, (holdfast: Holdfast) => Pick<Lock, 'acquire' | 'tryAcquire'>>
+> = {
+  mutex: (holdfast) => holdfast.mutex('a'),
+  semaphore: (holdfast) => holdfast.semaphore('b', { capacity: 1 }),
+  'write lock': (holdfast) => holdfast.readWriteLock('c').write,
+}
+type Lock = ReturnType<Holdfast['mutex']>
+
+describe('a server that lost the newest leases', () => {
+  it('gives them back to their holders, and to nobody else', async () => {
+    await using pair = await startPair()
+    const [one, other] = await two(pair.url)
+    await using _one = one
+    await using _other = other
+    pair.replica.pause()
+    const leases = new Map<string, Lease>()
+    for (const [kind, lock] of Object.entries(locks)) leases.set(kind, await lock(one).acquire())
+    await failOver(pair)
+    const next = Object.values(locks).map(async (lock) => {
+      expect(await lock(other).tryAcquire()).toBe(null)
+      return await lock(other).acquire({ timeoutMs: 30_000 })
+    })
+    // A holder that got its lease back keeps it for longer than the pause lasts.
+    const renewed = async (): Promise<boolean> => {
+      for (const lease of leases.values()) await lease.renew()
+      return performance.now() > overAt
+    }
+    const overAt = performance.now() + 2 * TTL_MS
+    await until(renewed, { what: 'the pause to be over', timeoutMs: 20_000, everyMs: 300 })
+    expect(await Promise.race([...next, Promise.resolve('all wait')])).toBe('all wait')
+    for (const lease of leases.values()) expect(await lease.release()).toBe(true)
+    const fences = await Promise.all(next.map(async (lease) => (await lease).fence))
+    for (const [at, { fence }] of [...leases.values()].entries()) {
+      expect(fences[at]).toBeGreaterThan(fence)
+    }
+  })
+
+  it('grants the lock of a holder that is gone when its lease is over', async () => {
+    await using pair = await startPair()
+    const [one, other] = await two(pair.url)
+    await using _one = one
+    await using _other = other
+    pair.replica.pause()
+    const lease = await one.mutex('a').acquire({ renew: false })
+    await failOver(pair)
+    const next = await other.mutex('a').acquire({ timeoutMs: 30_000 })
+    expect([lease.held, next.held]).toEqual([false, true])
+  })
+
+  it('is found out after a restart without data, by those who knew it', async () => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    const lease = await one.mutex('a').acquire()
+    await server.kill()
+    await server.start()
+    await until(async () => (await other.mutex('a').tryAcquire()) === null, {
+      what: 'the server to be back',
+      timeoutMs: 20_000,
+    })
+    await until(() => lease.renew().then(() => true), { what: 'a renewal' })
+    expect([lease.held, await other.mutex('a').tryAcquire()]).toEqual([true, null])
+  })
+
+  it('keeps nobody waiting at its first start, nor after a planned switch', async () => {
+    await using pair = await startPair()
+    const patient = { ...WAITS, ttlMs: 60_000 }
+    await using one = await connect(pair.url, patient)
+    await using other = await connect(pair.url, patient)
+    const lease = await one.mutex('a').acquire({ timeoutMs: 5000 })
+    await pair.switchRoles({ by: 'FAILOVER' })
+    await (await other.mutex('b').acquire({ timeoutMs: 5000 })).release()
+    await lease.release()
+    await (await other.mutex('a').acquire({ timeoutMs: 5000 })).release()
+  })
+
+  it('is found out behind a connection that stays open, by every call', async () => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    for (const lock of Object.values(locks)) {
+      await otherHistory(server)
+      const calls = [one, other, one, other].map((holdfast) => lock(holdfast).tryAcquire())
+      expect(await Promise.all(calls)).toEqual([null, null, null, null])
+    }
+  })
+
+  it('is told at once of longer leases that others do not know', async () => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    const lease = await one.mutex('a').acquire({ ttlMs: 60_000 })
+    await server.kill()
+    await server.start()
+    const next = other.mutex('a').acquire({ timeoutMs: 3 * TTL_MS })
+    await expect(next).rejects.toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
+    expect(lease.held).toBe(true)
+  })
+
+  it.each([
+    ['short', TTL_MS],
+    ['even longer', 600_000],
+  ])('is told of a long lease after it forgot %s ones', async (_, forgottenMs) => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    const lease = await one.mutex('a').acquire({ ttlMs: 60_000, renew: false })
+    // As if the time had come at which the record begins to forget lives that nobody tells again.
+    await server.call('hset', '{holdfast:}~history', 'life_before', forgottenMs, 'turn', 0)
+    for (let greetings = 0; greetings < 2; greetings++) {
+      await server.call('client', 'kill', 'type', 'normal')
+      for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
+    }
+    expect(Number(await server.call('hget', '{holdfast:}~history', 'life'))).toBe(TTL_MS)
+    await server.kill()
+    await server.start()
+    const next = other.mutex('a').acquire({ timeoutMs: 3 * TTL_MS })
+    await expect(next).rejects.toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
+    expect(lease.held).toBe(true)
+  })
+
+  it('is told of the longest of the leases that are asked for together', async () => {
+    await using server = await startServer()
+    await using one = await connect(server.url, WAITS)
+    await Promise.all([5000, 60_000].map((ttlMs) => one.mutex(`${ttlMs}`).acquire({ ttlMs })))
+    expect(Number(await server.call('hget', '{holdfast:}~history', 'life'))).toBe(60_000)
+  })
+
+  const moments = ['while it is away', 'once it is back']
+  it.each(moments)('ends a lease that is released %s', async (when) => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    const leases: Lease[] = []
+    for (const lock of Object.values(locks)) leases.push(await lock(one).acquire({ ttlMs: 20_000 }))
+    await server.kill()
+    if (when === moments[1]) await server.start()
+    const released = Promise.all(leases.map((lease) => lease.release()))
+    if (when === moments[0]) await server.start()
+    expect(await released).toEqual([true, true, true])
+  })
+
+  it('gives none back that was broken by hand', async () => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    const lease = await one.mutex('a').acquire()
+    const done = await one.mutex('b').acquire({ ttlMs: 20_000 })
+    await otherHistory(server)
+    await lease.renew()
+    for (const name of ['a', 'b']) {
+      expect((await other.forceRelease(name)).broken).toHaveLength(1)
+    }
+    expect(await done.release()).toBe(false)
+    await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+    expect(await other.inspect('a')).toBe(null)
+  })
+
+  it('gives the lock back to the last of its holders, whoever asks first', async () => {
+    await using server = await startServer()
+    const [one, other] = await two(server.url)
+    await using _one = one
+    await using _other = other
+    const broken = await one.mutex('a').acquire({ ttlMs: 60_000 })
+    await other.forceRelease('a')
+    const last = await other.mutex('a').acquire({ ttlMs: 60_000 })
+    await server.kill()
+    await server.start()
+    await broken.renew()
+    await last.renew()
+    await expect(broken.renew()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+    expect((await other.inspect('a'))?.holders).toMatchObject([{ fence: last.fence }])
+  })
+
+  it('gives one back that replicas must have, once there is a replica again', async () => {
+    await using pair = await startPair()
+    const options = { ...WAITS, ttlMs: 20_000, replicas: { min: 1, timeoutMs: 900 } }
+    await using one = await connect(pair.url, options)
+    await (await one.mutex('known').acquire()).release()
+    const lease = await one.mutex('a').acquire()
+    await pair.primary.call('del', 'holdfast:a')
+    await failOver(pair)
+    await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_TOO_FEW_REPLICAS' })
+    await pair.mend()
+    await until(() => lease.renew().then(() => true), { what: 'a renewal', timeoutMs: 10_000 })
+    expect(lease.held).toBe(true)
+  })
+
+  it('is said where the server does not tell its history', async () => {
+    await using server = await startServer()
+    await server.call(
+      'acl',
+      'setuser',
+      'few',
+      'on',
+      '>pw',
+      'allkeys',
+      'allchannels',
+      '+@all',
+      '-info',
+    )
+    const url = server.url.replace('://', '://few:pw@')
+    await using holdfast = await connect(url, WAITS)
+    await (await holdfast.mutex('a').acquire()).release()
+    const codes = (await holdfast.diagnose()).map(({ code }) => code)
+    expect(codes).toContain('no-history')
+  })
+})

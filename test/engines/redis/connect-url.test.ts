@@ -1,0 +1,115 @@
+// @module-tag redis
+import { join } from 'node:path'
+import { connect, type Holdfast } from 'holdfast'
+import { openRedis } from 'holdfast/redis'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { startCluster } from '../../support/cluster.ts'
+import { connect as connectRaw } from '../../support/raw-redis.ts'
+import { type RunningServer, startServer } from '../../support/servers.ts'
+import { until } from '../../support/until.ts'
+
+let server: RunningServer
+let path: string
+beforeAll(async () => {
+  server = await startServer({ args: ['--unixsocket', 'redis.sock', '--unixsocketperm', '700'] })
+  path = join(server.dir, 'redis.sock')
+  await server.call('acl', 'setuser', 'app', 'on', '>sesame', '~*', '&*', '+@all')
+})
+afterAll(() => server.stop())
+
+const open: Holdfast[] = []
+afterEach(async () => {
+  for (const holdfast of open.splice(0)) await holdfast.close()
+})
+
+async function connected(...args: Parameters<typeof connect>): Promise<Holdfast> {
+  const holdfast = await connect(...args)
+  open.push(holdfast)
+  return holdfast
+}
+
+describe('a Unix socket', () => {
+  it.each(['unix', 'redis+unix', 'valkey+unix'])('is reached by %s:', async (scheme) => {
+    const holdfast = await connected(`${scheme}://app:sesame@${path}?db=3`)
+    const lease = await holdfast.mutex('a').acquire()
+    expect(await server.cli('info', 'keyspace')).toMatch(/db3:keys/)
+    await lease.release()
+  })
+
+  it('may stand in HOLDFAST_URL', async () => {
+    const before = process.env['HOLDFAST_URL']
+    process.env['HOLDFAST_URL'] = `unix://${path}`
+    try {
+      const holdfast = await connect()
+      open.push(holdfast)
+      await holdfast.mutex('a').run(() => {})
+    } finally {
+      if (before === undefined) delete process.env['HOLDFAST_URL']
+      else process.env['HOLDFAST_URL'] = before
+    }
+  })
+})
+
+describe('a password function', () => {
+  it('is asked for each connection, and wins over the URL', async () => {
+    let asked = 0
+    const password = async (): Promise<string> => {
+      asked += 1
+      return 'sesame'
+    }
+    const holdfast = await connected(`redis://app:old@127.0.0.1:${server.port}`, { password })
+    expect(asked).toBe(1)
+    await server.call('client', 'kill', 'user', 'app')
+    await until(() => holdfast.mutex('a').run(() => true), { what: 'a new connection' })
+    expect(asked).toBe(2)
+  })
+
+  it.each([
+    ['fails', () => Promise.reject(new Error('the vault is shut')), /the vault is shut/],
+    ['gives nothing', (() => undefined) as never, /password\(\) gave undefined/],
+    ['does not answer', () => new Promise<string>(() => {}), /were asked for and have not come/],
+  ])('that %s is told as such', async (_, password, words) => {
+    const url = `redis://app@127.0.0.1:${server.port}`
+    const options = { password, requestTimeoutMs: 300, commandTimeoutMs: 200 }
+    await expect(connect(url, options)).rejects.toThrow(words)
+  })
+
+  it.each([
+    [{ password: '' }, /password must not be empty/],
+    [{ password: 7 }, /password must be a string or a function, got a number/],
+    [{ username: 7 }, /username must be a string/],
+    [{ database: -1 }, /database must be/],
+    [{ address: 'localhost' }, /address must be a function/],
+  ])('or another option like %j is refused', async (options, words) => {
+    const made = connect(`redis://127.0.0.1:${server.port}`, options as never)
+    await expect(made).rejects.toThrow(words)
+  })
+})
+
+it('nodes of a Cluster that have no names to be called by are found', async () => {
+  const args = ['--cluster-preferred-endpoint-type', 'hostname']
+  await using cluster = await startCluster({ primaries: 2, args })
+  const [first] = cluster.nodes
+  const holdfast = await connected(`redis+cluster://127.0.0.1:${first?.port}`)
+  // Some lie at each of the two.
+  for (const name of ['a', 'b', 'c', 'd']) await holdfast.mutex(name).run(() => {})
+})
+
+it('a node of a Cluster that is full for a moment is asked again', async () => {
+  await using cluster = await startCluster({ primaries: 1 })
+  const [node] = cluster.nodes
+  if (!node) throw new Error('there is no node')
+  const admin = await connectRaw(node.port)
+  await admin.call('config', 'set', 'maxclients', '1')
+  const engine = await openRedis(`redis+cluster://127.0.0.1:${node.port}`)
+  try {
+    const failure: unknown = await engine.ping().catch((error: unknown) => error)
+    expect(failure).toMatchObject({ transient: true })
+    expect((failure as Error).message).toMatch(/max number of clients \+ cluster connections/)
+    await admin.call('config', 'set', 'maxclients', '100')
+    await until(() => engine.ping().then(() => true), { what: 'a seat' })
+  } finally {
+    admin.close()
+    await engine.close()
+  }
+})

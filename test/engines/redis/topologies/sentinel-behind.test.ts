@@ -1,0 +1,84 @@
+// @module-tag redis
+import { connect, type Holdfast } from 'holdfast'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { until } from '../../../support/until.ts'
+
+interface Watched {
+  server: RunningServer
+  /** How many failovers the Sentinel knows of. */
+  epoch: number
+  /** By what the Sentinel knows the server, and names it; its address by default. */
+  host?: string
+}
+
+/** A Sentinel that hears of no other, as one that was cut off from them. */
+async function sentinelOf({ server, epoch, host = server.host }: Watched): Promise<RunningServer> {
+  const lines = [
+    'sentinel resolve-hostnames yes',
+    'sentinel announce-hostnames yes',
+    `sentinel monitor main ${host} ${server.port} 2`,
+    'sentinel down-after-milliseconds main 60000',
+    `sentinel config-epoch main ${epoch}`,
+    '',
+  ]
+  const files = { 'sentinel.conf': lines.join('\n') }
+  const made = await startServer({ files, config: 'sentinel.conf', args: ['--sentinel'] })
+  const isReached = async () =>
+    /runid\n[0-9a-f]{40}/.test(await made.cli('sentinel', 'master', 'main'))
+  if (server.running) await until(isReached, { what: 'the Sentinel to reach its server' })
+  return made
+}
+
+describe('Sentinels that disagree', () => {
+  let old: RunningServer
+  let now: RunningServer
+  let behind: RunningServer
+  let ahead: RunningServer
+  const sentinels: RunningServer[] = []
+  const opened: Holdfast[] = []
+
+  beforeAll(async () => {
+    old = await startServer()
+    now = await startServer()
+    behind = await sentinelOf({ server: old, epoch: 1 })
+    ahead = await sentinelOf({ server: now, epoch: 2 })
+    sentinels.push(behind, ahead)
+  })
+  afterEach(async () => {
+    for (const each of opened.splice(0)) await each.close()
+  })
+  afterAll(async () => {
+    for (const each of [...sentinels, old, now]) await each.stop()
+  })
+
+  async function open(...asked: readonly RunningServer[]): Promise<Holdfast> {
+    const hosts = asked.map(({ host, port }) => `${host}:${port}`).join(',')
+    const one = await connect(`redis+sentinel://${hosts}/main`)
+    opened.push(one)
+    return one
+  }
+
+  it('let nobody in at the old primary, in whatever order they are listed', async () => {
+    const a = await open(behind, ahead)
+    const b = await open(ahead, behind)
+    const lease = await a.mutex('job').acquire()
+    expect(await now.call('get', 'holdfast:job')).toBe(lease.identity)
+    expect(await b.mutex('job').tryAcquire()).toBeNull()
+  })
+
+  it('may mean one server by its name and by its address', async () => {
+    const named = await sentinelOf({ server: now, epoch: 2, host: 'localhost' })
+    sentinels.push(named)
+    const a = await open(named, ahead)
+    const lease = await a.mutex('named').acquire()
+    expect(await lease.release()).toBe(true)
+  })
+
+  it('stop nobody when the old primary is dead', async () => {
+    await old.kill()
+    const a = await open(behind, ahead)
+    const lease = await a.mutex('alone').acquire()
+    expect(await lease.release()).toBe(true)
+  })
+})

@@ -1,0 +1,33 @@
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { expect, it } from 'vitest'
+import { root } from '../../support/packed.ts'
+import { compiledLibrary } from '../../support/workers.ts'
+import { scratch } from './support.ts'
+
+const script = fileURLToPath(new URL('copies.mjs', import.meta.url))
+
+/** A second SQLite in a process drops the file locks of the first one when it closes the file. */
+it('lets copies of Holdfast share the SQLite that one of them has loaded', {
+  tags: ['linux'],
+}, async () => {
+  using files = scratch()
+  const library = await compiledLibrary()
+  const copies = ['one', 'other'].map((name) => {
+    const copy = join(files.folder, name)
+    const links = join(library, 'node_modules')
+    cpSync(library, copy, { recursive: true, filter: (path) => path !== links })
+    const peer = 'node_modules/@photostructure/sqlite'
+    mkdirSync(join(copy, 'node_modules'))
+    for (const needed of [peer, 'node_modules/node-gyp-build', 'node_modules/node-addon-api']) {
+      cpSync(join(root, needed), join(copy, needed), { recursive: true })
+    }
+    return copy
+  })
+  const told = execFileSync(process.execPath, [script, ...copies, files.path])
+  const seen = JSON.parse(String(told))
+  expect(seen).toEqual({ apart: true, taken: false, locks: expect.any(Number), released: true })
+  expect(seen.locks).toBeGreaterThan(0)
+})

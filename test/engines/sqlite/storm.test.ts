@@ -1,0 +1,234 @@
+// @module-tag cc
+// @module-tag runtimes
+// @module-tag linux
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { place, type Timing, withTimeWindows } from 'holdfast/testing'
+import { expect, it } from 'vitest'
+import { obtainNode, obtainRuntime } from '../../../scripts/nodes.mjs'
+import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
+import { connectSqlite } from '../../../src/engines/sqlite/index.ts'
+import { machineMicros } from '../../../src/system/monotonic.ts'
+import { clockShim, SetClock } from '../../guarantees/chaos/clock-shim.ts'
+import { reaper } from '../../support/reaper.ts'
+import { randomFrom, seed, until } from '../../support/until.ts'
+import { compiledLibrary } from '../../support/workers.ts'
+import { type DiskKind, smallDisk } from './storm/disk.ts'
+import { type Journal, orphanedMs, problemsOf, readJournal } from './storm/judge.ts'
+import { scratch } from './support.ts'
+
+const FOR_MS = Number(process.env['HOLDFAST_STORM_MS'] ?? 8_000)
+const PROCESSES = 8
+const LOCKS = 50
+const TTL_MS = 5_000
+
+/** How long a process may take to end by itself after its time. */
+const END_MS = 30_000
+
+const script = fileURLToPath(new URL('storm/worker.mjs', import.meta.url))
+
+/** A program that runs the worker, with its first arguments. */
+type Runtime = readonly [string, ...string[]]
+
+async function runtimes(): Promise<readonly Runtime[]> {
+  const nodes = ['20', '22.13.0', '22', '24', '26'].map((version) => obtainNode(version))
+  const others = [obtainRuntime('bun'), obtainRuntime('deno')] as const
+  const [bun, deno] = await Promise.all(others)
+  return [...(await Promise.all(nodes)).map((node): Runtime => [node]), [bun], [deno, 'run', '-A']]
+}
+
+interface Member {
+  readonly child: ChildProcess
+  readonly name: string
+  /** A calendar clock of its own, where it has one. */
+  readonly clock: SetClock | undefined
+}
+
+/** Steps of a calendar clock: a time service, a summer time, a board without a battery. */
+const STEPS_MS = [-3_600_000, -1_000, 40, 700, 20_000, 3_600_000, 86_400_000]
+
+/** What failed calls may say while the disk is full, and what they may not otherwise. */
+const FULL = /the disk is full/
+/** A clock that is set ahead ends what waits for an answer. */
+const LATE = /^HOLDFAST_(ENGINE_FAILED|ACQUIRE_TIMEOUT)/
+
+it('survives a storm of kills, full disks and clocks that jump, on all runtimes', async () => {
+  await withTimeWindows(storm)
+}, 600_000)
+
+async function storm({ scale, openWindow }: Timing): Promise<void> {
+  const random = randomFrom(seed(import.meta.url))
+  const pick = <T>(from: readonly T[]): T => from[Math.floor(random() * from.length)] as T
+  const [programs, library, shim] = await Promise.all([runtimes(), compiledLibrary(), clockShim()])
+  using place = scratch()
+  const { folder } = place
+  const kind = pick<DiskKind>(['tmpfs', 'ext4'])
+  using disk = smallDisk(folder, kind)
+  if (disk === undefined) console.log(`NOT TESTED: this user may not mount a small disk (${kind})`)
+  const path = join(disk?.folder ?? folder, 'locks.db')
+  for (let lock = 0; lock < LOCKS; lock++) writeFileSync(join(folder, `lock-${lock}`), '0 0')
+
+  const duringStorm = openWindow(FOR_MS * scale)
+  const endUs = machineMicros() + FOR_MS * scale * 1000
+  const set = new Set<string>()
+  let started = 0
+  const start = (): Member => {
+    const name = String(started++)
+    const clock = shim === undefined || random() < 0.5 ? undefined : new SetClock(folder, name)
+    const [program, ...options] = pick(programs)
+    const settings = {
+      library,
+      url: `sqlite:${path}`,
+      folder,
+      name,
+      locks: LOCKS,
+      ttlMs: TTL_MS,
+      untilUs: endUs,
+      random: Math.floor(random() * 2 ** 32),
+    }
+    const child = spawn(program, [...options, script, JSON.stringify(settings)], {
+      stdio: ['ignore', 'inherit', 'inherit'],
+      env: {
+        ...process.env,
+        DENO_NO_UPDATE_CHECK: '1',
+        ...(clock && { LD_PRELOAD: shim, HOLDFAST_CLOCK_OFFSET: clock.path }),
+      },
+    })
+    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    return { child, name, clock }
+  }
+  const members = Array.from({ length: PROCESSES }, start)
+  const counts = { kills: 0, steps: 0, fulls: 0 }
+  let isFull = false
+  while (machineMicros() < endUs) {
+    await pause((100 + random() * 300) * scale)
+    const at = Math.floor(random() * PROCESSES)
+    const { child, clock, name } = members[at] as Member
+    const chance = random()
+    if (isFull || (chance < 0.3 && disk !== undefined)) {
+      if (isFull) disk?.free()
+      else disk?.fill()
+      isFull = !isFull
+      counts.fulls += Number(isFull)
+    } else if (chance < 0.6 && clock !== undefined) {
+      clock.step(pick(STEPS_MS))
+      set.add(name)
+      counts.steps += 1
+    } else {
+      await kill(child)
+      members[at] = start()
+      counts.kills += 1
+    }
+  }
+  disk?.free()
+  const hung = await Promise.all(members.map(({ child }) => hangs(child)))
+
+  const journals = new Map<string, Journal>()
+  for (const file of readdirSync(folder).filter((each) => each.startsWith('journal-'))) {
+    journals.set(
+      file.slice('journal-'.length),
+      readJournal(readFileSync(join(folder, file), 'utf8')),
+    )
+  }
+  const problems = members.flatMap(({ name, child }, at) => {
+    if (hung[at]) return [`process ${name} did not end by itself`]
+    if (journals.get(name)?.hasEnded) return []
+    const how = child.signalCode ?? `status ${child.exitCode}`
+    return [`process ${name} (${child.spawnfile}) ended without a word: ${how}`]
+  })
+  let refusals = 0
+  for (const [name, { turns, failures }] of journals) {
+    for (const failure of failures) {
+      if (disk !== undefined && FULL.test(failure)) refusals += 1
+      else if (!set.has(name) || !LATE.test(failure)) problems.push(`process ${name}: ${failure}`)
+    }
+    if (set.has(name)) continue
+    for (const { lock, lost } of turns) {
+      // A holder that did not run for so long was rightly told.
+      if (lost === undefined || lost.afterMs >= TTL_MS) continue
+      problems.push(`process ${name} lost its lease of ${lock}: ${lost.reason}`)
+    }
+  }
+  const turns = [...journals.values()].flatMap((journal) => journal.turns)
+  const orphans: number[] = []
+  for (let lock = 0; lock < LOCKS; lock++) {
+    const name = `lock-${lock}`
+    const own = turns.filter((turn) => turn.lock === name)
+    const [total = 0] = readFileSync(join(folder, name), 'utf8').split(' ').map(Number)
+    problems.push(...problemsOf(name, own, total))
+    orphans.push(...orphanedMs(own, TTL_MS / 2))
+  }
+  expect(problems).toEqual([])
+  // A holder that was killed was followed by another before its lease was over.
+  const longestMs = Math.max(0, ...orphans)
+  expect(longestMs).toBeLessThan(TTL_MS)
+  await checkFile(path)
+  // On a slow machine, processes are killed before they have started to work.
+  await duringStorm(() => expect(turns.length).toBeGreaterThan(LOCKS))
+  console.log(
+    `${turns.length} turns of ${LOCKS} locks on ${programs.length} runtimes, ${counts.kills} ` +
+      `processes killed, ${orphans.length} of them with a lock, which the next had after ` +
+      `${Math.round(longestMs)} ms at most (leases: ${TTL_MS} ms), ${counts.steps} clocks set, ` +
+      `${counts.fulls} times a full ${kind}, ${refusals} calls refused for it; no update lost, no ` +
+      'turns at once, fences rose, integrity_check ok',
+  )
+}
+
+async function kill(child: ChildProcess): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return
+  const exit = once(child, 'exit')
+  child.kill('SIGKILL')
+  await exit
+  if (child.pid !== undefined) reaper.forgetProcess(child.pid)
+}
+
+/** Whether a process whose time is over does not end by itself. */
+async function hangs(child: ChildProcess): Promise<boolean> {
+  const hasEnded = () => child.exitCode !== null || child.signalCode !== null
+  try {
+    await until(hasEnded, { what: 'a process to end', timeoutMs: END_MS, everyMs: 20 })
+    return false
+  } catch {
+    return true
+  } finally {
+    await kill(child)
+  }
+}
+
+/** The file is sound, and nobody who died keeps a lock. */
+async function checkFile(path: string): Promise<void> {
+  const names = Array.from({ length: LOCKS }, (_, lock) => `lock-${lock}`)
+  // A worker may also have died with a lock that was new to the file, for which nobody asks again.
+  const before = loadBinding()(path)
+  const taken = before.prepare("SELECT name FROM lock WHERE taken > 0 AND name LIKE 'new %'").all()
+  before.close()
+  names.push(...taken.map((row) => String(row['name'])))
+  const engine = await connectSqlite(path)
+  try {
+    for (const name of names) {
+      await until(
+        async () => {
+          const asked = place(name)
+          const standing = await engine.acquire({ ...asked, wait: false })
+          return standing.state === 'held' && (await engine.release(asked))
+        },
+        { what: `${name} to be free`, timeoutMs: 5_000 },
+      )
+    }
+  } finally {
+    await engine.close()
+  }
+  const connection = loadBinding()(path)
+  const sound = connection.prepare('PRAGMA integrity_check').all()
+  const left = connection
+    .prepare('SELECT (SELECT count(*) FROM waiter) + sum(taken + waiting) AS n FROM lock')
+    .get()
+  connection.close()
+  expect(sound.map((row) => Object.values(row)[0])).toEqual(['ok'])
+  expect(left?.['n']).toBe(0)
+}

@@ -1,0 +1,135 @@
+import type { Socket } from 'node:net'
+import type { SimulatedClock } from 'holdfast/testing'
+import { type Address, nameOf } from '../../../src/engines/redis/clients/topology/cluster-map.ts'
+import { slotOfKey } from '../../../src/engines/redis/keys.ts'
+import type { Chance } from './chance.ts'
+import { type Answer, ProtocolNetwork, Refusal, type Session } from './protocol-network.ts'
+
+const NODES = 4
+/** Slots move in parts of this many, each with all its keys. */
+const PART = 4096
+
+/** A part of the slots on its way to another node. */
+interface Migration {
+  readonly to: number
+  /** Keys that are there already. */
+  readonly moved: Set<string>
+}
+
+/** One request that was run: for which key, by whom, and what was answered. */
+export interface Execution {
+  readonly id: string
+  readonly reply: number
+}
+
+/** The nodes of a Cluster: slots move, and with them who is a primary. */
+export class ProtocolWorld {
+  readonly executions = new Map<string, Execution[]>()
+  readonly #chance: Chance
+  readonly #network: ProtocolNetwork
+  /** By part of the slots. */
+  readonly #owners = [0, 1, 2, 0]
+  readonly #migrations = new Map<number, Migration>()
+  readonly #lists = new Map<string, number>()
+
+  constructor(clock: SimulatedClock, chance: Chance) {
+    this.#chance = chance
+    this.#network = new ProtocolNetwork(clock, chance, (...request) => this.#run(...request))
+  }
+
+  get addresses(): Address[] {
+    return Array.from({ length: NODES }, (_, node) => ({ host: 'node', port: node + 1 }))
+  }
+
+  connect({ port }: Address): Promise<Socket> {
+    return this.#network.connect(() => port - 1)
+  }
+
+  get connections(): number {
+    return this.#network.connections
+  }
+
+  /** One thing that happens to a Cluster. */
+  strike(): void {
+    const part = Math.floor(this.#chance.between([0, this.#owners.length]))
+    const to = Math.floor(this.#chance.between([0, NODES]))
+    const strikes: readonly (() => void)[] = [
+      () => this.#switchTo(part, to),
+      () => this.#migrate(part, to),
+      () => this.#network.strike(NODES),
+      () => this.#network.strike(NODES),
+      () => this.#network.strike(NODES),
+    ]
+    this.#chance.of(strikes)()
+  }
+
+  /** Nothing is on its way to another place, and nobody is silent. */
+  heal(): void {
+    for (const [part, { to }] of this.#migrations) this.#switchTo(part, to)
+    this.#network.heal()
+  }
+
+  #switchTo(part: number, to: number): void {
+    this.#migrations.delete(part)
+    this.#owners[part] = to
+  }
+
+  #migrate(part: number, to: number): void {
+    const migration = this.#migrations.get(part)
+    if (migration !== undefined) this.#switchTo(part, migration.to)
+    else if (to !== this.#owners[part]) this.#migrations.set(part, { to, moved: new Set() })
+  }
+
+  #run(session: Session, [name = '', ...args]: readonly string[]): Answer | Refusal {
+    const { node } = session
+    const isAsking = session.asking
+    session.asking = name === 'asking'
+    switch (name) {
+      case 'hello': {
+        const role = this.#owners.includes(node) ? 'master' : 'replica'
+        return ['server', 'redis', 'proto', 2, 'id', 1, 'role', role]
+      }
+      case 'asking':
+        return 'OK'
+      case 'ping':
+        return 'PONG'
+      case 'cluster':
+        return this.#owners.map((owner, part) => [
+          part * PART,
+          part * PART + PART - 1,
+          ['node', owner + 1, `${owner}`],
+        ])
+      case 'ssubscribe':
+        session.channels.add(args[0] ?? '')
+        return ['ssubscribe', args[0] ?? '', 1]
+      case 'spublish':
+        return [...this.#network.sessions].filter(
+          (other) => other.node === node && other.channels.has(args[0] ?? ''),
+        ).length
+      case 'rpush':
+        return this.#push(node, args, isAsking)
+      default:
+        return new Refusal(`ERR unknown command '${name}'`)
+    }
+  }
+
+  #push(node: number, [key = '', id = '']: readonly string[], isAsking: boolean): Answer | Refusal {
+    const slot = slotOfKey(key)
+    const part = Math.floor(slot / PART)
+    const owner = this.#owners[part] ?? 0
+    const migration = this.#migrations.get(part)
+    if (node !== owner && !(isAsking && node === migration?.to)) {
+      return new Refusal(`MOVED ${slot} ${nameOf({ host: 'node', port: owner + 1 })}`)
+    }
+    if (node === owner && migration !== undefined) {
+      if (this.#chance.happens(0.3)) migration.moved.add(key)
+      if (migration.moved.has(key)) {
+        return new Refusal(`ASK ${slot} ${nameOf({ host: 'node', port: migration.to + 1 })}`)
+      }
+    }
+    const reply = (this.#lists.get(key) ?? 0) + 1
+    this.#lists.set(key, reply)
+    this.executions.set(id, [...(this.executions.get(id) ?? []), { id, reply }])
+    return reply
+  }
+}

@@ -1,0 +1,349 @@
+import { spawnSync } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, it } from 'vitest'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+
+interface Line {
+  readonly at: string
+  readonly text: string
+}
+
+function filesUnder(folder: string, ending: RegExp): string[] {
+  if (!existsSync(join(root, folder))) return []
+  return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+    .map((file) => join(folder, file).replaceAll('\\', '/'))
+    .filter((file) => ending.test(file) && !file.includes('node_modules/'))
+    .filter((file) => file !== 'test/project/tidy.test.ts')
+    .sort()
+}
+
+function linesOf(files: readonly string[]): Line[] {
+  return files.flatMap((file) =>
+    read(file)
+      .split('\n')
+      .map((text, index) => ({ at: `${file}:${index + 1}`, text })),
+  )
+}
+
+const code = /\.(ts|mts|mjs|lua)$/
+const generated = /\.generated\.ts$/
+const sources = filesUnder('src', code).filter((file) => !generated.test(file))
+const tests = filesUnder('test', code)
+const everything = [
+  ...sources,
+  ...tests,
+  ...['scripts', 'examples', 'bench'].flatMap((folder) => filesUnder(folder, code)),
+]
+const pages = [
+  ...readdirSync(root).filter((file) => file.endsWith('.md')),
+  ...filesUnder('docs', /\.md$/),
+]
+
+/** A word that may not be written, and what to write instead. */
+type Ban = readonly [word: RegExp, instead: string]
+
+function breaches(lines: readonly Line[], bans: readonly Ban[]): string[] {
+  return lines.flatMap(({ at, text }) =>
+    bans
+      .filter(([word]) => word.test(text))
+      .map(([word, instead]) => `${at}: ${word.exec(text)?.[0]}: ${instead}`),
+  )
+}
+
+const reminders: readonly Ban[] = [
+  [/\b(TODO|FIXME|XXX|HACK)\b/, 'do it now or open an issue'],
+  [/\bdebugger\b/, 'delete it'],
+]
+
+const unclearTime: readonly Ban[] = [
+  [/\b(timeout|ttl|delay|interval)(Seconds|Secs?|Millis(econds)?)\b/i, 'durations end in "Ms"'],
+]
+
+const weakTests: readonly Ban[] = [
+  [
+    /\b(it|test|describe)\.(skip|only|todo|fails)\b/,
+    'delete the test or make it run (declare what it needs with a tag)',
+  ],
+  [/\b(it|test|describe)\.concurrent\.(skip|only|todo)\b/, 'delete the test or make it run'],
+  [/\bretry: \d/, 'tests are not retried: use withTimeWindows'],
+]
+
+describe('the text of the project', () => {
+  it('holds no reminders', () => {
+    expect(breaches(linesOf(everything), reminders)).toEqual([])
+  })
+
+  it('gives durations in milliseconds', () => {
+    expect(breaches(linesOf(sources), unclearTime)).toEqual([])
+  })
+
+  it('skips no test and singles none out', () => {
+    const files = [...sources.filter((file) => file.endsWith('.test.ts')), ...tests]
+    expect(breaches(linesOf(files), weakTests)).toEqual([])
+  })
+
+  it('breaks its code lines at 100 columns', () => {
+    // Biome breaks what it can; a long string or address in a line of its own stays.
+    const unbreakable = /^\s*(\/\/|\*|--|import |export )?.*(https?:\/\/|['"`]).*$/
+    const long = linesOf([...everything, 'test/project/tidy.test.ts']).filter(
+      ({ text }) => text.length > 100 && !unbreakable.test(text),
+    )
+    expect(long.map(({ at, text }) => `${at}: ${text.length} columns, break it`)).toEqual([])
+  })
+
+  it('ends every file with one newline and no line with a blank', () => {
+    const loose = [...everything, ...pages].filter((file) => !/[^\n]\n$/.test(read(file)))
+    expect(loose.map((file) => `${file}: end it with one newline`)).toEqual([])
+    const trailing = linesOf(everything).filter(({ text }) => /[ \t\r]$/.test(text))
+    expect(trailing.map(({ at }) => `${at}: trailing blank`)).toEqual([])
+  })
+
+  it('names files in kebab-case', () => {
+    const wrong = everything.filter(
+      (file) => !/^([a-z0-9]+(-[a-z0-9]+)*\/)*[a-z0-9]+([-.][a-z0-9]+)*\.[a-z]+$/.test(file),
+    )
+    expect(wrong.map((file) => `${file}: name it in kebab-case`)).toEqual([])
+  })
+
+  it('has nothing in a doc comment that came there by mistake', () => {
+    const strays = everything
+      .filter((file) => /\.m?ts$/.test(file))
+      .flatMap((file) => {
+        let inside = false
+        return linesOf([file]).filter(({ text }) => {
+          const stray = inside && !/^\s*\*/.test(text)
+          if (/^\s*\/\*\*(?!.*\*\/)/.test(text)) inside = true
+          else if (text.includes('*/')) inside = false
+          return stray
+        })
+      })
+    expect(strays).toEqual([])
+  })
+
+  it('writes no comment banners', () => {
+    const banner = /^\s*(\/\/|--|\*)\s*[=*#~_-]{4,}/
+    const found = linesOf(everything).filter(({ text }) => banner.test(text))
+    expect(found.map(({ at }) => `${at}: a banner: split the file instead`)).toEqual([])
+  })
+})
+
+describe('the layers', () => {
+  it('loads nothing into the core at run time', () => {
+    const core = sources.filter(
+      (file) => file.startsWith('src/core/') && !file.endsWith('.test.ts'),
+    )
+    const found = linesOf(core).filter(({ text }) => /\b(import|require)\(/.test(text))
+    expect(
+      found.map(({ at }) => `${at}: core loads nothing; take it in through an option`),
+    ).toEqual([])
+  })
+
+  it('lets an engine load no other engine at run time', () => {
+    const found = sources
+      .filter((file) => file.startsWith('src/engines/') && !file.endsWith('.test.ts'))
+      .flatMap((file) => linesOf([file]))
+      .filter(({ text }) => /\bimport\('(\.\.\/)+(engines|cli|testing|memory|redis)\//.test(text))
+    expect(found.map(({ at }) => `${at}: what two engines need belongs to src/core`)).toEqual([])
+  })
+
+  it('writes imports of its own files with their real ending', () => {
+    const found = linesOf([...sources, ...tests].filter((file) => file.endsWith('.ts'))).filter(
+      ({ text }) => /\bfrom '\.[^']*'/.test(text) && !/\.(ts|mjs|json)'/.test(text),
+    )
+    expect(found.map(({ at }) => `${at}: write ./x.ts`)).toEqual([])
+  })
+
+  it('names what a door exports, at most 15 values each', () => {
+    for (const { source } of doors()) {
+      const text = read(source)
+      const wildcard = linesOf([source]).filter((line) => line.text.startsWith('export *'))
+      expect(wildcard.map(({ at }) => `${at}: name what is exported`)).toEqual([])
+      const listed = [...text.matchAll(/^export \{([^}]*)\}/gm)]
+        .flatMap(([, names]) => (names ?? '').split(','))
+        .map((name) => name.trim())
+        .filter((name) => name !== '' && !name.startsWith('type '))
+      const declared = text.match(/^export (async )?(const|function|class) /gm) ?? []
+      expect(
+        listed.length + declared.length,
+        `${source} exports too much: narrow it`,
+      ).toBeLessThanOrEqual(15)
+    }
+  })
+})
+
+/** What a subpath leads to: for bundlers, for `import`, and for everybody else. */
+interface Door {
+  readonly module: string
+  readonly import: { readonly types: string; readonly default: string }
+  readonly default: { readonly types: string; readonly default: string }
+}
+
+interface Manifest {
+  readonly version: string
+  readonly main: string
+  readonly types: string
+  readonly typesVersions: { readonly '*': Record<string, string[]> }
+  readonly exports: Record<string, string | Door>
+  readonly dependencies?: Record<string, string>
+  readonly devDependencies: Record<string, string>
+  readonly peerDependencies: Record<string, string>
+  readonly peerDependenciesMeta: Record<string, { readonly optional: boolean }>
+  readonly scripts: Record<string, string>
+}
+
+const manifest = JSON.parse(read('package.json')) as Manifest
+
+/** Each subpath of the package with the source file behind it. */
+function doors(): { subpath: string; source: string; base: string; door: Door }[] {
+  return Object.entries(manifest.exports).flatMap(([subpath, door]) => {
+    if (typeof door === 'string') return []
+    const base = door.module.replace(/\.module\.js$/, '')
+    return { subpath, source: `${base.replace('./dist/', 'src/')}.ts`, base, door }
+  })
+}
+
+describe('the map of the project', () => {
+  const files = [
+    ...everything,
+    ...pages,
+    'test/project/tidy.test.ts',
+    'package.json',
+    'tsconfig.json',
+    'vitest.config.ts',
+  ]
+
+  /** The files that a page means by a path: it may be shortened in front, and hold a `*`. */
+  const meant = (path: string): string[] => {
+    const pattern = path.replace(/[.]/g, '\\.').replaceAll('*', '[^/]*')
+    return files.filter((file) => new RegExp(`(^|/)${pattern}$`).test(file))
+  }
+
+  /** Whether a file declares it: a method, or a function in TypeScript, Lua or SQL. */
+  const declares = (file: string, name: string): boolean => {
+    const before = '(function (holdfast\\.)?|^ {2}((async|static|get|readonly) )*)'
+    return new RegExp(`${before}${name}\\b`, 'im').test(read(file))
+  }
+
+  it.each(['CONTRIBUTING.md'])('%s names files that exist', (page) => {
+    const paths = [...read(page).matchAll(/`([\w.*/-]+\.(?:ts|mjs|lua|md|json))`/g)]
+    expect(paths.length).toBeGreaterThan(20)
+    const lost = paths.map(([, path = '']) => path).filter((path) => meant(path).length === 0)
+    expect(lost.map((path) => `${page}: ${path} is no file`)).toEqual([])
+  })
+
+  it('says behind a file which of its functions to read', () => {
+    const functions = /`([\w/.-]+\.\w+)` \(((`#?\w+`(, )?)+)\)/g
+    const found = [...read('ARCHITECTURE.md').matchAll(functions)]
+    const lost = found.flatMap(([, path = '', names = '']) =>
+      [...names.matchAll(/`([^`]+)`/g)]
+        .map(([, name = '']) => name)
+        .filter((name) => !meant(path).some((file) => declares(file, name)))
+        .map((name) => `ARCHITECTURE.md: ${path} declares no ${name}`),
+    )
+    expect(lost).toEqual([])
+  })
+})
+
+describe('the package', () => {
+  it('has a source behind every subpath it exports', () => {
+    for (const { subpath, source } of doors()) {
+      expect(existsSync(join(root, source)), `${subpath} needs ${source}`).toBe(true)
+    }
+  })
+
+  it('opens every subpath for bundlers, for import, for require and for older resolutions', () => {
+    for (const { subpath, base, door } of doors()) {
+      // In this order: the first condition that holds decides.
+      expect(JSON.stringify(door), subpath).toBe(
+        JSON.stringify({
+          module: `${base}.module.js`,
+          import: { types: `${base}.d.mts`, default: `${base}.mjs` },
+          default: { types: `${base}.d.cts`, default: `${base}.cjs` },
+        }),
+      )
+    }
+    const { default: main } = manifest.exports['.'] as Door
+    expect([manifest.main, manifest.types]).toEqual([main.default, main.types])
+    const others = doors().filter(({ subpath }) => subpath !== '.')
+    expect(manifest.typesVersions['*']).toEqual(
+      Object.fromEntries(others.map(({ subpath, base }) => [subpath.slice(2), [`${base}.d.cts`]])),
+    )
+  })
+
+  it('exports every engine', () => {
+    const folders = readdirSync(join(root, 'src/engines')).filter((name) => name !== 'shared')
+    const open = doors().map(({ source }) => source)
+    const shut = folders.filter((engine) => !open.includes(`src/engines/${engine}/index.ts`))
+    expect(shut.map((engine) => `export ./${engine} in package.json`)).toEqual([])
+  })
+
+  it('resolves the same subpaths for the tests and for the type check', () => {
+    const paths = (JSON.parse(read('tsconfig.json')) as { compilerOptions: { paths: object } })
+      .compilerOptions.paths
+    const expected = doors().map(({ subpath, source }) => [
+      subpath.replace(/^\./, 'holdfast'),
+      [`./${source}`],
+    ])
+    expect(paths, 'align "paths" in tsconfig.json').toEqual(Object.fromEntries(expected))
+    const config = read('vitest.config.ts')
+    for (const { source } of doors()) {
+      expect(config, 'align the aliases in vitest.config.ts').toContain(
+        `source('${source.replace('src/', '')}')`,
+      )
+    }
+  })
+
+  it('depends on no other package and runs nothing at install', () => {
+    expect(manifest.dependencies).toBeUndefined()
+    // `prepare` runs only where the package is installed from git.
+    expect(manifest.scripts['prepare'], 'after a failed pack, run `npm run postpack`').toBeDefined()
+    for (const hook of ['preinstall', 'install', 'postinstall']) {
+      expect(manifest.scripts[hook], `delete the script "${hook}"`).toBeUndefined()
+    }
+  })
+
+  it('stands in the way of no version of a package that a project has', () => {
+    for (const [name, range] of Object.entries(manifest.peerDependencies)) {
+      expect(range, `${name}: refuse a version where it is used, not at install`).toBe('*')
+      expect(manifest.peerDependenciesMeta[name]).toEqual({ optional: true })
+    }
+  })
+
+  it('pins its tools to exact versions', () => {
+    const loose = Object.entries(manifest.devDependencies).filter(
+      ([, version]) => !/^(npm:(@[\w-]+\/)?[\w-]+@)?\d+\.\d+\.\d+(-[\w.]+)?$/.test(version),
+    )
+    expect(loose.map(([name, version]) => `${name}@${version}: pin it`)).toEqual([])
+  })
+
+  it('has none of its tools shadowed by another version in the ecosystem tests', () => {
+    const { packages } = JSON.parse(read('test/ecosystem/package-lock.json'))
+    const shadowed = Object.entries(manifest.devDependencies)
+      // The tests start each compiler by its path.
+      .filter(([name]) => name !== 'typescript')
+      .filter(
+        ([name, version]) => (packages[`node_modules/${name}`]?.version ?? version) !== version,
+      )
+    expect(shadowed, 'pin these in test/ecosystem/package.json').toEqual([])
+  })
+
+  it('has its version at the top of the changelog', () => {
+    const top = /^## \[?(?<version>\d+\.\d+\.\d+[\w.-]*)/m.exec(read('CHANGELOG.md'))
+    expect(top?.groups?.['version'], 'add the version to CHANGELOG.md').toBe(manifest.version)
+    const lock = JSON.parse(read('package-lock.json')) as { version: string }
+    expect(lock.version, 'run `npm install`').toBe(manifest.version)
+  })
+
+  it('holds the Redis scripts as they are in lua/', () => {
+    const check = spawnSync(process.execPath, ['scripts/embed-lua.mjs', '--check'], {
+      cwd: root,
+      encoding: 'utf8',
+    })
+    expect(check.stderr).toBe('')
+    expect(check.status).toBe(0)
+  })
+})
