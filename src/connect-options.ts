@@ -94,7 +94,7 @@ const TITLES: Readonly<Record<UrlEngineName, string>> = {
  * that gives a prefix believes to have locks of its own. It goes on all the same, since one set of
  * options may serve several engines.
  */
-export function tellUnserved(engine: UrlEngineName, options: object, warn: Warn): void {
+export function warnUnsupportedOptions(engine: UrlEngineName, options: object, warn: Warn): void {
   for (const [name, advice] of Object.entries(INSTEAD[engine])) {
     if (advice === undefined || (options as Record<string, unknown>)[name] === undefined) continue
     tell(engine, { what: `option ${JSON.stringify(name)}`, name, advice }, warn)
@@ -116,7 +116,7 @@ const PARAMETERS: Readonly<Record<string, string>> = {
  * The same for the parameters of a PostgreSQL URL. The package `pg` gets them all and drops what it
  * does not know; those of Redis URLs are refused where they are wrong. `known` are the options.
  */
-export function tellVainParameters(url: string, known: ReadonlySet<string>, warn: Warn): void {
+export function warnIgnoredParameters(url: string, known: ReadonlySet<string>, warn: Warn): void {
   const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
   for (const parameter of new URLSearchParams(query).keys()) {
     const name = Object.hasOwn(PARAMETERS, parameter) ? PARAMETERS[parameter] : parameter

@@ -1,20 +1,25 @@
 import { hostname } from 'node:os'
-import { tellUnserved, tellVainParameters } from './connect-options.ts'
+import { warnIgnoredParameters, warnUnsupportedOptions } from './connect-options.ts'
 import type { Clock, Random } from './core/contract/clock.ts'
 import type { Engine } from './core/contract/engine.ts'
 import { UnsupportedError } from './core/contract/errors.ts'
 import type { Finding } from './core/contract/finding.ts'
 import { Holdfast } from './core/holdfast.ts'
-import type { CoreParts } from './core/lease/runtime.ts'
-import { asChecked, LEASE, optionNames, tellUnknown } from './core/options/option-names.ts'
+import type { RuntimeOptions } from './core/lease/runtime.ts'
 import {
+  asChecked,
+  LEASE_OPTION_NAMES,
+  optionNames,
+  warnUnknownOptions,
+} from './core/options/option-names.ts'
+import {
+  checkInteger,
   checkObject,
-  checkWhole,
   DEFAULT_LEASE,
+  formatValue,
   type LeaseOptions,
   leaseSettings,
   MAX_MS,
-  show,
 } from './core/options/options.ts'
 import { sharedMemory } from './engines/memory/shared-store.ts'
 import type { PostgresClient, PostgresOptions } from './engines/postgres/index.ts'
@@ -22,9 +27,9 @@ import type { QuorumOptions } from './engines/quorum/index.ts'
 import type { RedisClient, RedisUrlOptions } from './engines/redis/index.ts'
 import { programClock, systemClock } from './system/clock.ts'
 import { asyncContext } from './system/context.ts'
+import { readEnv } from './system/env.ts'
 import { systemRandom } from './system/random.ts'
 import { traces } from './system/traces.ts'
-import { variable } from './system/variables.ts'
 import { warn } from './system/warnings.ts'
 
 export type {
@@ -54,11 +59,11 @@ export {
   UnsupportedError,
 } from './core/contract/errors.ts'
 export type { Expectations, Finding, Severity } from './core/contract/finding.ts'
-export type { About } from './core/contract/owner-info.ts'
+export type { OwnerInfo } from './core/contract/owner-info.ts'
 export type { CloseOptions, Holdfast } from './core/holdfast.ts'
 export type { HoldfastEvents, Listener } from './core/lease/events.ts'
 export type { Lease, LeaseState } from './core/lease/lease.ts'
-export type { AcquireTrace, HoldTrace, RenewedPlace, RenewTrace } from './core/lease/traces.ts'
+export type { AcquireTrace, HoldTrace, RenewedEntry, RenewTrace } from './core/lease/traces.ts'
 export type { AllLocks, AllMember } from './core/locks/all.ts'
 export type { AllLease } from './core/locks/all-lease.ts'
 export type { CampaignOptions, Election, Leader, ObserveOptions } from './core/locks/election.ts'
@@ -76,6 +81,7 @@ export type {
   RenewOptions,
   RunOptions,
 } from './core/options/options.ts'
+export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'
 
 /** Options of a Holdfast; the lease options are defaults for all of its locks. */
 export interface HoldfastOptions extends LeaseOptions {
@@ -96,7 +102,7 @@ export interface HoldfastOptions extends LeaseOptions {
 }
 
 const HOLDFAST: Readonly<Record<keyof HoldfastOptions, true>> = {
-  ...LEASE,
+  ...LEASE_OPTION_NAMES,
   requestTimeoutMs: true,
   closeTimeoutMs: true,
   clock: true,
@@ -114,13 +120,13 @@ export function createHoldfast(options: HoldfastOptions & { readonly engine: Eng
   // Looked at first: an engine or a URL in place of the options is told so.
   if (typeof engine?.acquire !== 'function') {
     throw new TypeError(
-      `engine must be an engine, got ${show(engine)}. Make it of a client, as in ` +
+      `engine must be an engine, got ${formatValue(engine)}. Make it of a client, as in ` +
         'createHoldfast({ engine: postgres(pool) }) with postgres from "holdfast/postgres" or redis ' +
         'from "holdfast/redis"; or hand a URL or a client to connect().',
     )
   }
   const parts = readOptions(options)
-  tellUnknown(options, OF_CREATE, warn)
+  warnUnknownOptions(options, OF_CREATE, warn)
   return new Holdfast({ ...parts, engine, clock: clockFor(engine, options) })
 }
 
@@ -177,12 +183,12 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
   const target = to instanceof URL ? to.href : to
   if (typeof target !== 'string' && libraryOf(target) === undefined) {
     throw new TypeError(
-      `url must be a string, got ${classOf(to) ?? show(to)}. For the default, call connect().`,
+      `url must be a string, got ${classOf(to) ?? formatValue(to)}. For the default, call connect().`,
     )
   }
   // Read first: a wrong option must not leave a connection behind.
   const parts = readOptions(options)
-  tellUnknown(options, OF_CONNECT, warn)
+  warnUnknownOptions(options, OF_CONNECT, warn)
   // A line break may come along from the file that the URL was read from.
   const engine = await engineFor(
     typeof target === 'string' ? target.trim() : target,
@@ -245,7 +251,7 @@ function libraryOf(given: unknown): keyof typeof CALLS | undefined {
 const ADDRESS = ['url', 'host', 'port', 'socket', 'path', 'connectionString']
 
 function defaultUrl(options: unknown): string {
-  const url = variable('HOLDFAST_URL')
+  const url = readEnv('HOLDFAST_URL')
   if (url === '') {
     throw new TypeError(
       'HOLDFAST_URL must name an engine, and is empty. Give it a URL; or unset it, for locks in a ' +
@@ -286,12 +292,12 @@ function clockFor(engine: Engine, { clock }: HoldfastOptions): Clock {
   return engine.name === 'memory' ? programClock : systemClock
 }
 
-function readOptions(options: HoldfastOptions): Omit<CoreParts, 'engine' | 'clock'> {
+function readOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
   const { requestTimeoutMs = 5000, random = systemRandom } = options
-  checkWhole('requestTimeoutMs', requestTimeoutMs, 1, MAX_MS)
+  checkInteger('requestTimeoutMs', requestTimeoutMs, 1, MAX_MS)
   const { closeTimeoutMs = Math.min(2000, requestTimeoutMs) } = options
-  checkWhole('closeTimeoutMs', closeTimeoutMs, 1, MAX_MS)
+  checkInteger('closeTimeoutMs', closeTimeoutMs, 1, MAX_MS)
   const defaults = leaseSettings(options, DEFAULT_LEASE)
   return {
     random,
@@ -317,7 +323,7 @@ async function engineFor(
 ): Promise<Engine> {
   if (typeof url !== 'string') {
     if (libraryOf(url) === 'postgres') return await postgresAt(url as PostgresClient, options)
-    tellUnserved('redis', options, warn)
+    warnUnsupportedOptions('redis', options, warn)
     const { connectRedis } = await import('./engines/redis/index.ts')
     return await connectRedis(url as RedisClient, options)
   }
@@ -333,22 +339,22 @@ async function engineFor(
     case 'unix':
     case 'redis+unix':
     case 'valkey+unix': {
-      tellUnserved('redis', options, warn)
+      warnUnsupportedOptions('redis', options, warn)
       // Loaded when asked for, so that other engines do not pay for a Redis client.
       const { connectRedis } = await import('./engines/redis/index.ts')
       return await connectRedis(url, options)
     }
     case 'postgres':
     case 'postgresql':
-      tellVainParameters(url, OF_CONNECT.all, warn)
+      warnIgnoredParameters(url, OF_CONNECT.all, warn)
       return await postgresAt(url, options)
     case 'sqlite': {
-      tellUnserved('sqlite', options, warn)
+      warnUnsupportedOptions('sqlite', options, warn)
       const { connectSqlite } = await import('./engines/sqlite/index.ts')
       return await connectSqlite(url, options)
     }
     case 'quorum':
-      tellUnserved('quorum', options, warn)
+      warnUnsupportedOptions('quorum', options, warn)
       return await quorumFor(url.slice('quorum:'.length), options)
     default: {
       const meant = /^[\w.-]+(:\d+)?$/.test(url) ? ` Did you mean redis://${url}?` : ''
@@ -363,7 +369,7 @@ async function engineFor(
 
 async function postgresAt(to: string | PostgresClient, options: EngineOptions): Promise<Engine> {
   // Before it connects: that may fail for want of what had no effect, such as a password.
-  tellUnserved('postgres', options, warn)
+  warnUnsupportedOptions('postgres', options, warn)
   const { connectPostgres } = await import('./engines/postgres/index.ts')
   return await connectPostgres(to, options)
 }

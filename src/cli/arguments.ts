@@ -3,7 +3,7 @@ import { usageError } from './exit.ts'
 import type { CommandSpec } from './spec.ts'
 
 /** Longest duration that a timer, a TTL and an engine agree on: about 24.8 days. */
-export const LONGEST_MS = 2_147_483_647
+export const MAX_DURATION_MS = 2_147_483_647
 
 /** What a command was called with. */
 export interface Arguments {
@@ -170,7 +170,7 @@ export function onlyName(spec: CommandSpec, args: Arguments): string {
 }
 
 /** Reads a whole number from `least` to `most`. */
-export function readWhole(flag: string, text: string, least: number, most: number): number {
+export function readInteger(flag: string, text: string, least: number, most: number): number {
   const value = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN
   if (value >= least && value <= most) return value
   throw usageError(
@@ -197,7 +197,7 @@ export function readMs(
   flag: string,
   text: string,
   least: number,
-  most: number = LONGEST_MS,
+  most: number = MAX_DURATION_MS,
 ): number {
   const parts = TIME.test(text) ? [...text.matchAll(PART)] : []
   const value = parts.reduce((sum, [, number, unit = '']) => {
@@ -207,7 +207,7 @@ export function readMs(
   const ms = value > 0 ? Math.max(1, Math.round(value)) : value
   if (parts.length > 0 && ms >= least && ms <= most) return ms
   const long =
-    most >= LONGEST_MS / 2 ? `${Math.floor(most / 8_640_000) / 10} days` : secondsOf(most)
+    most >= MAX_DURATION_MS / 2 ? `${Math.floor(most / 8_640_000) / 10} days` : secondsOf(most)
   throw usageError(
     `${flag} must be a time from ${secondsOf(least)} to ${long}, ` +
       `such as 30, 0.5, 500ms, 5m or 1h30m, got ${JSON.stringify(text)}.`,

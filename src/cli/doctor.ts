@@ -6,8 +6,8 @@ import { EXIT } from './exit.ts'
 import { problemLine } from './problem.ts'
 import { shownUrl, withoutSecrets } from './secret.ts'
 import { DOCTOR } from './specs/looking.ts'
-import { type Style, styleFor, widthFor } from './style.ts'
-import { count, jsonLine, visible, wrap } from './text.ts'
+import { type Style, styleFor, widthFor } from './terminal/style.ts'
+import { count, jsonLine, visible, wrap } from './terminal/text.ts'
 import { IN_VAIN, tellWarnings } from './warnings.ts'
 
 /** Checks the engine; exits with 1 when something endangers a promise. */

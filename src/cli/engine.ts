@@ -1,12 +1,12 @@
 import { connect, type ErrorCode, type Holdfast, type HoldfastOptions } from '../index.ts'
-import { variable } from '../system/variables.ts'
+import { readEnv } from '../system/env.ts'
 import { type Arguments, textOf } from './arguments.ts'
 import { CliError, EXIT, usageError } from './exit.ts'
 import { hasSecret, isMasked, withoutSecrets } from './secret.ts'
 
 /** Where the locks are: the URL of the call, or `undefined` for the file of this machine. */
 export function urlOf(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
-  const url = textOf(args, 'url')?.trim() ?? variable('HOLDFAST_URL', env)
+  const url = textOf(args, 'url')?.trim() ?? readEnv('HOLDFAST_URL', env)
   if (url === undefined) return undefined
   if (url === '') {
     throw usageError('the URL (--url or HOLDFAST_URL) is empty: give one, or leave it out.')

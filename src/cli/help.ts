@@ -1,7 +1,7 @@
 import { CATALOGUE } from './catalogue.ts'
 import { EXIT_TABLE } from './exit.ts'
 import type { CommandSpec, OptionSpec } from './spec.ts'
-import { columns, wrap } from './text.ts'
+import { columns, wrap } from './terminal/text.ts'
 
 /** What the environment may say; also in the man page. */
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [

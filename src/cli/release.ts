@@ -7,7 +7,7 @@ import { explained, open, urlOf } from './engine.ts'
 import { EXIT, usageError } from './exit.ts'
 import { lockJson, who } from './report.ts'
 import { RELEASE } from './specs/looking.ts'
-import { duration, fill, jsonLine, visible } from './text.ts'
+import { duration, fill, jsonLine, visible } from './terminal/text.ts'
 
 /** Takes a lock away from its holders, after it said who they are. */
 export async function release(args: readonly string[], world: CommandStreams): Promise<number> {

@@ -4,9 +4,9 @@ import type {
   Guarantees,
   ListQuery,
   NodeList,
-  Place,
+  QueueEntry,
   ReleaseOptions,
-  Tell,
+  StatusListener,
 } from '../core/contract/engine.ts'
 import { EngineError } from '../core/contract/errors.ts'
 import type { Expectations } from '../core/contract/finding.ts'
@@ -69,15 +69,15 @@ export class ClientEngine implements Engine {
     return await this.#engine('acquire', claim.name).acquire(claim)
   }
 
-  async wait(place: Place, signal: AbortSignal): ReturnType<Engine['wait']> {
+  async wait(place: QueueEntry, signal: AbortSignal): ReturnType<Engine['wait']> {
     return await this.#engine('wait', place.name).wait(place, signal)
   }
 
-  async renew(places: readonly Place[], tell?: Tell): ReturnType<Engine['renew']> {
+  async renew(places: readonly QueueEntry[], tell?: StatusListener): ReturnType<Engine['renew']> {
     return await this.#engine('renew').renew(places, tell)
   }
 
-  async release(place: Place, options?: ReleaseOptions): Promise<boolean> {
+  async release(place: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
     return await this.#engine('release', place.name).release(place, options)
   }
 

@@ -55,7 +55,7 @@ export function asClient(error: unknown): unknown {
 /** Nobody can be granted anything through a client that has ended; others of a quorum may go on. */
 function endWaits({ engines, holdfast }: SharedHoldfast): void {
   if (engines.length > 1) return
-  for (const tended of holdfast.core.renewal.tended) if (!tended.leased) void tended.shutdown()
+  for (const tended of holdfast.runtime.scheduler.tended) if (!tended.leased) void tended.shutdown()
 }
 
 function entryOf(clients: readonly RedisClient[]): SharedHoldfast | undefined {

@@ -16,7 +16,7 @@ import { sleep } from './contract/clock.ts'
 import type { Engine, LockPage } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
-import { Core, type CoreParts } from './lease/runtime.ts'
+import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
 import { AllLocks, type AllMember } from './locks/all.ts'
 import { Election } from './locks/election.ts'
 import { Mutex } from './locks/mutex.ts'
@@ -25,16 +25,16 @@ import { Semaphore, type SemaphoreOptions } from './locks/semaphore.ts'
 import { OF, type OptionNames } from './options/option-names.ts'
 import {
   checkFunction,
+  checkInteger,
   checkName,
   checkObject,
-  checkWhole,
+  formatValue,
   handoverLimits,
   type LeaseOptions,
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
   type MutexOptions,
-  show,
 } from './options/options.ts'
 import { onAbort } from './util/abort.ts'
 
@@ -61,18 +61,18 @@ export interface CloseOptions {
 
 /** Locks on one engine. Make one per process with `connect` or `createHoldfast`, and close it. */
 export class Holdfast implements AsyncDisposable {
-  readonly #core: Core
+  readonly #core: Runtime
   #closing: Promise<void> | undefined
   /** Aborts when work under way has had its time. */
   readonly #finished = new AbortController()
 
   /** @internal */
-  constructor(parts: CoreParts) {
-    this.#core = new Core(parts)
+  constructor(parts: RuntimeOptions) {
+    this.#core = new Runtime(parts)
   }
 
   /** @internal What its locks share, for the faces that stand on them. */
-  get core(): Core {
+  get runtime(): Runtime {
     return this.#core
   }
 
@@ -90,7 +90,7 @@ export class Holdfast implements AsyncDisposable {
     const settings = this.#settings(options, OF.mutex)
     const limits = handoverLimits(options)
     if (limits !== undefined && options?.handover !== true) {
-      this.#core.read(options?.handover, OF.handover)
+      this.#core.warnUnknownOptions(options?.handover, OF.handover)
     }
     return new Mutex(this.#core, name, settings, limits)
   }
@@ -137,7 +137,7 @@ export class Holdfast implements AsyncDisposable {
   /** Who holds the lock and who waits for it, without touching it; `null` when nobody does. */
   inspect(name: string): Promise<LockReport | null>
   async inspect(name: string, ...unused: readonly unknown[]): Promise<LockReport | null> {
-    this.#core.read(unused[0], OF.inspect)
+    this.#core.warnUnknownOptions(unused[0], OF.inspect)
     checkName(name)
     return await inspect(this.#core, name)
   }
@@ -147,13 +147,13 @@ export class Holdfast implements AsyncDisposable {
    * may stand on two pages.
    */
   async list(options: ListOptions = {}): Promise<LockPage> {
-    this.#core.read(options, OF.list)
+    this.#core.warnUnknownOptions(options, OF.list)
     return await list(this.#core, options)
   }
 
   /** The names of held locks, page after page, each once. Rejects like `list`. */
   names(options: NamesOptions = {}): AsyncIterableIterator<string> {
-    this.#core.read(options, OF.list)
+    this.#core.warnUnknownOptions(options, OF.list)
     return names(this.#core, options)
   }
 
@@ -167,7 +167,7 @@ export class Holdfast implements AsyncDisposable {
    */
   async forceRelease(name: string, options: ForceReleaseOptions = {}): Promise<BreakReport> {
     checkName(name)
-    this.#core.read(options, OF.forceRelease)
+    this.#core.warnUnknownOptions(options, OF.forceRelease)
     return await forceRelease(this.#core, name, options)
   }
 
@@ -178,7 +178,7 @@ export class Holdfast implements AsyncDisposable {
    */
   diagnose(): Promise<readonly Finding[]>
   async diagnose(...unused: readonly unknown[]): Promise<readonly Finding[]> {
-    this.#core.read(unused[0], OF.diagnose)
+    this.#core.warnUnknownOptions(unused[0], OF.diagnose)
     this.#core.assertOpen()
     return await diagnose(this.#core)
   }
@@ -189,7 +189,7 @@ export class Holdfast implements AsyncDisposable {
    */
   on<K extends keyof HoldfastEvents>(event: K, listener: Listener<K>): () => void {
     if (!EVENTS.includes(event)) {
-      throw new RangeError(`event must be one of ${EVENTS.join(', ')}, got ${show(event)}.`)
+      throw new RangeError(`event must be one of ${EVENTS.join(', ')}, got ${formatValue(event)}.`)
     }
     checkFunction('listener', listener)
     return this.#core.events.on(event, listener)
@@ -210,7 +210,7 @@ export class Holdfast implements AsyncDisposable {
     // Handed to somebody as a callback, it may be called with anything. Without a default the
     // function had a length, and jest would wait for it to call `done`.
     const finishMs = (options as CloseOptions | null)?.finishMs
-    this.#core.read(options, OF.close)
+    this.#core.warnUnknownOptions(options, OF.close)
     if (finishMs !== undefined) this.#finishWithin(finishMs)
     this.#closing ??= this.#close()
     return this.#closing
@@ -223,13 +223,13 @@ export class Holdfast implements AsyncDisposable {
 
   #settings(options: LeaseOptions | undefined, names: OptionNames = OF.lock): LeaseSettings {
     const settings = leaseSettings(options, this.#core.defaults)
-    this.#core.read(options, names)
+    this.#core.warnUnknownOptions(options, names)
     return settings
   }
 
   /** The time that work under way has to end; the shortest that was asked for counts. */
   #finishWithin(finishMs: number): void {
-    checkWhole('finishMs', finishMs, 0, MAX_MS)
+    checkInteger('finishMs', finishMs, 0, MAX_MS)
     const core = this.#core
     if (core.closed) return
     core.finishing = true
@@ -267,7 +267,7 @@ export class Holdfast implements AsyncDisposable {
   /** Resolves when the work is done, or when its time is over. */
   async #finish(): Promise<void> {
     const core = this.#core
-    for (const tended of core.renewal.tended) if (!tended.working) void tended.shutdown()
+    for (const tended of core.scheduler.tended) if (!tended.working) void tended.shutdown()
     const over = new Promise<void>((resolve) => onAbort(this.#finished.signal, resolve))
     await Promise.race([core.atRest(), over])
   }
@@ -275,7 +275,7 @@ export class Holdfast implements AsyncDisposable {
   /** Resolves when the engine knows that nothing of this Holdfast is held any more. */
   async #leave(): Promise<void> {
     const core = this.#core
-    await Promise.all(core.renewal.tended.map((tended) => tended.shutdown()))
+    await Promise.all(core.scheduler.tended.map((tended) => tended.shutdown()))
     await core.atRest()
     await core.settleOwed()
   }

@@ -1,7 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { diag, type MeterProvider, metrics, type TracerProvider, trace } from '@opentelemetry/api'
 import type { AcquireTrace, HoldTrace, RenewTrace } from '../core/lease/traces.ts'
-import { optionNames, tellUnknown } from '../core/options/option-names.ts'
+import { optionNames, warnUnknownOptions } from '../core/options/option-names.ts'
 import { checkFunction, checkObject } from '../core/options/options.ts'
 import { Acquires } from './acquires.ts'
 import { Holds } from './holds.ts'
@@ -44,7 +44,7 @@ const NAMES = optionNames<InstrumentOptions>('instrument', {
  */
 export function instrument(options: InstrumentOptions = {}): () => void {
   checkObject('options', options)
-  tellUnknown(options, NAMES, ({ code, seen, endangers, advice }) => {
+  warnUnknownOptions(options, NAMES, ({ code, seen, endangers, advice }) => {
     process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
   })
   const { tracerProvider = trace, meterProvider = metrics, lockName } = options

@@ -1,5 +1,5 @@
 import { ROOT_CONTEXT } from '@opentelemetry/api'
-import type { RenewedPlace, RenewTrace } from '../core/lease/traces.ts'
+import type { RenewedEntry, RenewTrace } from '../core/lease/traces.ts'
 import { ENGINE, errorAttributes, lockAttributes, RENEWAL_OUTCOME } from './attributes.ts'
 import type { LockNames } from './lock-names.ts'
 import type { Meters } from './meters.ts'
@@ -29,7 +29,7 @@ export class Renewals {
   }
 }
 
-function outcomeOf({ standing }: RenewedPlace): string {
+function outcomeOf({ standing }: RenewedEntry): string {
   switch (standing?.state) {
     case 'held':
       return 'confirmed'

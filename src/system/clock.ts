@@ -2,7 +2,7 @@ import { uptime } from 'node:os'
 import type { Clock, Timer } from '../core/contract/clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
 import { type SuspendSources, Suspends } from './suspends.ts'
-import { calendarMs, clearTimeout, monotonicMs, setTimeout } from './timers.ts'
+import { clearTimeout, monotonicMs, setTimeout, wallClockMs } from './timers.ts'
 
 /** The clocks of a machine, each in milliseconds from a zero of its own. */
 export interface ClockSources {
@@ -55,7 +55,7 @@ export function createClock(
 
 /** The clock of this machine. */
 export const systemClock: Clock = withLoopMonitor(
-  createClock({ monotonic: monotonicMs, wall: calendarMs }),
+  createClock({ monotonic: monotonicMs, wall: wallClockMs }),
 )
 
 /**
@@ -82,7 +82,7 @@ export const machineClock: Clock = withLoopMonitor(
     wall: steadyCalendar({
       monotonicUs: () => monotonicMs() * 1000,
       uptimeUs: () => uptime() * 1_000_000,
-      wallMs: calendarMs,
+      wallMs: wallClockMs,
     }),
   }),
 )
@@ -161,7 +161,7 @@ export const ownClock: Clock = patientClock(
   createClock(
     {
       monotonic: () => globalThis.performance.now(),
-      wall: () => monotonicMs() + Date.now() - calendarMs(),
+      wall: () => monotonicMs() + Date.now() - wallClockMs(),
     },
     programTimers,
   ),
@@ -175,7 +175,7 @@ export const LAST_WALL_MICROS: number = Date.UTC(2200, 0) * 1000
 
 /** Microseconds since 1970 by the wall clock, for fences. */
 export function wallMicros(): number {
-  return Math.floor(Math.min(calendarMs() * 1000, LAST_WALL_MICROS))
+  return Math.floor(Math.min(wallClockMs() * 1000, LAST_WALL_MICROS))
 }
 
 /**

@@ -16,7 +16,7 @@ export function asyncContext<T>(): Context<T> {
  * Runs something apart from the call that it is for. Some libraries keep the transaction of a
  * request in its asynchronous context, and run in it whatever is asked of them there.
  */
-export const apart = <R>(work: () => R): R => outside.runInAsyncScope(work)
+export const runOutsideContext = <R>(work: () => R): R => outside.runInAsyncScope(work)
 
 /** The context in which the module was loaded. */
 const outside = new AsyncResource('Holdfast', { requireManualDestroy: true })

@@ -22,7 +22,7 @@ it.each(['before', 'after'])('are real where fake ones came %s Holdfast', async 
   if (when === 'before') vi.useFakeTimers({ toFake: [...ALL] })
   const real = await import('./timers.ts')
   if (when === 'after') vi.useFakeTimers({ toFake: [...ALL] })
-  const started = [real.monotonicMs(), real.calendarMs(), real.hrtime()[1]]
+  const started = [real.monotonicMs(), real.wallClockMs(), real.hrtime()[1]]
   await new Promise<void>((resolve) => real.queueMicrotask(resolve))
   await new Promise<void>((resolve) => real.setImmediate(resolve))
   await new Promise<void>((resolve) => {
@@ -31,6 +31,6 @@ it.each(['before', 'after'])('are real where fake ones came %s Holdfast', async 
       real.setTimeout(resolve, 5)
     }, 5)
   })
-  const ended = [real.monotonicMs(), real.calendarMs(), real.hrtime()[1]]
+  const ended = [real.monotonicMs(), real.wallClockMs(), real.hrtime()[1]]
   ended.forEach((moment, index) => expect(moment).not.toBe(started[index]))
 })

@@ -37,7 +37,7 @@ export const monotonicMs: () => number = performance.now.bind(performance)
 const Calendar = original('Date', Date)
 
 /** Milliseconds since 1970 by the calendar clock, which anybody may set. */
-export function calendarMs(): number {
+export function wallClockMs(): number {
   return Calendar.now()
 }
 

@@ -2,13 +2,13 @@ import { type Clock, type Random, sleep } from '../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
+  EntryStatus,
   Guarantees,
   ListQuery,
   LockPage,
   LockState,
-  Place,
+  QueueEntry,
   ReleaseOptions,
-  Standing,
   Unknown,
 } from '../core/contract/engine.ts'
 import { EngineError, type Outcome } from '../core/contract/errors.ts'
@@ -84,11 +84,11 @@ class FaultyEngine implements Engine {
     this.#plan = plan
   }
 
-  async acquire(claim: Claim): Promise<Standing> {
+  async acquire(claim: Claim): Promise<EntryStatus> {
     return await this.#strike('acquire', () => this.#engine.acquire(claim), claim.name)
   }
 
-  async wait(place: Place, signal: AbortSignal): Promise<Standing> {
+  async wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     const faults = this.#faults('push')
     const standing = await this.#engine.wait(place, signal)
     await this.#delay(faults, signal)
@@ -99,7 +99,7 @@ class FaultyEngine implements Engine {
     })
   }
 
-  async renew(places: readonly Place[]): Promise<readonly (Standing | Unknown)[]> {
+  async renew(places: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
     const standings = await this.#strike('renew', () => this.#engine.renew(places))
     const faults = this.#faults('renew')
     return standings.map((standing) =>
@@ -109,7 +109,7 @@ class FaultyEngine implements Engine {
     )
   }
 
-  async release(place: Place, options?: ReleaseOptions): Promise<boolean> {
+  async release(place: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
     return await this.#strike('release', () => this.#engine.release(place, options), place.name)
   }
 

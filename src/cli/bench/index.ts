@@ -2,15 +2,15 @@ import { fork } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { parse, readWhole, textOf, wordsOf } from '../arguments.ts'
+import { parse, readInteger, textOf, wordsOf } from '../arguments.ts'
 import type { CommandStreams } from '../commands.ts'
 import { explained, open, urlOf } from '../engine.ts'
 import { CliError, EXIT } from '../exit.ts'
 import { shownUrl } from '../secret.ts'
 import { BENCH } from '../specs/running.ts'
-import { paperFor } from '../style.ts'
-import { table } from '../table.ts'
-import { duration, jsonLine } from '../text.ts'
+import { paperFor } from '../terminal/style.ts'
+import { table } from '../terminal/table.ts'
+import { duration, jsonLine } from '../terminal/text.ts'
 import { CommandCounter } from './commands-sent.ts'
 import type { BenchTurn } from './runner.ts'
 
@@ -34,7 +34,7 @@ export async function bench(args: readonly string[], world: CommandStreams): Pro
   const parsed = parse(BENCH, args)
   wordsOf(BENCH, parsed, 0)
   const seconds = textOf(parsed, 'seconds')
-  const lastMs = readWhole('--seconds', seconds ?? '2', 1, 60) * 1000
+  const lastMs = readInteger('--seconds', seconds ?? '2', 1, 60) * 1000
   const url = urlOf(parsed, world.env)
   const json = parsed.options['json'] === true
   const progress = progressOn(world, json)

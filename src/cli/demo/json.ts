@@ -1,4 +1,4 @@
-import { jsonLine } from '../text.ts'
+import { jsonLine } from '../terminal/text.ts'
 import type { DemoEvent } from './journal.ts'
 import type { Setting, Summary } from './outcome.ts'
 import type { Teller } from './teller.ts'

@@ -1,4 +1,4 @@
-import { fill, visible } from '../text.ts'
+import { fill, visible } from '../terminal/text.ts'
 import type { DemoEvent, Journal } from './journal.ts'
 import type { Setting, Summary } from './outcome.ts'
 import { type Glyphs, type Paint, progressBar } from './paint.ts'

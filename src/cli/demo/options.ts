@@ -1,7 +1,7 @@
-import { parse, readWhole, textOf, wordsOf } from '../arguments.ts'
+import { parse, readInteger, textOf, wordsOf } from '../arguments.ts'
 import { urlOf } from '../engine.ts'
 import { usageError } from '../exit.ts'
-import { DEMO, LONGEST_TASK_MS, MOST_PROCESSES } from '../specs/running.ts'
+import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../specs/running.ts'
 
 /** Which story is played: everybody in turn, everybody once, or a holder that dies. */
 export type Scene = 'line' | 'try' | 'crash'
@@ -23,11 +23,11 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
   wordsOf(DEMO, parsed, 0)
   if (tries && crash) throw usageError('--try and --crash are two scenes: choose one.')
   const scene = tries ? 'try' : crash ? 'crash' : 'line'
-  const processes = readWhole('--processes', textOf(parsed, 'processes') ?? '5', 1, MOST_PROCESSES)
+  const processes = readInteger('--processes', textOf(parsed, 'processes') ?? '5', 1, MAX_PROCESSES)
   if (scene === 'crash' && processes < 2) {
     throw usageError('--crash needs at least 2 processes: one dies, one follows.')
   }
-  const taskMs = readWhole('--task-ms', textOf(parsed, 'task-ms') ?? '1200', 1, LONGEST_TASK_MS)
+  const taskMs = readInteger('--task-ms', textOf(parsed, 'task-ms') ?? '1200', 1, MAX_TASK_MS)
   const given = textOf(parsed, 'url')
   if (redis && given !== undefined)
     throw usageError('--redis finds a server, --url is one: choose.')

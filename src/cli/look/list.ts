@@ -4,8 +4,8 @@ import { explained, open, urlOf } from '../engine.ts'
 import { EXIT } from '../exit.ts'
 import { allNames, inspectAll, lockJson, locksTable } from '../report.ts'
 import { LIST } from '../specs/looking.ts'
-import { paperFor } from '../style.ts'
-import { jsonLine, visible } from '../text.ts'
+import { paperFor } from '../terminal/style.ts'
+import { jsonLine, visible } from '../terminal/text.ts'
 
 /** Lists the locks that are held. */
 export async function list(args: readonly string[], world: CommandStreams): Promise<number> {

@@ -4,8 +4,8 @@ import { explained, open, urlOf } from '../engine.ts'
 import { EXIT } from '../exit.ts'
 import { lockJson, lockLines } from '../report.ts'
 import { SHOW } from '../specs/looking.ts'
-import { paperFor } from '../style.ts'
-import { jsonLine, visible } from '../text.ts'
+import { paperFor } from '../terminal/style.ts'
+import { jsonLine, visible } from '../terminal/text.ts'
 
 /** Shows one lock; exits with 1 when nobody holds it or waits for it. */
 export async function showLock(args: readonly string[], world: CommandStreams): Promise<number> {

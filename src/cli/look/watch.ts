@@ -16,10 +16,10 @@ import {
   who,
 } from '../report.ts'
 import { WATCH } from '../specs/looking.ts'
-import { isScreen, paperFor, type Style, styleFor } from '../style.ts'
-import type { Paper } from '../table.ts'
-import { count, fill, fit, jsonLine, visible } from '../text.ts'
-import { Screen } from './screen.ts'
+import { Screen } from '../terminal/screen.ts'
+import { isScreen, paperFor, type Style, styleFor } from '../terminal/style.ts'
+import type { Paper } from '../terminal/table.ts'
+import { count, fill, fit, jsonLine, visible } from '../terminal/text.ts'
 
 /** What is watched: one lock, or all whose names start with a prefix. */
 interface Subject {

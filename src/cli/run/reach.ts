@@ -1,6 +1,6 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { connect, type Holdfast, ReplicaError } from '../../index.ts'
-import { LONGEST_MS } from '../arguments.ts'
+import { MAX_DURATION_MS } from '../arguments.ts'
 import { CliError, EXIT } from '../exit.ts'
 import type { Signals } from './signals.ts'
 import type { Voice } from './voice.ts'
@@ -120,7 +120,7 @@ function unreached(): Error {
 async function endOf(signal: AbortSignal, untilMs: number, done: AbortSignal): Promise<never> {
   const leftMs = untilMs - performance.now()
   const limits =
-    leftMs > 0 && leftMs < LONGEST_MS ? AbortSignal.timeout(Math.ceil(leftMs)) : undefined
+    leftMs > 0 && leftMs < MAX_DURATION_MS ? AbortSignal.timeout(Math.ceil(leftMs)) : undefined
   return await new Promise((_, reject) => {
     const listening = { once: true, signal: done }
     const abort = (): void => reject(signal.reason as Error)

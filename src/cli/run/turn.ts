@@ -10,7 +10,7 @@ import type { Arguments } from '../arguments.ts'
 import { asCliError } from '../engine.ts'
 import { CliError, EXIT } from '../exit.ts'
 import { withoutSecrets } from '../secret.ts'
-import { duration } from '../text.ts'
+import { duration } from '../terminal/text.ts'
 import { tellWarningsDaily, warningsTold } from '../warnings.ts'
 import { inherited } from './descriptors.ts'
 import { environmentFor } from './environment.ts'
@@ -255,7 +255,7 @@ export async function underLease(
   }
   if (ending === undefined) {
     await lease.giveBack()
-    await holdfast.core.settled()
+    await holdfast.runtime.settled()
     return undefined
   }
   const kept = await giveBack(lease, voice)

@@ -1,7 +1,7 @@
 import { write } from 'node:fs'
 import { setTimeout as wait } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { jsonLine, visible } from '../text.ts'
+import { jsonLine, visible } from '../terminal/text.ts'
 
 const STDERR = 2
 const writeTo = promisify(write)

@@ -1,5 +1,5 @@
 import { basename } from 'node:path'
-import { type Arguments, LONGEST_MS, readMs, readWhole, textOf } from '../arguments.ts'
+import { type Arguments, MAX_DURATION_MS, readInteger, readMs, textOf } from '../arguments.ts'
 import { EXIT, usageError } from '../exit.ts'
 import type { CommandSpec } from '../spec.ts'
 
@@ -30,12 +30,12 @@ const MOST_PERMITS = 2_147_483_647
 /** Reads what run and elect have in common. */
 export function readWish(spec: CommandSpec, args: Arguments): Wish {
   const { name, command } = readCommand(spec, args)
-  const time = (option: string, least: number, usual: number, most = LONGEST_MS): number => {
+  const time = (option: string, least: number, usual: number, most = MAX_DURATION_MS): number => {
     const text = textOf(args, option)
     return text === undefined ? usual : readMs(`--${option}`, text, least, most)
   }
-  const ttlMs = time('ttl', 1000, DEFAULT_TTL_MS, LONGEST_MS / 2)
-  const lockDelayMs = time('lock-delay', 0, 0, LONGEST_MS / 2)
+  const ttlMs = time('ttl', 1000, DEFAULT_TTL_MS, MAX_DURATION_MS / 2)
+  const lockDelayMs = time('lock-delay', 0, 0, MAX_DURATION_MS / 2)
   // Renewals start after a third of the ttl and must get their chance before the stop begins.
   const mostGraceMs = ttlMs / 2 + lockDelayMs
   const graceMs = time('grace', 0, Math.min(DEFAULT_GRACE_MS, ttlMs / 4), mostGraceMs)
@@ -104,11 +104,11 @@ export function readShare(args: Arguments): Share {
   if (shared || exclusive) {
     throw usageError('--capacity makes a semaphore; it goes with neither --shared nor --exclusive.')
   }
-  const all = readWhole('--capacity', capacity, 1, MOST_PERMITS)
+  const all = readInteger('--capacity', capacity, 1, MOST_PERMITS)
   return {
     kind: 'semaphore',
     capacity: all,
-    permits: readWhole('--permits', permits ?? '1', 1, all),
+    permits: readInteger('--permits', permits ?? '1', 1, all),
   }
 }
 
@@ -118,7 +118,7 @@ export function readConflictCodes(
 ): Readonly<Record<'conflict' | 'timeout' | 'once', number>> {
   const text = textOf(args, 'conflict-exit-code')
   if (text === undefined) return { conflict: EXIT.failed, timeout: EXIT.timeout, once: EXIT.ok }
-  const code = readWhole('--conflict-exit-code', text, 0, 255)
+  const code = readInteger('--conflict-exit-code', text, 0, 255)
   return { conflict: code, timeout: code, once: code }
 }
 

@@ -195,8 +195,8 @@ export const BENCH: CommandSpec = {
 }
 
 /** Bounds that the help of the demo tells and its parser keeps. */
-export const MOST_PROCESSES = 50
-export const LONGEST_TASK_MS = 3_600_000
+export const MAX_PROCESSES = 50
+export const MAX_TASK_MS = 3_600_000
 
 export const DEMO: CommandSpec = {
   name: 'demo',
@@ -210,12 +210,12 @@ export const DEMO: CommandSpec = {
     {
       name: 'processes',
       value: 'n',
-      text: `How many processes compete: 1 to ${MOST_PROCESSES}, 5 by default.`,
+      text: `How many processes compete: 1 to ${MAX_PROCESSES}, 5 by default.`,
     },
     {
       name: 'task-ms',
       value: 'ms',
-      text: `Length of the task: 1 to ${LONGEST_TASK_MS}, 1200 by default.`,
+      text: `Length of the task: 1 to ${MAX_TASK_MS}, 1200 by default.`,
     },
     {
       name: 'try',

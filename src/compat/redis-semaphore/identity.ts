@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Core } from '../../core/lease/runtime.ts'
+import type { Runtime } from '../../core/lease/runtime.ts'
 
 /** What engines take for an identity. */
 const IDENTITY = /^[0-9a-f]{32}$/
@@ -14,7 +14,7 @@ const CHOSEN_DIGITS = 16
  * What a chosen identifier is stored as: never the same twice, since two holders with one identity
  * would be one holder, both with the lock.
  */
-export function identityFor(identifier: string, core: Core): string {
+export function identityFor(identifier: string, core: Runtime): string {
   return digitsOf(identifier) + core.random.identity().slice(CHOSEN_DIGITS)
 }
 
@@ -23,12 +23,12 @@ export function identityFor(identifier: string, core: Core): string {
  * that the original library stored as it is.
  */
 export async function holderOf(
-  core: Core,
+  core: Runtime,
   name: string,
   identifier: string,
 ): Promise<string | undefined> {
   core.assertOpen(name)
-  const state = await core.reach(() => core.engine.inspect(name))
+  const state = await core.withRetry(() => core.engine.inspect(name))
   const identities = state?.holders.map(({ identity }) => identity) ?? []
   const drawn = IDENTITY.test(identifier) ? identifier.slice(0, CERTAIN_DIGITS) : undefined
   const chosen = digitsOf(identifier)

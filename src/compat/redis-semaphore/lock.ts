@@ -1,7 +1,7 @@
 import { acquire } from '../../core/acquire/acquire.ts'
 import { acquireAndStart } from '../../core/acquire/start.ts'
 import { adopt } from '../../core/admin/adopt.ts'
-import type { Place, Shape } from '../../core/contract/engine.ts'
+import type { QueueEntry, Shape } from '../../core/contract/engine.ts'
 import {
   AcquireTimeoutError,
   EngineError,
@@ -10,7 +10,7 @@ import {
 } from '../../core/contract/errors.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import { Lease } from '../../core/lease/lease.ts'
-import type { Core } from '../../core/lease/runtime.ts'
+import type { Runtime } from '../../core/lease/runtime.ts'
 import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
 import { checkName } from '../../core/options/options.ts'
 import { onAbort } from '../../core/util/abort.ts'
@@ -56,8 +56,8 @@ export abstract class Lock {
     checkName(target.name)
     this.#target = target
     // Wrong clients and kinds that a quorum does not serve are told here.
-    const { core } = holdfastOf(target.clients)
-    core.assertServes(target.shape.kind, target.name)
+    const { runtime: core } = holdfastOf(target.clients)
+    core.assertSupports(target.shape.kind, target.name)
     this.#settings = readOptions(options, core.defaults)
     this.#external = this.#settings.external
     this.#identifier = this.#settings.identifier ?? core.random.identity()
@@ -100,7 +100,7 @@ export abstract class Lock {
   }
 
   async #tryAcquire(abortSignal: AbortSignal | undefined): Promise<boolean> {
-    const { core } = holdfastOf(this.#target.clients)
+    const { runtime: core } = holdfastOf(this.#target.clients)
     if (this.#external) return await this.#adopt(core)
     if (this.isAcquired && this.#target.shape.kind === 'semaphore') {
       // It holds its permits already, and holds them once.
@@ -129,10 +129,10 @@ export abstract class Lock {
     }
   }
 
-  async #take(core: Core, signal: AbortSignal | undefined): Promise<boolean> {
+  async #take(core: Runtime, signal: AbortSignal | undefined): Promise<boolean> {
     const { lease: settings, patienceMs, identifier } = this.#settings
     let own = this.#identifier
-    const nextPlace = (): Place => {
+    const nextPlace = (): QueueEntry => {
       if (this.#used) own = identifier ?? core.random.identity()
       this.#used = true
       return this.#place(core, identifier === undefined ? own : identityFor(identifier, core))
@@ -164,7 +164,7 @@ export abstract class Lock {
     }
   }
 
-  async #adopt(core: Core): Promise<boolean> {
+  async #adopt(core: Runtime): Promise<boolean> {
     const identity = await holderOf(core, this.#target.name, this.#identifier)
     if (identity === undefined) return false
     const lease = await adopt(core, this.#place(core, identity), this.#settings.lease)
@@ -182,16 +182,16 @@ export abstract class Lock {
   }
 
   async #releaseExternal(): Promise<void> {
-    const { core } = holdfastOf(this.#target.clients)
+    const { runtime: core } = holdfastOf(this.#target.clients)
     const identity = await holderOf(core, this.#target.name, this.#identifier)
     if (identity === undefined) return
     const place = this.#place(core, identity)
-    await core.reach(() => core.engine.release(place, { force: !isOwn(identity) }))
+    await core.withRetry(() => core.engine.release(place, { force: !isOwn(identity) }))
   }
 
-  #place(core: Core, identity: string): Place {
+  #place(core: Runtime, identity: string): QueueEntry {
     const { name, shape, permits } = this.#target
-    return core.place({ name, shape, permits, settings: this.#settings.lease, identity })
+    return core.createEntry({ name, shape, permits, settings: this.#settings.lease, identity })
   }
 
   #lost(lease: Lease): void {

@@ -1,6 +1,6 @@
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import {
-  checkWhole,
+  checkInteger,
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
@@ -77,11 +77,11 @@ const NAMES = optionNames<LockOptions>('redis-semaphore', {
 /** Throws Error like the original for identifiers that contradict, RangeError for wrong numbers. */
 export function readOptions(options: LockOptions, defaults: LeaseSettings): FaceSettings {
   checkIdentifiers(options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   const { acquiredExternally, externallyAcquiredIdentifier } = options
   const times = { ...defaultTimeoutOptions, ...withoutGaps(options) }
   const { refreshInterval = times.lockTimeout } = times
-  checkWhole('lockTimeout', times.lockTimeout, MIN_TTL_MS, MAX_MS)
+  checkInteger('lockTimeout', times.lockTimeout, MIN_TTL_MS, MAX_MS)
   return {
     lease: leaseSettings({ ttlMs: times.lockTimeout, renew: refreshInterval > 0 }, defaults),
     patienceMs: patienceMs(times),

@@ -1,5 +1,5 @@
 import { UnsupportedError } from '../../core/contract/errors.ts'
-import { checkWhole, MAX_MS } from '../../core/options/options.ts'
+import { checkInteger, MAX_MS } from '../../core/options/options.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import type { Target } from './lock.ts'
 
@@ -53,5 +53,5 @@ function checkKey(key: string): void {
 function checkCount(option: string, count: number, most: number): void {
   if (!count) throw new Error(`"${option}" is required`)
   if (typeof count !== 'number') throw new Error(`"${option}" must be a number`)
-  checkWhole(option, count, 1, most)
+  checkInteger(option, count, 1, most)
 }

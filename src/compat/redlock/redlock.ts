@@ -2,8 +2,8 @@ import { EventEmitter } from 'node:events'
 import { adopt } from '../../core/admin/adopt.ts'
 import { EngineError, LeaseLostError } from '../../core/contract/errors.ts'
 import type { Lease } from '../../core/lease/lease.ts'
-import type { Core } from '../../core/lease/runtime.ts'
-import { show } from '../../core/options/options.ts'
+import type { Runtime } from '../../core/lease/runtime.ts'
+import { formatValue } from '../../core/options/options.ts'
 import { onAbort } from '../../core/util/abort.ts'
 import { liveController } from '../../core/util/live-signal.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
@@ -49,7 +49,7 @@ export class Redlock extends EventEmitter {
     if (own !== undefined) {
       throw new TypeError(
         `${own} cannot be replaced: the locks are kept by Holdfast's own scripts. ` +
-          `Leave the third argument out, got ${show(scripts)}.`,
+          `Leave the third argument out, got ${formatValue(scripts)}.`,
       )
     }
     this.settings = readSettings(settings)
@@ -95,9 +95,9 @@ export class Redlock extends EventEmitter {
       Promise.all(
         places.map(async (place) => {
           try {
-            return await core.leave(() => core.engine.release(place))
+            return await core.releaseWithRetry(() => core.engine.release(place))
           } catch (error) {
-            core.abandon(place)
+            core.releaseInBackground(place)
             throw error
           }
         }),
@@ -194,8 +194,8 @@ export class Redlock extends EventEmitter {
     return extraDriftMs(readSettings(settings ?? {}, this.settings), duration)
   }
 
-  #core(): Core {
-    return holdfastOf([...this.clients]).core
+  #core(): Runtime {
+    return holdfastOf([...this.clients]).runtime
   }
 
   /** Tells failures of the servers as `error` events, and rejects with what they are here. */

@@ -1,4 +1,4 @@
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import type { Settings } from './types.ts'
 
@@ -20,7 +20,7 @@ const NAMES = optionNames<Settings>('Redlock', {
 
 /** Fills up with what else holds; what is no number counts as not given, like in the original. */
 export function readSettings(given: Partial<Settings>, others: Settings = DEFAULTS): Settings {
-  tellUnknown(given, NAMES, warn)
+  warnUnknownOptions(given, NAMES, warn)
   const number = (name: keyof Settings): number => {
     const value: unknown = given[name]
     return typeof value === 'number' ? value : others[name]

@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto'
 import { acquire } from '../../core/acquire/acquire.ts'
 import { acquireAndStart } from '../../core/acquire/start.ts'
-import type { Place, Shape } from '../../core/contract/engine.ts'
+import type { QueueEntry, Shape } from '../../core/contract/engine.ts'
 import { AcquireTimeoutError } from '../../core/contract/errors.ts'
 import { Lease } from '../../core/lease/lease.ts'
-import type { Core } from '../../core/lease/runtime.ts'
+import type { Runtime } from '../../core/lease/runtime.ts'
 import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
-import { attempt } from '../../core/locks/all-attempt.ts'
+import { acquireAll } from '../../core/locks/all-attempt.ts'
 import { AllLease } from '../../core/locks/all-lease.ts'
-import type { WantedLock } from '../../core/locks/lock.ts'
-import { checkName, leaseSettings, show } from '../../core/options/options.ts'
+import type { LockRequest } from '../../core/locks/lock.ts'
+import { checkName, formatValue, leaseSettings } from '../../core/options/options.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 
@@ -32,7 +32,7 @@ export interface Taken {
  * timeout passed first. The result is wrapped, so that a promise from `start` is not awaited.
  */
 export async function take<T>(
-  core: Core,
+  core: Runtime,
   wanted: Wanted,
   timeoutMs: number,
   start: (taken: Taken) => T,
@@ -49,8 +49,8 @@ export async function take<T>(
         value = core.random.identity()
         const asks = asksFor(core, wanted, value)
         const [only] = asks
-        if (only === undefined || asks.length > 1) return attempt(core, asks, limits)
-        const place = core.place(only)
+        if (only === undefined || asks.length > 1) return acquireAll(core, asks, limits)
+        const place = core.createEntry(only)
         return acquire(core, { ...limits, timeoutMs: leftMs, place, keeping: only.settings })
       },
       start: (answer) => {
@@ -67,15 +67,19 @@ export async function take<T>(
 }
 
 /** The places of a lock with this value, one for each resource. */
-export function placesFor(core: Core, wanted: Wanted, value: string): readonly Place[] {
-  return asksFor(core, wanted, value).map((ask) => core.place(ask))
+export function placesFor(core: Runtime, wanted: Wanted, value: string): readonly QueueEntry[] {
+  return asksFor(core, wanted, value).map((ask) => core.createEntry(ask))
 }
 
 /** In the order of the names, which is the same for everybody. */
-function asksFor(core: Core, { resources, duration, renew }: Wanted, value: string): WantedLock[] {
+function asksFor(
+  core: Runtime,
+  { resources, duration, renew }: Wanted,
+  value: string,
+): LockRequest[] {
   // A string would be taken letter by letter.
   if (!Array.isArray(resources)) {
-    throw new TypeError(`resources must be an array of names, got ${show(resources)}.`)
+    throw new TypeError(`resources must be an array of names, got ${formatValue(resources)}.`)
   }
   if (resources.length === 0) throw new RangeError('resources must name at least one resource.')
   for (const name of resources) checkName(name)

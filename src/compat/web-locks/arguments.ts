@@ -1,5 +1,5 @@
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { show } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { formatValue } from '../../core/options/options.ts'
 import { warn } from '../../system/warnings.ts'
 import type { LockGrantedCallback, LockMode, LockOptions } from './types.ts'
 
@@ -34,7 +34,7 @@ export function readArguments(
   const text = `${name as string}`
   const read = readOptions(options)
   if (typeof callback !== 'function') {
-    throw new TypeError(`callback must be a function, got ${show(callback)}.`)
+    throw new TypeError(`callback must be a function, got ${formatValue(callback)}.`)
   }
   return { name: text, ...read, callback: callback as LockGrantedCallback<unknown> }
 }
@@ -42,11 +42,11 @@ export function readArguments(
 function readOptions(options: unknown): Omit<LockRequest, 'name' | 'callback'> {
   if (options !== undefined && options !== null) {
     if (typeof options !== 'object' && typeof options !== 'function') {
-      throw new TypeError(`options must be an object, got ${show(options)}.`)
+      throw new TypeError(`options must be an object, got ${formatValue(options)}.`)
     }
   }
   const from = (options ?? {}) as Record<string, unknown>
-  tellUnknown(from, NAMES, warn)
+  warnUnknownOptions(from, NAMES, warn)
   const ifAvailable = Boolean(from['ifAvailable'])
   const mode = readMode(from['mode'])
   const signal = readSignal(from['signal'])
@@ -58,10 +58,10 @@ function readMode(value: unknown): LockMode {
   if (value === undefined) return 'exclusive'
   const mode = `${value as string}`
   if (mode === 'exclusive' || mode === 'shared') return mode
-  throw new TypeError(`mode must be "exclusive" or "shared", got ${show(value)}.`)
+  throw new TypeError(`mode must be "exclusive" or "shared", got ${formatValue(value)}.`)
 }
 
 function readSignal(value: unknown): AbortSignal | undefined {
   if (value === undefined || value instanceof AbortSignal) return value
-  throw new TypeError(`signal must be an AbortSignal, got ${show(value)}.`)
+  throw new TypeError(`signal must be an AbortSignal, got ${formatValue(value)}.`)
 }

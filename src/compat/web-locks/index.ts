@@ -1,6 +1,6 @@
 import { Holdfast } from '../../core/holdfast.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, type LeaseOptions, show } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkObject, formatValue, type LeaseOptions } from '../../core/options/options.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { OWN } from './interface.ts'
@@ -44,11 +44,11 @@ const NAMES = optionNames<WebLocksOptions>('webLocks', {
 export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): LockManager {
   if (!(holdfast instanceof Holdfast)) {
     throw new TypeError(
-      `holdfast must be a Holdfast, got ${show(holdfast)}. Make one with connect().`,
+      `holdfast must be a Holdfast, got ${formatValue(holdfast)}. Make one with connect().`,
     )
   }
   checkObject('options', options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   const { prefix = 'web:', clientId = systemRandom.identity(), ttlMs } = options
   if (prefix === '' || clientId === '') {
     throw new RangeError(`${prefix === '' ? 'prefix' : 'clientId'} must not be empty.`)

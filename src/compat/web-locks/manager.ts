@@ -46,7 +46,7 @@ export class LockManager {
     this.#prefix = made.prefix
     this.#clientId = made.clientId
     this.#settings = made.settings
-    this.#decisions = new Decisions(holdfast.core.clock)
+    this.#decisions = new Decisions(holdfast.runtime.clock)
   }
 
   /** What `query` calls the requests of this manager. */
@@ -81,7 +81,7 @@ export class LockManager {
     const decision = this.#decisions.next()
     let hasStarted = false
     try {
-      return await acquireAndStart(this.#holdfast.core, {
+      return await acquireAndStart(this.#holdfast.runtime, {
         timeoutMs: asked.ifAvailable ? 0 : Number.POSITIVE_INFINITY,
         signal: asked.signal,
         ticks: WRAPPED_TICKS,
@@ -121,20 +121,20 @@ export class LockManager {
   async query(): Promise<LockManagerSnapshot> {
     this.#assertOpen()
     await this.#turns.all()
-    await this.#holdfast.core.settled()
+    await this.#holdfast.runtime.settled()
     return await snapshot(this.#holdfast, this.#prefix)
   }
 
   /** Resolves to `null` when the lock is not available and nobody would wait. */
   async #grant(request: NamedRequest, stands: () => void): Promise<Lease | null> {
-    const { core } = this.#holdfast
+    const { runtime: core } = this.#holdfast
     const { read, write } = this.#holdfast.readWriteLock(request.lock, this.#settings)
     const ask = (request.mode === 'shared' ? read : write).request(core, undefined)
     const keeping = ask.settings
     const { ifAvailable, signal } = request
     // What was given up before this request is out of its way.
     if (ifAvailable) await core.settled()
-    const place = core.place(ask)
+    const place = core.createEntry(ask)
     if (request.steal) return await seize(core, place, keeping)
     const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY
     const answer = await acquire(core, { place, keeping, timeoutMs, signal, joined: stands })
@@ -142,7 +142,7 @@ export class LockManager {
   }
 
   #assertOpen(): void {
-    if (!this.#holdfast.core.closed) return
+    if (!this.#holdfast.runtime.closed) return
     throw exception('InvalidStateError', 'The Holdfast of this LockManager was closed.')
   }
 }

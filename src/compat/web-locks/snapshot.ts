@@ -1,6 +1,6 @@
 import type { LockReport } from '../../core/admin/inspection.ts'
 import { ALL } from '../../core/contract/engine.ts'
-import type { About } from '../../core/contract/owner-info.ts'
+import type { OwnerInfo } from '../../core/contract/owner-info.ts'
 import type { Holdfast } from '../../core/holdfast.ts'
 import { fromLockName } from './names.ts'
 import type { LockInfo, LockManagerSnapshot } from './types.ts'
@@ -42,5 +42,5 @@ interface KnownPlace {
   readonly name: string
   readonly identity: string
   readonly permits: number
-  readonly about: About
+  readonly about: OwnerInfo
 }

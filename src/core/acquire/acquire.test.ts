@@ -3,7 +3,7 @@ import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { sleep } from '../contract/clock.ts'
-import type { Claim, Place } from '../contract/engine.ts'
+import type { Claim, QueueEntry } from '../contract/engine.ts'
 
 const MUTEX = { shape: { kind: 'mutex', capacity: 1 }, permits: 1, minHoldMs: 0 }
 
@@ -440,7 +440,7 @@ describe('a request that is still under way when its place is granted by a push'
         const unknown = { engine: 'test', operation: 'acquire', outcome: 'unknown' } as const
         throw new EngineError({ ...unknown, transient: true, problem: 'no answer' })
       },
-      async renew(places: readonly Place[]) {
+      async renew(places: readonly QueueEntry[]) {
         for (const place of lose ? places : []) await engine.release(place)
         lose = false
         return await renew(places)
@@ -521,8 +521,8 @@ it('leaves the line also when a claim was refused and the caller gives up meanwh
       const none = { engine: 'test', operation: 'acquire', outcome: 'none' } as const
       throw new EngineError({ ...none, transient: true, problem: 'nobody is there' })
     },
-    renew: async (places: readonly Place[]) => places.map(() => ({ state: 'absent' })),
-    async release(place: Place) {
+    renew: async (places: readonly QueueEntry[]) => places.map(() => ({ state: 'absent' })),
+    async release(place: QueueEntry) {
       left.push(place.identity)
       return await release(place)
     },

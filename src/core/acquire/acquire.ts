@@ -1,10 +1,10 @@
 import type {
   Absent,
   Claim,
+  EntryStatus,
   Held,
   Occupant,
-  Place,
-  Standing,
+  QueueEntry,
   Unknown,
   Waiting,
 } from '../contract/engine.ts'
@@ -18,10 +18,10 @@ import {
 import type { Grant } from '../lease/grant.ts'
 import { trustedUntil } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { Schedule, Tended } from '../lease/scheduler.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
-import { backoffMs } from '../timing/retry.ts'
+import { retryDelayMs } from '../timing/retry.ts'
 import { BLAME_SHARE, blameFor, blockedTotal, responsiveNow } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { call, type Request } from './caller.ts'
@@ -45,7 +45,7 @@ export interface AcquisitionListener {
   /** Whether the lease that would be made of a grant now renews itself. */
   readonly renews: boolean
   /** Whether what it was granted is given back, by itself or by whom it was passed on to. */
-  hasReturned(place: Place): boolean
+  hasReturned(place: QueueEntry): boolean
   /** The release of the last lease made of its grant, once that has begun. */
   readonly releasing: Promise<unknown> | undefined
   granted(grant: Grant): void
@@ -58,7 +58,7 @@ export interface AcquisitionListener {
  * `timeoutMs` is 0 and the lock is taken. Rejects with the signal's reason, `AcquireTimeoutError`,
  * `EngineError`, `ShapeError`, or `HOLDFAST_CLOSED`. Whatever the outcome, no place is left behind.
  */
-export function acquire(core: Core, request: Request): Promise<Lease | Absent> {
+export function acquire(core: Runtime, request: Request): Promise<Lease | Absent> {
   return call(core, request, (caller) => {
     new Acquisition(core, request, caller, caller.startedAt).start()
   })
@@ -66,10 +66,10 @@ export function acquire(core: Core, request: Request): Promise<Lease | Absent> {
 
 /** One request for a place, from its first question to the engine to its only end. */
 export class Acquisition implements Tended {
-  place: Place
+  place: QueueEntry
   readonly leased = false
   schedule: Schedule | undefined
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #request: Request
   readonly #listener: AcquisitionListener
   readonly #wait: boolean
@@ -105,7 +105,7 @@ export class Acquisition implements Tended {
   #lastError: EngineError | undefined
 
   constructor(
-    core: Core,
+    core: Runtime,
     request: Request,
     listener: AcquisitionListener,
     startedAt: number = core.clock.now(),
@@ -127,18 +127,18 @@ export class Acquisition implements Tended {
 
   start(): void {
     const { signal } = this.#request
-    this.#core.renewal.tend(this)
+    this.#core.scheduler.tend(this)
     this.#stopListening = signal && onAbort(signal, () => this.#fail(signal.reason as Error))
     this.#joining = this.#enter(this.#answeredAt)
   }
 
-  stands(standing: Standing | Unknown): void {
+  stands(standing: EntryStatus | Unknown): void {
     if (standing.state === 'unknown') return this.#doubt(standing.error)
     this.#receive(standing, false)
   }
 
   /** Handles the reply to a claim or to a poll. */
-  #receive(standing: Standing, isOfClaim: boolean): void {
+  #receive(standing: EntryStatus, isOfClaim: boolean): void {
     const now = this.#core.clock.now()
     const isSuspect = standing.state !== 'held' && this.#mayBlockItself(standing, isOfClaim, now)
     const blockedMs = this.#blockedSinceAnswer(now)
@@ -177,7 +177,7 @@ export class Acquisition implements Tended {
   }
 
   /** Whether a grant that this call never saw may have expired and still keep the lock taken. */
-  #mayBlockItself({ state }: Standing, isOfClaim: boolean, now: number): boolean {
+  #mayBlockItself({ state }: EntryStatus, isOfClaim: boolean, now: number): boolean {
     if (!this.#outlivesLease) return false
     if (!isOfClaim) return state === 'absent'
     const wasOutOfTouch = this.#unanswered !== undefined || this.#blockedSinceAnswer(now) > 0
@@ -201,11 +201,11 @@ export class Acquisition implements Tended {
     this.#unanswered = undefined
     this.#listening?.abort(SETTLED)
     this.#listening = undefined
-    core.renewal.reset(this)
+    core.scheduler.reset(this)
     try {
-      await core.reach(() => core.engine.release(unused, { force: true }), this.deadline)
+      await core.withRetry(() => core.engine.release(unused, { force: true }), this.deadline)
     } catch (error) {
-      core.abandon(unused, { force: true })
+      core.releaseInBackground(unused, { force: true })
       // A waiter is granted the lock when that release gets through.
       if (!this.#wait) return this.#fail(error as Error)
     }
@@ -257,12 +257,18 @@ export class Acquisition implements Tended {
       const outlasts = this.#wait && this.#request.throughOutages === true
       const forMs = outlasts ? Number.POSITIVE_INFINITY : core.requestTimeoutMs
       const endsAt = responsiveNow(core.clock, now) + forMs
-      let standing: Standing
+      let standing: EntryStatus
       try {
         standing = await this.#ask(claim)
       } catch (error) {
-        const ask = (): Promise<Standing> => this.#ask(claim)
-        standing = await core.retry(error, ask, endsAt, this.deadline, this.#failed.bind(this))
+        const ask = (): Promise<EntryStatus> => this.#ask(claim)
+        standing = await core.retryAfterFailure(
+          error,
+          ask,
+          endsAt,
+          this.deadline,
+          this.#failed.bind(this),
+        )
       }
       this.#joining = undefined
       if (!this.#settled) this.#receive(standing, true)
@@ -278,14 +284,14 @@ export class Acquisition implements Tended {
    * Leaves the place, unless the grant came by another way and a lease stands on it. Where that is
    * released by now, a request that ran after the release has taken the lock again, for nobody.
    */
-  #giveBack(found?: Standing): void {
+  #giveBack(found?: EntryStatus): void {
     // What nobody was given has no minimum hold.
-    if (this.#won === undefined) return this.#core.abandon(this.place, { force: true })
+    if (this.#won === undefined) return this.#core.releaseInBackground(this.place, { force: true })
     const isSame = found?.state === 'held' && found.fence === this.#won
     if (isSame || !this.#listener.hasReturned(this.place)) return
     // If this overtook the holder's own release, that one would report the lease as lost.
     const released = Promise.allSettled([this.#listener.releasing])
-    this.#core.owe(released.then(() => this.#core.abandon(this.place)))
+    this.#core.trackBackground(released.then(() => this.#core.releaseInBackground(this.place)))
   }
 
   /** What is known of all requests: where the last one did not run, one before it may have. */
@@ -297,7 +303,7 @@ export class Acquisition implements Tended {
     return this.#silence('requests stayed without an answer, and the last one failed')
   }
 
-  #ask(claim: Claim): Promise<Standing> {
+  #ask(claim: Claim): Promise<EntryStatus> {
     if (this.#settled) throw this.#silence('the call was over before it was sent', 'none')
     return this.#core.engine.acquire(claim)
   }
@@ -341,11 +347,11 @@ export class Acquisition implements Tended {
     this.#settle(() =>
       this.#listener.granted({ place: this.place, fence: held.fence, until, now, blockedMs }),
     )
-    if (this.#joining !== undefined) core.owe(this.#joining)
+    if (this.#joining !== undefined) core.trackBackground(this.#joining)
   }
 
   #expiredOnArrival({ fence }: Held, now: number, blockedMs: number): void {
-    const { renewal, requestTimeoutMs } = this.#core
+    const { scheduler: renewal, requestTimeoutMs } = this.#core
     if (blockedMs > 0) {
       this.#overdueSince = undefined
       if (!this.#wait && ++this.#unusedGrants >= MAX_UNUSED_GRANTS) {
@@ -365,7 +371,7 @@ export class Acquisition implements Tended {
   }
 
   #waits(waiting: Waiting, now: number): void {
-    const { events, renewal, traces } = this.#core
+    const { events, scheduler: renewal, traces } = this.#core
     this.#overdueSince = undefined
     const moved = this.#seen?.ahead !== waiting.ahead
     if (this.#seen === undefined) this.#request.joined?.()
@@ -398,7 +404,7 @@ export class Acquisition implements Tended {
 
   /** Waits for pushes for as long as the call waits. */
   async #listen(): Promise<void> {
-    const { clock, controllers, engine, renewal } = this.#core
+    const { clock, controllers, engine, scheduler: renewal } = this.#core
     const listening = controllers.take()
     this.#listening = listening
     try {
@@ -440,7 +446,7 @@ export class Acquisition implements Tended {
    * unless it is to outlast that.
    */
   #doubt(error: EngineError): void {
-    const { clock, random, renewal, requestTimeoutMs } = this.#core
+    const { clock, random, scheduler: renewal, requestTimeoutMs } = this.#core
     this.#lastError = error
     // Granted, but not as it was asked for: the lock goes back instead of being kept for a retry.
     if (error instanceof ReplicaError) return this.#fail(error)
@@ -451,14 +457,14 @@ export class Acquisition implements Tended {
     const now = clock.now()
     const silentMs = now - this.#answeredAt - this.#blockedSinceAnswer(now)
     if (!outlasts && silentMs > patienceMs) return this.#fail(error)
-    renewal.schedule(this, backoffMs(this.#failures, random))
+    renewal.schedule(this, retryDelayMs(this.#failures, random))
   }
 
   #fail(reason: Error): void {
     if (this.#settled) return
     this.#settle(() => this.#listener.fail(reason))
     // A request under way cleans up after itself, once its answer says what there is.
-    if (this.#joining !== undefined) this.#core.owe(this.#joining)
+    if (this.#joining !== undefined) this.#core.trackBackground(this.#joining)
     else if (this.#mayBeKnown) this.#giveBack()
   }
 
@@ -469,7 +475,7 @@ export class Acquisition implements Tended {
 
   #settle(answer: () => void): void {
     this.#settled = true
-    this.#core.renewal.stop(this)
+    this.#core.scheduler.stop(this)
     this.#stopListening?.()
     answer()
     if (this.#awaiting) this.#listening?.abort(SETTLED)

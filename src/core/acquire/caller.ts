@@ -1,13 +1,13 @@
-import type { Absent, Place } from '../contract/engine.ts'
+import type { Absent, QueueEntry } from '../contract/engine.ts'
 import type { Grant } from '../lease/grant.ts'
 import type { Keeping } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
 
 /** How a place is asked for. */
 export interface Request {
-  readonly place: Place
+  readonly place: QueueEntry
   readonly keeping: Keeping
   /** `Infinity` waits for ever, 0 tries once. */
   readonly timeoutMs: number
@@ -38,11 +38,11 @@ export class Caller {
   readonly trace: AcquireTrace | undefined
   /** Work that holds a lock asks for this one to get done. */
   readonly working: boolean
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #answer: Answer
   #lease: Lease | undefined
 
-  constructor(core: Core, request: Request, answer: Answer, trace: AcquireTrace | undefined) {
+  constructor(core: Runtime, request: Request, answer: Answer, trace: AcquireTrace | undefined) {
     this.#core = core
     this.request = request
     this.#answer = answer
@@ -58,7 +58,7 @@ export class Caller {
   }
 
   get releasing(): Promise<unknown> | undefined {
-    return this.#lease?.tending.releasing
+    return this.#lease?.keepAlive.releasing
   }
 
   hasReturned(): boolean {
@@ -102,7 +102,7 @@ export class Caller {
 
 /** Makes the caller of a request, and hands it to `start` unless the request is over already. */
 export function call(
-  core: Core,
+  core: Runtime,
   request: Request,
   start: (caller: Caller) => void,
 ): Promise<Lease | Absent> {
@@ -113,7 +113,7 @@ export function call(
     const begin = (): Error | undefined => {
       const { place, signal } = request
       if (signal?.aborted) return signal.reason as Error
-      const refusal = core.refusal(place.name)
+      const refusal = core.closingError(place.name)
       if (refusal === undefined) start(caller)
       return refusal
     }
@@ -123,7 +123,7 @@ export function call(
   })
 }
 
-function traceOf(core: Core, { place, timeoutMs }: Request): AcquireTrace {
+function traceOf(core: Runtime, { place, timeoutMs }: Request): AcquireTrace {
   const { name, shape, permits, identity } = place
   return { engine: core.engine.name, name, kind: shape.kind, permits, identity, timeoutMs }
 }

@@ -1,4 +1,4 @@
-import type { Claim, Place } from '../contract/engine.ts'
+import type { Claim, QueueEntry } from '../contract/engine.ts'
 
 /** What a claim has that its place has not, or has otherwise. */
 interface Terms {
@@ -15,7 +15,7 @@ interface Terms {
  * A claim for a place, field by field: a copy that then gets one more field is made in twice the
  * time.
  */
-export function claimOf(place: Place, terms: Terms): Claim {
+export function claimOf(place: QueueEntry, terms: Terms): Claim {
   const { wait, ticket, identity, fence, queued, isOver } = terms
   const { name, shape, permits, ttlMs, waitTtlMs, grantTtlMs } = place
   const { minHoldMs, lockDelayMs, about } = place

@@ -1,6 +1,6 @@
 import { closedError, LeaseLostError, thrownHere } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 
 /** What `run` needs of a lease. */
@@ -17,7 +17,7 @@ interface Holding<L extends Finishing> {
 
 /** Runs `work` with a lease, and releases. See `Lock.run`. */
 export async function runWith<L extends Finishing, T>(
-  core: Core,
+  core: Runtime,
   { lease, leases }: Holding<L>,
   work: (lease: L) => T | PromiseLike<T>,
 ): Promise<T> {
@@ -45,7 +45,7 @@ export async function runWith<L extends Finishing, T>(
 
 /** Runs `work` inside the lease that the work around holds. Its end is not the lease's. */
 export async function runInside<T>(
-  core: Core,
+  core: Runtime,
   lease: Lease,
   work: (lease: Lease) => T | PromiseLike<T>,
 ): Promise<T> {

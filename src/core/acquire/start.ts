@@ -1,7 +1,7 @@
 import { AcquireTimeoutError, EngineError, LeaseLostError, thrownHere } from '../contract/errors.ts'
-import type { LeaseTending } from '../lease/keep-alive.ts'
+import type { KeepAlive } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { DIRECT_TICKS } from '../lease/start-gate.ts'
 import { AllLease } from '../locks/all-lease.ts'
 import { blockedTotal, waitAtMost } from '../timing/timeout.ts'
@@ -30,7 +30,10 @@ export interface StartRequest<A, T> extends StartLimits {
  * Acquires, and starts user code only under a valid lease. A lease that was lost before it was used
  * is released without its minimum hold and acquired again, within the caller's timeout.
  */
-export async function acquireAndStart<A, T>(core: Core, request: StartRequest<A, T>): Promise<T> {
+export async function acquireAndStart<A, T>(
+  core: Runtime,
+  request: StartRequest<A, T>,
+): Promise<T> {
   const call = new PendingStart(core, request)
   core.gate.expected += 1
   try {
@@ -48,11 +51,11 @@ export async function acquireAndStart<A, T>(core: Core, request: StartRequest<A,
   return (started instanceof Promise ? await started : started) as T
 }
 
-const NONE: readonly LeaseTending[] = []
+const NONE: readonly KeepAlive[] = []
 
-function leasesOf(answer: unknown): readonly LeaseTending[] {
-  if (answer instanceof Lease) return [answer.tending]
-  return answer instanceof AllLease ? answer.leases.map(({ tending }) => tending) : NONE
+function leasesOf(answer: unknown): readonly KeepAlive[] {
+  if (answer instanceof Lease) return [answer.keepAlive]
+  return answer instanceof AllLease ? answer.leases.map(({ keepAlive: tending }) => tending) : NONE
 }
 
 /** The state of one call, from its first attempt until its work starts. */
@@ -61,10 +64,10 @@ class PendingStart {
   /** The timeout of the next attempt. */
   leftMs: number
   mustRetry = false
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #request: StartLimits
   readonly #until: number
-  #leases: readonly LeaseTending[] = NONE
+  #leases: readonly KeepAlive[] = NONE
   #stage: 'outside' | 'entered' | 'caught up' = 'outside'
   #losses = 0
   /** The blocked time that those losses reported. */
@@ -72,7 +75,7 @@ class PendingStart {
   /** The state of the process when the leases were last renewed for this start. */
   #renewedAt: { readonly started: number; readonly blockedMs: number } | undefined
 
-  constructor(core: Core, request: StartLimits) {
+  constructor(core: Runtime, request: StartLimits) {
     const { timeoutMs } = request
     this.#core = core
     this.#request = request
@@ -154,7 +157,7 @@ class PendingStart {
 
   /** Blocking work cannot renew later, so it must not start on the last part of its TTL. */
   async #renew(now: number): Promise<void> {
-    const { clock, gate, renewal } = this.#core
+    const { clock, gate, scheduler: renewal } = this.#core
     this.#renewedAt = { started: gate.started, blockedMs: blockedTotal(clock, now) }
     await renewal.renewNow(this.#leases, now)
     this.#request.signal?.throwIfAborted()
@@ -180,7 +183,7 @@ class PendingStart {
   }
 
   #discard(): void {
-    for (const lease of this.#leases) this.#core.owe(lease.discard())
+    for (const lease of this.#leases) this.#core.trackBackground(lease.discard())
     this.#leases = NONE
   }
 }

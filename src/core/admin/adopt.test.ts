@@ -6,9 +6,9 @@ import { adopt } from './adopt.ts'
 const KEPT = DEFAULT_LEASE
 
 function placeOf({ holdfast }: Process, identity: string, ttlMs = 5000) {
-  const { core } = holdfast
+  const { runtime: core } = holdfast
   const ask = holdfast.mutex('m', { ttlMs }).request(core, undefined)
-  return core.place({ ...ask, identity })
+  return core.createEntry({ ...ask, identity })
 }
 
 describe('a lease that is taken over', () => {
@@ -16,7 +16,7 @@ describe('a lease that is taken over', () => {
     const { clock, process } = rig()
     const [one, two] = [process(), process()]
     const first = await one.holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
-    const lease = await adopt(two.holdfast.core, placeOf(two, first.identity), KEPT)
+    const lease = await adopt(two.holdfast.runtime, placeOf(two, first.identity), KEPT)
     expect(lease?.fence).toBe(first.fence)
     await clock.advance(20_000)
     expect(first.held).toBe(false)
@@ -27,7 +27,7 @@ describe('a lease that is taken over', () => {
   it('is none when the identity does not hold the lock', async () => {
     const { clock, process } = rig()
     const [one, two] = [process(), process()]
-    const { core } = two.holdfast
+    const { runtime: core } = two.holdfast
     expect(await adopt(core, placeOf(two, 'a'.repeat(32)), KEPT)).toBeNull()
     const first = await one.holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
     expect(await adopt(core, placeOf(two, 'a'.repeat(32)), KEPT)).toBeNull()
@@ -43,13 +43,13 @@ describe('a lease that is taken over', () => {
     const two = process()
     const held = { state: 'held', fence: 1, deadline: clock.now() } as const
     Object.assign(two.engine, { renew: async () => [held] })
-    expect(await adopt(two.holdfast.core, placeOf(two, 'a'.repeat(32)), KEPT)).toBeNull()
+    expect(await adopt(two.holdfast.runtime, placeOf(two, 'a'.repeat(32)), KEPT)).toBeNull()
   })
 
   it('rejects when the engine does not answer, or is closed', async () => {
     const { clock, process } = rig()
     const two = process({ plan: [{ operations: ['renew'], unknown: 1 }] })
-    const { core } = two.holdfast
+    const { runtime: core } = two.holdfast
     const taken = watch(adopt(core, placeOf(two, 'a'.repeat(32)), KEPT))
     await clock.advance(10_000)
     expect(taken.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })

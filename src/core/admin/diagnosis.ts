@@ -1,7 +1,7 @@
 import { sleep } from '../contract/clock.ts'
-import type { Claim, Place } from '../contract/engine.ts'
+import type { Claim, QueueEntry } from '../contract/engine.ts'
 import { bySeverity, type Finding } from '../contract/finding.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 
 /** Life of the leases that are taken to look whether that works. */
@@ -25,7 +25,7 @@ class TrialFailure extends Error {
 }
 
 /** What endangers the promises on this engine, the worst first. */
-export async function diagnose(core: Core): Promise<readonly Finding[]> {
+export async function diagnose(core: Runtime): Promise<readonly Finding[]> {
   const { engine, defaults, requestTimeoutMs } = core
   const findings: Finding[] = []
   if (!engine.guarantees.shared) findings.push(sharedByNobody(engine.name))
@@ -62,14 +62,19 @@ function unreachable(error: unknown): Finding {
 }
 
 /** Takes, renews, hands over and releases a lock of its own, and measures how long that takes. */
-async function trial(core: Core): Promise<Finding[]> {
+async function trial(core: Runtime): Promise<Finding[]> {
   const name = `holdfast-diagnosis:${core.random.identity()}`
   const settings = { ...core.defaults, ttlMs: TRIAL_TTL_MS, minHoldMs: 0, lockDelayMs: 0 }
   const shape = { kind: 'mutex', capacity: 1 } as const
   // An engine may tell a waiter of the very process by the answer to the release. With a delay it
   // has to send the message that others depend on.
-  const first = core.place({ name, shape, permits: 1, settings: { ...settings, lockDelayMs: 1 } })
-  const second = core.place({ name, shape, permits: 1, settings })
+  const first = core.createEntry({
+    name,
+    shape,
+    permits: 1,
+    settings: { ...settings, lockDelayMs: 1 },
+  })
+  const second = core.createEntry({ name, shape, permits: 1, settings })
   try {
     const fence = await take(core, first)
     await refuse(core, second)
@@ -81,8 +86,8 @@ async function trial(core: Core): Promise<Finding[]> {
     return [...late, ...latency(core, slowestMs)]
   } catch (error) {
     core.assertOpen()
-    core.abandon(first)
-    core.abandon(second)
+    core.releaseInBackground(first)
+    core.releaseInBackground(second)
     return [error instanceof TrialFailure ? error.finding : failed(error)]
   }
 }
@@ -98,15 +103,15 @@ function failed(error: unknown): Finding {
 }
 
 async function claim(
-  core: Core,
-  place: Place,
+  core: Runtime,
+  place: QueueEntry,
   wait: boolean,
-): ReturnType<Core['engine']['acquire']> {
+): ReturnType<Runtime['engine']['acquire']> {
   const asked: Claim = { ...place, wait }
-  return await core.reach(() => core.engine.acquire(asked))
+  return await core.withRetry(() => core.engine.acquire(asked))
 }
 
-async function take(core: Core, place: Place): Promise<number> {
+async function take(core: Runtime, place: QueueEntry): Promise<number> {
   const standing = await claim(core, place, false)
   if (standing.state === 'held') return standing.fence
   throw new TrialFailure(
@@ -119,11 +124,11 @@ async function take(core: Core, place: Place): Promise<number> {
 }
 
 /** Whether the engine tells a waiter of its grant, so that one can wait in the trial. */
-function isTold(core: Core): boolean {
+function isTold(core: Runtime): boolean {
   return core.engine.guarantees.push && core.engine.guarantees.fifo
 }
 
-async function refuse(core: Core, place: Place): Promise<void> {
+async function refuse(core: Runtime, place: QueueEntry): Promise<void> {
   const standing = await claim(core, place, isTold(core))
   if (standing.state !== 'held') return
   throw new TrialFailure(
@@ -135,12 +140,15 @@ async function refuse(core: Core, place: Place): Promise<void> {
   )
 }
 
-async function measure(core: Core, [first, second]: readonly [Place, Place]): Promise<number> {
+async function measure(
+  core: Runtime,
+  [first, second]: readonly [QueueEntry, QueueEntry],
+): Promise<number> {
   const places = isTold(core) ? [first, second] : [first]
   let slowestMs = 0
   for (let trip = 0; trip < ROUND_TRIPS; trip += 1) {
     const sentAt = responsiveNow(core.clock)
-    const [standing] = await core.reach(() => core.engine.renew(places))
+    const [standing] = await core.withRetry(() => core.engine.renew(places))
     slowestMs = Math.max(slowestMs, responsiveNow(core.clock) - sentAt)
     if (standing?.state === 'unknown') throw standing.error
     if (standing?.state !== 'held') throw goneFailure()
@@ -148,13 +156,13 @@ async function measure(core: Core, [first, second]: readonly [Place, Place]): Pr
   return slowestMs
 }
 
-async function look(core: Core, place: Place): Promise<void> {
-  const state = await core.reach(() => core.engine.inspect(place.name))
+async function look(core: Runtime, place: QueueEntry): Promise<void> {
+  const state = await core.withRetry(() => core.engine.inspect(place.name))
   if (state?.holders[0]?.identity !== place.identity) throw goneFailure()
 }
 
-async function leave(core: Core, place: Place): Promise<void> {
-  if (!(await core.reach(() => core.engine.release(place)))) throw goneFailure()
+async function leave(core: Runtime, place: QueueEntry): Promise<void> {
+  if (!(await core.withRetry(() => core.engine.release(place)))) throw goneFailure()
 }
 
 function goneFailure(): TrialFailure {
@@ -167,7 +175,7 @@ function goneFailure(): TrialFailure {
 }
 
 /** The second place gets the lock, and hears of it by itself. */
-async function succeed(core: Core, place: Place, fence: number): Promise<Finding[]> {
+async function succeed(core: Runtime, place: QueueEntry, fence: number): Promise<Finding[]> {
   const heard = isTold(core) ? await hears(core, place) : true
   const standing = await claim(core, place, false)
   if (standing.state !== 'held') throw goneFailure()
@@ -182,7 +190,7 @@ async function succeed(core: Core, place: Place, fence: number): Promise<Finding
   return heard ? [] : [deaf()]
 }
 
-async function hears(core: Core, place: Place): Promise<boolean> {
+async function hears(core: Runtime, place: QueueEntry): Promise<boolean> {
   const patience = new AbortController()
   const silence = sleep(core.clock, core.requestTimeoutMs, patience.signal).then(() => false)
   const news = core.engine.wait(place, patience.signal).then(() => true)
@@ -205,7 +213,7 @@ function deaf(): Finding {
   }
 }
 
-function latency(core: Core, slowestMs: number): Finding[] {
+function latency(core: Runtime, slowestMs: number): Finding[] {
   const { ttlMs } = core.defaults
   const { requestTimeoutMs } = core
   const isTight = slowestMs * TIGHT > ttlMs

@@ -1,7 +1,19 @@
-import type { HolderState, LockPage, LockState, Place, WaiterState } from '../contract/engine.ts'
-import { type About, readAbout } from '../contract/owner-info.ts'
-import type { Core } from '../lease/runtime.ts'
-import { checkObject, checkText, checkWhole, MAX_NAME_BYTES, show } from '../options/options.ts'
+import type {
+  HolderState,
+  LockPage,
+  LockState,
+  QueueEntry,
+  WaiterState,
+} from '../contract/engine.ts'
+import { type OwnerInfo, parseOwnerInfo } from '../contract/owner-info.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import {
+  checkInteger,
+  checkObject,
+  checkString,
+  formatValue,
+  MAX_NAME_BYTES,
+} from '../options/options.ts'
 
 /**
  * A cursor may hold the name that its page ended with, written in up to twice as many bytes, and
@@ -25,12 +37,12 @@ export interface ListOptions extends NamesOptions {
 
 /** A holder, with what its process told of itself. */
 export interface HolderReport extends Omit<HolderState, 'about'> {
-  readonly about: About
+  readonly about: OwnerInfo
 }
 
 /** A waiter, with what its process told of itself. */
 export interface WaiterReport extends Omit<WaiterState, 'about'> {
-  readonly about: About
+  readonly about: OwnerInfo
 }
 
 /** A lock at one moment. */
@@ -58,32 +70,32 @@ export interface BreakReport {
 }
 
 /** See `Holdfast.inspect`. */
-export async function inspect(core: Core, name: string): Promise<LockReport | null> {
+export async function inspect(core: Runtime, name: string): Promise<LockReport | null> {
   core.assertOpen(name)
-  const state = await core.reach(() => core.engine.inspect(name))
+  const state = await core.withRetry(() => core.engine.inspect(name))
   if (state === null) return null
   const withAbout = <T extends { about: string }>(place: T) => ({
     ...place,
-    about: readAbout(place.about),
+    about: parseOwnerInfo(place.about),
   })
   return { ...state, holders: state.holders.map(withAbout), waiters: state.waiters.map(withAbout) }
 }
 
 /** See `Holdfast.list`. */
-export async function list(core: Core, options: ListOptions): Promise<LockPage> {
+export async function list(core: Runtime, options: ListOptions): Promise<LockPage> {
   checkObject('options', options)
   const { prefix = '', cursor, limit = 100 } = options
-  checkText('prefix', prefix)
-  if (cursor !== undefined) checkText('cursor', cursor, MAX_CURSOR_BYTES)
-  checkWhole('limit', limit, 1, 10_000)
+  checkString('prefix', prefix)
+  if (cursor !== undefined) checkString('cursor', cursor, MAX_CURSOR_BYTES)
+  checkInteger('limit', limit, 1, 10_000)
   core.assertOpen()
   const query = { prefix, limit, ...(cursor === undefined ? {} : { cursor }) }
-  return await core.reach(() => core.engine.list(query))
+  return await core.withRetry(() => core.engine.list(query))
 }
 
 /** See `Holdfast.names`. */
 export async function* names(
-  core: Core,
+  core: Runtime,
   options: NamesOptions,
 ): AsyncGenerator<string, void, undefined> {
   checkObject('options', options)
@@ -105,7 +117,7 @@ export async function* names(
  * fence of a grant that nobody holds any more.
  */
 export async function forceRelease(
-  core: Core,
+  core: Runtime,
   name: string,
   options: ForceReleaseOptions,
 ): Promise<BreakReport> {
@@ -123,38 +135,38 @@ function readOnly(options: ForceReleaseOptions): ReadonlySet<string | number> | 
   checkObject('options', options)
   const only: unknown = options.only
   if (only === undefined) return undefined
-  if (!Array.isArray(only)) throw new TypeError(`only must be an array, got ${show(only)}.`)
+  if (!Array.isArray(only)) throw new TypeError(`only must be an array, got ${formatValue(only)}.`)
   for (const one of only as unknown[]) {
     if (typeof one === 'string' && one !== '') continue
     if (typeof one === 'number' && Number.isSafeInteger(one) && one > 0) continue
-    throw new TypeError(`only must hold identities and fences, got ${show(one)}.`)
+    throw new TypeError(`only must hold identities and fences, got ${formatValue(one)}.`)
   }
   return new Set(only as (string | number)[])
 }
 
 /** Breaks one hold; says whether it was there. */
 export async function breakOff(
-  core: Core,
+  core: Runtime,
   { name, kind, capacity }: LockReport,
   { identity, permits, fence }: Pick<HolderReport, 'identity' | 'permits' | 'fence'>,
 ): Promise<boolean> {
   const asked = { name, shape: { kind, capacity }, permits, settings: core.defaults }
   const place = {
-    ...core.place(asked),
+    ...core.createEntry(asked),
     identity,
     minHoldMs: 0,
     lockDelayMs: 0,
     // What nobody holds any more has no identity to be told by.
     ...(identity === '' && fence > 0 ? { fence } : {}),
   }
-  const broken = await core.leave(() => core.engine.release(place, { force: true }))
+  const broken = await core.releaseWithRetry(() => core.engine.release(place, { force: true }))
   if (broken) tellOwn(core, place)
   return broken
 }
 
 /** A lease of this Holdfast need not wait for its next renewal to hear of its end. */
-function tellOwn(core: Core, { name, identity }: Place): void {
-  for (const tended of core.renewal.tended) {
+function tellOwn(core: Runtime, { name, identity }: QueueEntry): void {
+  for (const tended of core.scheduler.tended) {
     const { place } = tended
     if (place.identity === identity && place.name === name)
       tended.stands({ state: 'absent' }, core.clock.now())

@@ -6,8 +6,8 @@ import { seize } from './seize.ts'
 const KEPT = DEFAULT_LEASE
 
 function placeOf({ holdfast }: Process, name = 'm') {
-  const { core } = holdfast
-  return core.place(holdfast.mutex(name).request(core, undefined))
+  const { runtime: core } = holdfast
+  return core.createEntry(holdfast.mutex(name).request(core, undefined))
 }
 
 describe('a seizure', () => {
@@ -17,7 +17,7 @@ describe('a seizure', () => {
     const held = await one.holdfast.mutex('m').acquire()
     const waiting = watch(one.holdfast.mutex('m').acquire())
     await clock.advance(10)
-    const seized = await seize(one.holdfast.core, placeOf(one), KEPT)
+    const seized = await seize(one.holdfast.runtime, placeOf(one), KEPT)
     expect(held.state).toBe('lost')
     expect(one.told).toContain('lost: refused')
     expect(seized.fence).toBeGreaterThan(held.fence)
@@ -39,8 +39,8 @@ describe('a seizure', () => {
     Object.assign(engine, {
       inspect: async () => (looks++ === 0 ? before : await inspect('m')),
     })
-    const first = watch(seize(two.holdfast.core, placeOf(two), KEPT))
-    const second = watch(seize(three.holdfast.core, placeOf(three), KEPT))
+    const first = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
+    const second = watch(seize(three.holdfast.runtime, placeOf(three), KEPT))
     await clock.advance(500)
     expect(first.settled).toBe(true)
     expect(second.value?.held).toBe(true)
@@ -56,7 +56,7 @@ describe('a seizure', () => {
     const inspect = engine.inspect.bind(engine)
     let looks = 0
     Object.assign(engine, { inspect: async () => (looks++ === 0 ? null : await inspect('m')) })
-    const seized = watch(seize(two.holdfast.core, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
     await clock.advance(500)
     expect(seized.value?.held).toBe(true)
     expect(looks).toBeGreaterThan(1)
@@ -76,7 +76,7 @@ describe('a seizure', () => {
         return await inspect('m')
       },
     })
-    const seized = watch(seize(two.holdfast.core, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
     await clock.advance(5000)
     expect(seized.value?.held).toBe(true)
   })
@@ -94,7 +94,7 @@ describe('a seizure', () => {
         return await inspect('m')
       },
     })
-    const seized = watch(seize(two.holdfast.core, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
     await clock.advance(500)
     expect(seized.value?.held).toBe(true)
   })
@@ -104,7 +104,7 @@ describe('a seizure', () => {
     const one = process()
     const held = await one.holdfast.mutex('m').acquire({ ttlMs: 30_000 })
     const two = process({ plan: [{ operations: ['inspect'], refuse: 1 }] })
-    const seized = watch(seize(two.holdfast.core, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
     await clock.advance(20_000)
     expect(seized.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', operation: 'inspect' })
     expect(held.held).toBe(true)
@@ -118,7 +118,7 @@ describe('a seizure', () => {
     await one.holdfast.mutex('m').acquire({ ttlMs: 30_000 })
     const two = process()
     Object.assign(two.engine, { release: async () => false })
-    const seized = watch(seize(two.holdfast.core, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
     await clock.advance(200)
     expect(seized.settled).toBe(false)
     await two.holdfast.close()

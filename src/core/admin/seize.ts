@@ -1,9 +1,9 @@
 import { acquire } from '../acquire/acquire.ts'
 import { sleep } from '../contract/clock.ts'
-import type { Place } from '../contract/engine.ts'
+import type { QueueEntry } from '../contract/engine.ts'
 import type { Keeping } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { breakOff, inspect } from './inspection.ts'
 
 /** Every ticket that an engine draws is larger. */
@@ -18,7 +18,7 @@ const LOOK_MS = 50
  * are. A holder is told like after `forceRelease`. Rejects with `EngineError`, `ShapeError` or
  * `HOLDFAST_CLOSED`.
  */
-export async function seize(core: Core, place: Place, keeping: Keeping): Promise<Lease> {
+export async function seize(core: Runtime, place: QueueEntry, keeping: Keeping): Promise<Lease> {
   const stop = new AbortController()
   const done = new AbortController()
   let broken: Promise<void> | undefined
@@ -40,7 +40,7 @@ export async function seize(core: Core, place: Place, keeping: Keeping): Promise
  * Breaks the holders that are there until the place is granted. Another seizure may have come in
  * between, so that one round is not always enough.
  */
-async function breakHolders(core: Core, place: Place, done: AbortSignal): Promise<void> {
+async function breakHolders(core: Runtime, place: QueueEntry, done: AbortSignal): Promise<void> {
   while (!done.aborted) {
     const state = await inspect(core, place.name)
     if (done.aborted) return

@@ -20,7 +20,7 @@ export interface Shape {
 /**
  * One stand in the line of one lock, as holder or as waiter. Every engine call names it in full.
  */
-export interface Place {
+export interface QueueEntry {
   readonly name: string
   readonly shape: Shape
   /** Share of the capacity this place asks for, from 1 to the capacity. */
@@ -55,7 +55,7 @@ export interface Place {
 }
 
 /** A place that asks to be let in. */
-export interface Claim extends Place {
+export interface Claim extends QueueEntry {
   /** `false`: when the lock is not free at once, leave no place in the line. */
   readonly wait: boolean
   /**
@@ -120,7 +120,7 @@ export interface Absent {
 }
 
 /** Where a place stands. */
-export type Standing = Held | Waiting | Absent
+export type EntryStatus = Held | Waiting | Absent
 
 /** The engine could not tell. Unknown is not lost. */
 export interface Unknown {
@@ -129,7 +129,7 @@ export interface Unknown {
 }
 
 /** Hears where the place at this index of a renewal stands. */
-export type Tell = (index: number, standing: Standing | Unknown) => void
+export type StatusListener = (index: number, standing: EntryStatus | Unknown) => void
 
 /** What an engine promises. The contract suite skips by these and by nothing else. */
 export interface Guarantees {
@@ -218,7 +218,7 @@ export interface NodeList {
 }
 
 /** What a node answers to that. */
-export interface Enlisted {
+export interface NodeRegistration {
   /** The node's name; it changes only when the node loses its data. */
   readonly node: string
   /** How long ago the node got that name. */
@@ -251,26 +251,29 @@ export interface Engine {
   readonly name: string
   readonly guarantees: Guarantees
   /** Joins the line or is granted at once. With `wait: false` resolves to held or absent. */
-  acquire(claim: Claim): Promise<Standing>
+  acquire(claim: Claim): Promise<EntryStatus>
   /**
    * Resolves when something changed for a place whose last standing was `waiting`: to `held` when a
    * push carried the grant, else to a `waiting` with `lookMs` 0, which says that a look is due.
    * News that came between `acquire` and this call are not lost. Rejects with the signal's reason.
    * Once it has settled, nothing of it listens to the signal, which may serve another wait.
    */
-  wait(place: Place, signal: AbortSignal): Promise<Standing>
+  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus>
   /**
    * Keeps places alive, held and waiting ones, and says where each stands; one call for all.
    * It never takes a lock for a place that does not stand in its line. An engine that knows some
    * standings before the others may `tell` each as soon as it knows it, and resolves to all.
    * If a reply arrives after the call timed out, the engine may still `tell` which are `held`.
    */
-  renew(places: readonly Place[], tell?: Tell): Promise<readonly (Standing | Unknown)[]>
+  renew(
+    places: readonly QueueEntry[],
+    tell?: StatusListener,
+  ): Promise<readonly (EntryStatus | Unknown)[]>
   /**
    * Leaves, as holder or waiter; resolves to whether the place was there, or with `force` to
    * whether anything of it was. A foreign holder of the plain recipe goes only by `force`.
    */
-  release(place: Place, options?: ReleaseOptions): Promise<boolean>
+  release(place: QueueEntry, options?: ReleaseOptions): Promise<boolean>
   /** What the lock looks like, or `null` when nobody holds it or waits for it. */
   inspect(name: string): Promise<LockState | null>
   /** One page of the names that are held or waited for. */
@@ -290,7 +293,7 @@ export interface Engine {
    * Notes which nodes an engine made of engines counts this one among, and tells which other lists
    * are in use, so that processes whose lists differ find out. Touches no lock.
    */
-  enlist?(entry: NodeList): Promise<Enlisted>
+  enlist?(entry: NodeList): Promise<NodeRegistration>
   /**
    * Calls `listener` whenever all that was granted until then is gone at once, such as with a file
    * that was deleted: holders are told then, and not at a renewal. Nothing is granted between the

@@ -1,7 +1,7 @@
 import type { Occupant } from './engine.ts'
 
 /** Who stands at a place, in words a person can follow up. */
-export interface About {
+export interface OwnerInfo {
   readonly host?: string
   readonly pid?: number
   /** The `label` option of the lease. */
@@ -11,12 +11,12 @@ export interface About {
 }
 
 /** The text that goes with a place. */
-export function writeAbout(about: About): string {
+export function serializeOwnerInfo(about: OwnerInfo): string {
   return JSON.stringify(about)
 }
 
 /** Reads a place's text; anything that is not ours becomes an empty object. */
-export function readAbout(text: string): About {
+export function parseOwnerInfo(text: string): OwnerInfo {
   try {
     const value: unknown = JSON.parse(text)
     if (typeof value !== 'object' || value === null) return {}
@@ -56,7 +56,7 @@ export function splitCapacity(text: string): { about: string; capacity: number |
 /** An occupant for an error message. */
 export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
-  const { host, pid, label } = readAbout(occupant.about)
+  const { host, pid, label } = parseOwnerInfo(occupant.about)
   if (occupant.identity === '') {
     // Of those who held it before, a server that lost its locks knows nothing.
     return pid === undefined

@@ -1,13 +1,13 @@
 import { Acquisition, type AcquisitionListener, LEAST_WHOLE } from '../acquire/acquire.ts'
 import type { Caller } from '../acquire/caller.ts'
-import type { Absent, Occupant, Place } from '../contract/engine.ts'
+import type { Absent, Occupant, QueueEntry } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Grant, Succession } from '../lease/grant.ts'
 import { trustedUntil } from '../lease/keep-alive.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits } from '../options/options.ts'
 import { blameFor } from '../timing/timeout.ts'
-import { Chain } from '../util/linked-list.ts'
+import { LinkedList } from '../util/linked-list.ts'
 import { Heir } from './local-waiter.ts'
 
 /**
@@ -18,7 +18,7 @@ const LEAST_LEFT = 1 / 2
 
 /** What this process holds of the lock, from the engine's grant to the release to the engine. */
 interface ProcessTurn {
-  place: Place
+  place: QueueEntry
   until: number
   /** The last fence that was handed out. */
   fence: number
@@ -43,17 +43,17 @@ export class Handover implements AcquisitionListener, Succession {
   readonly trace = undefined
   /** Its heirs leave by themselves, and the last one gives up what was asked for them. */
   readonly working = true
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #limits: HandoverLimits
   /** Forgets this handover: nobody holds and nobody waits. */
   readonly #over: () => void
-  readonly #heirs = new Chain<Heir>()
+  readonly #heirs = new LinkedList<Heir>()
   /** The place of all heirs in the engine's line. */
   #acquisition: Acquisition | undefined
   #turn: ProcessTurn | undefined
   #lastHolder: Caller | undefined
 
-  constructor(core: Core, limits: HandoverLimits, over: () => void) {
+  constructor(core: Runtime, limits: HandoverLimits, over: () => void) {
     this.#core = core
     this.#limits = limits
     this.#over = over
@@ -67,7 +67,7 @@ export class Handover implements AcquisitionListener, Succession {
     return this.#lastHolder?.releasing
   }
 
-  hasReturned({ identity }: Place): boolean {
+  hasReturned({ identity }: QueueEntry): boolean {
     return this.#turn?.place.identity !== identity
   }
 

@@ -1,7 +1,7 @@
 import { call, type Request } from '../acquire/caller.ts'
 import type { Absent } from '../contract/engine.ts'
 import type { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits } from '../options/options.ts'
 import { Handover } from './handover.ts'
 
@@ -10,7 +10,7 @@ import { Handover } from './handover.ts'
  * that ask for the same lease share a handover: what the engine knows of it is the same for all.
  */
 export function acquireByHandover(
-  core: Core,
+  core: Runtime,
   request: Request,
   limits: HandoverLimits,
 ): Promise<Lease | Absent> {
@@ -28,7 +28,7 @@ export function acquireByHandover(
   })
 }
 
-function open(core: Core, key: string, limits: HandoverLimits): Handover {
+function open(core: Runtime, key: string, limits: HandoverLimits): Handover {
   const handover = new Handover(core, limits, () => core.handovers.delete(key))
   core.handovers.set(key, handover)
   return handover

@@ -1,12 +1,12 @@
 import type { Caller } from '../acquire/caller.ts'
-import type { Occupant, Place } from '../contract/engine.ts'
+import type { Occupant, QueueEntry } from '../contract/engine.ts'
 import { closedError } from '../contract/errors.ts'
 import type { Grant } from '../lease/grant.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { Schedule, Tended } from '../lease/scheduler.ts'
 import { blockedTotal } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
-import type { Chained } from '../util/linked-list.ts'
+import type { ListNode } from '../util/linked-list.ts'
 
 /** What an heir needs of the handover that it waits at. */
 interface Handing {
@@ -17,31 +17,31 @@ interface Handing {
 }
 
 /** A call that waits for its turn inside this process. It has no place in the engine's line. */
-export class Heir implements Tended, Chained<Heir> {
+export class Heir implements Tended, ListNode<Heir> {
   readonly caller: Caller
   readonly leased = false
   /** The clock's total of blocked time when the call began. */
   readonly blockedAtStart: number
   schedule: Schedule | undefined
-  chain: object | undefined
+  list: object | undefined
   previous: Heir | undefined
   next: Heir | undefined
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #handing: Handing
   /** Stops listening to the caller's signal. */
   readonly #stopListening: (() => void) | undefined
 
-  constructor(core: Core, caller: Caller, handing: Handing) {
+  constructor(core: Runtime, caller: Caller, handing: Handing) {
     const { signal } = caller.request
     this.#core = core
     this.caller = caller
     this.blockedAtStart = blockedTotal(core.clock, caller.startedAt)
     this.#handing = handing
     this.#stopListening = signal && onAbort(signal, () => this.#leave(signal.reason as Error))
-    core.renewal.tend(this)
+    core.scheduler.tend(this)
   }
 
-  get place(): Place {
+  get place(): QueueEntry {
     return this.caller.request.place
   }
 
@@ -93,7 +93,7 @@ export class Heir implements Tended, Chained<Heir> {
   }
 
   #stop(): void {
-    this.#core.renewal.stop(this)
+    this.#core.scheduler.stop(this)
     this.#stopListening?.()
   }
 }

@@ -1,8 +1,8 @@
-import type { Place } from '../contract/engine.ts'
+import type { QueueEntry } from '../contract/engine.ts'
 
 /** The right to a lock, before a lease is made of it. */
 export interface Grant {
-  readonly place: Place
+  readonly place: QueueEntry
   readonly fence: number
   /** Until when the holder may trust it. */
   readonly until: number

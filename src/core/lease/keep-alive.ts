@@ -1,4 +1,4 @@
-import type { Held, Place, ReleaseOptions, Standing, Unknown } from '../contract/engine.ts'
+import type { EntryStatus, Held, QueueEntry, ReleaseOptions, Unknown } from '../contract/engine.ts'
 import {
   closedError,
   type EngineError,
@@ -9,12 +9,12 @@ import {
 import type { Finding } from '../contract/finding.ts'
 import { OF } from '../options/option-names.ts'
 import { DEFAULT_LEASE, leaseSettings, type RenewOptions } from '../options/options.ts'
-import { backoffMs } from '../timing/retry.ts'
+import { retryDelayMs } from '../timing/retry.ts'
 import { blameFor, blockedTotal } from '../timing/timeout.ts'
 import { liveController } from '../util/live-signal.ts'
 import type { Grant, Succession } from './grant.ts'
 import type { Lease, LeaseState } from './lease.ts'
-import type { Core } from './runtime.ts'
+import type { Runtime } from './runtime.ts'
 import type { Schedule, Tended } from './scheduler.ts'
 import { WRAPPED_TICKS } from './start-gate.ts'
 import type { AcquireTrace, HoldTrace } from './traces.ts'
@@ -55,12 +55,12 @@ export function trustedUntil(held: Pick<Held, 'deadline'>, lifeMs: number): numb
  * Keeps one lease alive. Apart from `Lease`, so that users see the lease and nothing else. A table in
  * ARCHITECTURE.md says by which function a lease ends, and who is told.
  */
-export class LeaseTending implements Tended {
+export class KeepAlive implements Tended {
   readonly leased = true
   readonly working = true
   schedule: Schedule | undefined
-  readonly #core: Core
-  readonly #place: Place
+  readonly #core: Runtime
+  readonly #place: QueueEntry
   readonly #lease: Lease
   readonly #succession: Succession | undefined
   #renews: boolean
@@ -92,7 +92,7 @@ export class LeaseTending implements Tended {
   /** What watchers outside see of the hold, until they are told of its end. */
   #trace: HoldTrace | undefined
 
-  constructor(core: Core, grant: Grant, keeping: Keeping, lease: Lease) {
+  constructor(core: Runtime, grant: Grant, keeping: Keeping, lease: Lease) {
     const { place, until, succession, now = core.clock.now(), blockedMs = 0 } = grant
     this.#core = core
     this.#place = place
@@ -105,7 +105,7 @@ export class LeaseTending implements Tended {
     this.#until = until
     this.#blockedBefore = blockedTotal(core.clock, now) - blockedMs
     core.holds()
-    core.renewal.tend(this)
+    core.scheduler.tend(this)
     this.#scheduleNext(now)
   }
 
@@ -117,7 +117,7 @@ export class LeaseTending implements Tended {
   }
 
   /** Every renewal repeats an extension, so a server that lost the lease restores all of it. */
-  get place(): Place {
+  get place(): QueueEntry {
     if (this.#extendedUntil === undefined) return this.#place
     const ttlMs = Math.round(this.#extendedUntil - this.#core.clock.now())
     return { ...this.#place, ttlMs: Math.max(ttlMs, this.#place.ttlMs) }
@@ -196,7 +196,7 @@ export class LeaseTending implements Tended {
     this.#scheduleNext(now)
   }
 
-  stands(standing: Standing | Unknown, sentAt: number): void {
+  stands(standing: EntryStatus | Unknown, sentAt: number): void {
     if (this.#state === 'released' || this.#state === 'lost') return
     switch (standing.state) {
       case 'held':
@@ -207,7 +207,7 @@ export class LeaseTending implements Tended {
         return sentAt < this.#confirmedAt ? undefined : this.#doubt(standing.error)
       case 'waiting':
         // It stands in the line for nobody.
-        this.#core.abandon(this.place)
+        this.#core.releaseInBackground(this.place)
         return this.#lose('refused')
       case 'absent':
         // After a block, this reply may be read before the timer reports the expiry.
@@ -222,7 +222,7 @@ export class LeaseTending implements Tended {
     const overdue = this.#overdueAt < this.#until
     this.#lose(overdue ? 'overdue' : 'expired')
     // The engine would keep it until its ttl is over. The holder has been told.
-    if (overdue) this.#core.abandon(this.place)
+    if (overdue) this.#core.releaseInBackground(this.place)
   }
 
   async shutdown(): Promise<void> {
@@ -237,7 +237,7 @@ export class LeaseTending implements Tended {
     const core = this.#core
     // Not an error: `renew` has always accepted any argument, and may be passed as a callback.
     if (typeof options === 'number') core.warn(BARE_DURATION)
-    core.read(options, OF.renew)
+    core.warnUnknownOptions(options, OF.renew)
     const ttlMs = options?.ttlMs
     if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
     core.assertOpen(name)
@@ -249,10 +249,10 @@ export class LeaseTending implements Tended {
   async #renewOnce(ttlMs?: number): Promise<void> {
     const core = this.#core
     let sentAt = 0
-    const [standing] = await core.reach(async () => {
+    const [standing] = await core.withRetry(async () => {
       sentAt = core.clock.now()
       if (ttlMs !== undefined) this.#planExtension(ttlMs, sentAt)
-      const standings = await core.renewal.ask([this])
+      const standings = await core.scheduler.ask([this])
       if (standings[0]?.state === 'unknown') throw standings[0].error
       return standings
     }, this.#until)
@@ -261,7 +261,7 @@ export class LeaseTending implements Tended {
 
   /** Blocking work follows an extension, so its caller resumes through the gate, like new work. */
   async #extend(ttlMs: number): Promise<void> {
-    const { clock, gate, renewal } = this.#core
+    const { clock, gate, scheduler: renewal } = this.#core
     // The next caller did not ask for this holder's extension.
     this.preventHandover()
     const blockedBefore = blockedTotal(clock)
@@ -292,7 +292,7 @@ export class LeaseTending implements Tended {
 
   lapse(): void {
     this.#renews = false
-    this.#core.renewal.schedule(this, Number.POSITIVE_INFINITY)
+    this.#core.scheduler.schedule(this, Number.POSITIVE_INFINITY)
   }
 
   preventHandover(): void {
@@ -313,7 +313,7 @@ export class LeaseTending implements Tended {
   start(now: number): void {
     this.#isUnused = false
     this.#overdueAt = now + this.#maxHoldMs
-    this.#core.renewal.watch(this)
+    this.#core.scheduler.watch(this)
   }
 
   /** Releases a lease that was never used, without minimum hold or lock delay. Never rejects. */
@@ -324,7 +324,7 @@ export class LeaseTending implements Tended {
   detach(): void {
     if (this.#state === 'held' || this.#state === 'jeopardy') this.#core.rests()
     this.#state = 'released'
-    this.#core.renewal.stop(this)
+    this.#core.scheduler.stop(this)
   }
 
   release(options?: ReleaseOptions): Promise<boolean> {
@@ -350,15 +350,19 @@ export class LeaseTending implements Tended {
     if (this.#state === 'lost' || this.#state === 'released') {
       // Unconfirmed is not gone: an unanswered renewal may have kept the lock on the engine.
       const isUnused = this.#loss !== undefined && options?.force === true
-      if (isUnused || this.#loss?.reason === 'expired') core.abandon(place, options)
+      if (isUnused || this.#loss?.reason === 'expired') core.releaseInBackground(place, options)
       return false
     }
     this.#state = 'released'
-    core.renewal.stop(this)
+    core.scheduler.stop(this)
     const succession = options?.force === true ? undefined : this.#succession
     try {
       if (succession !== undefined && (await succession.pass(this.#until))) return this.#gone()
-      const leaving = core.leave(() => core.engine.release(place, options), this.#until, now)
+      const leaving = core.releaseWithRetry(
+        () => core.engine.release(place, options),
+        this.#until,
+        now,
+      )
       // The next caller of this process asks the engine after this release.
       this.#succession?.ended()
       if (await leaving) return this.#gone()
@@ -369,7 +373,7 @@ export class LeaseTending implements Tended {
       core.events.emit('lost', { lease: this.#lease, error: this.#loss })
       return false
     } catch (error) {
-      core.abandon(place, options)
+      core.releaseInBackground(place, options)
       this.#over(error)
       throw error
     } finally {
@@ -406,7 +410,7 @@ export class LeaseTending implements Tended {
   #doubt(error: EngineError): void {
     this.#lastFailure = error
     this.#failures++
-    const { clock, events, random, renewal } = this.#core
+    const { clock, events, random, scheduler: renewal } = this.#core
     const remainingMs = this.remainingMs
     if (remainingMs === 0) return
     if (this.#state === 'held') {
@@ -414,7 +418,7 @@ export class LeaseTending implements Tended {
       events.emit('jeopardy', { lease: this.#lease, remainingMs, error })
     }
     if (!this.#renews) return
-    const pauseMs = Math.min(backoffMs(this.#failures, random), this.#place.ttlMs / 10)
+    const pauseMs = Math.min(retryDelayMs(this.#failures, random), this.#place.ttlMs / 10)
     renewal.schedule(this, Math.min(pauseMs, this.#until - clock.now()))
   }
 
@@ -425,7 +429,7 @@ export class LeaseTending implements Tended {
     const untilThen = Math.max(this.#until, this.#sentAt + ttlMs)
     // An extended lease keeps its interval, so that a forced release is noticed just as soon.
     const inMs = Math.max(0, Math.min(untilThen - now, ttlMs) - ttlMs * RENEW_BELOW)
-    this.#core.renewal.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK), now)
+    this.#core.scheduler.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK), now)
   }
 
   /** A blocked event loop or a suspended machine may ask before the timer could fire. */
@@ -436,7 +440,7 @@ export class LeaseTending implements Tended {
 
   #lose(reason: LossReason, cause?: EngineError): void {
     this.#state = 'lost'
-    this.#core.renewal.stop(this)
+    this.#core.scheduler.stop(this)
     this.#loss = this.#lossError(reason, cause)
     this.#end(this.#loss)
     this.#over(this.#loss)

@@ -3,10 +3,10 @@
 import type { Kind, Shape } from '../contract/engine.ts'
 import type { LeaseLostError } from '../contract/errors.ts'
 import { OF } from '../options/option-names.ts'
-import { checkWhole, MAX_MS, type RenewOptions } from '../options/options.ts'
+import { checkInteger, MAX_MS, type RenewOptions } from '../options/options.ts'
 import type { Grant } from './grant.ts'
-import { type Keeping, LeaseTending } from './keep-alive.ts'
-import type { Core } from './runtime.ts'
+import { KeepAlive, type Keeping } from './keep-alive.ts'
+import type { Runtime } from './runtime.ts'
 import type { AcquireTrace } from './traces.ts'
 
 /**
@@ -37,11 +37,11 @@ export class Lease implements AsyncDisposable {
    * differ in their fences.
    */
   readonly identity: string
-  readonly #core: Core
-  readonly #tending: LeaseTending
+  readonly #core: Runtime
+  readonly #tending: KeepAlive
 
   /** @internal */
-  constructor(core: Core, grant: Grant, keeping: Keeping) {
+  constructor(core: Runtime, grant: Grant, keeping: Keeping) {
     const { place, fence } = grant
     this.name = place.name
     this.kind = place.shape.kind
@@ -50,7 +50,7 @@ export class Lease implements AsyncDisposable {
     this.fence = fence
     this.identity = place.identity
     this.#core = core
-    this.#tending = new LeaseTending(core, grant, keeping, this)
+    this.#tending = new KeepAlive(core, grant, keeping, this)
   }
 
   /**
@@ -81,7 +81,7 @@ export class Lease implements AsyncDisposable {
    * Call it right before a write that takes about that long.
    */
   assertHeld(minMs = 0): void {
-    checkWhole('minMs', minMs, 0, MAX_MS)
+    checkInteger('minMs', minMs, 0, MAX_MS)
     this.#tending.assertHeld(minMs)
   }
 
@@ -112,13 +112,13 @@ export class Lease implements AsyncDisposable {
   }
 
   /** @internal */
-  get tending(): LeaseTending {
+  get keepAlive(): KeepAlive {
     return this.#tending
   }
 
   /** @internal Releasing takes no options, but JavaScript callers may pass some. */
   warnOfOptions(options: unknown): void {
-    this.#core.read(options, OF.release)
+    this.#core.warnUnknownOptions(options, OF.release)
   }
 
   /** @internal Whether the engine gave it up, or was asked to. */

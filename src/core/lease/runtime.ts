@@ -1,6 +1,6 @@
 import type { Clock, Random } from '../contract/clock.ts'
 import type { Context } from '../contract/context.ts'
-import type { Engine, Kind, Place, ReleaseOptions, Shape } from '../contract/engine.ts'
+import type { Engine, Kind, QueueEntry, ReleaseOptions, Shape } from '../contract/engine.ts'
 import {
   closedError,
   type EngineError,
@@ -8,16 +8,16 @@ import {
   type HoldfastError,
   UnsupportedError,
 } from '../contract/errors.ts'
-import { writeAbout } from '../contract/owner-info.ts'
+import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import type { Handover } from '../handover/handover.ts'
-import { type OptionNames, tellUnknown, type Warn } from '../options/option-names.ts'
+import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
-import { persist, persistAfter, RetryQueue } from '../timing/retry.ts'
+import { RetryQueue, retry, retryAfterFailure } from '../timing/retry.ts'
 import { blockedTotal, responsiveNow } from '../timing/timeout.ts'
 import { Controllers } from '../util/controllers.ts'
 import { Events } from './events.ts'
 import { type Hold, Reentry } from './reentry.ts'
-import { Renewal } from './scheduler.ts'
+import { Scheduler } from './scheduler.ts'
 import { StartGate } from './start-gate.ts'
 import type { Traces } from './traces.ts'
 
@@ -25,7 +25,7 @@ import type { Traces } from './traces.ts'
 const MOST_WAIT_TTL_MS = 10_000
 
 /** What a Holdfast is made of. */
-export interface CoreParts {
+export interface RuntimeOptions {
   readonly engine: Engine
   readonly clock: Clock
   readonly random: Random
@@ -45,7 +45,7 @@ export interface CoreParts {
 }
 
 /** What the locks and leases of one Holdfast share. */
-export class Core {
+export class Runtime {
   readonly engine: Engine
   readonly clock: Clock
   readonly random: Random
@@ -53,7 +53,7 @@ export class Core {
   readonly requestTimeoutMs: number
   readonly closeTimeoutMs: number
   readonly events: Events = new Events()
-  readonly renewal: Renewal
+  readonly scheduler: Scheduler
   readonly gate: StartGate
   readonly reentry: Reentry
   readonly traces: Traces
@@ -77,7 +77,7 @@ export class Core {
   readonly #ending = new AbortController()
   readonly #unheard: (() => void) | undefined
 
-  constructor(parts: CoreParts) {
+  constructor(parts: RuntimeOptions) {
     this.engine = parts.engine
     this.clock = parts.clock
     this.random = parts.random
@@ -87,11 +87,11 @@ export class Core {
     this.traces = parts.traces
     this.warn = parts.warn
     this.reentry = new Reentry(parts.context)
-    this.renewal = new Renewal(parts.engine, parts.clock, parts.traces.renew, this.reentry)
-    this.gate = new StartGate(parts.clock, this.renewal)
+    this.scheduler = new Scheduler(parts.engine, parts.clock, parts.traces.renew, this.reentry)
+    this.gate = new StartGate(parts.clock, this.scheduler)
     this.#host = parts.host
     this.#pid = parts.pid
-    this.#plainAbout = writeAbout({ host: parts.host, pid: parts.pid })
+    this.#plainAbout = serializeOwnerInfo({ host: parts.host, pid: parts.pid })
     this.#unheard = parts.engine.onLoss?.((cause) =>
       this.reentry.outside(() => this.#loseAll(cause)),
     )
@@ -99,7 +99,7 @@ export class Core {
 
   /** The engine lost what it granted. Waiters ask it again by themselves. */
   #loseAll(cause: EngineError): void {
-    for (const tended of this.renewal.tended) {
+    for (const tended of this.scheduler.tended) {
       if (tended.leased) tended.stands({ state: 'absent', cause }, this.clock.now())
     }
   }
@@ -121,12 +121,12 @@ export class Core {
   }
 
   /** Tells of options that the call does not know. */
-  read(options: unknown, names: OptionNames): void {
-    if (options !== undefined) tellUnknown(options, names, this.warn)
+  warnUnknownOptions(options: unknown, names: OptionNames): void {
+    if (options !== undefined) warnUnknownOptions(options, names, this.warn)
   }
 
   /** Throws unless the engine serves this kind of lock. */
-  assertServes(kind: Kind, lock: string): void {
+  assertSupports(kind: Kind, lock: string): void {
     const { name, guarantees } = this.engine
     if (guarantees.kinds.includes(kind)) return
     const why = guarantees.withoutKinds
@@ -138,7 +138,7 @@ export class Core {
   }
 
   /** Why no lock can be asked for now, if that is so. Work under way may take more to get done. */
-  refusal(lock: string): HoldfastError | undefined {
+  closingError(lock: string): HoldfastError | undefined {
     if (this.closed) return closedError(lock)
     return this.finishing && !this.reentry.working ? finishingError(lock) : undefined
   }
@@ -168,14 +168,14 @@ export class Core {
   }
 
   /** A new place for a lock, with a fresh identity unless one is given. */
-  place(asked: {
+  createEntry(asked: {
     readonly name: string
     readonly shape: Shape
     readonly permits: number
     readonly settings: LeaseSettings
     readonly note?: string | undefined
     readonly identity?: string | undefined
-  }): Place {
+  }): QueueEntry {
     const { name, shape, permits, settings: lease, note, identity } = asked
     const waitTtlMs = Math.min(lease.ttlMs, MOST_WAIT_TTL_MS)
     return {
@@ -196,7 +196,7 @@ export class Core {
   /** Kept where nobody added anything: it is part of every call that takes a lock. */
   #about(label: string | undefined, note: string | undefined): string {
     if (label === undefined && note === undefined) return this.#plainAbout
-    return writeAbout({
+    return serializeOwnerInfo({
       host: this.#host,
       pid: this.#pid,
       ...(label === undefined ? {} : { label }),
@@ -208,12 +208,12 @@ export class Core {
    * Repeats an engine call for up to `requestTimeoutMs`, or until the earlier moment `by`. Rejects
    * with `HOLDFAST_CLOSED` when the Holdfast ends between two tries.
    */
-  async reach<T>(call: () => Promise<T>, by?: number): Promise<T> {
+  async withRetry<T>(call: () => Promise<T>, by?: number): Promise<T> {
     const endsAt = responsiveNow(this.clock) + this.requestTimeoutMs
     try {
       return await call()
     } catch (error) {
-      return await this.retry(error, call, endsAt, by)
+      return await this.retryAfterFailure(error, call, endsAt, by)
     }
   }
 
@@ -221,7 +221,7 @@ export class Core {
    * The rest of `reach`, for hot paths that make the first attempt themselves. `endsAt` is a time
    * of `responsiveNow`. `onFailure` receives each failure of the engine.
    */
-  retry<T>(
+  retryAfterFailure<T>(
     first: unknown,
     call: () => Promise<T>,
     endsAt: number,
@@ -231,20 +231,24 @@ export class Core {
     const { clock, random } = this
     const until = (): number => Math.min(by, endsAt + blockedTotal(clock))
     const limits = { clock, random, until, signal: this.#ending.signal, queue: this.#retries }
-    return persistAfter(first, call, limits, onFailure)
+    return retryAfterFailure(first, call, limits, onFailure)
   }
 
   /**
    * Repeats a release like `reach`, and says whether the place was there. After a lost reply the
    * repeated call finds nothing: the first one had done it.
    */
-  async leave(release: () => Promise<boolean>, by?: number, now?: number): Promise<boolean> {
+  async releaseWithRetry(
+    release: () => Promise<boolean>,
+    by?: number,
+    now?: number,
+  ): Promise<boolean> {
     const endsAt = responsiveNow(this.clock, now) + this.requestTimeoutMs
     try {
       return await release()
     } catch (error) {
       let isDoubtful = false
-      const there = await this.retry(error, release, endsAt, by, ({ outcome }) => {
+      const there = await this.retryAfterFailure(error, release, endsAt, by, ({ outcome }) => {
         isDoubtful ||= outcome !== 'none'
       })
       return there || isDoubtful
@@ -252,7 +256,7 @@ export class Core {
   }
 
   /** Makes `close` wait for work of a caller that was already answered. It must not reject. */
-  owe(work: Promise<void>): void {
+  trackBackground(work: Promise<void>): void {
     const owed = work.finally(() => this.#owed.delete(owed))
     this.#owed.add(owed)
   }
@@ -261,18 +265,18 @@ export class Core {
    * Gives a place back in the background, for callers that were already answered. Repeated until
    * the engine answers or the place has ended by itself.
    */
-  abandon(place: Place, options?: ReleaseOptions): void {
+  releaseInBackground(place: QueueEntry, options?: ReleaseOptions): void {
     const { clock, random } = this
     const longest = Math.max(place.ttlMs + place.lockDelayMs, place.waitTtlMs)
     const endsAt = responsiveNow(clock) + longest + this.requestTimeoutMs
-    const leaving = persist(() => this.engine.release(place, options), {
+    const leaving = retry(() => this.engine.release(place, options), {
       clock,
       random,
       until: () => endsAt + blockedTotal(clock),
       signal: this.#ending.signal,
       queue: this.#retries,
     })
-    this.owe(
+    this.trackBackground(
       leaving.then(
         () => undefined,
         (error: unknown) => {
@@ -299,7 +303,7 @@ export class Core {
   /** Stops every timer and background call. */
   end(): void {
     this.#unheard?.()
-    this.renewal.close()
+    this.scheduler.close()
     this.#ending.abort(closedError())
   }
 }

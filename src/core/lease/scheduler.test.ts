@@ -2,32 +2,34 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
 import { traces } from '../../system/traces.ts'
 import { SimulatedClock } from '../../testing/simulated-clock.ts'
-import type { Engine, Place, Standing, Unknown } from '../contract/engine.ts'
+import type { Engine, EntryStatus, QueueEntry, Unknown } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
 import { Reentry } from './reentry.ts'
-import { Renewal, type Tended } from './scheduler.ts'
+import { Scheduler, type Tended } from './scheduler.ts'
 
-const HELD: Standing = { state: 'held', fence: 1, deadline: 0 }
+const HELD: EntryStatus = { state: 'held', fence: 1, deadline: 0 }
 
-function world(renew: (places: readonly Place[]) => Promise<readonly (Standing | Unknown)[]>) {
+function world(
+  renew: (places: readonly QueueEntry[]) => Promise<readonly (EntryStatus | Unknown)[]>,
+) {
   const clock = new SimulatedClock()
   const calls: { at: number; names: string[] }[] = []
   const engine = {
     name: 'fake',
-    renew: async (places: readonly Place[]) => {
+    renew: async (places: readonly QueueEntry[]) => {
       calls.push({ at: clock.now(), names: places.map(({ name }) => name) })
       return await renew(places)
     },
   } as unknown as Engine
-  const renewal = new Renewal(engine, clock, traces.renew, new Reentry(new AsyncLocalStorage()))
+  const renewal = new Scheduler(engine, clock, traces.renew, new Reentry(new AsyncLocalStorage()))
   const log: string[] = []
   const tended = (
     name: string,
     deadline = Number.POSITIVE_INFINITY,
-    stands: (standing: Standing | Unknown) => void = () => {},
+    stands: (standing: EntryStatus | Unknown) => void = () => {},
   ): Tended => {
     const made: Tended = {
-      place: { name } as Place,
+      place: { name } as QueueEntry,
       leased: false,
       working: false,
       deadline,
@@ -44,7 +46,7 @@ function world(renew: (places: readonly Place[]) => Promise<readonly (Standing |
   return { clock, calls, renewal, log, tended }
 }
 
-const allHeld = async (places: readonly Place[]) => places.map(() => HELD)
+const allHeld = async (places: readonly QueueEntry[]) => places.map(() => HELD)
 
 describe('renewals', () => {
   it('go out when due, and take along what is nearly due', async () => {
@@ -143,7 +145,7 @@ describe('renewals', () => {
       const { clock, renewal, tended } = world(async () => {
         throw error as Error
       })
-      const keep = (standing: Standing | Unknown) => seen.push(standing as Unknown)
+      const keep = (standing: EntryStatus | Unknown) => seen.push(standing as Unknown)
       for (const name of ['a', 'b']) renewal.schedule(tended(name, undefined, keep), 1)
       return clock.advance(2)
     }

@@ -1,8 +1,14 @@
 import type { Clock, Timer } from '../contract/clock.ts'
-import type { Engine, Place, Standing, Tell, Unknown } from '../contract/engine.ts'
+import type {
+  Engine,
+  EntryStatus,
+  QueueEntry,
+  StatusListener,
+  Unknown,
+} from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
 import { startTimeout, waitAtMost } from '../timing/timeout.ts'
-import { Chain, type Chained } from '../util/linked-list.ts'
+import { LinkedList, type ListNode } from '../util/linked-list.ts'
 import type { Reentry } from './reentry.ts'
 import type { RenewTrace, Trace } from './traces.ts'
 
@@ -20,7 +26,7 @@ const GRACE_MS = 100
 
 /** Somebody whose place is kept alive: a lease, or a call that waits for one. */
 export interface Tended {
-  readonly place: Place
+  readonly place: QueueEntry
   /** Whether it is a lease; if not, it waits. */
   readonly leased: boolean
   /** Whether it belongs to work that holds a lock, which `close` may let end. */
@@ -31,7 +37,7 @@ export interface Tended {
    * Told where the place stands, by the answer to what was sent at `sentAt`. Answers may come out
    * of order. Schedules the next look, or none.
    */
-  stands(standing: Standing | Unknown, sentAt: number): void
+  stands(standing: EntryStatus | Unknown, sentAt: number): void
   /**
    * A lease is told that a renewal leaves at `now`, and plans the next one: that goes whether or
    * not this one was answered.
@@ -46,7 +52,7 @@ export interface Tended {
 }
 
 /** When the place of a lease or of a waiter is renewed next. */
-export class Schedule implements Chained<Schedule> {
+export class Schedule implements ListNode<Schedule> {
   readonly tended: Tended
   dueAt: number = Number.POSITIVE_INFINITY
   /** When something was heard of that makes it due, whatever was planned. */
@@ -57,7 +63,7 @@ export class Schedule implements Chained<Schedule> {
   unanswered = 0
   /** Replaces the deadline of a waiter that timed out while the event loop was blocked. */
   grace: Timer | undefined
-  chain: object | undefined
+  list: object | undefined
   previous: Schedule | undefined
   next: Schedule | undefined
 
@@ -81,11 +87,11 @@ export class Schedule implements Chained<Schedule> {
  * due travels together with what is nearly due, so that leases taken at different times fall into
  * step. The same timer tells deadlines, so that no lease needs one of its own.
  */
-export class Renewal {
+export class Scheduler {
   readonly #engine: Engine
   readonly #clock: Clock
   readonly #tracing: Trace<RenewTrace>
-  readonly #schedules = new Chain<Schedule>()
+  readonly #schedules = new LinkedList<Schedule>()
   #timer: Timer | undefined
   #timerAt = Number.POSITIVE_INFINITY
   #lateAt = Number.POSITIVE_INFINITY
@@ -187,7 +193,10 @@ export class Renewal {
   }
 
   /** Renews them in one engine call, and says where each stands. Rejects as the engine does. */
-  ask(batch: readonly Tended[], tell?: Tell): Promise<readonly (Standing | Unknown)[]> {
+  ask(
+    batch: readonly Tended[],
+    tell?: StatusListener,
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     const places = batch.map(({ place }) => place)
     const renewed = () => this.#engine.renew(places, tell)
     return this.#tracing.watched ? this.#traced(batch, renewed) : renewed()
@@ -276,7 +285,7 @@ export class Renewal {
   async #renew(batch: readonly Tended[], sentAt: number): Promise<void> {
     const open = batch.map(({ schedule }) => schedule)
     const failed = new Set<number>()
-    const tell: Tell = (index, standing) => {
+    const tell: StatusListener = (index, standing) => {
       const schedule = open[index]
       open[index] = undefined
       if (schedule !== undefined) this.#answered(schedule, standing, sentAt)
@@ -295,7 +304,7 @@ export class Renewal {
     }
   }
 
-  #answered(schedule: Schedule, standing: Standing | Unknown, sentAt: number): void {
+  #answered(schedule: Schedule, standing: EntryStatus | Unknown, sentAt: number): void {
     const { tended } = schedule
     // It is tended no more, or anew.
     if (tended.schedule !== schedule) return
@@ -307,8 +316,8 @@ export class Renewal {
 
   async #traced(
     batch: readonly Tended[],
-    renewed: () => Promise<readonly (Standing | Unknown)[]>,
-  ): Promise<readonly (Standing | Unknown)[]> {
+    renewed: () => Promise<readonly (EntryStatus | Unknown)[]>,
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     const places = batch.map(({ place, leased }) => ({ place, leased }))
     const trace: RenewTrace = { engine: this.#engine.name, places }
     const startedAt = this.#clock.now()

@@ -1,8 +1,8 @@
 import { type Clock, sleep } from '../contract/clock.ts'
 import { blockedTotal } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
-import { Chain, type Chained } from '../util/linked-list.ts'
-import type { Renewal } from './scheduler.ts'
+import { LinkedList, type ListNode } from '../util/linked-list.ts'
+import type { Scheduler } from './scheduler.ts'
 
 /** After this much blocking, the event loop gets a turn before more work starts. */
 const YIELD_AFTER_MS = 100
@@ -15,7 +15,7 @@ export const WRAPPED_TICKS = 8
 
 const RESOLVED: Promise<void> = Promise.resolve()
 
-interface QueuedStart extends Chained<QueuedStart> {
+interface QueuedStart extends ListNode<QueuedStart> {
   readonly wake: () => void
 }
 
@@ -29,14 +29,14 @@ export class StartGate {
   /** How many calls have started their work. */
   started = 0
   readonly #clock: Clock
-  readonly #renewal: Renewal
-  readonly #queue = new Chain<QueuedStart>()
+  readonly #renewal: Scheduler
+  readonly #queue = new LinkedList<QueuedStart>()
   #isOccupied = false
   #ticksLeft = 0
   #mayLinger = false
   #blockedAtYield: number
 
-  constructor(clock: Clock, renewal: Renewal) {
+  constructor(clock: Clock, renewal: Scheduler) {
     this.#clock = clock
     this.#renewal = renewal
     this.#blockedAtYield = blockedTotal(clock)
@@ -64,7 +64,7 @@ export class StartGate {
         stop?.()
         resolve()
       }
-      const entry: QueuedStart = { wake, chain: undefined, previous: undefined, next: undefined }
+      const entry: QueuedStart = { wake, list: undefined, previous: undefined, next: undefined }
       const stop =
         signal &&
         onAbort(signal, () => {

@@ -1,4 +1,4 @@
-import type { Kind, Place, Standing, Unknown } from '../contract/engine.ts'
+import type { EntryStatus, Kind, QueueEntry, Unknown } from '../contract/engine.ts'
 import type { Lease } from './lease.ts'
 
 /** A call that wants a lease. One object from its start to its end, filled in as it goes on. */
@@ -43,7 +43,7 @@ export interface HoldTrace {
 /** One engine call that renews. */
 export interface RenewTrace {
   readonly engine: string
-  readonly places: readonly RenewedPlace[]
+  readonly places: readonly RenewedEntry[]
   /** From the request to its answer. */
   tookMs?: number
   /** At the end: why there was no answer for any of them. */
@@ -51,12 +51,12 @@ export interface RenewTrace {
 }
 
 /** One place in a renewal. */
-export interface RenewedPlace {
-  readonly place: Place
+export interface RenewedEntry {
+  readonly place: QueueEntry
   /** Whether a lease stands on it; if not, it waits. */
   readonly leased: boolean
   /** At the end, unless the call failed: where it stands. */
-  standing?: Standing | Unknown
+  standing?: EntryStatus | Unknown
 }
 
 /** Tells watchers outside of one thing that takes time. `trace` is one object from begin to end. */

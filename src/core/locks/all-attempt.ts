@@ -2,10 +2,10 @@ import { acquire } from '../acquire/acquire.ts'
 import type { Absent, Occupant } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, type LeaseLostError } from '../contract/errors.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { onAbort } from '../util/abort.ts'
 import { AllLease } from './all-lease.ts'
-import type { WantedLock } from './lock.ts'
+import type { LockRequest } from './lock.ts'
 
 /** A lock that was not to be had in the time there was. */
 export interface Unavailable {
@@ -26,9 +26,9 @@ interface AttemptLimits {
  * Takes one lock after the other. Resolves to the loss if one was lost before all were acquired.
  * Whatever the outcome but a lease, what was taken is given back.
  */
-export async function attempt(
-  core: Core,
-  requests: readonly WantedLock[],
+export async function acquireAll(
+  core: Runtime,
+  requests: readonly LockRequest[],
   limits: AttemptLimits,
 ): Promise<AllLease | Unavailable | LeaseLostError> {
   const taken: Lease[] = []
@@ -55,7 +55,7 @@ export async function attempt(
     stop.signal.throwIfAborted()
     whole = true
     for (const [index, lease] of taken.entries()) {
-      lease.limit((requests[index] as WantedLock).settings.maxHoldMs)
+      lease.limit((requests[index] as LockRequest).settings.maxHoldMs)
     }
     return new AllLease(taken)
   } catch (error) {
@@ -68,20 +68,20 @@ export async function attempt(
   } finally {
     for (const end of listening) end()
     // In the background: who waits for the answer shall have it in time.
-    if (!whole) for (const lease of taken) core.owe(lease.giveBack())
+    if (!whole) for (const lease of taken) core.trackBackground(lease.giveBack())
   }
 }
 
 async function takeOne(
-  core: Core,
-  { settings, ...request }: WantedLock,
+  core: Runtime,
+  { settings, ...request }: LockRequest,
   { timeoutMs, until, throughOutages = false }: AttemptLimits,
   { stop, first }: { stop: AbortSignal; first: boolean },
 ): Promise<Lease | Absent> {
   // Kept alive until all are had, also where the lease is not to renew itself afterwards. Its limit
   // starts when all are had: before, it would end the hold while the next lock is waited for.
   const keeping = { ...settings, renew: true, maxHoldMs: Number.POSITIVE_INFINITY }
-  const place = core.place({ ...request, settings: keeping })
+  const place = core.createEntry({ ...request, settings: keeping })
   const { name } = place
   const leftMs = Math.max(0, until - core.clock.now())
   try {
@@ -99,7 +99,7 @@ async function takeOne(
 }
 
 /** Those that are not to renew themselves get one whole life from here on. */
-async function settle(taken: readonly Lease[], requests: readonly WantedLock[]): Promise<void> {
+async function settle(taken: readonly Lease[], requests: readonly LockRequest[]): Promise<void> {
   const renewed = taken.filter((_, index) => requests[index]?.settings.renew === false)
   await Promise.all(
     renewed.map(async (lease) => {

@@ -1,23 +1,23 @@
 import { runWith } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OF } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   checkFunction,
+  formatValue,
   type LeaseOptions,
   leaseSettings,
   runsReentrant,
-  show,
   waitLimit,
   waitSignal,
   waitsThrough,
 } from '../options/options.ts'
-import { attempt, type Unavailable } from './all-attempt.ts'
+import { acquireAll, type Unavailable } from './all-attempt.ts'
 import { AllLease } from './all-lease.ts'
-import { Lock, type WantedLock } from './lock.ts'
+import { Lock, type LockRequest } from './lock.ts'
 import { Semaphore } from './semaphore.ts'
 
 /** One of several locks: a lock, a semaphore with permits, or several locks again. */
@@ -33,13 +33,13 @@ export type AllMember =
  * taken are kept alive, and keep others out, while the next is waited for.
  */
 export class AllLocks {
-  readonly #core: Core
-  readonly #requests: readonly WantedLock[]
+  readonly #core: Runtime
+  readonly #requests: readonly LockRequest[]
 
   /** @internal */
-  constructor(core: Core, members: readonly AllMember[], options: LeaseOptions | undefined) {
+  constructor(core: Runtime, members: readonly AllMember[], options: LeaseOptions | undefined) {
     if (!Array.isArray(members)) {
-      throw new TypeError(`locks must be an array, got ${show(members)}.`)
+      throw new TypeError(`locks must be an array, got ${formatValue(members)}.`)
     }
     const requests = members.flatMap((member, index) => requestsOf(core, member, index))
     if (requests.length === 0) throw new RangeError('locks must hold at least one lock.')
@@ -51,7 +51,7 @@ export class AllLocks {
           'semaphore write { lock, permits }; a write lock includes the read lock.',
       )
     }
-    core.read(options, OF.lock)
+    core.warnUnknownOptions(options, OF.lock)
     this.#core = core
     this.#requests = requests.map((request) => ({
       ...request,
@@ -70,14 +70,14 @@ export class AllLocks {
    * then is given back. A lock that is lost while the next is waited for starts it all over.
    */
   async acquire(options?: AcquireOptions): Promise<AllLease> {
-    this.#core.read(options, OF.acquire)
+    this.#core.warnUnknownOptions(options, OF.acquire)
     const timeoutMs = waitLimit(options)
     return await this.#start(options, timeoutMs, (answer) => granted(answer, timeoutMs))
   }
 
   /** Resolves to a lease, or to `null` when one of the locks is taken or waited for. */
   async tryAcquire(options?: LeaseOptions): Promise<AllLease | null> {
-    this.#core.read(options, OF.tryAcquire)
+    this.#core.warnUnknownOptions(options, OF.tryAcquire)
     return await this.#start(options, 0, (answer) => (answer instanceof AllLease ? answer : null))
   }
 
@@ -90,7 +90,7 @@ export class AllLocks {
     if (runsReentrant(options)) {
       throw new TypeError('reentrant is for single locks: all() cannot share their leases.')
     }
-    this.#core.read(options, OF.run)
+    this.#core.warnUnknownOptions(options, OF.run)
     const timeoutMs = waitLimit(options)
     return await this.#start(options, timeoutMs, (answer) => {
       const lease = granted(answer, timeoutMs)
@@ -99,7 +99,7 @@ export class AllLocks {
   }
 
   /** @internal */
-  requests(core: Core): readonly WantedLock[] {
+  requests(core: Runtime): readonly LockRequest[] {
     if (core !== this.#core) throw new RangeError('The locks of all() belong to another Holdfast.')
     return this.#requests
   }
@@ -121,7 +121,7 @@ export class AllLocks {
       ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
-      acquire: () => attempt(core, requests, limits),
+      acquire: () => acquireAll(core, requests, limits),
       start,
     })
   }
@@ -132,16 +132,16 @@ function granted(answer: AllLease | Unavailable, timeoutMs: number): AllLease {
   throw new AcquireTimeoutError(answer.name, timeoutMs, { occupant: answer.occupant })
 }
 
-function requestsOf(core: Core, member: unknown, index: number): readonly WantedLock[] {
+function requestsOf(core: Runtime, member: unknown, index: number): readonly LockRequest[] {
   if (member instanceof AllLocks) return member.requests(core)
   if (member instanceof Lock) return [member.request(core, undefined)]
   const { lock } = (member ?? {}) as { lock?: unknown }
   if (lock instanceof Semaphore) {
-    core.read(member, OF.member)
+    core.warnUnknownOptions(member, OF.member)
     return [lock.request(core, member)]
   }
   throw new TypeError(
     `locks[${index}] must be a mutex, a semaphore, { lock, permits } of a semaphore, the read or ` +
-      `write lock of a read-write lock, or all(), got ${show(member)}.`,
+      `write lock of a read-write lock, or all(), got ${formatValue(member)}.`,
   )
 }

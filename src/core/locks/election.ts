@@ -3,15 +3,15 @@ import { acquireAndStart } from '../acquire/start.ts'
 import { inspect } from '../admin/inspection.ts'
 import type { Shape } from '../contract/engine.ts'
 import { AcquireTimeoutError, ShapeError } from '../contract/errors.ts'
-import type { About } from '../contract/owner-info.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { OwnerInfo } from '../contract/owner-info.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OF } from '../options/option-names.ts'
 import {
   type AcquireOptions,
+  checkInteger,
   checkObject,
-  checkText,
-  checkWhole,
+  checkString,
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
@@ -38,7 +38,7 @@ export interface Leader {
   readonly fence: number
   /** What the candidate said of itself. */
   readonly note: string | undefined
-  readonly about: About
+  readonly about: OwnerInfo
 }
 
 /** How a leader is observed. */
@@ -52,12 +52,12 @@ export interface ObserveOptions {
 /** One of many leads. When it resigns or vanishes, the candidate that waited longest follows. */
 export class Election {
   readonly name: string
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #settings: LeaseSettings
 
   /** @internal */
-  constructor(core: Core, name: string, settings: LeaseSettings) {
-    core.assertServes(SHAPE.kind, name)
+  constructor(core: Runtime, name: string, settings: LeaseSettings) {
+    core.assertSupports(SHAPE.kind, name)
     this.name = name
     this.#core = core
     this.#settings = settings
@@ -68,12 +68,12 @@ export class Election {
    * when it is lost and which ends with `resign`. Rejects like `Lock.acquire`.
    */
   async campaign(options?: CampaignOptions): Promise<Leadership> {
-    this.#core.read(options, OF.campaign)
+    this.#core.warnUnknownOptions(options, OF.campaign)
     const timeoutMs = waitLimit(options)
     const settings = leaseSettings(options, this.#settings)
     const signal = waitSignal(options)
     const note = options?.note
-    if (note !== undefined) checkText('note', note)
+    if (note !== undefined) checkString('note', note)
     const core = this.#core
     const wanted = { name: this.name, shape: SHAPE, permits: 1, settings, note }
     const request = {
@@ -87,7 +87,7 @@ export class Election {
       timeoutMs,
       signal,
       acquire: (leftMs) =>
-        acquire(core, { ...request, place: core.place(wanted), timeoutMs: leftMs }),
+        acquire(core, { ...request, place: core.createEntry(wanted), timeoutMs: leftMs }),
       start: (answer) => {
         if (answer instanceof Leadership) return answer
         const { occupant } = answer as { occupant?: never }
@@ -102,7 +102,7 @@ export class Election {
    */
   leader(): Promise<Leader | null>
   async leader(...unused: readonly unknown[]): Promise<Leader | null> {
-    this.#core.read(unused[0], OF.leader)
+    this.#core.warnUnknownOptions(unused[0], OF.leader)
     return (await this.#look()).leader
   }
 
@@ -115,10 +115,10 @@ export class Election {
    */
   observe(options: ObserveOptions = {}): AsyncIterableIterator<Leader | null> {
     checkObject('options', options)
-    this.#core.read(options, OF.observe)
+    this.#core.warnUnknownOptions(options, OF.observe)
     const { intervalMs = 1000 } = options
     const signal = waitSignal(options)
-    checkWhole('intervalMs', intervalMs, 20, MAX_MS)
+    checkInteger('intervalMs', intervalMs, 20, MAX_MS)
     this.#core.assertOpen(this.name)
     return observe(this.#core, { name: this.name, look: () => this.#look(), intervalMs, signal })
   }

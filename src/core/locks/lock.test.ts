@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
-import type { Engine, Standing } from '../contract/engine.ts'
+import type { Engine, EntryStatus } from '../contract/engine.ts'
 import { QuorumError } from '../contract/errors.ts'
 
 /** Replaces calls of an engine by others. */
@@ -180,7 +180,7 @@ describe('an acquire', () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
     const lease = await holdfast.mutex('m').acquire()
-    let tell: ((standing: Standing) => void) | undefined
+    let tell: ((standing: EntryStatus) => void) | undefined
     instead(engine, {
       wait: () =>
         new Promise((resolve) => {

@@ -5,7 +5,7 @@ import type { Absent, Shape } from '../contract/engine.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
 import { acquireByHandover } from '../handover/handovers.ts'
 import { Lease } from '../lease/lease.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { DIRECT_TICKS } from '../lease/start-gate.ts'
 import { OF, type OptionNames } from '../options/option-names.ts'
 import {
@@ -23,7 +23,7 @@ import {
 } from '../options/options.ts'
 
 /** A lock that is to be taken, and how. */
-export interface WantedLock {
+export interface LockRequest {
   readonly name: string
   readonly shape: Shape
   readonly permits: number
@@ -39,7 +39,7 @@ export interface WantedLock {
  */
 export class Lock<Extra = unknown> {
   readonly name: string
-  readonly #core: Core
+  readonly #core: Runtime
   readonly #shape: Shape
   readonly #permits: (options: unknown) => number
   readonly #settings: LeaseSettings
@@ -47,7 +47,7 @@ export class Lock<Extra = unknown> {
 
   /** @internal */
   constructor(
-    core: Core,
+    core: Runtime,
     lock: {
       name: string
       shape: Shape
@@ -56,7 +56,7 @@ export class Lock<Extra = unknown> {
     },
     settings: LeaseSettings,
   ) {
-    core.assertServes(lock.shape.kind, lock.name)
+    core.assertSupports(lock.shape.kind, lock.name)
     this.name = lock.name
     this.#core = core
     this.#shape = lock.shape
@@ -99,7 +99,7 @@ export class Lock<Extra = unknown> {
     const core = this.#core
     const names = this.#isShared ? OF.runPermits : OF.run
     if (runsReentrant(options)) {
-      core.read(options, names)
+      core.warnUnknownOptions(options, names)
       // What would be refused outside is refused inside too.
       waitLimit(options)
       leaseSettings(options, this.#settings)
@@ -121,7 +121,7 @@ export class Lock<Extra = unknown> {
   }
 
   /** @internal What is asked for with these options, of the same Holdfast only. */
-  request(core: Core, options: unknown): WantedLock {
+  request(core: Runtime, options: unknown): LockRequest {
     if (core !== this.#core) {
       throw new RangeError(`The lock ${quote(this.name)} belongs to another Holdfast.`)
     }
@@ -131,7 +131,7 @@ export class Lock<Extra = unknown> {
 
   /** @internal Warns of options that a helper built on this lock does not know. */
   readOptions(options: unknown, names: OptionNames): void {
-    this.#core.read(options, names)
+    this.#core.warnUnknownOptions(options, names)
   }
 
   get #isShared(): boolean {
@@ -146,7 +146,7 @@ export class Lock<Extra = unknown> {
     timeoutMs?: number,
   ): Promise<T> {
     try {
-      this.#core.read(options, names)
+      this.#core.warnUnknownOptions(options, names)
       return acquireAndStart(this.#core, {
         timeoutMs: timeoutMs ?? waitLimit(options),
         signal: waitSignal(options),
@@ -168,7 +168,7 @@ export class Lock<Extra = unknown> {
     const settings = leaseSettings(options, this.#settings)
     const permits = this.#permits(options)
     const signal = waitSignal(options)
-    const place = this.#core.place({ name: this.name, shape: this.#shape, permits, settings })
+    const place = this.#core.createEntry({ name: this.name, shape: this.#shape, permits, settings })
     const throughOutages = waitsThrough(options)
     const request = { place, keeping: settings, timeoutMs, signal, throughOutages }
     // Who does not wait cannot be passed anything, and a minimum hold keeps it from everybody.

@@ -1,4 +1,4 @@
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits, LeaseSettings } from '../options/options.ts'
 import { Lock } from './lock.ts'
 
@@ -7,7 +7,7 @@ const SHAPE = { kind: 'mutex', capacity: 1 } as const
 /** An exclusive lock: at most one lease at a time. */
 export class Mutex extends Lock {
   /** @internal */
-  constructor(core: Core, name: string, settings: LeaseSettings, handover?: HandoverLimits) {
+  constructor(core: Runtime, name: string, settings: LeaseSettings, handover?: HandoverLimits) {
     super(core, { name, shape: SHAPE, permits: () => 1, handover }, settings)
   }
 }

@@ -3,7 +3,7 @@ import { rig } from '../../../test/support/rig.ts'
 import { observe } from './observation.ts'
 
 it('ends without the failure that comes together with the end', async () => {
-  const { core } = rig().process().holdfast
+  const { runtime: core } = rig().process().holdfast
   const controller = new AbortController()
   let fail: (error: Error) => void = () => undefined
   let began = (): void => undefined

@@ -1,6 +1,6 @@
 import { sleep } from '../contract/clock.ts'
 import { EngineError } from '../contract/errors.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { onAbort } from '../util/abort.ts'
 import type { Leader } from './election.ts'
 
@@ -19,7 +19,7 @@ const LEAST_PAUSE_MS = 20
 const HINTS = ['granted', 'released', 'lost'] as const
 
 /** An iterator of leaders. Nothing happens before the first `next`, and `return` ends a wait. */
-export function observe(core: Core, observed: Observed): AsyncIterableIterator<Leader | null> {
+export function observe(core: Runtime, observed: Observed): AsyncIterableIterator<Leader | null> {
   const end = new AbortController()
   const leaders = looks(core, observed, end)
   return {
@@ -35,7 +35,7 @@ export function observe(core: Core, observed: Observed): AsyncIterableIterator<L
 }
 
 async function* looks(
-  core: Core,
+  core: Runtime,
   { name, look, intervalMs, signal }: Observed,
   end: AbortController,
 ): AsyncGenerator<Leader | null, undefined, undefined> {

@@ -3,11 +3,11 @@ import type { Lease } from '../lease/lease.ts'
 import { asChecked, OF } from '../options/option-names.ts'
 import {
   checkFunction,
+  checkInteger,
   checkObject,
-  checkWhole,
+  formatValue,
   type LeaseOptions,
   MAX_MS,
-  show,
 } from '../options/options.ts'
 import { Lock } from './lock.ts'
 import type { Mutex } from './mutex.ts'
@@ -36,9 +36,11 @@ export async function oncePer<T>(
   options: LeaseOptions = {},
 ): Promise<OncePerOutcome<T>> {
   if (typeof (mutex as Partial<Mutex> | undefined)?.run !== 'function') {
-    throw new TypeError(`mutex must be a mutex, as of holdfast.mutex(name), got ${show(mutex)}.`)
+    throw new TypeError(
+      `mutex must be a mutex, as of holdfast.mutex(name), got ${formatValue(mutex)}.`,
+    )
   }
-  checkWhole('periodMs', periodMs, 2, MAX_MS)
+  checkInteger('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
   if (mutex instanceof Lock) mutex.readOptions(options, OF.oncePer)

@@ -1,5 +1,5 @@
 import { ALL, type Shape } from '../contract/engine.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { Lock } from './lock.ts'
 
@@ -17,7 +17,7 @@ export class ReadWriteLock {
   readonly write: Lock
 
   /** @internal */
-  constructor(core: Core, name: string, settings: LeaseSettings) {
+  constructor(core: Runtime, name: string, settings: LeaseSettings) {
     this.name = name
     this.read = new Lock(core, { name, shape: SHAPE, permits: () => 1 }, settings)
     this.write = new Lock(core, { name, shape: SHAPE, permits: () => ALL }, settings)

@@ -1,11 +1,11 @@
 import { quote } from '../contract/errors.ts'
-import type { Core } from '../lease/runtime.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import {
-  checkWhole,
+  checkInteger,
+  formatValue,
   type LeaseOptions,
   type LeaseSettings,
   MAX_MS,
-  show,
 } from '../options/options.ts'
 import { Lock } from './lock.ts'
 
@@ -30,8 +30,8 @@ export class Semaphore extends Lock<PermitOptions> {
   readonly capacity: number
 
   /** @internal */
-  constructor(core: Core, name: string, capacity: number, settings: LeaseSettings) {
-    checkWhole('capacity', capacity, 1, MAX_MS)
+  constructor(core: Runtime, name: string, capacity: number, settings: LeaseSettings) {
+    checkInteger('capacity', capacity, 1, MAX_MS)
     const permits = (options: unknown) => permitsOf(name, capacity, options)
     super(core, { name, shape: { kind: 'semaphore', capacity }, permits }, settings)
     this.capacity = capacity
@@ -42,11 +42,13 @@ function permitsOf(name: string, capacity: number, options: unknown): number {
   const permits: unknown = (options as PermitOptions | undefined)?.permits ?? 1
   const semaphore = `the capacity of semaphore ${quote(name)} (${capacity})`
   if (typeof permits !== 'number') {
-    throw new TypeError(`permits must be a number from 1 to ${semaphore}, got ${show(permits)}.`)
+    throw new TypeError(
+      `permits must be a number from 1 to ${semaphore}, got ${formatValue(permits)}.`,
+    )
   }
   if (!Number.isInteger(permits) || permits < 1 || permits > capacity) {
     throw new RangeError(
-      `permits must be a whole number from 1 to ${semaphore}, got ${show(permits)}.`,
+      `permits must be a whole number from 1 to ${semaphore}, got ${formatValue(permits)}.`,
     )
   }
   return permits

@@ -6,7 +6,7 @@ import { sqlite } from 'holdfast/sqlite'
 import { webLocks } from 'holdfast/web-locks'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { Finding } from '../contract/finding.ts'
-import { OF, type OptionNames, tellUnknown } from './option-names.ts'
+import { OF, type OptionNames, warnUnknownOptions } from './option-names.ts'
 
 let warned: string[] = []
 beforeEach(() => {
@@ -33,15 +33,15 @@ it.each<[string, OptionNames, string]>([
 ])('tells %s', (name, names, advice) => {
   const told: Finding[] = []
   // Reported once per process and kind of call.
-  tellUnknown({ [name]: 1 }, names, (finding) => told.push(finding))
-  tellUnknown({ [name]: 1 }, names, (finding) => told.push(finding))
+  warnUnknownOptions({ [name]: 1 }, names, (finding) => told.push(finding))
+  warnUnknownOptions({ [name]: 1 }, names, (finding) => told.push(finding))
   expect(told).toMatchObject([{ code: 'unknown-option', advice }])
   expect(told[0]?.seen).toBe(`Unknown option "${name}" for ${names.of}.`)
 })
 
 it('warns again if another call gets the same unknown option', () => {
   const warn = vi.fn()
-  for (const names of [OF.tryAcquire, OF.close]) tellUnknown({ shade: 1 }, names, warn)
+  for (const names of [OF.tryAcquire, OF.close]) warnUnknownOptions({ shade: 1 }, names, warn)
   expect(warn).toHaveBeenCalledTimes(2)
 })
 
@@ -117,7 +117,7 @@ it('tells nothing of known options, and of what is no options', async () => {
 it('tells of so many names only, since a program may make them up as it goes', () => {
   const told: Finding[] = []
   for (let number = 0; number < 300; number++) {
-    tellUnknown({ [`made up ${number}`]: 1 }, OF.close, (finding) => told.push(finding))
+    warnUnknownOptions({ [`made up ${number}`]: 1 }, OF.close, (finding) => told.push(finding))
   }
   expect(told.length).toBeGreaterThan(0)
   expect(told.length).toBeLessThanOrEqual(100)

@@ -33,7 +33,7 @@ export function optionNames<T>(of: string, names: Names<T>): OptionNames {
   return made
 }
 
-export const LEASE: Names<LeaseOptions> = {
+export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
   ttlMs: true,
   renew: true,
   minHoldMs: true,
@@ -43,7 +43,7 @@ export const LEASE: Names<LeaseOptions> = {
 }
 
 const WAIT: Names<AcquireOptions> = {
-  ...LEASE,
+  ...LEASE_OPTION_NAMES,
   timeoutMs: true,
   signal: true,
   throughOutages: true,
@@ -87,24 +87,24 @@ export const OF: Readonly<Record<CallName, OptionNames>> = {
     permits: true,
   }),
   tryAcquire: optionNames<LeaseOptions & { signal: true }>('tryAcquire', {
-    ...LEASE,
+    ...LEASE_OPTION_NAMES,
     signal: true,
   }),
   tryPermits: optionNames<LeaseOptions & PermitOptions & { signal: true }>(
     'tryAcquire of a semaphore',
-    { ...LEASE, signal: true, permits: true },
+    { ...LEASE_OPTION_NAMES, signal: true, permits: true },
   ),
   campaign: optionNames<CampaignOptions>('campaign', { ...WAIT, note: true }),
   observe: optionNames<ObserveOptions>('observe', { signal: true, intervalMs: true }),
-  lock: optionNames<LeaseOptions>('a lock', LEASE),
-  mutex: optionNames<MutexOptions>('mutex', { ...LEASE, handover: true }),
+  lock: optionNames<LeaseOptions>('a lock', LEASE_OPTION_NAMES),
+  mutex: optionNames<MutexOptions>('mutex', { ...LEASE_OPTION_NAMES, handover: true }),
   handover: optionNames<HandoverOptions>('handover', { passes: true, withinMs: true }),
-  semaphore: optionNames<SemaphoreOptions>('semaphore', { ...LEASE, capacity: true }),
+  semaphore: optionNames<SemaphoreOptions>('semaphore', { ...LEASE_OPTION_NAMES, capacity: true }),
   list: optionNames<ListOptions>('list and names', { prefix: true, limit: true, cursor: true }),
   forceRelease: optionNames<ForceReleaseOptions>('forceRelease', { only: true }),
   oncePer: optionNames<Omit<RunOptions, 'timeoutMs' | 'throughOutages'> & PermitOptions>(
     'oncePer',
-    { ...LEASE, signal: true, reentrant: true, permits: true },
+    { ...LEASE_OPTION_NAMES, signal: true, reentrant: true, permits: true },
   ),
   renew: optionNames<RenewOptions>('renew', { ttlMs: true }),
   member: optionNames<PermitOptions & { lock: true }>('a member of all', {
@@ -147,7 +147,7 @@ const warned = new Set<string>()
  * Warns of each unknown option, once per process and kind of call, so that a misspelt option does
  * not go unnoticed. The call goes on, since programs pass objects of their own.
  */
-export function tellUnknown(options: unknown, names: OptionNames, warn: Warn): void {
+export function warnUnknownOptions(options: unknown, names: OptionNames, warn: Warn): void {
   // Every take of a lock with options comes by here: nothing is made while all of them are known.
   for (const name in options as object) {
     if (!names.all.has(name)) tell(name, options as object, names, warn)

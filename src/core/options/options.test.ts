@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import {
   checkFunction,
+  checkInteger,
   checkName,
   checkObject,
-  checkText,
-  checkWhole,
+  checkString,
   DEFAULT_LEASE,
+  formatValue,
   leaseSettings,
   MAX_MS,
-  show,
   waitLimit,
   waitSignal,
 } from './options.ts'
@@ -105,8 +105,8 @@ describe('names', () => {
 
 describe('checks', () => {
   it('let pass what is right', () => {
-    checkText('prefix', '')
-    checkWhole('limit', 1, 1, 1)
+    checkString('prefix', '')
+    checkInteger('limit', 1, 1, 1)
     checkObject('options', {})
     checkFunction('work', () => {})
   })
@@ -114,7 +114,7 @@ describe('checks', () => {
   it('name what is wrong', () => {
     expect(() => checkFunction('work', {})).toThrow('work must be a function, got an object.')
     expect(() => checkObject('options', [])).toThrow('options must be an object, got an array.')
-    expect(() => checkWhole('limit', 2, 0, 1)).toThrow('limit must be a whole number from 0 to 1')
+    expect(() => checkInteger('limit', 2, 0, 1)).toThrow('limit must be a whole number from 0 to 1')
   })
 })
 
@@ -131,6 +131,6 @@ describe('a wrong value in a message', () => {
     [Symbol('s'), 'Symbol(s)'],
     [-0.5, '-0.5'],
   ])('is short, and its type is plain', (value, shown) => {
-    expect(show(value)).toBe(shown)
+    expect(formatValue(value)).toBe(shown)
   })
 })

@@ -123,12 +123,12 @@ export function leaseSettings(
   if (options === undefined) return defaults
   checkObject('options', options)
   const { ttlMs, renew, minHoldMs, maxHoldMs, lockDelayMs, label } = options
-  if (ttlMs !== undefined) checkWhole('ttlMs', ttlMs, MIN_TTL_MS, MAX_MS)
-  if (minHoldMs !== undefined) checkWhole('minHoldMs', minHoldMs, 0, MAX_MS)
-  if (maxHoldMs !== undefined) checkWhole('maxHoldMs', maxHoldMs, 1, MAX_MS)
-  if (lockDelayMs !== undefined) checkWhole('lockDelayMs', lockDelayMs, 0, MAX_MS)
+  if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, MIN_TTL_MS, MAX_MS)
+  if (minHoldMs !== undefined) checkInteger('minHoldMs', minHoldMs, 0, MAX_MS)
+  if (maxHoldMs !== undefined) checkInteger('maxHoldMs', maxHoldMs, 1, MAX_MS)
+  if (lockDelayMs !== undefined) checkInteger('lockDelayMs', lockDelayMs, 0, MAX_MS)
   if (renew !== undefined && typeof renew !== 'boolean') {
-    throw new TypeError(`renew must be true or false, got ${show(renew)}.`)
+    throw new TypeError(`renew must be true or false, got ${formatValue(renew)}.`)
   }
   if (label !== undefined) checkLabel(label)
   const settings = {
@@ -152,8 +152,8 @@ export function handoverLimits(options: MutexOptions | undefined): HandoverLimit
   if (handover === undefined || handover === false) return undefined
   if (handover !== true) checkObject('handover', handover)
   const { passes = 200, withinMs = 100 } = handover as HandoverOptions
-  checkWhole('handover.passes', passes, 1, 1000)
-  checkWhole('handover.withinMs', withinMs, 1, MAX_MS)
+  checkInteger('handover.passes', passes, 1, 1000)
+  checkInteger('handover.withinMs', withinMs, 1, MAX_MS)
   return { passes, withinMs }
 }
 
@@ -165,7 +165,7 @@ export function waitLimit(options: AcquireOptions | undefined): number {
   // What is left of a deadline that several calls share is seldom a whole number, and below 0 once
   // it has passed: that must not throw what no test of the program saw.
   const wholeMs = typeof timeoutMs === 'number' ? Math.max(0, Math.ceil(timeoutMs)) : timeoutMs
-  checkWhole('timeoutMs', wholeMs, 0, MAX_MS)
+  checkInteger('timeoutMs', wholeMs, 0, MAX_MS)
   return wholeMs
 }
 
@@ -174,14 +174,14 @@ export function runsReentrant(options: RunOptions | undefined): boolean {
   checkObject('options', options)
   const { reentrant } = options
   if (reentrant === undefined || typeof reentrant === 'boolean') return reentrant === true
-  throw new TypeError(`reentrant must be true or false, got ${show(reentrant)}.`)
+  throw new TypeError(`reentrant must be true or false, got ${formatValue(reentrant)}.`)
 }
 
 /** Whether a wait outlasts an engine that is away. */
 export function waitsThrough(options: AcquireOptions | undefined): boolean {
   const through: unknown = options?.throughOutages
   if (through === undefined || typeof through === 'boolean') return through === true
-  throw new TypeError(`throughOutages must be true or false, got ${show(through)}.`)
+  throw new TypeError(`throughOutages must be true or false, got ${formatValue(through)}.`)
 }
 
 export function waitSignal(options: AcquireOptions | undefined): AbortSignal | undefined {
@@ -189,23 +189,23 @@ export function waitSignal(options: AcquireOptions | undefined): AbortSignal | u
   if (options instanceof AbortSignal) return options
   const signal: unknown = options?.signal
   if (signal === undefined || signal instanceof AbortSignal) return signal
-  throw new TypeError(`signal must be an AbortSignal, got ${show(signal)}.`)
+  throw new TypeError(`signal must be an AbortSignal, got ${formatValue(signal)}.`)
 }
 
 /** Throws unless `name` is a lock name: 1 byte to 1 KiB of UTF-8, any characters. */
 export function checkName(name: unknown): asserts name is string {
-  checkText('name', name)
+  checkString('name', name)
   if (name === '') throw new RangeError('name must not be empty.')
 }
 
 /** Throws unless `text` is a string that survives UTF-8, and no longer than a name by default. */
-export function checkText(
+export function checkString(
   option: string,
   text: unknown,
   mostBytes: number = MAX_NAME_BYTES,
 ): asserts text is string {
   if (typeof text !== 'string')
-    throw new TypeError(`${option} must be a string, got ${show(text)}.`)
+    throw new TypeError(`${option} must be a string, got ${formatValue(text)}.`)
   // Every UTF-16 unit takes at most 3 bytes, so short texts need no encoding to be measured.
   if (text.length * 3 > mostBytes) {
     const bytes = new TextEncoder().encode(text).length
@@ -220,43 +220,43 @@ export function checkText(
 }
 
 /** Throws unless `value` is a whole number from `least` to `most`. */
-export function checkWhole(
+export function checkInteger(
   option: string,
   value: unknown,
   least: number,
   most: number,
 ): asserts value is number {
   if (typeof value !== 'number') {
-    throw new TypeError(`${option} must be a number, got ${show(value)}.`)
+    throw new TypeError(`${option} must be a number, got ${formatValue(value)}.`)
   }
   if (!Number.isInteger(value) || value < least || value > most) {
     throw new RangeError(
-      `${option} must be a whole number from ${least} to ${most}, got ${show(value)}.`,
+      `${option} must be a whole number from ${least} to ${most}, got ${formatValue(value)}.`,
     )
   }
 }
 
 export function checkObject(option: string, value: unknown): asserts value is object {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new TypeError(`${option} must be an object, got ${show(value)}.`)
+    throw new TypeError(`${option} must be an object, got ${formatValue(value)}.`)
   }
 }
 
 export function checkFunction(option: string, value: unknown): void {
   if (typeof value !== 'function') {
-    throw new TypeError(`${option} must be a function, got ${show(value)}.`)
+    throw new TypeError(`${option} must be a function, got ${formatValue(value)}.`)
   }
 }
 
 function checkLabel(label: unknown): void {
-  checkText('label', label)
+  checkString('label', label)
   if (label.length > 200) {
     throw new RangeError(`label must be at most 200 characters, got ${label.length}.`)
   }
 }
 
 /** A wrong value for a message: short, and with its type visible. */
-export function show(value: unknown): string {
+export function formatValue(value: unknown): string {
   if (typeof value === 'string') {
     // What stands in front of the host may be a password.
     const scheme = /^\s*([a-z][a-z0-9+.-]*:\/\/).*@/is.exec(value)?.[1]

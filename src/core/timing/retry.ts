@@ -69,7 +69,7 @@ export class RetryQueue {
 }
 
 /** The pause before try number `failures + 1`: doubling, capped, between half and all of it. */
-export function backoffMs(failures: number, random: Random): number {
+export function retryDelayMs(failures: number, random: Random): number {
   const full = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(failures - 1, 10))
   return full * (0.5 + random.fraction() / 2)
 }
@@ -79,7 +79,7 @@ export function backoffMs(failures: number, random: Random): number {
  * that will not pass, the clock passes `until()`, or `signal` aborts. Rejects with the last error
  * of the call, or with the signal's reason.
  */
-export async function persist<T>(
+export async function retry<T>(
   call: () => Promise<T>,
   limits: RetryLimits,
   onFailure?: (error: EngineError) => void,
@@ -87,12 +87,12 @@ export async function persist<T>(
   try {
     return await call()
   } catch (error) {
-    return await persistAfter(error, call, limits, onFailure)
+    return await retryAfterFailure(error, call, limits, onFailure)
   }
 }
 
 /** Like `persist`, for a call that was tried once and failed with `first`. */
-export async function persistAfter<T>(
+export async function retryAfterFailure<T>(
   first: unknown,
   call: () => Promise<T>,
   limits: RetryLimits,
@@ -102,7 +102,7 @@ export async function persistAfter<T>(
   for (let failures = 1; ; failures++) {
     if (!(error instanceof EngineError)) throw error
     onFailure?.(error)
-    const pauseMs = backoffMs(failures, limits.random)
+    const pauseMs = retryDelayMs(failures, limits.random)
     if (!error.transient || limits.clock.now() + pauseMs >= limits.until()) throw error
     // The first try again is quick: what failed may be this call alone.
     if (failures === 1) await sleep(limits.clock, pauseMs, limits.signal)

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { Chain, type Chained } from './linked-list.ts'
+import { LinkedList, type ListNode } from './linked-list.ts'
 
-class Member implements Chained<Member> {
+class Member implements ListNode<Member> {
   readonly name: string
-  chain: object | undefined
+  list: object | undefined
   previous: Member | undefined
   next: Member | undefined
 
@@ -12,7 +12,7 @@ class Member implements Chained<Member> {
   }
 }
 
-const names = (chain: Chain<Member>): string => {
+const names = (chain: LinkedList<Member>): string => {
   expect(chain.size).toBe(chain.toArray().length)
   return chain
     .toArray()
@@ -22,7 +22,7 @@ const names = (chain: Chain<Member>): string => {
 
 describe('a chain', () => {
   it('keeps the order in which its members came when some leave', () => {
-    const chain = new Chain<Member>()
+    const chain = new LinkedList<Member>()
     const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((name) => new Member(name)) as [
       Member,
       Member,
@@ -44,7 +44,7 @@ describe('a chain', () => {
   })
 
   it('lets only its own members go, and leaves nothing on them', () => {
-    const [one, other] = [new Chain<Member>(), new Chain<Member>()]
+    const [one, other] = [new LinkedList<Member>(), new LinkedList<Member>()]
     const [a, b] = [new Member('a'), new Member('b')]
     one.add(a)
     one.add(b)

@@ -1,7 +1,7 @@
 /** What a chain needs of its members, and alone reads and writes. */
-export interface Chained<T> {
+export interface ListNode<T> {
   /** The chain that it is in. */
-  chain: object | undefined
+  list: object | undefined
   previous: T | undefined
   next: T | undefined
 }
@@ -12,7 +12,7 @@ export interface Chained<T> {
  * later ones alive until the next full collection. The row `steady` of the benchmark tells what
  * that costs.
  */
-export class Chain<T extends Chained<T>> {
+export class LinkedList<T extends ListNode<T>> {
   #first: T | undefined
   #last: T | undefined
   #size = 0
@@ -27,7 +27,7 @@ export class Chain<T extends Chained<T>> {
 
   /** Puts it behind all others. It is in no chain. */
   add(member: T): void {
-    member.chain = this
+    member.list = this
     member.previous = this.#last
     if (this.#last === undefined) this.#first = member
     else this.#last.next = member
@@ -37,13 +37,13 @@ export class Chain<T extends Chained<T>> {
 
   /** Says whether it was there. */
   delete(member: T): boolean {
-    if (member.chain !== this) return false
+    if (member.list !== this) return false
     const { previous, next } = member
     if (previous === undefined) this.#first = next
     else previous.next = next
     if (next === undefined) this.#last = previous
     else next.previous = previous
-    member.chain = undefined
+    member.list = undefined
     member.previous = undefined
     member.next = undefined
     this.#size -= 1

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Engine, Place } from '../../core/contract/engine.ts'
+import type { Engine, QueueEntry } from '../../core/contract/engine.ts'
 import { ShapeError } from '../../core/contract/errors.ts'
 import { place, SimulatedClock } from '../../testing/index.ts'
 import { MemoryStore, memory } from './index.ts'
@@ -25,7 +25,7 @@ function world(keepFenceMs?: number) {
   return { clock, store, process }
 }
 
-const join = (engine: Engine, asked: Place) => engine.acquire({ ...asked, wait: true })
+const join = (engine: Engine, asked: QueueEntry) => engine.acquire({ ...asked, wait: true })
 const never = () => new AbortController().signal
 
 describe('a memory engine', () => {

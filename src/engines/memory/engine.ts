@@ -2,20 +2,20 @@ import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
-  Enlisted,
+  EntryStatus,
   Guarantees,
   ListQuery,
   LockPage,
   LockState,
   NodeList,
-  Place,
+  NodeRegistration,
+  QueueEntry,
   ReleaseOptions,
-  Standing,
 } from '../../core/contract/engine.ts'
 import { closedError, ShapeError } from '../../core/contract/errors.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
-import type { LineNotice, Spot } from './line.ts'
+import type { LineNotice, Spot } from './queue.ts'
 import { MemoryStore, type WaitingProcess } from './store.ts'
 
 /** What a memory engine is made of. */
@@ -58,7 +58,7 @@ export class MemoryEngine implements Engine {
     this.#listener = { closed: false, tell: (news) => this.#receive(news) }
   }
 
-  async acquire(claim: Claim): Promise<Standing> {
+  async acquire(claim: Claim): Promise<EntryStatus> {
     this.#assertOpen(claim.name)
     const sentAt = this.clock.now()
     const spot = this.#store.take(claim, this.#listener)
@@ -66,12 +66,12 @@ export class MemoryEngine implements Engine {
     return this.#standing(claim, spot, sentAt)
   }
 
-  async wait(place: Place, signal: AbortSignal): Promise<Standing> {
+  async wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     this.#assertOpen(place.name)
     return await this.#mailboxes.next(place, signal)
   }
 
-  async renew(places: readonly Place[]): Promise<readonly Standing[]> {
+  async renew(places: readonly QueueEntry[]): Promise<readonly EntryStatus[]> {
     this.#assertOpen()
     return places.map((place) => {
       const sentAt = this.clock.now()
@@ -79,7 +79,7 @@ export class MemoryEngine implements Engine {
     })
   }
 
-  async release(place: Place, options: ReleaseOptions = {}): Promise<boolean> {
+  async release(place: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
     this.#assertOpen(place.name)
     const released = this.#store.release(place, options.force)
     this.#mailboxes.left(place)
@@ -104,7 +104,7 @@ export class MemoryEngine implements Engine {
     return this.#store.origin
   }
 
-  async enlist(entry: NodeList): Promise<Enlisted> {
+  async enlist(entry: NodeList): Promise<NodeRegistration> {
     this.#assertOpen()
     return this.#store.nodeLists.enlist(entry)
   }
@@ -128,7 +128,7 @@ export class MemoryEngine implements Engine {
     }
   }
 
-  #standing(place: Place, spot: Spot, sentAt: number): Standing {
+  #standing(place: QueueEntry, spot: Spot, sentAt: number): EntryStatus {
     if (spot.state === 'waiting') {
       this.#mailboxes.waiting(place)
       return spot
@@ -148,6 +148,6 @@ export class MemoryEngine implements Engine {
     const now = this.clock.now()
     const held =
       grant && ({ state: 'held', fence: grant.fence, deadline: now + grant.ttlMs } as const)
-    this.#mailboxes.tell(place, held ?? undefined)
+    this.#mailboxes.notify(place, held ?? undefined)
   }
 }

@@ -1,5 +1,5 @@
 import type { Engine } from '../../core/contract/engine.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import { MemoryEngine, type MemoryOptions } from './engine.ts'
 
@@ -10,6 +10,6 @@ const NAMES = optionNames<MemoryOptions>('memory', { clock: true, store: true })
 
 /** An engine that keeps its locks in this process. Every call makes a process of its own. */
 export function memory(options: MemoryOptions = {}): Engine {
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   return new MemoryEngine(options)
 }

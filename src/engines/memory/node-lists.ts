@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/contract/clock.ts'
-import type { Enlisted, NodeList } from '../../core/contract/engine.ts'
+import type { NodeList, NodeRegistration } from '../../core/contract/engine.ts'
 
 /** Other lists that are told of. */
 const SHOWN = 8
@@ -21,7 +21,7 @@ export class NotedLists {
     this.#clock = clock
   }
 
-  enlist({ list, by, node, keepMs }: NodeList): Enlisted {
+  enlist({ list, by, node, keepMs }: NodeList): NodeRegistration {
     const nowMs = this.#clock.now()
     this.#node ??= { name: node, atMs: nowMs }
     for (const [each, use] of this.#uses) {

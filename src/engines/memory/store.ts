@@ -5,15 +5,15 @@ import type {
   ListQuery,
   LockPage,
   LockState,
-  Place,
+  QueueEntry,
   Shape,
 } from '../../core/contract/engine.ts'
 import { ShapeError } from '../../core/contract/errors.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { programClock, wallMicros } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
-import { Line, type LineNotice, type Moment, type Spot } from './line.ts'
 import { NotedLists } from './node-lists.ts'
+import { Line, type LineNotice, type Moment, type Spot } from './queue.ts'
 
 const NAMES = optionNames<MemoryStoreOptions>('MemoryStore', {
   clock: true,
@@ -84,7 +84,7 @@ export class MemoryStore {
   #patrol: Iterator<[string, StoredLock]> = this.#entries.entries()
 
   constructor(options: MemoryStoreOptions = {}) {
-    tellUnknown(options, NAMES, warn)
+    warnUnknownOptions(options, NAMES, warn)
     this.clock = options.clock ?? programClock
     this.nodeLists = new NotedLists(this.clock)
     this.#nowMicros = options.nowMicros ?? wallMicros
@@ -119,7 +119,7 @@ export class MemoryStore {
   }
 
   /** See `Engine.renew`; news of a place that waits go to `listener`. */
-  renew(place: Place, listener: WaitingProcess): Spot {
+  renew(place: QueueEntry, listener: WaitingProcess): Spot {
     const entry = this.#entries.get(place.name)
     if (entry === undefined) return { state: 'absent' }
     const spot = this.#at(place.name, entry, (moment) => entry.line.renew(place, moment))
@@ -128,7 +128,7 @@ export class MemoryStore {
   }
 
   /** See `Engine.release`. A waiter that somebody else took out is told. */
-  release(place: Place, force?: boolean): boolean {
+  release(place: QueueEntry, force?: boolean): boolean {
     const entry = this.#entries.get(place.name)
     if (entry === undefined) return false
     const released = this.#at(place.name, entry, (moment) =>
@@ -188,7 +188,7 @@ export class MemoryStore {
     return result
   }
 
-  #listen(entry: StoredLock, place: Place, spot: Spot, listener: WaitingProcess): void {
+  #listen(entry: StoredLock, place: QueueEntry, spot: Spot, listener: WaitingProcess): void {
     if (spot.state === 'waiting') entry.listeners.set(place.identity, listener)
     else entry.listeners.delete(place.identity)
   }

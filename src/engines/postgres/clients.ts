@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events'
 import type { Timer } from '../../core/contract/clock.ts'
-import { show } from '../../core/options/options.ts'
+import { formatValue } from '../../core/options/options.ts'
 import { responsiveNow } from '../../core/timing/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
@@ -459,5 +459,5 @@ function describe(given: unknown): string {
   if (typeof given === 'object' && given !== null && 'then' in given) {
     return 'a promise; await it first'
   }
-  return show(given)
+  return formatValue(given)
 }

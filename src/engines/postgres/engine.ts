@@ -2,6 +2,7 @@ import { type Clock, sleep } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
+  EntryStatus,
   Guarantees,
   Held,
   HolderState,
@@ -10,10 +11,9 @@ import type {
   LockPage,
   LockState,
   Occupant,
-  Place,
+  QueueEntry,
   ReleaseOptions,
-  Standing,
-  Tell,
+  StatusListener,
   Unknown,
   WaiterState,
 } from '../../core/contract/engine.ts'
@@ -25,13 +25,13 @@ import { isLogging, logCommand } from '../../system/command-log.ts'
 import { systemRandom } from '../../system/random.ts'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../system/timers.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
-import { renewalPatienceMs } from '../shared/timeouts.ts'
+import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import type { Query } from './clients.ts'
 import { diagnoseServer } from './diagnosis.ts'
-import type { Ear, Hearing } from './ear.ts'
-import { engineError, MISSING, type PostgresTask, passing, sqlState } from './failure.ts'
+import { engineError, MISSING, type PostgresTask, passing, sqlState } from './errors.ts'
 import { schemaText, withAge } from './installation.ts'
 import type { Invoke } from './invocation.ts'
+import type { Ear, Hearing } from './notifications.ts'
 import { Outbox } from './outbox.ts'
 import { PoolDelay } from './pool-delay.ts'
 import { PROTOCOL, SEPARATOR } from './schema.ts'
@@ -115,7 +115,7 @@ export class PostgresEngine implements Engine {
     isNeeded: () => this.#mailboxes.expected > 0,
     changed: () => {
       // Who is not in a line yet tells that its grants go unheard, and is looked for.
-      for (const place of this.#mailboxes.unheard(undefined)) this.#mailboxes.tell(place)
+      for (const place of this.#mailboxes.notOnChannel(undefined)) this.#mailboxes.notify(place)
       this.#startLooks()
     },
   }
@@ -153,7 +153,7 @@ export class PostgresEngine implements Engine {
     await this.#askTime({ operation: 'connect', lock: undefined })
   }
 
-  async acquire(claim: Claim): Promise<Standing> {
+  async acquire(claim: Claim): Promise<EntryStatus> {
     if (claim.wait) this.#mailboxes.expect(claim)
     const task = { operation: 'acquire', lock: claim.name }
     const asked = this.#inTurn(task, () => this.#acquire(claim, task))
@@ -172,11 +172,11 @@ export class PostgresEngine implements Engine {
     return standing
   }
 
-  async #acquire(claim: Claim, task: PostgresTask): Promise<Standing> {
+  async #acquire(claim: Claim, task: PostgresTask): Promise<EntryStatus> {
     const { clock, commandTimeoutMs } = this.#settings
     const { name, shape } = claim
     if (claim.isOver?.()) throw passing(task, 'none', 'the call was over before its turn came')
-    this.#mailboxes.looking(claim)
+    this.#mailboxes.polling(claim)
     if (this.#serverTime === undefined) await this.#learnTime(task)
     for (let tries = 1; ; tries++) {
       const [sentAt, process] = [clock.now(), this.#process]
@@ -264,10 +264,10 @@ export class PostgresEngine implements Engine {
   }
 
   #standing(
-    place: Place,
+    place: QueueEntry,
     answer: readonly string[],
     { sentAt, process }: { sentAt: number; process: number },
-  ): Standing {
+  ): EntryStatus {
     const [state, , ...rest] = answer
     if (state === 'held') return held(answer, sentAt)
     if (state !== 'waiting') return { state: 'absent', ...occupant(rest) }
@@ -277,7 +277,7 @@ export class PostgresEngine implements Engine {
     if (process !== 0 && channel === '0') void this.#settings.ear?.missed(process)
     // Asked for before this process heard, as by all that come at once after a start. A look tells
     // the line the channel; otherwise each of them would be served by the next of `#startLooks`.
-    if (this.#process !== process && this.#process !== 0) this.#mailboxes.tell(place)
+    if (this.#process !== process && this.#process !== 0) this.#mailboxes.notify(place)
     if (channel !== String(this.#process) || channel === '0') this.#startLooks()
     return {
       state,
@@ -288,11 +288,14 @@ export class PostgresEngine implements Engine {
     }
   }
 
-  wait(place: Place, signal: AbortSignal): Promise<Standing> {
+  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     return this.#mailboxes.next(place, signal)
   }
 
-  async renew(places: readonly Place[], tell?: Tell): Promise<readonly (Standing | Unknown)[]> {
+  async renew(
+    places: readonly QueueEntry[],
+    tell?: StatusListener,
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     // Leases travel apart from the places that wait, or one would be lost where the line of another
     // lock is long.
     const groups = new Map<boolean, number[]>()
@@ -303,16 +306,16 @@ export class PostgresEngine implements Engine {
       else group.push(index)
     }
     if (groups.size < 2 && places.length <= TOGETHER) return await this.#renew(places, tell)
-    const standings: (Standing | Unknown)[] = []
+    const standings: (EntryStatus | Unknown)[] = []
     const renewed = [...groups.values()].map(async (group) => {
       for (let from = 0; from < group.length; from += TOGETHER) {
         const batch = group.slice(from, from + TOGETHER)
         const answers = await this.#renewOrDoubt(
-          batch.map((index) => places[index] as Place),
+          batch.map((index) => places[index] as QueueEntry),
           (at, standing) => tell?.(batch[at] as number, standing),
         )
         for (const [at, index] of batch.entries()) {
-          const standing = answers[at] as Standing | Unknown
+          const standing = answers[at] as EntryStatus | Unknown
           standings[index] = standing
           tell?.(index, standing)
         }
@@ -324,9 +327,9 @@ export class PostgresEngine implements Engine {
 
   /** What fails for some of the places must not be said of all. */
   async #renewOrDoubt(
-    places: readonly Place[],
-    tellLate: Tell,
-  ): Promise<readonly (Standing | Unknown)[]> {
+    places: readonly QueueEntry[],
+    tellLate: StatusListener,
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     try {
       return await this.#renew(places, tellLate)
     } catch (error) {
@@ -335,7 +338,10 @@ export class PostgresEngine implements Engine {
     }
   }
 
-  async #renew(places: readonly Place[], tellLate: Tell | undefined): Promise<readonly Standing[]> {
+  async #renew(
+    places: readonly QueueEntry[],
+    tellLate: StatusListener | undefined,
+  ): Promise<readonly EntryStatus[]> {
     const [first] = places
     if (first === undefined) return []
     const process = this.#process
@@ -349,12 +355,12 @@ export class PostgresEngine implements Engine {
       place.fence ?? 0,
       process,
     ])
-    for (const place of places) this.#mailboxes.looking(place)
+    for (const place of places) this.#mailboxes.polling(place)
     // The failure of a request for many locks is not about the first of them.
     const task = { operation: 'renew', lock: places.length > 1 ? undefined : first.name }
     const sentAt = this.#settings.clock.now()
     const text = await this.#call(task, 'renew', joined(call), {
-      timeoutMs: renewalPatienceMs(places),
+      timeoutMs: renewalTimeoutMs(places),
       onLate(late) {
         for (const [index, answer] of renewalReplies(late).entries()) {
           if (answer[0] === 'held') tellLate?.(index, held(answer, sentAt))
@@ -369,7 +375,7 @@ export class PostgresEngine implements Engine {
     })
   }
 
-  async release(place: Place, { force = false }: ReleaseOptions = {}): Promise<boolean> {
+  async release(place: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
     this.#mailboxes.left(place)
     const call = joined([
       encode(place.name),
@@ -402,7 +408,7 @@ export class PostgresEngine implements Engine {
    * would be taken for nobody. Who asks for the lock waits for it, and takes nothing when it is too
    * late.
    */
-  async #outwait({ name, shape, identity }: Place, task: PostgresTask): Promise<void> {
+  async #outwait({ name, shape, identity }: QueueEntry, task: PostgresTask): Promise<void> {
     const tooLate = [encode(name), shape.kind, 1, 1, identity, 0, 0, 0, 0, 0, '', 0, 0, '', 0, 0]
     await this.#call(task, 'acquire', joined(tooLate))
   }
@@ -448,7 +454,7 @@ export class PostgresEngine implements Engine {
   /** Reads a message: "identity fence ttl alive-until", in microseconds, or "identity": look. */
   #deliver(message: string): void {
     const [identity = '', fence, ttlUs, aliveUntil] = message.split(' ')
-    if (fence === undefined) return this.#mailboxes.tell({ name: '', identity })
+    if (fence === undefined) return this.#mailboxes.notify({ name: '', identity })
     const ttlMs = Number(ttlUs) / 1000
     this.#mailboxes.push(identity, {
       fence: Number(fence),
@@ -620,7 +626,7 @@ export class PostgresEngine implements Engine {
 
   async #look(): Promise<void> {
     const process = this.#process
-    const places = this.#mailboxes.unheard(process === 0 ? undefined : String(process))
+    const places = this.#mailboxes.notOnChannel(process === 0 ? undefined : String(process))
     if (places.length === 0) {
       clearInterval(this.#looks)
       this.#looks = undefined

@@ -2,7 +2,7 @@ import { LeaseLostError, quote } from '../../core/contract/errors.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import type { Lease } from '../../core/lease/lease.ts'
 import type { AllLease } from '../../core/locks/all-lease.ts'
-import { checkObject, show } from '../../core/options/options.ts'
+import { checkObject, formatValue } from '../../core/options/options.ts'
 import { warn } from '../../system/warnings.ts'
 import {
   isPostgresJs3,
@@ -12,7 +12,7 @@ import {
   usesSeveralConnections,
   valueOf,
 } from './clients.ts'
-import { MISSING, shortMessage, sqlState } from './failure.ts'
+import { MISSING, shortMessage, sqlState } from './errors.ts'
 import { PROTOCOL } from './schema.ts'
 import { askPrimary, encode } from './text.ts'
 
@@ -71,7 +71,7 @@ function leasesOf(lease: Lease | AllLease): readonly Lease[] {
     Array.isArray(leases) &&
     typeof (leases[0] as Lease | undefined)?.identity === 'string'
   if (isValid) return leases as Lease[]
-  throw new TypeError(`lease must be a lease of a lock or of all(), got ${show(lease)}.`)
+  throw new TypeError(`lease must be a lease of a lock or of all(), got ${formatValue(lease)}.`)
 }
 
 async function guardOne(lease: Lease, query: Query): Promise<void> {

@@ -1,11 +1,11 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, checkWhole, MAX_MS, show } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkInteger, checkObject, formatValue, MAX_MS } from '../../core/options/options.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
-import { apart } from '../../system/context.ts'
+import { runOutsideContext } from '../../system/context.ts'
 import { loadPackage } from '../../system/packages.ts'
 import { warn } from '../../system/warnings.ts'
 import {
@@ -25,15 +25,15 @@ import {
   type Query,
   queryOf,
 } from './clients.ts'
-import { Ear, earOf } from './ear.ts'
 import { PostgresEngine } from './engine.ts'
-import { LOCKED_OUT, sqlState } from './failure.ts'
+import { LOCKED_OUT, sqlState } from './errors.ts'
 import {
   invokeOnClient,
   invokeOnOwnPool,
   invokeOnPGlite,
   invokeOnSharedPool,
 } from './invocation.ts'
+import { Ear, earOf } from './notifications.ts'
 
 export { guard } from './guard.ts'
 export { schemaText as postgresSchema } from './installation.ts'
@@ -74,7 +74,7 @@ export function postgres(client: PostgresClient, options: PostgresOptions = {}):
   queryOf(client, 'postgres')
   checkShared(client)
   checkObject('options', options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   return engineThrough(client, options)
 }
 
@@ -86,9 +86,9 @@ function engineThrough(client: PostgresClient, options: PostgresOptions): Postgr
   // What Drizzle and TypeORM send goes through the pool below them.
   const pool = isPool(below) ? below : undefined
   const ask = queryOf(pool ?? client, 'postgres', commandTimeoutMs)
-  const query: Query = (text, values) => apart(() => ask(text, values))
+  const query: Query = (text, values) => runOutsideContext(() => ask(text, values))
   const elsewhere: Query = (text, values) =>
-    apart(() => askAround(below, inlined(text, values), commandTimeoutMs))
+    runOutsideContext(() => askAround(below, inlined(text, values), commandTimeoutMs))
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
@@ -117,7 +117,7 @@ export async function connectPostgres(
     checkShared(to)
   }
   const engine = typeof to === 'string' ? engineAt(to, options) : engineThrough(to, options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   for (let tries = 1; ; tries++) {
     try {
       await engine.open()
@@ -231,10 +231,10 @@ function checkUrl(what: string, url: unknown): asserts url is string {
 function readOptions(options: PostgresOptions) {
   checkObject('options', options)
   const { direct, commandTimeoutMs = 1000, clock = systemClock } = options
-  checkWhole('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
+  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
   if (direct !== undefined && direct !== false) {
     if (typeof direct !== 'string') {
-      throw new TypeError(`direct must be a URL or false, got ${show(direct)}.`)
+      throw new TypeError(`direct must be a URL or false, got ${formatValue(direct)}.`)
     }
     checkUrl('The URL in the option direct', direct)
   }

@@ -4,7 +4,7 @@
  * without the holder noticing.
  */
 import { inlined, type PGlite, type Query, valueOf } from './clients.ts'
-import { type PostgresTask, passing, shortMessage } from './failure.ts'
+import { type PostgresTask, passing, shortMessage } from './errors.ts'
 import { askPrimary } from './text.ts'
 
 /** One call of a lock function. */

@@ -1,8 +1,8 @@
 import { claimOf } from '../../core/acquire/claim.ts'
 import { sleep } from '../../core/contract/clock.ts'
-import type { Absent, Claim, Held, Standing, Waiting } from '../../core/contract/engine.ts'
+import type { Absent, Claim, EntryStatus, Held, Waiting } from '../../core/contract/engine.ts'
 import { EngineError, QuorumError } from '../../core/contract/errors.ts'
-import { backoffMs } from '../../core/timing/retry.ts'
+import { retryDelayMs } from '../../core/timing/retry.ts'
 import type { Node } from './node.ts'
 import type { Parts } from './parts.ts'
 import { ask, firstFailure, HURRY, mayHaveRun, type NodeAnswer, type Round } from './round.ts'
@@ -29,8 +29,8 @@ const LEAD_US = 20_000
 /** The answers of one round that asked for grants. */
 interface RoundOutcome {
   readonly decision: GrantDecision
-  readonly answers: readonly NodeAnswer<Standing>[]
-  readonly round: Round<Standing, unknown>
+  readonly answers: readonly NodeAnswer<EntryStatus>[]
+  readonly round: Round<EntryStatus, unknown>
   readonly tookMs: number
 }
 
@@ -60,7 +60,7 @@ export class Attempt {
     this.#patient = seat.grants.size > 0
   }
 
-  async run(): Promise<Standing> {
+  async run(): Promise<EntryStatus> {
     // A release meanwhile also gives back what this attempt has asked for by then.
     while (!this.#hasLeft()) {
       this.#rounds++
@@ -110,7 +110,7 @@ export class Attempt {
     return { decision, answers, round, tookMs: clock.now() - sentAt }
   }
 
-  async #send(node: Node, claim: Claim): Promise<Standing> {
+  async #send(node: Node, claim: Claim): Promise<EntryStatus> {
     const { engine } = node
     const seat = this.#seat
     const leaving = seat.leaving.get(node)
@@ -140,7 +140,7 @@ export class Attempt {
   }
 
   /** The standing that follows from a round; `undefined` where another round is worth it. */
-  async #judge(outcome: RoundOutcome): Promise<Standing | undefined> {
+  async #judge(outcome: RoundOutcome): Promise<EntryStatus | undefined> {
     const { decision } = outcome
     if (decision.step === 'report') {
       return this.#won(decision.fence, heldOnes(outcome.answers))
@@ -170,11 +170,11 @@ export class Attempt {
    * A majority without the node of its line leaves the place standing there. Those behind it would
    * wait for it to look, which a holder that dies now never does. A renewal asks that node again.
    */
-  #leaveOldLine({ calls }: Round<Standing, unknown>): void {
+  #leaveOldLine({ calls }: Round<EntryStatus, unknown>): void {
     const seat = this.#seat
     const node = seat.queuedAt
     const said = node && calls[node.index]
-    const leaveIfWaiting = (standing: Standing): void => {
+    const leaveIfWaiting = (standing: EntryStatus): void => {
       if (node === undefined || standing.state !== 'waiting' || seat.state !== 'held') return
       this.#owe(node, this.#parts.leave(node, withoutRest(seat.place)))
     }
@@ -185,14 +185,14 @@ export class Attempt {
   async #raise(fence: number, { answers }: RoundOutcome): Promise<Held | undefined> {
     const { nodes } = this.#parts
     const granted = nodes.filter((node) => heldIn(answers[node.index]) !== undefined)
-    const votesOf = (raised: readonly NodeAnswer<Standing>[]) => {
+    const votesOf = (raised: readonly NodeAnswer<EntryStatus>[]) => {
       const votes = grantVotes(raised)
       return nodes.map((node) => votes[granted.indexOf(node)] ?? 'no')
     }
     const round = ask(
       granted,
       this.#parts,
-      async ({ engine }): Promise<Standing> => {
+      async ({ engine }): Promise<EntryStatus> => {
         const [standing] = await engine.renew([{ ...this.#seat.place, fence }])
         if (standing === undefined) throw new Error('a node answered nothing')
         if (standing.state === 'unknown') throw standing.error
@@ -209,7 +209,7 @@ export class Attempt {
     return this.#won(fence, confirmed)
   }
 
-  async #beaten(outcome: RoundOutcome): Promise<Standing | undefined> {
+  async #beaten(outcome: RoundOutcome): Promise<EntryStatus | undefined> {
     const { answers } = outcome
     const seat = this.#seat
     if (this.#hasLeft()) return { state: 'absent' }
@@ -236,7 +236,7 @@ export class Attempt {
   }
 
   /** The one grant that is kept for another round: that of the first node, in a split vote. */
-  #keeps(answers: readonly NodeAnswer<Standing>[], taken: boolean): Node | undefined {
+  #keeps(answers: readonly NodeAnswer<EntryStatus>[], taken: boolean): Node | undefined {
     if (this.#rounds >= MOST_ROUNDS) return undefined
     const lead = this.#seat.queuedAt ?? this.#leadOf(answers)
     if (lead === undefined || heldIn(answers[lead.index]) === undefined) return undefined
@@ -245,13 +245,13 @@ export class Attempt {
   }
 
   /** Where the place waits for the next attempt. */
-  #queue(answers: readonly NodeAnswer<Standing>[], taken: boolean): Waiting | undefined {
+  #queue(answers: readonly NodeAnswer<EntryStatus>[], taken: boolean): Waiting | undefined {
     const { random } = this.#parts
     const seat = this.#seat
     seat.state = 'waiting'
     const standing = waitingIn(seat.queuedAt && answers[seat.queuedAt.index])
     seat.splitVotes = taken ? 0 : seat.splitVotes + 1
-    const retryMs = taken ? Number.POSITIVE_INFINITY : backoffMs(seat.splitVotes, random)
+    const retryMs = taken ? Number.POSITIVE_INFINITY : retryDelayMs(seat.splitVotes, random)
     const { waitTtlMs } = seat.place
     const wrongLine = standing !== undefined && this.#isInWrongLine(answers)
     const stays = standing !== undefined && !(wrongLine && seat.wrongLine)
@@ -259,7 +259,7 @@ export class Attempt {
     if (stays) {
       seat.ahead = standing.ahead
       // Seen once it may only be a lock that is just changing hands.
-      const againMs = wrongLine ? backoffMs(1, random) : retryMs
+      const againMs = wrongLine ? retryDelayMs(1, random) : retryMs
       const lookMs = Math.min(standing.lookMs, againMs, waitTtlMs)
       return { ...standing, ...anyOccupant(answers), lookMs }
     }
@@ -273,12 +273,12 @@ export class Attempt {
     seat.standAt(next)
     seat.ahead = 0
     if (next !== undefined && this.#rounds < MOST_ROUNDS) return undefined
-    const lookMs = Math.min(backoffMs(Math.max(1, seat.splitVotes), random), waitTtlMs)
+    const lookMs = Math.min(retryDelayMs(Math.max(1, seat.splitVotes), random), waitTtlMs)
     return { state: 'waiting', ahead: 0, ticket: 0, lookMs, ...anyOccupant(answers) }
   }
 
   /** Whether the line is one of a lock that is not the majority's, whose release is no news there. */
-  #isInWrongLine(answers: readonly NodeAnswer<Standing>[]): boolean {
+  #isInWrongLine(answers: readonly NodeAnswer<EntryStatus>[]): boolean {
     const { wrongLine, queuedAt } = this.#seat
     const holder = majorityOccupant(answers)
     if (holder === undefined || queuedAt === undefined) return false
@@ -312,10 +312,10 @@ export class Attempt {
       if (node === keeps) continue
       // A grant of an earlier round is still there, whatever became of this question.
       const kept = seat.grants.delete(node)
-      const answer = answers[node.index] as NodeAnswer<Standing>
+      const answer = answers[node.index] as NodeAnswer<EntryStatus>
       const mayHold = kept || mayHaveRun(answer)
       if (answer.state === 'answered' ? heldIn(answer) === undefined : !mayHold) continue
-      const call = round.calls[node.index] as Promise<Standing>
+      const call = round.calls[node.index] as Promise<EntryStatus>
       this.#owe(node, this.#parts.leave(node, withoutRest(seat.place), call))
     }
   }
@@ -340,11 +340,11 @@ export class Attempt {
     return nodes.find((node) => !node.isSilent(limitMs)) ?? nodes[0]
   }
 
-  #leadOf(answers: readonly NodeAnswer<Standing>[]): Node | undefined {
+  #leadOf(answers: readonly NodeAnswer<EntryStatus>[]): Node | undefined {
     return this.#parts.nodes.find((node) => answers[node.index]?.state === 'answered')
   }
 
-  #noQuorum(answers: readonly NodeAnswer<Standing>[]): QuorumError {
+  #noQuorum(answers: readonly NodeAnswer<EntryStatus>[]): QuorumError {
     const { nodes, majority } = this.#parts
     return new QuorumError(
       {
@@ -360,10 +360,10 @@ export class Attempt {
   }
 }
 
-function heldOnes(answers: readonly NodeAnswer<Standing>[]): Held[] {
+function heldOnes(answers: readonly NodeAnswer<EntryStatus>[]): Held[] {
   return answers.flatMap((answer) => heldIn(answer) ?? [])
 }
 
-function isTaken(answer: NodeAnswer<Standing> | undefined): boolean {
+function isTaken(answer: NodeAnswer<EntryStatus> | undefined): boolean {
   return answer?.state === 'answered' && answer.value.state !== 'held'
 }

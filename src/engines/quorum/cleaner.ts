@@ -1,7 +1,7 @@
 import { type Clock, type Random, sleep } from '../../core/contract/clock.ts'
-import type { Place, Standing } from '../../core/contract/engine.ts'
+import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
 import { closedError } from '../../core/contract/errors.ts'
-import { persist, RetryQueue } from '../../core/timing/retry.ts'
+import { RetryQueue, retry } from '../../core/timing/retry.ts'
 import type { Node } from './node.ts'
 
 /** How much longer than the place itself could last its give-back is tried. */
@@ -22,7 +22,7 @@ export class Cleaner {
   }
 
   /** See `Parts.leave`. */
-  leave(node: Node, place: Place, call?: Promise<Standing>): Promise<boolean> {
+  leave(node: Node, place: QueueEntry, call?: Promise<EntryStatus>): Promise<boolean> {
     const leaving = this.#leave(node, place, call)
     this.#owed.add(leaving)
     const done = () => this.#owed.delete(leaving)
@@ -30,7 +30,11 @@ export class Cleaner {
     return leaving
   }
 
-  async #leave(node: Node, place: Place, call: Promise<Standing> | undefined): Promise<boolean> {
+  async #leave(
+    node: Node,
+    place: QueueEntry,
+    call: Promise<EntryStatus> | undefined,
+  ): Promise<boolean> {
     if (call !== undefined) {
       const standing = await call.catch(() => undefined)
       if (standing?.state === 'absent') return true
@@ -40,7 +44,7 @@ export class Cleaner {
     const until = this.#clock.now() + place.ttlMs + place.lockDelayMs + GRACE_MS
     let clean = true
     try {
-      await persist(
+      await retry(
         () => node.call((engine) => engine.release(place)),
         {
           clock: this.#clock,

@@ -2,24 +2,24 @@ import type { Clock, Random } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
+  EntryStatus,
   Guarantees,
   Kind,
   ListQuery,
   LockPage,
   LockState,
-  Place,
+  QueueEntry,
   ReleaseOptions,
-  Standing,
-  Tell,
+  StatusListener,
   Unknown,
 } from '../../core/contract/engine.ts'
 import { closedError, UnsupportedError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { anyOf } from '../../core/util/abort.ts'
-import { LOOK } from '../shared/mailboxes.ts'
+import { POLL } from '../shared/mailboxes.ts'
 import { Attempt } from './attempt.ts'
 import { Cleaner } from './cleaner.ts'
-import { diagnoseAll } from './diagnose.ts'
+import { diagnoseAll } from './diagnosis.ts'
 import { Node } from './node.ts'
 import { NodeLists, type Self } from './node-lists.ts'
 import { Origins } from './origins.ts'
@@ -93,7 +93,7 @@ export class QuorumEngine implements Engine {
     await Promise.all([this.#origins.check(), this.#lists.check()])
   }
 
-  async acquire(claim: Claim): Promise<Standing> {
+  async acquire(claim: Claim): Promise<EntryStatus> {
     this.#assertOpen(claim.name)
     this.#refuseOtherKinds(claim)
     const origins = this.#origins.check()
@@ -110,7 +110,7 @@ export class QuorumEngine implements Engine {
   }
 
   /** One attempt at a time for each seat: other calls for it get the same outcome. */
-  async #attempt(seat: Seat, claim: Claim, looking: boolean): Promise<Standing> {
+  async #attempt(seat: Seat, claim: Claim, looking: boolean): Promise<EntryStatus> {
     // Another attempt may have won while this one was made ready: it must not be asked for again.
     const { fence, deadline } = seat
     if (seat.state === 'held') return { state: 'held', fence, deadline }
@@ -120,7 +120,7 @@ export class QuorumEngine implements Engine {
     return await seat.attempt
   }
 
-  async #run(seat: Seat, claim: Claim, looking: boolean): Promise<Standing> {
+  async #run(seat: Seat, claim: Claim, looking: boolean): Promise<EntryStatus> {
     const fresh = seat.leaving.size > 0 && !(await this.#isCleanEnough(seat))
     if (fresh) {
       if (seat.queuedAt !== undefined)
@@ -150,7 +150,7 @@ export class QuorumEngine implements Engine {
     return (await this.#renewals.within(enough))?.every(Boolean) === true
   }
 
-  async wait(place: Place, signal: AbortSignal): Promise<Standing> {
+  async wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     signal.throwIfAborted()
     this.#assertOpen(place.name)
     for (;;) {
@@ -165,10 +165,10 @@ export class QuorumEngine implements Engine {
       const news = await this.#news(place, seat, stop).catch(failed).finally(letGo)
       if (seat === undefined) continue
       // A place that was lost may have been asked for again: nothing that is known of it counts.
-      if (this.#seats.get(place) !== seat) return LOOK
+      if (this.#seats.get(place) !== seat) return POLL
       // Who moves leaves its line, which tells it to look there.
       if (news === undefined || moved?.aborted === true) continue
-      if (news.state !== 'held') return LOOK
+      if (news.state !== 'held') return POLL
       if (seat.state === 'held') continue
       if (seat.queuedAt !== undefined) seat.grants.set(seat.queuedAt, true)
       return await this.#attempt(seat, { ...place, wait: true }, true)
@@ -177,10 +177,10 @@ export class QuorumEngine implements Engine {
 
   /** Resolves to `undefined` where the place had no seat and has one now. */
   async #news(
-    place: Place,
+    place: QueueEntry,
     seat: Seat | undefined,
     signal: AbortSignal,
-  ): Promise<Standing | undefined> {
+  ): Promise<EntryStatus | undefined> {
     if (seat === undefined) {
       await this.#seats.made(place, signal)
       return undefined
@@ -193,13 +193,16 @@ export class QuorumEngine implements Engine {
     })
   }
 
-  async renew(places: readonly Place[], tell?: Tell): Promise<readonly (Standing | Unknown)[]> {
+  async renew(
+    places: readonly QueueEntry[],
+    tell?: StatusListener,
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     this.#assertOpen()
     for (const place of places) this.#refuseOtherKinds(place)
     this.#lists.touch()
     const held: (Seated & { readonly index: number })[] = []
-    const standings: (Standing | Unknown)[] = []
-    const note = (index: number, seat: Seat | undefined, standing: Standing | Unknown): void => {
+    const standings: (EntryStatus | Unknown)[] = []
+    const note = (index: number, seat: Seat | undefined, standing: EntryStatus | Unknown): void => {
       if (this.#closing !== undefined) return
       standings[index] = standing
       if (standing.state === 'absent') this.#seats.drop(seat)
@@ -223,7 +226,7 @@ export class QuorumEngine implements Engine {
   }
 
   /** A place that waits asks its line first, and all nodes only where it is its turn. */
-  async #look(seat: Seat, place: Place): Promise<Standing | Unknown> {
+  async #look(seat: Seat, place: QueueEntry): Promise<EntryStatus | Unknown> {
     try {
       if (
         seat.attempt === undefined &&
@@ -245,7 +248,7 @@ export class QuorumEngine implements Engine {
     }
   }
 
-  async release(place: Place, options: ReleaseOptions = {}): Promise<boolean> {
+  async release(place: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
     this.#assertOpen(place.name)
     const seat = this.#seats.get(place)
     this.#seats.drop(seat)
@@ -285,7 +288,7 @@ export class QuorumEngine implements Engine {
     if (this.#closing !== undefined) throw closedError(lock)
   }
 
-  #refuseOtherKinds({ name, shape }: Place): void {
+  #refuseOtherKinds({ name, shape }: QueueEntry): void {
     if (this.guarantees.kinds.includes(shape.kind)) return
     const { withoutKinds = '' } = this.guarantees
     throw new UnsupportedError(`The quorum engine serves no ${shape.kind}. ${withoutKinds}`, name)

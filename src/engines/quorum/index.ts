@@ -2,8 +2,8 @@ import { hostname } from 'node:os'
 import type { Clock, Random } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, checkWhole, MAX_MS, show } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkInteger, checkObject, formatValue, MAX_MS } from '../../core/options/options.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -49,7 +49,7 @@ const NODES = [3, 5, 7, 9]
  */
 export function quorum(engines: readonly Engine[], options: QuorumOptions = {}): Engine {
   const engine = makeQuorum(engines, options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   return engine
 }
 
@@ -59,7 +59,7 @@ export async function connectQuorum(
   options: QuorumOptions = {},
 ): Promise<Engine> {
   const engine = makeQuorum(engines, options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   try {
     await engine.ping()
   } catch (error) {
@@ -72,7 +72,7 @@ export async function connectQuorum(
 function makeQuorum(engines: readonly Engine[], options: QuorumOptions): QuorumEngine {
   checkObject('options', options)
   const { nodeTimeoutMs = 1000, names, clock = systemClock, random = systemRandom } = options
-  checkWhole('nodeTimeoutMs', nodeTimeoutMs, 1, MAX_MS)
+  checkInteger('nodeTimeoutMs', nodeTimeoutMs, 1, MAX_MS)
   checkEngines(engines)
   const self = { by: `${hostname()}:${process.pid}`, warn: options.warn ?? warn }
   return new QuorumEngine(engines, names ?? defaultNames(engines), {
@@ -85,11 +85,11 @@ function makeQuorum(engines: readonly Engine[], options: QuorumOptions): QuorumE
 
 function checkEngines(engines: readonly Engine[]): void {
   if (!Array.isArray(engines)) {
-    throw new TypeError(`engines must be an array, got ${show(engines)}.`)
+    throw new TypeError(`engines must be an array, got ${formatValue(engines)}.`)
   }
   for (const engine of engines as readonly (Engine | undefined)[]) {
     if (typeof engine === 'object' && 'acquire' in engine) continue
-    throw new TypeError(`engines must hold engines, got ${show(engine)} among them.`)
+    throw new TypeError(`engines must hold engines, got ${formatValue(engine)} among them.`)
   }
   if (!NODES.includes(engines.length)) {
     throw new RangeError(

@@ -1,4 +1,4 @@
-import type { Enlisted } from '../../core/contract/engine.ts'
+import type { NodeRegistration } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import type { Node } from './node.ts'
 import type { Parts } from './parts.ts'
@@ -24,7 +24,7 @@ export interface Self {
   readonly warn: (finding: Finding) => void
 }
 
-type Other = Enlisted['others'][number]
+type Other = NodeRegistration['others'][number]
 
 /**
  * Finds out when processes use different lists of nodes. With odd numbers of nodes, lists that
@@ -85,10 +85,10 @@ export class NodeLists {
   }
 
   /** What each node says that answers in time. */
-  async #enlist(able: readonly Node[], list: string): Promise<ReadonlyMap<Node, Enlisted>> {
+  async #enlist(able: readonly Node[], list: string): Promise<ReadonlyMap<Node, NodeRegistration>> {
     const { random } = this.#parts
     const entry = { list, by: this.#self.by, keepMs: KEEP_MS }
-    const answers = new Map<Node, Enlisted>()
+    const answers = new Map<Node, NodeRegistration>()
     const round = ask(
       able,
       this.#parts,
@@ -102,7 +102,7 @@ export class NodeLists {
     return new Map(answers)
   }
 
-  #learn(answers: ReadonlyMap<Node, Enlisted>): void {
+  #learn(answers: ReadonlyMap<Node, NodeRegistration>): void {
     this.#names.clear()
     for (const [node, { node: name }] of answers) this.#names.set(node, name)
   }
@@ -113,7 +113,7 @@ export class NodeLists {
     return names.sort().join(' ')
   }
 
-  #compare(answers: readonly Enlisted[]): readonly Finding[] {
+  #compare(answers: readonly NodeRegistration[]): readonly Finding[] {
     // A note from about when a node got its name may be of this list, with its name before.
     const youngestMs = Math.min(...answers.map(({ nodeMs }) => nodeMs)) - APART_MS
     const others = new Map<string, Other>()

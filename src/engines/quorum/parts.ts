@@ -1,5 +1,5 @@
 import type { Random } from '../../core/contract/clock.ts'
-import type { Place, Standing } from '../../core/contract/engine.ts'
+import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
 import type { Node } from './node.ts'
 import type { RoundLimits } from './round.ts'
 
@@ -13,5 +13,5 @@ export interface Parts extends RoundLimits {
    * the node has answered. Resolves to whether the first try was answered: then nothing of it can
    * still be on its way.
    */
-  readonly leave: (node: Node, place: Place, call?: Promise<Standing>) => Promise<boolean>
+  readonly leave: (node: Node, place: QueueEntry, call?: Promise<EntryStatus>) => Promise<boolean>
 }

@@ -1,4 +1,4 @@
-import type { Place, ReleaseOptions, Standing } from '../../core/contract/engine.ts'
+import type { EntryStatus, QueueEntry, ReleaseOptions } from '../../core/contract/engine.ts'
 import { QuorumError } from '../../core/contract/errors.ts'
 import type { Parts } from './parts.ts'
 import { ask, firstFailure, type NodeAnswer, silentVote } from './round.ts'
@@ -10,7 +10,7 @@ import type { Seat } from './seat.ts'
  */
 export async function release(
   parts: Parts,
-  place: Place,
+  place: QueueEntry,
   seat: Seat | undefined,
   options: ReleaseOptions,
 ): Promise<boolean> {
@@ -45,7 +45,7 @@ export async function release(
 }
 
 /** Ends a seat; gives the questions for grants that are still under way, for each node. */
-function leaveSeat({ nodes }: Parts, seat: Seat): readonly Promise<Standing>[][] {
+function leaveSeat({ nodes }: Parts, seat: Seat): readonly Promise<EntryStatus>[][] {
   const { round, repairs } = seat
   seat.leave()
   return nodes.map((node) => {
@@ -70,7 +70,7 @@ function countOf(answers: readonly NodeAnswer<boolean>[], wanted: boolean): numb
 
 function noQuorum(
   { nodes, majority }: Parts,
-  { name }: Place,
+  { name }: QueueEntry,
   answers: readonly NodeAnswer<boolean>[],
 ): QuorumError {
   const votes = nodes.map((node, index) => {

@@ -1,7 +1,13 @@
-import type { Held, Place, Standing, Tell, Unknown } from '../../core/contract/engine.ts'
+import type {
+  EntryStatus,
+  Held,
+  QueueEntry,
+  StatusListener,
+  Unknown,
+} from '../../core/contract/engine.ts'
 import { EngineError, type NodeVote, QuorumError, ShapeError } from '../../core/contract/errors.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
-import { renewalPatienceMs } from '../shared/timeouts.ts'
+import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { ByNode } from './by-node.ts'
 import type { Node } from './node.ts'
 import type { Parts } from './parts.ts'
@@ -11,13 +17,13 @@ import { decideRenewal, majorityDeadline, majorityValue, type RenewalVote } from
 
 /** A place to renew, and what this process knows of it. */
 export interface Seated {
-  readonly place: Place
+  readonly place: QueueEntry
   readonly seat: Seat | undefined
   /** Nodes that had something to give back for it when they were asked. */
   readonly giveBacks?: ByNode<unknown>
 }
 
-type Said = Standing | Unknown
+type Said = EntryStatus | Unknown
 
 /** Keeps leases alive on a majority, and brings them back to nodes that lost them. */
 export class MajorityRenewals {
@@ -31,7 +37,7 @@ export class MajorityRenewals {
    * One call to each node for all places. Each is told as soon as a majority has answered for it: a
    * node that is silent about one place must not cost another its lease.
    */
-  async renew(all: readonly Seated[], tell?: Tell): Promise<readonly Said[]> {
+  async renew(all: readonly Seated[], tell?: StatusListener): Promise<readonly Said[]> {
     const { clock, nodes } = this.#parts
     for (const { seat } of all) seat?.forgetLate(clock.now())
     const asked = all.map(asPlace)
@@ -44,7 +50,10 @@ export class MajorityRenewals {
       if (said.state !== 'held' || own === undefined || each?.seat?.state !== 'held') return
       own.value[at] = said
       if (standings[at]?.state !== 'unknown') return
-      const standing = this.#standing(each, asked[at] as Place, confirmed, { at, final: false })
+      const standing = this.#standing(each, asked[at] as QueueEntry, confirmed, {
+        at,
+        final: false,
+      })
       if (standing?.state !== 'held') return
       standings[at] = standing
       tell?.(at, standing)
@@ -60,7 +69,7 @@ export class MajorityRenewals {
       (answers, final): readonly Said[] | undefined => {
         for (const [at, each] of seated.entries()) {
           if (standings[at] !== undefined) continue
-          const standing = this.#standing(each, asked[at] as Place, answers, { at, final })
+          const standing = this.#standing(each, asked[at] as QueueEntry, answers, { at, final })
           if (standing === undefined) continue
           standings[at] = standing
           tell?.(at, standing)
@@ -82,7 +91,7 @@ export class MajorityRenewals {
   /** Where a place stands by these answers; `undefined` while others may still decide it. */
   #standing(
     each: Seated,
-    asked: Place,
+    asked: QueueEntry,
     answers: readonly NodeAnswer<readonly Said[]>[],
     { at, final }: { readonly at: number; readonly final: boolean },
   ): Said | undefined {
@@ -163,7 +172,7 @@ export class MajorityRenewals {
   }
 
   /** Asks one node where a place stands in its line; `undefined` when it does not say. */
-  async lineOf(seat: Seat, node: Node): Promise<Standing | undefined> {
+  async lineOf(seat: Seat, node: Node): Promise<EntryStatus | undefined> {
     const round = ask(
       [node],
       { ...this.#parts, limitMs: this.#patience([seat.place]) },
@@ -196,12 +205,12 @@ export class MajorityRenewals {
     throw error
   }
 
-  #patience(places: readonly Place[]): number {
-    return Math.min(this.#parts.limitMs, renewalPatienceMs(places))
+  #patience(places: readonly QueueEntry[]): number {
+    return Math.min(this.#parts.limitMs, renewalTimeoutMs(places))
   }
 
   #noQuorum(
-    { name }: Place,
+    { name }: QueueEntry,
     answers: readonly NodeAnswer<readonly Said[]>[],
     at: number,
   ): QuorumError {
@@ -236,7 +245,7 @@ function withGiveBacks(each: Seated): Seated {
 }
 
 /** The place as the nodes know it, with the fence that all of them should have for it. */
-function asPlace({ place, seat }: Seated): Place {
+function asPlace({ place, seat }: Seated): QueueEntry {
   if (seat === undefined) return place
   const fence = Math.max(seat.fence, place.fence ?? 0)
   return { ...place, identity: seat.place.identity, fence }

@@ -1,6 +1,6 @@
-import type { Claim, Place, Standing } from '../../core/contract/engine.ts'
-import type { Chained } from '../../core/util/linked-list.ts'
-import type { Kept } from '../shared/identity-map.ts'
+import type { Claim, EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
+import type { ListNode } from '../../core/util/linked-list.ts'
+import type { IdentityMapNode } from '../shared/identity-map.ts'
 import { ByNode } from './by-node.ts'
 import type { Node } from './node.ts'
 import type { Round } from './round.ts'
@@ -12,10 +12,10 @@ const MARK_DIGITS = 4
 export const LATE_MS = 60_000
 
 /** What this process knows of one place it has on the nodes. */
-export class Seat implements Kept<Seat>, Chained<Seat> {
+export class Seat implements IdentityMapNode<Seat>, ListNode<Seat> {
   /** The lock, and the identity that its owner knows; the nodes may know it by another one. */
   readonly identity: string
-  place: Place
+  place: QueueEntry
   state: 'seeking' | 'waiting' | 'held' | 'left' = 'seeking'
   /** The fence that was reported: it never changes while the lease lasts. */
   fence: number = 0
@@ -32,21 +32,21 @@ export class Seat implements Kept<Seat>, Chained<Seat> {
   /** How often in a row nobody had a majority. */
   splitVotes: number = 0
   /** The latest question for grants: late answers of it may still be grants. */
-  round: Round<Standing, unknown> | undefined
+  round: Round<EntryStatus, unknown> | undefined
   /**
    * Give-backs that are under way or may still be, by node; each resolves to whether the node
    * surely has nothing left. What such a node holds does not count: it may be gone any moment.
    */
   readonly leaving: ByNode<Promise<boolean>> = new ByNode()
   /** Questions that bring the lease back to a node that lost it. */
-  readonly repairs: ByNode<Promise<Standing>> = new ByNode()
+  readonly repairs: ByNode<Promise<EntryStatus>> = new ByNode()
   /** When the last give-back was noted. */
   #owedAt = Number.NEGATIVE_INFINITY
   #tries = 0
   /** Attempts of one place follow each other. */
-  attempt: Promise<Standing> | undefined
+  attempt: Promise<EntryStatus> | undefined
   nextInBucket: Seat | undefined
-  chain: object | undefined
+  list: object | undefined
   previous: Seat | undefined
   next: Seat | undefined
   /** Aborts when the place stands in another line than before; made when somebody listens. */
@@ -130,17 +130,17 @@ export class Seat implements Kept<Seat>, Chained<Seat> {
 }
 
 /** How a seat is found. By the identity alone, a call that names another lock could end it. */
-export function seatOf({ identity, name }: Place): string {
+export function seatOf({ identity, name }: QueueEntry): string {
   return `${name} ${identity}`
 }
 
 /** A claim without what is meant for one call only. */
-function placeOf(claim: Claim): Place {
+function placeOf(claim: Claim): QueueEntry {
   const { wait: _wait, ticket: _ticket, fence: _fence, ...place } = claim
   return place
 }
 
 /** The same place as it is given back where it was no lease: nothing keeps others out after it. */
-export function withoutRest(place: Place): Place {
+export function withoutRest(place: QueueEntry): QueueEntry {
   return { ...place, minHoldMs: 0, lockDelayMs: 0 }
 }

@@ -1,8 +1,8 @@
 import type { Clock } from '../../core/contract/clock.ts'
-import type { Claim, Place } from '../../core/contract/engine.ts'
+import type { Claim, QueueEntry } from '../../core/contract/engine.ts'
 import { onAbort } from '../../core/util/abort.ts'
-import { Chain } from '../../core/util/linked-list.ts'
-import { ByIdentity } from '../shared/identity-map.ts'
+import { LinkedList } from '../../core/util/linked-list.ts'
+import { IdentityMap } from '../shared/identity-map.ts'
 import { LATE_MS, Seat, seatOf } from './seat.ts'
 
 /** How long a lease that nobody ended is remembered after its deadline. */
@@ -10,9 +10,9 @@ const KEEP_MS = 60_000
 
 /** The places of this process, by lock and identity. */
 export class Seats {
-  readonly #seats = new ByIdentity<Seat>()
+  readonly #seats = new IdentityMap<Seat>()
   /** The same, in the order in which they were last looked at. */
-  readonly #order = new Chain<Seat>()
+  readonly #order = new LinkedList<Seat>()
   /** Seats that were dropped before all their give-backs were answered, and since when. */
   readonly #owing = new Map<string, { readonly seat: Seat; readonly sinceMs: number }>()
   /** Calls that wait for news of a place without a seat; each goes on by being called. */
@@ -23,7 +23,7 @@ export class Seats {
     this.#clock = clock
   }
 
-  get(place: Place): Seat | undefined {
+  get(place: QueueEntry): Seat | undefined {
     return this.#seats.get(seatOf(place))
   }
 
@@ -47,7 +47,7 @@ export class Seats {
    * again, and only the new one knows in whose line there will be news. Rejects with the signal's
    * reason.
    */
-  async made(place: Place, signal: AbortSignal): Promise<void> {
+  async made(place: QueueEntry, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const key = seatOf(place)
     const calls = this.#seatless.get(key) ?? new Set()

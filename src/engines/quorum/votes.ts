@@ -1,10 +1,10 @@
-import type { Held, Occupant, Standing, Waiting } from '../../core/contract/engine.ts'
+import type { EntryStatus, Held, Occupant, Waiting } from '../../core/contract/engine.ts'
 import { type NodeVote, ShapeError } from '../../core/contract/errors.ts'
 import type { Node } from './node.ts'
 import { type NodeAnswer, silentVote } from './round.ts'
 import { type GrantVote, majorityOf } from './tally.ts'
 
-type NodeAnswers = readonly NodeAnswer<Standing>[]
+type NodeAnswers = readonly NodeAnswer<EntryStatus>[]
 
 /** What each node says to a grant, for the tally. */
 export function grantVotes(answers: NodeAnswers): GrantVote[] {
@@ -15,17 +15,17 @@ export function grantVotes(answers: NodeAnswers): GrantVote[] {
 }
 
 /** The grant in an answer, if it is one. */
-export function heldIn(answer: NodeAnswer<Standing> | undefined): Held | undefined {
+export function heldIn(answer: NodeAnswer<EntryStatus> | undefined): Held | undefined {
   return answer?.state === 'answered' && answer.value.state === 'held' ? answer.value : undefined
 }
 
 /** The place in a line in an answer, if it is one. */
-export function waitingIn(answer: NodeAnswer<Standing> | undefined): Waiting | undefined {
+export function waitingIn(answer: NodeAnswer<EntryStatus> | undefined): Waiting | undefined {
   return answer?.state === 'answered' && answer.value.state === 'waiting' ? answer.value : undefined
 }
 
 /** Who is at a node, as far as its answer tells. */
-export function occupantIn(answer: NodeAnswer<Standing> | undefined): Occupant | undefined {
+export function occupantIn(answer: NodeAnswer<EntryStatus> | undefined): Occupant | undefined {
   if (answer?.state !== 'answered' || answer.value.state === 'held') return undefined
   return answer.value.occupant
 }
@@ -62,7 +62,7 @@ export function shapeErrorIn(answers: NodeAnswers): ShapeError | undefined {
 /** The votes as plain data. */
 export function plainVotes(nodes: readonly Node[], answers: NodeAnswers): NodeVote[] {
   return nodes.map((node, index) => {
-    const answer = answers[index] as NodeAnswer<Standing>
+    const answer = answers[index] as NodeAnswer<EntryStatus>
     if (answer.state !== 'answered') return silentVote(node, answer)
     const { state } = answer.value
     return { node: node.name, vote: state === 'held' ? 'granted' : 'taken' }

@@ -1,27 +1,27 @@
 import type {
   Claim,
   Engine,
-  Enlisted,
+  EntryStatus,
   Guarantees,
   ListQuery,
   LockPage,
   LockState,
   NodeList,
-  Place,
+  NodeRegistration,
+  QueueEntry,
   ReleaseOptions,
   Shape,
-  Standing,
-  Tell,
+  StatusListener,
   Unknown,
   Waiting,
 } from '../../core/contract/engine.ts'
 import { EngineError, type ReplicaError, ShapeError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
-import { type ServerTime, ServerTimes } from '../shared/server-clock.ts'
-import { renewalPatienceMs } from '../shared/timeouts.ts'
+import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
+import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { diagnoseServers } from './diagnosis.ts'
-import { passing } from './failure.ts'
+import { passing } from './errors.ts'
 import { GrantChannels } from './grant-channels.ts'
 import { Greetings } from './greetings.ts'
 import { renewInGroups } from './groups.ts'
@@ -70,7 +70,7 @@ export class RedisEngine implements Engine {
   readonly #requests: Requests
   readonly #replicas: ReplicaPolicy
   readonly #settings: RedisSettings
-  readonly #times: ServerTimes
+  readonly #times: ServerClocks
   /** Absent where leases that a server lost do not keep others out. */
   readonly #greetings: Greetings | undefined
   /** Absent together with the greetings. */
@@ -89,15 +89,15 @@ export class RedisEngine implements Engine {
     this.#keys = keysOf(settings.prefix, port.keyPrefix)
     this.#requests = new Requests(port, settings.commandTimeoutMs, replicas)
     this.#replicas = new ReplicaPolicy(replicas?.settings)
-    this.#times = new ServerTimes(settings.clock)
+    this.#times = new ServerClocks(settings.clock)
     this.#isFinal = replicas === undefined
     this.#grantChannels = new GrantChannels(port, settings.clock, {
       message: (text) => deliver(this.#mailboxes, text, this.#isFinal),
-      ready: () => this.#mailboxes.lookAll(),
+      ready: () => this.#mailboxes.wakeAll(),
     })
     if (settings.waitsAfterFailover) {
       const { times, requests } = { times: this.#times, requests: this.#requests }
-      const resumed = () => this.#mailboxes.lookAll()
+      const resumed = () => this.#mailboxes.wakeAll()
       this.#leases = new HeldLeases(settings.clock)
       this.#greetings = new Greetings({ port, requests, times, settings, resumed })
     }
@@ -109,7 +109,7 @@ export class RedisEngine implements Engine {
     }
     port.onMove(() => {
       this.#greetings?.moved()
-      this.#mailboxes.lookMoved((place) => this.#channel(place))
+      this.#mailboxes.wakeMoved((place) => this.#channel(place))
     })
   }
 
@@ -136,10 +136,10 @@ export class RedisEngine implements Engine {
     })
     const [seconds, micros] = exchange.answer
     const serverUs = number(seconds) * 1_000_000 + number(micros)
-    this.#times.of(exchange.server).learn(exchange.sentAt, serverUs)
+    this.#times.of(exchange.server).record(exchange.sentAt, serverUs)
   }
 
-  async acquire(claim: Claim): Promise<Standing> {
+  async acquire(claim: Claim): Promise<EntryStatus> {
     if (claim.wait) this.#mailboxes.expect(claim)
     try {
       let standing = await this.#acquire(claim)
@@ -166,8 +166,8 @@ export class RedisEngine implements Engine {
    * A holder that released before the subscription was up reached no channel of this process, and
    * passed this waiter over: it asks once more.
    */
-  async #lookAgain(claim: Claim, joined: Waiting): Promise<Standing> {
-    this.#mailboxes.looking(claim)
+  async #lookAgain(claim: Claim, joined: Waiting): Promise<EntryStatus> {
+    this.#mailboxes.polling(claim)
     const standing =
       (await this.#sharedLook.look(claim)) ??
       (await this.#acquire({ ...claim, ticket: joined.ticket }).catch((error: unknown) => {
@@ -180,7 +180,7 @@ export class RedisEngine implements Engine {
   }
 
   /** Without messages, as for a user with no right to channels, only looks serve a waiter. */
-  #withLooks<T extends Standing>(place: Place, standing: T): T {
+  #withLooks<T extends EntryStatus>(place: QueueEntry, standing: T): T {
     if (standing.state !== 'waiting') return standing
     if (this.#grantChannels.hears(this.#channel(place))) return standing
     return { ...standing, lookMs: Math.min(standing.lookMs, UNHEARD_LOOK_MS) }
@@ -192,13 +192,13 @@ export class RedisEngine implements Engine {
   }
 
   /** Whether the line has a channel for the place on which its server reaches nobody any more. */
-  #hasMoved(place: Place): boolean {
+  #hasMoved(place: QueueEntry): boolean {
     const channel = this.#mailboxes.channelOf(place)
     return channel !== undefined && channel !== this.#channel(place)
   }
 
   /** `lostFence` is that of a lease which the server has lost, and is to give back. */
-  async #acquire(claim: Claim, lostFence = 0): Promise<Standing> {
+  async #acquire(claim: Claim, lostFence = 0): Promise<EntryStatus> {
     const { commandTimeoutMs, fenceTtlMs: keepMs, clock } = this.#settings
     const keys = this.#keys(claim.name)
     let time = this.#timeOf(claim.name)
@@ -237,7 +237,7 @@ export class RedisEngine implements Engine {
         looked = true
       } else if (reply[0] === 'late') {
         // Either the request was late or the server's clock was set; its answer says which.
-        time.learn(sentAt, number(reply[1]))
+        time.record(sentAt, number(reply[1]))
         const problem = 'requests reach the server later than commandTimeoutMs'
         if (resynced) throw passing('acquire', claim.name, 'none', problem)
         resynced = true
@@ -253,7 +253,7 @@ export class RedisEngine implements Engine {
   }
 
   /** What must be awaited before the server of these places is asked for anything. */
-  #greetingDue(operation: string, places: readonly Place[]): Promise<void> | undefined {
+  #greetingDue(operation: string, places: readonly QueueEntry[]): Promise<void> | undefined {
     if (this.#greetings === undefined) return undefined
     const { name = '' } = places[0] ?? {}
     let lifeMs = 0
@@ -303,20 +303,20 @@ export class RedisEngine implements Engine {
   #standing(
     claim: Claim,
     reply: readonly Reply[],
-    { sentAt, time, channel }: { sentAt: number; time: ServerTime; channel: string },
-  ): Standing {
+    { sentAt, time, channel }: { sentAt: number; time: ServerClock; channel: string },
+  ): EntryStatus {
     if (reply[0] === 'occupied') throw this.#occupied(claim.name, claim.shape, reply[1])
     const standing = claimed(claim.name, reply, sentAt)
     const serverUs = clockIn(reply)
-    time.learn(sentAt, serverUs)
+    time.record(sentAt, serverUs)
     if (standing.state === 'waiting') {
       this.#mailboxes.joined(claim, exchange(claim, sentAt, serverUs), channel)
     }
     return standing
   }
 
-  wait(place: Place, signal: AbortSignal): Promise<Standing> {
-    const news: Promise<Standing> = this.#mailboxes.next(place, signal)
+  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+    const news: Promise<EntryStatus> = this.#mailboxes.next(place, signal)
     const leases = this.#leases
     if (leases === undefined) return news
     return news.then((standing) =>
@@ -324,14 +324,17 @@ export class RedisEngine implements Engine {
     )
   }
 
-  renew(places: readonly Place[], tell?: Tell): Promise<readonly (Standing | Unknown)[]> {
-    const patienceMs = renewalPatienceMs(places)
-    const renew = (some: readonly Place[]) => this.#renew(some, patienceMs)
+  renew(
+    places: readonly QueueEntry[],
+    tell?: StatusListener,
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
+    const patienceMs = renewalTimeoutMs(places)
+    const renew = (some: readonly QueueEntry[]) => this.#renew(some, patienceMs)
     return renewInGroups(places, (place) => this.#groupOf(place), renew, tell)
   }
 
   /** Places can be renewed by one request when one script serves them and one slot holds them. */
-  #groupOf({ name, shape }: Place): string {
+  #groupOf({ name, shape }: QueueEntry): string {
     const { keyPrefix, topology } = this.#port
     const key = keyPrefix + this.#settings.prefix + name
     const slot = topology === 'cluster' ? slotOfKey(key) : 0
@@ -339,10 +342,10 @@ export class RedisEngine implements Engine {
   }
 
   async #renew(
-    places: readonly Place[],
+    places: readonly QueueEntry[],
     patienceMs: number,
     greetings = 0,
-  ): Promise<readonly (Standing | Unknown)[]> {
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     const [first] = places
     if (first === undefined) return []
     const due = this.#greetingDue('renew', places)
@@ -364,8 +367,8 @@ export class RedisEngine implements Engine {
       return await this.#renew(places, patienceMs, greetings + 1)
     }
     const [nowUs, ...replies] = answer.reply
-    this.#times.of(answer.server).learn(sentAt, number(nowUs))
-    const standings = places.map((place, index): Standing | Unknown => {
+    this.#times.of(answer.server).record(sentAt, number(nowUs))
+    const standings = places.map((place, index): EntryStatus | Unknown => {
       const reply = (replies[index] ?? []) as readonly Reply[]
       if (reply[0] === 'held' && this.#replicas.areTooFew(answer.replicas)) {
         const error = this.#replicas.error('renew', place.name, answer.replicas, 'unknown')
@@ -391,11 +394,11 @@ export class RedisEngine implements Engine {
 
   /** Leases that a server has lost it gives back, as long as nobody else can have been let in. */
   async #givenBack(
-    places: readonly Place[],
-    standings: readonly (Standing | Unknown)[],
-  ): Promise<readonly (Standing | Unknown)[]> {
+    places: readonly QueueEntry[],
+    standings: readonly (EntryStatus | Unknown)[],
+  ): Promise<readonly (EntryStatus | Unknown)[]> {
     return await Promise.all(
-      standings.map(async (standing, index): Promise<Standing | Unknown> => {
+      standings.map(async (standing, index): Promise<EntryStatus | Unknown> => {
         const place = places[index]
         if (place === undefined || standing.state === 'unknown') return standing
         const fence = this.#leases?.fenceOf(place) ?? 0
@@ -416,12 +419,12 @@ export class RedisEngine implements Engine {
     )
   }
 
-  #isPaused({ name }: Place): boolean {
+  #isPaused({ name }: QueueEntry): boolean {
     return this.#greetings?.isPaused(this.#serverOf(name)) === true
   }
 
   /** Ends a grant that never was a lease, its minimum hold too; says whether that succeeded. */
-  async #giveBack(place: Place, confirmed: number): Promise<ReplicaError> {
+  async #giveBack(place: QueueEntry, confirmed: number): Promise<ReplicaError> {
     const outcome = await this.release(place, { force: true }).then(
       () => 'none' as const,
       () => 'unknown' as const,
@@ -429,7 +432,7 @@ export class RedisEngine implements Engine {
     return this.#replicas.error('acquire', place.name, confirmed, outcome)
   }
 
-  release(place: Place, { force = false }: ReleaseOptions = {}): Promise<boolean> {
+  release(place: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
     this.#mailboxes.left(place)
     // Another program's key holds what it likes, and goes only by force.
     if (!force && !IDENTITY.test(place.identity)) return Promise.resolve(false)
@@ -438,7 +441,7 @@ export class RedisEngine implements Engine {
   }
 
   /** `fence` is that of a lease which the server may have lost. */
-  async #leave(place: Place, force = false, fence = 0, greetings = 0): Promise<boolean> {
+  async #leave(place: QueueEntry, force = false, fence = 0, greetings = 0): Promise<boolean> {
     const due = this.#greetingDue('release', [place])
     if (due !== undefined) await due
     const channel = this.#mailboxes.expected === 0 ? undefined : this.#channel(place)
@@ -459,12 +462,12 @@ export class RedisEngine implements Engine {
         await this.#greetAgain('release', place.name, server, greetings)
         return await this.#leave(place, force, fence, greetings + 1)
       }
-      if (reply.length > 1) this.#times.of(server).learn(sentAt, number(reply[1]))
+      if (reply.length > 1) this.#times.of(server).record(sentAt, number(reply[1]))
       if (reply.length > 2) deliver(this.#mailboxes, text(reply[2]), this.#isFinal)
       return reply[0] === 1
     } catch (error) {
       // The answer that is lost may have told of a grant.
-      if (channel !== undefined) this.#mailboxes.lookAt(place.name)
+      if (channel !== undefined) this.#mailboxes.wakeLock(place.name)
       throw error
     }
   }
@@ -499,7 +502,7 @@ export class RedisEngine implements Engine {
     return /^run_id:(\w+)/m.exec(text(info))?.[1]
   }
 
-  async enlist(entry: NodeList): Promise<Enlisted> {
+  async enlist(entry: NodeList): Promise<NodeRegistration> {
     return await enlistAt(this.#requests, this.#settings.prefix, entry)
   }
 
@@ -521,7 +524,7 @@ export class RedisEngine implements Engine {
   }
 
   /** The clock of the server that serves the lock now. */
-  #timeOf(lock: string): ServerTime {
+  #timeOf(lock: string): ServerClock {
     return this.#times.of(this.#serverOf(lock))
   }
 
@@ -529,7 +532,7 @@ export class RedisEngine implements Engine {
     return this.#port.serverOf(this.#settings.prefix + lock)
   }
 
-  #channel({ name }: Pick<Place, 'name'>): string {
+  #channel({ name }: Pick<QueueEntry, 'name'>): string {
     const { channel, prefix } = this.#settings
     return this.#port.channelFor(channel, prefix + name)
   }
@@ -541,6 +544,6 @@ export class RedisEngine implements Engine {
 }
 
 /** What the line heard of a place that waits, by a request that was answered at `serverUs`. */
-function exchange({ waitTtlMs }: Place, sentAt: number, serverUs: number): Exchange {
+function exchange({ waitTtlMs }: QueueEntry, sentAt: number, serverUs: number): Exchange {
   return { sentAt, aliveUntil: Math.floor(serverUs / 1000) + waitTtlMs }
 }

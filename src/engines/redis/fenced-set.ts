@@ -1,6 +1,6 @@
 import { StaleFenceError } from '../../core/contract/errors.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, checkWhole, MAX_MS, show } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkInteger, checkObject, formatValue, MAX_MS } from '../../core/options/options.ts'
 import { warn } from '../../system/warnings.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { evaluatorFor } from './clients/evaluate.ts'
@@ -39,16 +39,16 @@ export async function fencedSet(
 ): Promise<void> {
   const evaluator = evaluatorFor(client, 'fencedSet')
   if (typeof key !== 'string' || key === '') {
-    throw new TypeError(`key must be a string that is not empty, got ${show(key)}.`)
+    throw new TypeError(`key must be a string that is not empty, got ${formatValue(key)}.`)
   }
   if (typeof value !== 'string' && !(value instanceof Uint8Array)) {
-    throw new TypeError(`value must be a string or a Uint8Array, got ${show(value)}.`)
+    throw new TypeError(`value must be a string or a Uint8Array, got ${formatValue(value)}.`)
   }
   checkObject('write', write)
-  tellUnknown(write, NAMES, warn)
+  warnUnknownOptions(write, NAMES, warn)
   const { fence, expireMs } = write
-  checkWhole('fence', fence, 1, Number.MAX_SAFE_INTEGER)
-  if (expireMs !== undefined) checkWhole('expireMs', expireMs, 1, MAX_MS)
+  checkInteger('fence', fence, 1, Number.MAX_SAFE_INTEGER)
+  if (expireMs !== undefined) checkInteger('expireMs', expireMs, 1, MAX_MS)
   const rememberMs = expireMs === undefined ? 0 : Math.max(expireMs, LEAST_MEMORY_MS)
   const reply = await evaluator.evaluate(
     script.source,

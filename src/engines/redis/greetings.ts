@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
-import type { ServerTimes } from '../shared/server-clock.ts'
+import type { ServerClocks } from '../shared/server-clock.ts'
 import { historyKey } from './keys.ts'
 import type { RedisPort, Reply } from './port.ts'
 import { number, text } from './replies.ts'
@@ -50,7 +50,7 @@ interface End {
 interface GreetingParts {
   readonly port: RedisPort
   readonly requests: Requests
-  readonly times: ServerTimes
+  readonly times: ServerClocks
   readonly settings: RedisSettings
   /** A pause was over sooner than the places that wait could know. */
   readonly resumed: () => void
@@ -64,7 +64,7 @@ interface GreetingParts {
 export class Greetings {
   readonly #port: RedisPort
   readonly #requests: Requests
-  readonly #times: ServerTimes
+  readonly #times: ServerClocks
   readonly #clock: Clock
   readonly #prefix: string
   readonly #resumed: () => void
@@ -173,7 +173,7 @@ export class Greetings {
     this.#greeting.delete(server)
     if (greeted === undefined) return
     this.#greeted.delete(server)
-    const heardAt = Math.max(this.#times.of(server).heardAt, greeted.at)
+    const heardAt = Math.max(this.#times.of(server).sampledAt, greeted.at)
     this.#before.set(this.#recordOf(server), { ...greeted, heardAt })
     if (heardAt + greeted.longestLifeMs < this.#clock.now()) return
     this.#forgotten.add(server)
@@ -223,7 +223,7 @@ export class Greetings {
       return port.command('eval', words, { timeoutMs, key, server, answered: told })
     })
     const [nowUs, history, run, pausedUntil, life, longestLife] = answer as readonly Reply[]
-    this.#times.of(answered).learn(sentAt, number(nowUs))
+    this.#times.of(answered).record(sentAt, number(nowUs))
     const wasPaused = (this.#greeted.get(answered)?.pausedUntilMs ?? 0) > 0
     const greeted = {
       key,
@@ -252,7 +252,7 @@ export class Greetings {
     if (before === undefined || now - before.at > KEEP_MS + before.longestLifeMs) {
       return ['', '', 0, 0, lifeMs, ended, offset, KEEP_MS]
     }
-    const heardAt = this.#greeted.has(server) ? this.#times.of(server).heardAt : before.heardAt
+    const heardAt = this.#greeted.has(server) ? this.#times.of(server).sampledAt : before.heardAt
     const leftMs = Math.ceil(Math.max(0, heardAt + before.longestLifeMs - now))
     const { history, run, longestLifeMs: knownLifeMs } = before
     return [history, run, knownLifeMs, leftMs, lifeMs, ended, offset, KEEP_MS]

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import type { Place, Standing } from '../../core/contract/engine.ts'
+import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { renewInGroups } from './groups.ts'
 
-const places = Array.from({ length: 1203 }, (_, at) => ({ identity: String(at) }) as Place)
-const even = ({ identity }: Place): boolean => Number(identity) % 2 === 0
-const held = ({ identity }: Place): Standing => ({
+const places = Array.from({ length: 1203 }, (_, at) => ({ identity: String(at) }) as QueueEntry)
+const even = ({ identity }: QueueEntry): boolean => Number(identity) % 2 === 0
+const held = ({ identity }: QueueEntry): EntryStatus => ({
   state: 'held',
   fence: Number(identity),
   deadline: 0,

@@ -1,7 +1,12 @@
-import type { Place, Standing, Tell, Unknown } from '../../core/contract/engine.ts'
+import type {
+  EntryStatus,
+  QueueEntry,
+  StatusListener,
+  Unknown,
+} from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 
-type Standings = readonly (Standing | Unknown)[]
+type Standings = readonly (EntryStatus | Unknown)[]
 
 /** Most places in one request: a script keeps the server from all others while it runs. */
 const MOST = 500
@@ -11,15 +16,15 @@ const MOST = 500
  * places of the others alone, which are told by `tell` before it is over.
  */
 export async function renewInGroups<G>(
-  places: readonly Place[],
-  groupOf: (place: Place) => G,
-  renew: (places: readonly Place[], group: G) => Promise<Standings>,
-  tell?: Tell,
+  places: readonly QueueEntry[],
+  groupOf: (place: QueueEntry) => G,
+  renew: (places: readonly QueueEntry[], group: G) => Promise<Standings>,
+  tell?: StatusListener,
 ): Promise<Standings> {
   const requests = requestsFor(places, groupOf)
   const [only, ...more] = requests
   if (only !== undefined && more.length === 0) return await renew(only.places, only.group)
-  const standings: (Standing | Unknown)[] = []
+  const standings: (EntryStatus | Unknown)[] = []
   await Promise.all(
     requests.map(async ({ group, places: some, indexes }) => {
       const answers = await renew(some, group).catch((error: unknown) => {
@@ -38,13 +43,16 @@ export async function renewInGroups<G>(
 
 interface GroupRequest<G> {
   readonly group: G
-  readonly places: Place[]
+  readonly places: QueueEntry[]
   /** Where they stand among all. */
   readonly indexes: number[]
 }
 
 /** The same places in the same order, by group and in handy numbers. */
-function requestsFor<G>(places: readonly Place[], groupOf: (place: Place) => G): GroupRequest<G>[] {
+function requestsFor<G>(
+  places: readonly QueueEntry[],
+  groupOf: (place: QueueEntry) => G,
+): GroupRequest<G>[] {
   const requests: GroupRequest<G>[] = []
   const open = new Map<G, GroupRequest<G>>()
   for (const [index, place] of places.entries()) {

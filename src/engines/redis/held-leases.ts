@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/contract/clock.ts'
-import type { Held, Place, Standing } from '../../core/contract/engine.ts'
+import type { EntryStatus, Held, QueueEntry } from '../../core/contract/engine.ts'
 
 /** Fewer than this are not worth a look whether they are over. */
 const FEW = 1000
@@ -18,7 +18,7 @@ export class HeldLeases {
   }
 
   /** Notes where a place stands, and returns that. */
-  note<T extends Standing>({ identity }: Place, standing: T): T {
+  note<T extends EntryStatus>({ identity }: QueueEntry, standing: T): T {
     if (standing.state === 'held') {
       this.#held.set(identity, standing)
       if (this.#held.size >= this.#sweepAt) this.#sweep()
@@ -30,7 +30,10 @@ export class HeldLeases {
    * Gives a lease back by `release`, which is told its fence. Meanwhile no renewal may ask for it;
    * after a failure it is noted again, since the release is repeated.
    */
-  async giveBack(place: Place, release: (fence: number) => Promise<boolean>): Promise<boolean> {
+  async giveBack(
+    place: QueueEntry,
+    release: (fence: number) => Promise<boolean>,
+  ): Promise<boolean> {
     const { identity } = place
     const held = this.#held.get(identity)
     const fence = this.fenceOf(place)
@@ -44,7 +47,7 @@ export class HeldLeases {
   }
 
   /** The fence of a lease that is not over; else 0. */
-  fenceOf({ identity }: Place): number {
+  fenceOf({ identity }: QueueEntry): number {
     const held = this.#held.get(identity)
     return held !== undefined && held.deadline > this.#clock.now() ? held.fence : 0
   }

@@ -1,7 +1,13 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, checkText, checkWhole, MAX_MS, show } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import {
+  checkInteger,
+  checkObject,
+  checkString,
+  formatValue,
+  MAX_MS,
+} from '../../core/options/options.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -94,7 +100,7 @@ const OF_TLS = optionNames<TlsOptions>('tls', {
  */
 export function redis(client: RedisClient, options: RedisOptions = {}): Engine {
   const engine = engineLike(client, options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   return engine
 }
 
@@ -141,7 +147,7 @@ export async function connectRedis(
 }
 
 function openLike(client: RedisClient, options: RedisUrlOptions): RedisEngine {
-  tellUnknown(options, OF_CONNECT, warn)
+  warnUnknownOptions(options, OF_CONNECT, warn)
   if (options.tls === undefined) return engineLike(client, options)
   throw new TypeError('The option tls is for URLs: give the certificates to the client.')
 }
@@ -174,10 +180,10 @@ export async function openRedis(
     replicas: options.replicas ?? asked.replicas,
     afterFailover: options.afterFailover ?? asked.afterFailover,
   })
-  tellUnknown(options, OF_CONNECT, warn)
+  warnUnknownOptions(options, OF_CONNECT, warn)
   const { tls } = options
   refuseVainTls(url, parsed, tls)
-  if (tls !== undefined) tellUnknown(tls, OF_TLS, warn)
+  if (tls !== undefined) warnUnknownOptions(tls, OF_TLS, warn)
   const writes = replicas && new ReplicaWrites(await portFromUrl(parsed, port, tls), replicas)
   return new RedisEngine(await portFromUrl(parsed, port, tls), settings, writes)
 }
@@ -193,7 +199,7 @@ function askedBy({ replicas, replicasTimeoutMs, afterFailover }: ParsedRedisUrl)
 
 function accessOptions(options: RedisOptions): AccessOptions {
   const { username, password, database, address } = options
-  if (username !== undefined) checkText('username', username)
+  if (username !== undefined) checkString('username', username)
   if (password !== undefined && typeof password !== 'function') {
     // A wrong one is not shown: it may be a part of the right one.
     if (typeof password !== 'string') {
@@ -201,9 +207,9 @@ function accessOptions(options: RedisOptions): AccessOptions {
     }
     if (password === '') throw new RangeError('password must not be empty. Leave it out instead.')
   }
-  if (database !== undefined) checkWhole('database', database, 0, MAX_MS)
+  if (database !== undefined) checkInteger('database', database, 0, MAX_MS)
   if (address !== undefined && typeof address !== 'function') {
-    throw new TypeError(`address must be a function, got ${show(address)}`)
+    throw new TypeError(`address must be a function, got ${formatValue(address)}`)
   }
   return {
     ...(username === undefined ? {} : { username }),
@@ -229,12 +235,14 @@ function readOptions(options: RedisOptions & { readonly ttlMs?: number | undefin
     ttlMs: usualLifeMs = 0,
     clock = systemClock,
   } = options
-  checkText('prefix', prefix)
-  checkWhole('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
-  checkWhole('connectTimeoutMs', connectTimeoutMs, 1, MAX_MS)
-  checkWhole('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
+  checkString('prefix', prefix)
+  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
+  checkInteger('connectTimeoutMs', connectTimeoutMs, 1, MAX_MS)
+  checkInteger('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
   if (afterFailover !== 'wait' && afterFailover !== 'grant') {
-    throw new TypeError(`afterFailover must be 'wait' or 'grant', got ${show(afterFailover)}`)
+    throw new TypeError(
+      `afterFailover must be 'wait' or 'grant', got ${formatValue(afterFailover)}`,
+    )
   }
   const waitsAfterFailover = afterFailover === 'wait'
   const channel = `holdfast:grants:${systemRandom.identity()}`

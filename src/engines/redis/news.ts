@@ -14,6 +14,6 @@ export function deliver(mailboxes: Mailboxes, text: string, isFinal: boolean): v
     if (isFinal && aliveUntil !== undefined) {
       const grant = { fence: Number(fence), ttlMs: Number(ttlMs), aliveUntil: Number(aliveUntil) }
       mailboxes.push(identity, grant)
-    } else mailboxes.tell({ name: '', identity })
+    } else mailboxes.notify({ name: '', identity })
   }
 }

@@ -1,4 +1,4 @@
-import type { Enlisted, NodeList } from '../../core/contract/engine.ts'
+import type { NodeList, NodeRegistration } from '../../core/contract/engine.ts'
 import { nodeListKeys } from './keys.ts'
 import type { Reply } from './port.ts'
 import { number, text } from './replies.ts'
@@ -13,7 +13,7 @@ export async function enlistAt(
   requests: Requests,
   prefix: string,
   { list, by, node, keepMs }: NodeList,
-): Promise<Enlisted> {
+): Promise<NodeRegistration> {
   const args = [list, by, node, keepMs, SHOWN]
   const call = { script: enlist, keys: nodeListKeys(prefix), args }
   const { reply } = await requests.run('enlist', call)

@@ -1,4 +1,4 @@
-import type { Claim, Place, Shape } from '../../core/contract/engine.ts'
+import type { Claim, QueueEntry, Shape } from '../../core/contract/engine.ts'
 import { withCapacity } from '../../core/contract/owner-info.ts'
 import type { LockKeys } from './keys.ts'
 import type { Script } from './script.ts'
@@ -37,8 +37,8 @@ interface ReleaseTerms extends ServerTerms {
 /** How a kind of lock lies on the server, and by which scripts it is served. */
 export interface Recipe {
   acquire(keys: LockKeys, claim: Claim, terms: ClaimTerms): ScriptCall
-  release(keys: LockKeys, place: Place, terms: ReleaseTerms): ScriptCall
-  renew(places: readonly { keys: LockKeys; place: Place }[], terms: ServerTerms): ScriptCall
+  release(keys: LockKeys, place: QueueEntry, terms: ReleaseTerms): ScriptCall
+  renew(places: readonly { keys: LockKeys; place: QueueEntry }[], terms: ServerTerms): ScriptCall
 }
 
 /** One holder, whose identity is the plain key's value. */
@@ -177,7 +177,7 @@ function waitingTerms(
 }
 
 function leaveArguments(
-  place: Place,
+  place: QueueEntry,
   { keepMs, force, channel, known }: ReleaseTerms,
 ): ScriptArguments {
   const { identity, minHoldMs, lockDelayMs, fence = 0 } = place
@@ -208,7 +208,7 @@ function claimArguments(claim: Claim, terms: ClaimTerms): ScriptArguments {
   ]
 }
 
-function renewalArguments(place: Place): ScriptArguments {
+function renewalArguments(place: QueueEntry): ScriptArguments {
   const { identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence = 0 } = place
   return [identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence]
 }

@@ -1,4 +1,4 @@
-import type { Place } from '../../core/contract/engine.ts'
+import type { QueueEntry } from '../../core/contract/engine.ts'
 import { type Outcome, ReplicaError } from '../../core/contract/errors.ts'
 import type { ReplicaSettings } from './replicas.ts'
 
@@ -15,7 +15,7 @@ export class ReplicaPolicy {
    * that released, so WAIT can speak of it only after a write of this connection. A look that asks
    * for no more than is left would write nothing.
    */
-  asked<T extends Place>(place: T): T {
+  asked<T extends QueueEntry>(place: T): T {
     return this.#settings === undefined ? place : { ...place, ttlMs: place.ttlMs + 1 }
   }
 

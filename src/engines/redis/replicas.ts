@@ -1,5 +1,5 @@
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, checkWhole } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkInteger, checkObject } from '../../core/options/options.ts'
 import { nextTick } from '../../system/timers.ts'
 import { warn } from '../../system/warnings.ts'
 import { RedisFailure, type RedisPort, type Reply, type Routing } from './port.ts'
@@ -31,11 +31,11 @@ export function replicaSettings(
   commandTimeoutMs: number,
 ): ReplicaSettings {
   checkObject('replicas', options)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   const { min, timeoutMs = Math.min(DEFAULT_TIMEOUT_MS, commandTimeoutMs - 1) } = options
-  checkWhole('replicas.min', min, 1, MOST_REPLICAS)
+  checkInteger('replicas.min', min, 1, MOST_REPLICAS)
   // A call that waits for its turn must still be sent before its own time is over.
-  checkWhole('replicas.timeoutMs', timeoutMs, 1, commandTimeoutMs - 1)
+  checkInteger('replicas.timeoutMs', timeoutMs, 1, commandTimeoutMs - 1)
   return { min, timeoutMs }
 }
 

@@ -1,6 +1,6 @@
-import type { Kind, LockState, Occupant, Shape, Standing } from '../../core/contract/engine.ts'
+import type { EntryStatus, Kind, LockState, Occupant, Shape } from '../../core/contract/engine.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
-import { unreadable } from './failure.ts'
+import { unreadable } from './errors.ts'
 import type { Reply } from './port.ts'
 
 /** What stands where a script promised a number; large ones may come as text. */
@@ -32,7 +32,7 @@ function aboutOf(reply: Reply | undefined): string {
 }
 
 /** Where a place stands by the answer of acquire.lua, in full, to what was sent at `sentAt`. */
-export function claimed(lock: string, reply: readonly Reply[], sentAt: number): Standing {
+export function claimed(lock: string, reply: readonly Reply[], sentAt: number): EntryStatus {
   switch (reply[0]) {
     case 'held':
       return { state: 'held', fence: number(reply[1]), deadline: sentAt + number(reply[2]) }
@@ -59,7 +59,7 @@ export function clockIn(reply: readonly Reply[]): number {
 }
 
 /** Where a place stands by its part of the answer of renew.lua. */
-export function renewed(lock: string, reply: readonly Reply[], sentAt: number): Standing {
+export function renewed(lock: string, reply: readonly Reply[], sentAt: number): EntryStatus {
   switch (reply[0]) {
     case 'held':
       return { state: 'held', fence: number(reply[1]), deadline: sentAt + number(reply[2]) }

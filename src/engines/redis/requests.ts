@@ -1,6 +1,6 @@
 import { closedError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
-import { engineError } from './failure.ts'
+import { engineError } from './errors.ts'
 import { namingPermission } from './permissions.ts'
 import { RedisFailure, type RedisPort, type Reply } from './port.ts'
 import type { ScriptCall } from './recipes.ts'

@@ -1,7 +1,7 @@
-import type { Place, Standing, Unknown } from '../../core/contract/engine.ts'
+import type { EntryStatus, QueueEntry, Unknown } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 
-type Renew = (places: readonly Place[]) => Promise<readonly (Standing | Unknown)[]>
+type Renew = (places: readonly QueueEntry[]) => Promise<readonly (EntryStatus | Unknown)[]>
 
 /**
  * One look for all waiters that joined a line before their process listened. The first rush of a
@@ -9,7 +9,7 @@ type Renew = (places: readonly Place[]) => Promise<readonly (Standing | Unknown)
  */
 export class SharedLook {
   readonly #renew: Renew
-  #places: Place[] = []
+  #places: QueueEntry[] = []
   #answers: ReturnType<Renew> | undefined
 
   constructor(renew: Renew) {
@@ -17,7 +17,7 @@ export class SharedLook {
   }
 
   /** Where the place stands; `undefined` where the waiter has to ask for itself. */
-  async look(place: Place): Promise<Standing | undefined> {
+  async look(place: QueueEntry): Promise<EntryStatus | undefined> {
     const at = this.#places.push(place) - 1
     this.#answers ??= this.#send()
     const answer = (await this.#answers)[at]

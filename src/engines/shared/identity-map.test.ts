@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { ByIdentity, type Kept } from './identity-map.ts'
+import { IdentityMap, type IdentityMapNode } from './identity-map.ts'
 
-interface Note extends Kept<Note> {
+interface Note extends IdentityMapNode<Note> {
   readonly identity: string
 }
 
@@ -13,7 +13,7 @@ const identity = (index: number): string =>
 
 describe('what is kept by identity', () => {
   it('is found until it is deleted, however many share a bucket', () => {
-    const kept = new ByIdentity<Note>()
+    const kept = new IdentityMap<Note>()
     const notes = Array.from({ length: 10_000 }, (_, index) => note(identity(index)))
     for (const each of notes) kept.add(each)
     const [gone, left] = [notes.slice(0, 5000), notes.slice(5000)]
@@ -30,7 +30,7 @@ describe('what is kept by identity', () => {
   })
 
   it('may have a short name, and is deleted once', () => {
-    const kept = new ByIdentity<Note>()
+    const kept = new IdentityMap<Note>()
     for (const identity of ['', 'a', 'bc']) kept.add(note(identity))
     kept.delete('a')
     kept.delete('a')

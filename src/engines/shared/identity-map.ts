@@ -10,7 +10,7 @@ const MOST_TO_A_BUCKET = 4
 const DIGITS = 8
 
 /** What is kept for one identity, and what is kept behind it in the same bucket. */
-export interface Kept<T> {
+export interface IdentityMapNode<T> {
   readonly identity: string
   nextInBucket: T | undefined
 }
@@ -19,7 +19,7 @@ export interface Kept<T> {
  * Finds by identity what comes and goes with every call. A Map would make a new table every few
  * calls, see `Chain`. Identities end in random digits, which spread them evenly.
  */
-export class ByIdentity<T extends Kept<T>> {
+export class IdentityMap<T extends IdentityMapNode<T>> {
   #buckets: (T | undefined)[] = Array.from({ length: FIRST_BUCKETS })
   #size = 0
 

@@ -1,16 +1,16 @@
-import type { Held, Place, Waiting } from '../../core/contract/engine.ts'
+import type { Held, QueueEntry, Waiting } from '../../core/contract/engine.ts'
 import { closedError } from '../../core/contract/errors.ts'
-import { Chain, type Chained } from '../../core/util/linked-list.ts'
-import { ByIdentity, type Kept } from './identity-map.ts'
+import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
+import { IdentityMap, type IdentityMapNode } from './identity-map.ts'
 
 /** Tells a waiter that a look is due, whatever it will show. See `Engine.wait`. */
-export const LOOK: Waiting = { state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 }
+export const POLL: Waiting = { state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 }
 
 /** What a waiter may be told: that it was granted, or that a look is due. */
 type News = Held | Waiting
 
 /** A place, as far as news of it go. */
-type Addressee = Pick<Place, 'name' | 'identity'>
+type Addressee = Pick<QueueEntry, 'name' | 'identity'>
 
 /** An exchange by which the line last heard of a place that waits. */
 export interface Exchange {
@@ -42,7 +42,7 @@ const NOBODY: readonly Wait[] = []
  * and as long as a call waits: a claim that is refused, and made again, must not leave that call
  * with a box into which nothing comes.
  */
-class Mailbox implements Kept<Mailbox>, Chained<Mailbox> {
+class Mailbox implements IdentityMapNode<Mailbox>, ListNode<Mailbox> {
   readonly name: string
   readonly identity: string
   news: News | undefined
@@ -56,7 +56,7 @@ class Mailbox implements Kept<Mailbox>, Chained<Mailbox> {
   /** The place was told to look, and has not said yet where it stands. */
   looks = false
   nextInBucket: Mailbox | undefined
-  chain: object | undefined
+  list: object | undefined
   previous: Mailbox | undefined
   next: Mailbox | undefined
 
@@ -67,15 +67,15 @@ class Mailbox implements Kept<Mailbox>, Chained<Mailbox> {
 
   /** Whether the place stands in a line, as far as it knows, and was not told anything. */
   get awaits(): boolean {
-    return this.chain !== undefined && !this.looks && this.news === undefined
+    return this.list !== undefined && !this.looks && this.news === undefined
   }
 }
 
 /** What the places of one process are told by the engine, between a push and the call that asks. */
 export class Mailboxes {
-  readonly #boxes = new ByIdentity<Mailbox>()
+  readonly #boxes = new IdentityMap<Mailbox>()
   /** Those of places that may be told something, the oldest first. */
-  readonly #expected = new Chain<Mailbox>()
+  readonly #expected = new LinkedList<Mailbox>()
   readonly #onWaits: (waits: number) => void
   #waits = 0
   /** Locks of which news were lost in this turn of the event loop. */
@@ -106,9 +106,9 @@ export class Mailboxes {
   }
 
   /** The place is about to look: what hinted at that before is answered by it. */
-  looking({ identity }: Addressee): void {
+  polling({ identity }: Addressee): void {
     const box = this.#boxes.get(identity)
-    if (box?.news === LOOK) box.news = undefined
+    if (box?.news === POLL) box.news = undefined
   }
 
   /** A request was answered: the place waits, and the line tells it on this channel. */
@@ -155,20 +155,20 @@ export class Mailboxes {
     if (box === undefined) return
     this.#expected.delete(box)
     box.news = undefined
-    this.#answer(box, LOOK)
+    this.#answer(box, POLL)
     this.#clean(box)
   }
 
   /** A grant was pushed; without one, a look is due. */
-  tell({ identity }: Addressee, held?: Held): void {
+  notify({ identity }: Addressee, held?: Held): void {
     const box = this.#boxes.get(identity)
-    if (box !== undefined) this.#tell(box, held ?? LOOK)
+    if (box !== undefined) this.#tell(box, held ?? POLL)
   }
 
   /** A look for this place and others found that, unless it was told by other means before. */
   found({ identity }: Addressee, held?: Held): void {
     const box = this.#boxes.get(identity)
-    if (box?.exchange !== undefined) this.#tell(box, held ?? LOOK)
+    if (box?.exchange !== undefined) this.#tell(box, held ?? POLL)
   }
 
   /**
@@ -181,7 +181,7 @@ export class Mailboxes {
     if (box === undefined) return
     const held = heldBy(box.exchange, push)
     if (held === undefined) box.early = push
-    this.#tell(box, held ?? LOOK)
+    this.#tell(box, held ?? POLL)
   }
 
   /** The channel that the line has for the place. */
@@ -190,7 +190,7 @@ export class Mailboxes {
   }
 
   /** The places in a line that no grant on this channel would reach; without one, all of them. */
-  unheard(channel: string | undefined): readonly Addressee[] {
+  notOnChannel(channel: string | undefined): readonly Addressee[] {
     return this.#expected.toArray().filter((box) => {
       if (box.exchange === undefined || box.news?.state === 'held') return false
       return channel === undefined || box.channel !== channel
@@ -215,22 +215,22 @@ export class Mailboxes {
   }
 
   /** A look at this lock is due: of the places that wait for it the oldest is asked. */
-  lookFirst(name: string): void {
+  wakeFirst(name: string): void {
     for (let each = this.#expected.first; each !== undefined; each = each.next) {
-      if (each.awaits && each.name === name) return this.#tell(each, LOOK)
+      if (each.awaits && each.name === name) return this.#tell(each, POLL)
     }
   }
 
   /** News may have been missed: everybody looks for themselves. */
-  lookAll(): void {
-    for (const box of this.#boxes.toArray()) this.#tell(box, LOOK)
+  wakeAll(): void {
+    for (const box of this.#boxes.toArray()) this.#tell(box, POLL)
   }
 
   /** Nothing that was told holds any more, not even a grant: everybody looks. */
-  startAnew(): void {
+  reset(): void {
     for (const box of this.#boxes.toArray()) {
       box.news = undefined
-      this.#tell(box, LOOK)
+      this.#tell(box, POLL)
     }
   }
 
@@ -238,13 +238,13 @@ export class Mailboxes {
    * News of this lock may have been missed: its waiters look. Where a connection breaks, thousands
    * of calls may say so at once, and to go through all places for each would stop the process.
    */
-  lookAt(lock: string): void {
+  wakeLock(lock: string): void {
     if (this.#missed.size === 0) {
       void Promise.resolve().then(() => {
         const missed = this.#missed
         this.#missed = new Set()
         for (const box of this.#boxes.toArray()) {
-          if (missed.has(box.name)) this.#tell(box, LOOK)
+          if (missed.has(box.name)) this.#tell(box, POLL)
         }
       })
     }
@@ -252,9 +252,9 @@ export class Mailboxes {
   }
 
   /** Everybody looks whose line has another channel for the place than this one. */
-  lookMoved(channelFor: (place: Addressee) => string): void {
+  wakeMoved(channelFor: (place: Addressee) => string): void {
     for (const box of this.#boxes.toArray()) {
-      if (box.channel !== undefined && box.channel !== channelFor(box)) this.#tell(box, LOOK)
+      if (box.channel !== undefined && box.channel !== channelFor(box)) this.#tell(box, POLL)
     }
   }
 
@@ -267,7 +267,7 @@ export class Mailboxes {
       const { news } = box
       if (news !== undefined) {
         box.news = undefined
-        box.looks = news === LOOK
+        box.looks = news === POLL
         // Nothing is expected of a place that was granted.
         if (news.state === 'held') this.#expected.delete(box)
         this.#clean(box)
@@ -308,7 +308,7 @@ export class Mailboxes {
   }
 
   #answer(box: Mailbox, news: News): void {
-    box.looks = news === LOOK
+    box.looks = news === POLL
     for (const { resolve } of this.#take(box)) resolve(news)
   }
 
@@ -336,12 +336,12 @@ export class Mailboxes {
   }
 
   #expect(box: Mailbox): void {
-    if (box.chain === undefined) this.#expected.add(box)
+    if (box.list === undefined) this.#expected.add(box)
   }
 
   /** Drops a box that nobody needs. */
   #clean(box: Mailbox): void {
-    if (box.chain === undefined && box.waits.length === 0) this.#boxes.delete(box.identity)
+    if (box.list === undefined && box.waits.length === 0) this.#boxes.delete(box.identity)
   }
 }
 

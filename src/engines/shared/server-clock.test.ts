@@ -1,25 +1,25 @@
 import { expect, it } from 'vitest'
 import { SimulatedClock } from '../../testing/simulated-clock.ts'
-import { ServerTime, ServerTimes } from './server-clock.ts'
+import { ServerClock, ServerClocks } from './server-clock.ts'
 
 it('reckons the time of the server from what it last told', async () => {
   const clock = new SimulatedClock(100)
-  const time = new ServerTime(clock)
+  const time = new ServerClock(clock)
   expect(time.known).toBe(false)
   expect(time.serverMs(50, clock.now())).toBe(Number.MAX_SAFE_INTEGER)
   await clock.advance(10)
   // Sent at 100, answered at 110, at some moment in between.
-  time.learn(100, 7_000_500)
+  time.record(100, 7_000_500)
   expect(time.known).toBe(true)
   expect(time.serverMs(50, clock.now())).toBe(7051)
-  time.learn(105, 9_000_000)
+  time.record(105, 9_000_000)
   expect(time.serverMs(50, clock.now())).toBe(9050)
 })
 
 it('knows nothing of a server that was forgotten, and goes by the others', () => {
-  const times = new ServerTimes(new SimulatedClock(100))
-  times.of('a').learn(100, 9_000_000)
-  times.of('b').learn(100, 7_000_000)
+  const times = new ServerClocks(new SimulatedClock(100))
+  times.of('a').record(100, 9_000_000)
+  times.of('b').record(100, 7_000_000)
   expect(times.latestUs).toBe(9_000_000)
   times.forget('a')
   expect(times.of('a').known).toBe(false)

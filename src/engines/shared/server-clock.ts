@@ -4,7 +4,7 @@ import type { Clock } from '../../core/contract/clock.ts'
  * What is known of the server's clock: a server moment, and the local moments between which it lay.
  * The server never sees a local time; this only reads the times that it tells.
  */
-export class ServerTime {
+export class ServerClock {
   readonly #clock: Clock
   #sentAt = 0
   #receivedAt = 0
@@ -15,14 +15,14 @@ export class ServerTime {
   }
 
   /** A request sent at `sentAt` was answered with the server's time. */
-  learn(sentAt: number, serverUs: number): void {
+  record(sentAt: number, serverUs: number): void {
     this.#sentAt = sentAt
     this.#receivedAt = this.#clock.now()
     this.#serverUs = serverUs
   }
 
   /** When the last request left that was answered; never, as it seems, while there was none. */
-  get heardAt(): number {
+  get sampledAt(): number {
     return this.known ? this.#sentAt : Number.NEGATIVE_INFINITY
   }
 
@@ -44,18 +44,18 @@ export class ServerTime {
 }
 
 /** The clocks of all servers, by what the port calls them. */
-export class ServerTimes {
+export class ServerClocks {
   readonly #clock: Clock
-  readonly #times = new Map<string, ServerTime>()
+  readonly #times = new Map<string, ServerClock>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  of(server: string): ServerTime {
+  of(server: string): ServerClock {
     let time = this.#times.get(server)
     if (!time) {
-      time = new ServerTime(this.#clock)
+      time = new ServerClock(this.#clock)
       this.#times.set(server, time)
     }
     return time

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { rig } from '../../../test/support/rig.ts'
 import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
-import { renewalPatienceMs } from './timeouts.ts'
+import { renewalTimeoutMs } from './timeouts.ts'
 
 /** A server on another continent, or one that saves its data. */
 const ANSWER_MS = 200
@@ -13,7 +13,7 @@ describe('a lease that is too short for its server', () => {
     const { engine, holdfast, told } = process()
     const renew = engine.renew.bind(engine)
     engine.renew = async (places) => {
-      const patienceMs = renewalPatienceMs(places)
+      const patienceMs = renewalTimeoutMs(places)
       await sleep(clock, Math.min(patienceMs, ANSWER_MS))
       if (patienceMs >= ANSWER_MS) return await renew(places)
       throw new EngineError({

@@ -1,4 +1,4 @@
-import type { Place } from '../../core/contract/engine.ts'
+import type { QueueEntry } from '../../core/contract/engine.ts'
 
 /**
  * A shorter silence says nothing about a server: it may be far away, or save its data. A connection
@@ -14,7 +14,7 @@ const LEAST_MS = 250
 const SHARE = 0.55
 
 /** How long an engine waits for the answer to a renewal of these places. */
-export function renewalPatienceMs(places: readonly Place[]): number {
+export function renewalTimeoutMs(places: readonly QueueEntry[]): number {
   let shortestMs = Number.POSITIVE_INFINITY
   for (const { ttlMs, waitTtlMs } of places) shortestMs = Math.min(shortestMs, ttlMs, waitTtlMs)
   return Math.max(LEAST_MS, shortestMs * SHARE)

@@ -1,5 +1,5 @@
 import { monotonicMs } from '../../system/timers.ts'
-import { isBusy } from './failure.ts'
+import { isBusy } from './errors.ts'
 import { Opening } from './opening.ts'
 import type { DatabaseParts } from './parts.ts'
 import { changeOf } from './presence.ts'

@@ -18,7 +18,7 @@ import {
   leavesFileIntact,
   mayPass,
   NoSpareError,
-} from './failure.ts'
+} from './errors.ts'
 import { isFarNumber } from './far-numbers.ts'
 import { type Grants, readFront, readGrants } from './grants.ts'
 import { type Job, jobOf } from './job.ts'

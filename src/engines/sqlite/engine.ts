@@ -2,14 +2,14 @@ import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
+  EntryStatus,
   Guarantees,
   Held,
   ListQuery,
   LockPage,
   LockState,
-  Place,
+  QueueEntry,
   ReleaseOptions,
-  Standing,
   Unknown,
 } from '../../core/contract/engine.ts'
 import { closedError, EngineError } from '../../core/contract/errors.ts'
@@ -19,9 +19,9 @@ import { Mailboxes } from '../shared/mailboxes.ts'
 import type { Binding } from './binding.ts'
 import { Database } from './database.ts'
 import { fileFindings, observe } from './diagnosis.ts'
-import { engineError } from './failure.ts'
-import { Line } from './line.ts'
+import { engineError } from './errors.ts'
 import type { MachineClock } from './machine-clock.ts'
+import { Line } from './queue.ts'
 import { quickAcquire, quickRelease } from './quick.ts'
 import { decode, encode } from './schema.ts'
 import type { Spot } from './spot.ts'
@@ -82,7 +82,7 @@ export class SqliteEngine implements Engine {
       ...settings,
       onNews: (news, transaction) => this.#receive(news, transaction),
       onRing: () => this.#rung(),
-      onReopened: () => this.#mailboxes.startAnew(),
+      onReopened: () => this.#mailboxes.reset(),
       onLoss: (cause) => this.#lost(cause),
     })
   }
@@ -103,7 +103,7 @@ export class SqliteEngine implements Engine {
     }
   }
 
-  acquire(claim: Claim): Promise<Standing> {
+  acquire(claim: Claim): Promise<EntryStatus> {
     const acquire = (transaction: Transaction): Spot => {
       const line = Line.fitting(transaction, claim.name, claim.shape)
       const spot = line.acquire(claim)
@@ -113,18 +113,18 @@ export class SqliteEngine implements Engine {
     return this.#at('acquire', claim, acquire, (transaction) => quickAcquire(transaction, claim))
   }
 
-  wait(place: Place, signal: AbortSignal): Promise<Standing> {
+  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     const news = this.#mailboxes.next(place, signal)
     this.#attend()
     return news
   }
 
-  async renew(places: readonly Place[]): Promise<readonly (Standing | Unknown)[]> {
+  async renew(places: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
     this.#assertOpen()
     return await Promise.all(places.map((place) => this.#renew(place)))
   }
 
-  async #renew(place: Place): Promise<Standing | Unknown> {
+  async #renew(place: QueueEntry): Promise<EntryStatus | Unknown> {
     try {
       return await this.#at('renew', place, (transaction) => {
         const line = Line.find(transaction, place.name)
@@ -138,7 +138,7 @@ export class SqliteEngine implements Engine {
     }
   }
 
-  release(place: Place, options: ReleaseOptions = {}): Promise<boolean> {
+  release(place: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
     return this.#database.run(
       'release',
       place.name,
@@ -201,11 +201,11 @@ export class SqliteEngine implements Engine {
 
   #at(
     operation: string,
-    place: Place,
+    place: QueueEntry,
     work: (transaction: Transaction) => Spot,
     quick?: (transaction: Transaction) => Spot | undefined,
-  ): Promise<Standing> {
-    const after = (spot: Spot, { sentAt }: Transaction): Standing => {
+  ): Promise<EntryStatus> {
+    const after = (spot: Spot, { sentAt }: Transaction): EntryStatus => {
       if (spot.state === 'waiting') {
         this.#mailboxes.waiting(place)
         if (spot.ahead === 0) this.#fronts.add(place.identity)
@@ -220,9 +220,12 @@ export class SqliteEngine implements Engine {
   }
 
   #receive({ name, identity, grant }: GrantNotice, { sentAt, nowUs }: Transaction): void {
-    if (grant === null) return this.#mailboxes.tell({ name, identity })
+    if (grant === null) return this.#mailboxes.notify({ name, identity })
     const { fence, endsUs } = grant
-    this.#mailboxes.tell({ name, identity }, this.#held({ fence, leftUs: endsUs - nowUs }, sentAt))
+    this.#mailboxes.notify(
+      { name, identity },
+      this.#held({ fence, leftUs: endsUs - nowUs }, sentAt),
+    )
   }
 
   /** A process that rings without a grant wants this one to look at its file. */
@@ -241,10 +244,13 @@ export class SqliteEngine implements Engine {
         const place = { name, identity: grant.identity }
         if (!this.#mailboxes.awaits(place)) continue
         any = true
-        this.#mailboxes.tell(place, grant.leftUs > 0 ? this.#held(grant, found.sentAt) : undefined)
+        this.#mailboxes.notify(
+          place,
+          grant.leftUs > 0 ? this.#held(grant, found.sentAt) : undefined,
+        )
       }
       // The front may have been stopped, and then nobody looks at what is over.
-      if (found.isOver) this.#mailboxes.lookFirst(name)
+      if (found.isOver) this.#mailboxes.wakeFirst(name)
     }
     return any
   }
@@ -256,7 +262,7 @@ export class SqliteEngine implements Engine {
   }
 
   #lost(cause: EngineError): void {
-    this.#mailboxes.startAnew()
+    this.#mailboxes.reset()
     for (const listener of this.#listeners) listener(cause)
   }
 
@@ -294,7 +300,7 @@ export class SqliteEngine implements Engine {
       const identity = this.#database.frontOf(name)
       if (identity === undefined) continue
       if (this.#fronts.has(identity)) fronts.add(identity)
-      else this.#mailboxes.tell({ name, identity })
+      else this.#mailboxes.notify({ name, identity })
     }
     this.#fronts = fronts
   }

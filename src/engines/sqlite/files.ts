@@ -1,7 +1,7 @@
 import { homedir, userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
-import { show } from '../../core/options/options.ts'
-import { fileError } from './failure.ts'
+import { formatValue } from '../../core/options/options.ts'
+import { fileError } from './errors.ts'
 import { machinePath } from './machine-path.ts'
 
 /** Where locks are kept when no path is given: in the user's state directory. */
@@ -51,16 +51,18 @@ function homeOf(homes: readonly (() => string)[]): string {
 
 /** The absolute path that a path or a `sqlite:` URL means. Nothing in it is percent-decoded. */
 export function readPath(given: unknown): string {
-  if (typeof given !== 'string') throw new TypeError(`path must be a string, got ${show(given)}.`)
+  if (typeof given !== 'string')
+    throw new TypeError(`path must be a string, got ${formatValue(given)}.`)
   // Whitespace around a URL is no part of it; a plain path may end with anything.
   const url = /^\s*sqlite:/i.test(given) ? given.trim() : given
   if (/^sqlite:\/\/machine$/i.test(url)) return machinePath()
   const path = url.replace(/^sqlite:(\/\/(?=\/|$))?/i, '')
   if (path === '') return defaultPath()
-  if (path.includes('\0')) throw new RangeError(`path must not hold NUL, got ${show(given)}.`)
+  if (path.includes('\0'))
+    throw new RangeError(`path must not hold NUL, got ${formatValue(given)}.`)
   if (path === ':memory:' || /^(file|sqlite):/i.test(path) || path.startsWith('//')) {
     throw new RangeError(
-      `path must be a path of a file such as ./locks.db, got ${show(given)}. ` +
+      `path must be a path of a file such as ./locks.db, got ${formatValue(given)}. ` +
         'For locks within one process use memory:.',
     )
   }

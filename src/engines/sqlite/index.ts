@@ -1,8 +1,8 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
-import { optionNames, tellUnknown } from '../../core/options/option-names.ts'
-import { checkObject, checkWhole, MAX_MS } from '../../core/options/options.ts'
+import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { checkInteger, checkObject, MAX_MS } from '../../core/options/options.ts'
 import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -48,7 +48,7 @@ const OF_CONNECT = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite', SHA
 export function sqlite(options: SqliteOptions = {}): Engine {
   // It may be a node of a quorum, which goes by the system's clock.
   const engine = makeEngine(options, systemClock)
-  tellUnknown(options, NAMES, warn)
+  warnUnknownOptions(options, NAMES, warn)
   return engine
 }
 
@@ -62,7 +62,7 @@ export async function connectSqlite(
   options: Omit<SqliteOptions, 'path'> = {},
 ): Promise<Engine> {
   checkObject('options', options)
-  tellUnknown(options, OF_CONNECT, warn)
+  warnUnknownOptions(options, OF_CONNECT, warn)
   const engine = makeEngine({ ...options, path }, machineClock)
   // Many processes that start at once on a new file take turns; nobody repeats this for them.
   for (let tries = 1; ; tries++) {
@@ -80,8 +80,8 @@ export async function connectSqlite(
 function makeEngine(options: SqliteOptions, ownClock: Clock): SqliteEngine {
   checkObject('options', options)
   const { commandTimeoutMs = 1000, fenceTtlMs = 86_400_000, clock = ownClock } = options
-  checkWhole('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
-  checkWhole('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
+  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
+  checkInteger('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
   return new SqliteEngine({
     binding: loadBinding(),
     path: readPath(options.path ?? ''),

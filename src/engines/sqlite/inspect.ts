@@ -1,4 +1,10 @@
-import type { HolderState, LockState, Occupant, Place, Shape } from '../../core/contract/engine.ts'
+import type {
+  HolderState,
+  LockState,
+  Occupant,
+  QueueEntry,
+  Shape,
+} from '../../core/contract/engine.ts'
 import { splitCapacity, withCapacity } from '../../core/contract/owner-info.ts'
 import type { Holder } from './holders.ts'
 import type { LockRow } from './lock-row.ts'
@@ -36,7 +42,7 @@ export function shapeOf(tx: Transaction, lock: LockRow): Shape {
 }
 
 /** The text about a place as the file keeps it. */
-export function storedAbout({ shape, about }: Place): string {
+export function storedAbout({ shape, about }: QueueEntry): string {
   return encode(shape.kind === 'semaphore' ? withCapacity(about, shape.capacity) : about)
 }
 

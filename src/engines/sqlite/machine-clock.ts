@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { machineMicros } from '../../system/monotonic.ts'
 import { type SuspendSources, Suspends } from '../../system/suspends.ts'
-import { calendarMs } from '../../system/timers.ts'
+import { wallClockMs } from '../../system/timers.ts'
 
 /** The clocks that all processes of one machine read alike: one zero for all of them. */
 export interface MachineSources extends SuspendSources {
@@ -42,7 +42,7 @@ export function machineSources(): MachineSources {
   return {
     monotonicUs: machineMicros,
     uptimeUs: () => uptime() * 1_000_000,
-    wallMs: calendarMs,
+    wallMs: wallClockMs,
     boot: bootId(),
   }
 }

@@ -1,4 +1,4 @@
-import { fileError } from './failure.ts'
+import { fileError } from './errors.ts'
 import type { MachineClock } from './machine-clock.ts'
 import type { Statements } from './transaction.ts'
 

@@ -1,4 +1,4 @@
-import type { Claim, Place } from '../../core/contract/engine.ts'
+import type { Claim, QueueEntry } from '../../core/contract/engine.ts'
 import { storedAbout } from './inspect.ts'
 import { encode } from './schema.ts'
 import type { Spot } from './spot.ts'
@@ -43,7 +43,7 @@ export function quickAcquire(tx: Transaction, claim: Claim): Spot | undefined {
 }
 
 /** Leaves a lock for which nobody waits. */
-export function quickRelease(tx: Transaction, place: Place): true | undefined {
+export function quickRelease(tx: Transaction, place: QueueEntry): true | undefined {
   const { name, identity } = place
   const id = tx.calm.get(name)
   if (id === undefined || place.minHoldMs > 0) return undefined

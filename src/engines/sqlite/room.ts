@@ -1,6 +1,6 @@
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs'
 import type { SqliteConnection } from './binding.ts'
-import { AtItError, isBusy } from './failure.ts'
+import { AtItError, isBusy } from './errors.ts'
 import { statOf } from './presence.ts'
 
 /** Pages that a file gets free for what comes, and how few of them are too few. */

@@ -1,5 +1,4 @@
 import { systemRandom } from '../../system/random.ts'
-import { Bells } from './bells.ts'
 import {
   type Binding,
   prepare,
@@ -10,10 +9,11 @@ import {
   type TupleStatement,
   type Value,
 } from './binding.ts'
-import { fileError, isBusy, isFull } from './failure.ts'
+import { fileError, isBusy, isFull } from './errors.ts'
 import { mendFarNumbers } from './far-numbers.ts'
 import type { MachineClock } from './machine-clock.ts'
 import { Meta, otherMachineError } from './meta.ts'
+import { Bells } from './notifications.ts'
 import type { Opening } from './opening.ts'
 import { hasEnded, ownMark, Peers, type ProcessMark } from './peers.ts'
 import { fileMark, Presence, statOf } from './presence.ts'

@@ -1,6 +1,6 @@
-import type { Bells } from './bells.ts'
 import type { Row, Statement, TupleStatement } from './binding.ts'
 import type { Meta } from './meta.ts'
+import type { Bells } from './notifications.ts'
 import { patrol } from './patrol.ts'
 import type { Peers } from './peers.ts'
 import type { HotName, StatementName } from './schema.ts'

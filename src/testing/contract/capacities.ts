@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import type { Place, Shape } from '../../core/contract/engine.ts'
+import type { QueueEntry, Shape } from '../../core/contract/engine.ts'
 import {
   asAbsent,
   asHeld,
@@ -19,7 +19,7 @@ import {
 const semaphoreOf = (capacity: number): Shape => ({ kind: 'semaphore', capacity })
 
 /** Makes places of one fresh name, each with a capacity of its own. */
-function shared(): (capacity: number, details?: Partial<Place>) => Place {
+function shared(): (capacity: number, details?: Partial<QueueEntry>) => QueueEntry {
   const name = freshName()
   return (capacity, details) => place(name, { shape: semaphoreOf(capacity), ...details })
 }

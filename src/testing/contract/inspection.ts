@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import type { Engine, Place, Shape } from '../../core/contract/engine.ts'
+import type { Engine, QueueEntry, Shape } from '../../core/contract/engine.ts'
 import {
   asHeld,
   attempt,
@@ -172,8 +172,11 @@ export function shares({ describe, property }: Suite): void {
       )
       for (const each of places) await take(a!, each)
       const state = await a!.inspect(name)
-      const shown = ({ identity, permits, about }: Pick<Place, 'identity' | 'permits' | 'about'>) =>
-        `${identity} ${permits} ${about}`
+      const shown = ({
+        identity,
+        permits,
+        about,
+      }: Pick<QueueEntry, 'identity' | 'permits' | 'about'>) => `${identity} ${permits} ${about}`
       assert.deepEqual(state?.holders.map(shown).sort(), places.map(shown).sort())
       assert.equal(state?.capacity, 3)
     })

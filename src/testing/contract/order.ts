@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import { ALL, type Engine, type Place } from '../../core/contract/engine.ts'
+import { ALL, type Engine, type QueueEntry } from '../../core/contract/engine.ts'
 import {
   asAbsent,
   asHeld,
@@ -226,7 +226,7 @@ export function fairReaders({ describe, property }: Suite): void {
 
 async function statesAre(
   engine: Engine,
-  places: readonly Place[],
+  places: readonly QueueEntry[],
   states: readonly string[],
 ): Promise<void> {
   const standings = await engine.renew(places)

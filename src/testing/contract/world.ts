@@ -5,13 +5,13 @@ import {
   type Absent,
   ALL,
   type Engine,
+  type EntryStatus,
   type Guarantees,
   type Held,
   type HolderState,
   type Kind,
-  type Place,
+  type QueueEntry,
   type Shape,
-  type Standing,
   type Waiting,
 } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
@@ -110,7 +110,7 @@ export function freshName(): string {
 }
 
 /** A place with a fresh identity. Unless told otherwise: a mutex, and a long life. */
-export function place(name: string, details: Partial<Place> = {}): Place {
+export function place(name: string, details: Partial<QueueEntry> = {}): QueueEntry {
   return {
     name,
     shape: { kind: 'mutex', capacity: 1 },
@@ -127,7 +127,7 @@ export function place(name: string, details: Partial<Place> = {}): Place {
 }
 
 /** Makes places of one fresh name and one form. */
-export function placesOf(form: Form): (details?: Partial<Place>) => Place {
+export function placesOf(form: Form): (details?: Partial<QueueEntry>) => QueueEntry {
   const name = freshName()
   return (details) => place(name, { shape: form.shape, permits: form.permits, ...details })
 }
@@ -138,29 +138,29 @@ export async function processes(world: World, count: number): Promise<Engine[]> 
 }
 
 /** Asks for a grant at once. */
-export async function attempt(engine: Engine, place: Place): Promise<Held | Absent> {
+export async function attempt(engine: Engine, place: QueueEntry): Promise<Held | Absent> {
   const standing = await engine.acquire({ ...place, wait: false })
   assert.notEqual(standing.state, 'waiting', 'a place that would not wait stands in the line')
   return standing as Held | Absent
 }
 
 /** Joins the line, or is granted. */
-export async function join(engine: Engine, place: Place): Promise<Standing> {
+export async function join(engine: Engine, place: QueueEntry): Promise<EntryStatus> {
   return await engine.acquire({ ...place, wait: true })
 }
 
 /** Takes what must be free. */
-export async function take(engine: Engine, place: Place): Promise<Held> {
+export async function take(engine: Engine, place: QueueEntry): Promise<Held> {
   return asHeld(await join(engine, place))
 }
 
 /** Waits for what must be taken. */
-export async function queue(engine: Engine, place: Place): Promise<Waiting> {
+export async function queue(engine: Engine, place: QueueEntry): Promise<Waiting> {
   return asWaiting(await join(engine, place))
 }
 
 /** Renews one place, which also says where it stands; again where a slow machine got no answer. */
-export async function look(engine: Engine, place: Place, tries = 5): Promise<Standing> {
+export async function look(engine: Engine, place: QueueEntry, tries = 5): Promise<EntryStatus> {
   const answer = await engine.renew([place]).catch((error: unknown) => {
     if (error instanceof EngineError && error.transient && tries > 1) return undefined
     throw error
@@ -173,24 +173,24 @@ export async function look(engine: Engine, place: Place, tries = 5): Promise<Sta
   return standing
 }
 
-export function asHeld(standing: Standing): Held {
+export function asHeld(standing: EntryStatus): Held {
   assert.equal(standing.state, 'held')
   return standing as Held
 }
 
-export function asWaiting(standing: Standing): Waiting {
+export function asWaiting(standing: EntryStatus): Waiting {
   assert.equal(standing.state, 'waiting')
   return standing as Waiting
 }
 
-export function asAbsent(standing: Standing): Absent {
+export function asAbsent(standing: EntryStatus): Absent {
   assert.equal(standing.state, 'absent')
   return standing as Absent
 }
 
 /** Looks again and again, as a waiter without pushes does, until the place is granted. */
-export async function untilHeld(world: World, engine: Engine, place: Place): Promise<Held> {
-  let standing: Standing | undefined
+export async function untilHeld(world: World, engine: Engine, place: QueueEntry): Promise<Held> {
+  let standing: EntryStatus | undefined
   await world.settle(async () => {
     standing = await join(engine, place)
     return standing.state === 'held'
@@ -205,14 +205,14 @@ export async function untilHeld(world: World, engine: Engine, place: Place): Pro
 export async function patiently(
   world: World,
   engine: Engine,
-  place: Place,
-  from: Standing,
+  place: QueueEntry,
+  from: EntryStatus,
 ): Promise<Held> {
   const { clock } = world
   const { signal } = new AbortController()
   let standing = from
   let dueMs = Number.POSITIVE_INFINITY
-  const stands = (now: Standing) => {
+  const stands = (now: EntryStatus) => {
     standing = now
     if (now.state !== 'waiting') return
     dueMs = clock.now() + Math.min(now.lookMs, place.waitTtlMs / 3)
@@ -242,8 +242,8 @@ export async function patiently(
 }
 
 /** Tries again and again, never joining the line, until the place is granted. */
-export async function untilTaken(world: World, engine: Engine, place: Place): Promise<Held> {
-  let standing: Standing | undefined
+export async function untilTaken(world: World, engine: Engine, place: QueueEntry): Promise<Held> {
+  let standing: EntryStatus | undefined
   await world.settle(async () => {
     standing = await attempt(engine, place)
     return standing.state === 'held'
@@ -272,7 +272,7 @@ export async function outcome<T>(world: World, promise: Promise<T>): Promise<T> 
   return await promise
 }
 
-async function untilGranted(engine: Engine, place: Place): Promise<Standing> {
+async function untilGranted(engine: Engine, place: QueueEntry): Promise<EntryStatus> {
   const { signal } = new AbortController()
   let standing = await engine.wait(place, signal)
   // Hints to look are news too, and may come whenever the line moved.
@@ -281,7 +281,7 @@ async function untilGranted(engine: Engine, place: Place): Promise<Standing> {
 }
 
 /** Listens for the grant of a place that waits, and for nothing else. */
-export function listen(engine: Engine, place: Place): Promise<Standing> {
+export function listen(engine: Engine, place: QueueEntry): Promise<EntryStatus> {
   const news = untilGranted(engine, place)
   // A test that fails before it asks for the news must not fail a second time for them.
   news.catch(() => undefined)

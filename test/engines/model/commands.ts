@@ -1,12 +1,12 @@
 import fc from 'fast-check'
-import { ALL, type Kind, type Place, type Shape } from '../../../src/core/contract/engine.ts'
+import { ALL, type Kind, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
 import { acquire, inspect, type Manner, release, renew } from './calls.ts'
 import type { Actor, Reference } from './reference.ts'
 import { PROCESSES, type System } from './system.ts'
 
 type Command = fc.AsyncCommand<Reference, System>
 
-type Lives = Pick<Place, 'ttlMs' | 'waitTtlMs' | 'grantTtlMs' | 'minHoldMs' | 'lockDelayMs'>
+type Lives = Pick<QueueEntry, 'ttlMs' | 'waitTtlMs' | 'grantTtlMs' | 'minHoldMs' | 'lockDelayMs'>
 
 const LOCKS = 2
 /** How much longer than a short life a long one is: no history has so many pauses. */
@@ -121,7 +121,7 @@ class Arrive implements Command {
     const whole = shape.kind === 'read-write' && share === 3
     const permits = shape.kind === 'read-write' ? 1 : Math.min(share, shape.capacity)
     const number = reference.actors.length
-    const place: Place = {
+    const place: QueueEntry = {
       name: String(lock),
       shape,
       permits: whole ? ALL : permits,

@@ -1,5 +1,5 @@
-import type { LockState, Place, Shape } from '../../../src/core/contract/engine.ts'
-import { Line, type Moment, type Spot } from '../../../src/engines/memory/line.ts'
+import type { LockState, QueueEntry, Shape } from '../../../src/core/contract/engine.ts'
+import { Line, type Moment, type Spot } from '../../../src/engines/memory/queue.ts'
 
 /** One acquisition of a history, in the reference and in the engine. */
 export interface Actor {
@@ -8,7 +8,7 @@ export interface Actor {
   readonly process: number
   readonly lock: number
   /** The place as the reference knows it; the engine's has the same identity and a longer name. */
-  readonly place: Place
+  readonly place: QueueEntry
   /** The last ticket that each side gave. */
   tickets: { reference: number; real: number } | undefined
   /** The fence of a grant that was pushed and not heard of yet. */

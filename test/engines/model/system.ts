@@ -1,8 +1,8 @@
 import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
 import type { World } from 'holdfast/testing'
-import type { Engine, Place, Standing } from '../../../src/core/contract/engine.ts'
-import type { Spot } from '../../../src/engines/memory/line.ts'
+import type { Engine, EntryStatus, QueueEntry } from '../../../src/core/contract/engine.ts'
+import type { Spot } from '../../../src/engines/memory/queue.ts'
 import type { Actor } from './reference.ts'
 
 /** How many processes call the engine. */
@@ -54,7 +54,7 @@ export class System {
     return `model:${this.#history}:${lock}`
   }
 
-  placeOf(actor: Actor): Place {
+  placeOf(actor: Actor): QueueEntry {
     return { ...actor.place, name: this.nameOf(actor.lock) }
   }
 
@@ -71,7 +71,7 @@ export class System {
   }
 
   /** The next standing that a waiter hears of, which must come by itself. */
-  async news(actor: Actor): Promise<Standing> {
+  async news(actor: Actor): Promise<EntryStatus> {
     const giveUp = new AbortController()
     const news = this.engineOf(actor).wait(this.placeOf(actor), giveUp.signal)
     let over = false
@@ -84,7 +84,7 @@ export class System {
   }
 
   /** Compares where both sides say that an actor stands, unless too much time went by meanwhile. */
-  compare(actor: Actor, expected: Spot, standing: Standing): void {
+  compare(actor: Actor, expected: Spot, standing: EntryStatus): void {
     if (this.blurred) return
     const who = `actor ${actor.number}`
     assert.equal(standing.state, expected.state, `${who} is ${standing.state}`)

@@ -2,7 +2,7 @@ import type { Engine } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { Tell } from '../../../src/core/contract/engine.ts'
+import type { StatusListener } from '../../../src/core/contract/engine.ts'
 import { joined } from '../../../src/engines/postgres/text.ts'
 import { attempt, place, queue, take } from '../../../src/testing/contract/world.ts'
 import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
@@ -75,7 +75,7 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     const busy = await pool.connect()
     await busy.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'busy' FOR UPDATE")
     const told: unknown[] = []
-    const tell: Tell = (index, { state }) => told.push([index, state])
+    const tell: StatusListener = (index, { state }) => told.push([index, state])
     const standings = await a.renew([waiting, lease], tell).catch((error: unknown) => error)
     await busy.query('ROLLBACK')
     busy.release()

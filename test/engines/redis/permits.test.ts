@@ -6,7 +6,7 @@ import { redis } from 'holdfast/redis'
 import { withTimeWindows } from 'holdfast/testing'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { ALL, type Place, type Shape } from '../../../src/core/contract/engine.ts'
+import { ALL, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
 import { until } from '../../support/until.ts'
@@ -18,7 +18,7 @@ const READ_WRITE: Shape = { kind: 'read-write', capacity: ALL }
 const KEY = 'holdfast:job'
 const FENCE = '{holdfast:job}~fence'
 
-function place(shape: Shape, details: Partial<Place> = {}): Place {
+function place(shape: Shape, details: Partial<QueueEntry> = {}): QueueEntry {
   return {
     name: 'job',
     shape,
@@ -34,17 +34,17 @@ function place(shape: Shape, details: Partial<Place> = {}): Place {
   }
 }
 
-const reader = (details: Partial<Place> = {}): Place => place(READ_WRITE, details)
-const writer = (details: Partial<Place> = {}): Place =>
+const reader = (details: Partial<QueueEntry> = {}): QueueEntry => place(READ_WRITE, details)
+const writer = (details: Partial<QueueEntry> = {}): QueueEntry =>
   place(READ_WRITE, { permits: ALL, ...details })
 
-async function take(engine: Engine, asked: Place): Promise<number> {
+async function take(engine: Engine, asked: QueueEntry): Promise<number> {
   const standing = await engine.acquire({ ...asked, wait: false })
   if (standing.state !== 'held') throw new Error(`the place is ${standing.state}`)
   return standing.fence
 }
 
-async function queue(engine: Engine, asked: Place): Promise<void> {
+async function queue(engine: Engine, asked: QueueEntry): Promise<void> {
   const standing = await engine.acquire({ ...asked, wait: true })
   if (standing.state !== 'waiting') throw new Error(`the place is ${standing.state}`)
 }
@@ -258,7 +258,7 @@ describeServers('permits', (name) => {
 
   describe('beside a holder of a version that wrote no capacity', () => {
     /** What such a version writes is the same without the mark. */
-    async function takeAsBefore(engine: Engine, asked: Place): Promise<void> {
+    async function takeAsBefore(engine: Engine, asked: QueueEntry): Promise<void> {
       await take(engine, asked)
       const leases = `{${KEY}}~leases`
       const lease = String(await server.call('hget', leases, asked.identity))
@@ -321,9 +321,9 @@ describeServers('permits', (name) => {
     const a = process()
     const costs: Map<string, number>[] = []
     const calls = [
-      (asked: Place) => a.acquire({ ...asked, wait: true }),
-      (asked: Place) => a.renew([asked]),
-      (asked: Place) => a.release(asked),
+      (asked: QueueEntry) => a.acquire({ ...asked, wait: true }),
+      (asked: QueueEntry) => a.renew([asked]),
+      (asked: QueueEntry) => a.release(asked),
     ]
     let held = 0
     for (const holders of [10, 5000]) {

@@ -1,6 +1,6 @@
 import { place } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Engine, Place, Waiting } from '../../../src/core/contract/engine.ts'
+import type { Engine, QueueEntry, Waiting } from '../../../src/core/contract/engine.ts'
 import { Machine, scratch } from './support.ts'
 
 const engines: Engine[] = []
@@ -17,13 +17,13 @@ function three(path: string): { machine: Machine; processes: readonly [Engine, E
   return { machine, processes }
 }
 
-const enter = (engine: Engine, asked: Place) => engine.acquire({ ...asked, wait: true })
-const news = (engine: Engine, asked: Place) => engine.wait(asked, new AbortController().signal)
+const enter = (engine: Engine, asked: QueueEntry) => engine.acquire({ ...asked, wait: true })
+const news = (engine: Engine, asked: QueueEntry) => engine.wait(asked, new AbortController().signal)
 const mutex = { kind: 'mutex', capacity: 1 } as const
 const semaphore = { kind: 'semaphore', capacity: 2 } as const
 
 describe.each([mutex, semaphore])('the second in the line of a $kind', (shape) => {
-  const asked = (details: Partial<Place> = {}) =>
+  const asked = (details: Partial<QueueEntry> = {}) =>
     place('a', { shape, permits: shape.capacity, waitTtlMs: 600_000, ...details })
 
   it('learns that it is the first when the first gives up', async () => {

@@ -1,6 +1,6 @@
 import { place } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
-import type { Engine, Held, Place } from '../../../src/core/contract/engine.ts'
+import type { Engine, Held, QueueEntry } from '../../../src/core/contract/engine.ts'
 import { type Binding, loadBinding } from '../../../src/engines/sqlite/binding.ts'
 import { HOT } from '../../../src/engines/sqlite/schema.ts'
 import { Machine, scratch } from './support.ts'
@@ -49,7 +49,7 @@ function rig(path: string) {
   return { machine, counts, one, other }
 }
 
-const take = async (engine: Engine, asked: Place): Promise<Held> =>
+const take = async (engine: Engine, asked: QueueEntry): Promise<Held> =>
   (await engine.acquire({ ...asked, wait: false })) as Held
 
 /** Takes and leaves until it was done by one statement each, so that the next may be as well. */

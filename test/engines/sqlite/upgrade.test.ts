@@ -1,6 +1,6 @@
 import { place } from 'holdfast/testing'
 import { expect, it } from 'vitest'
-import type { Place } from '../../../src/core/contract/engine.ts'
+import type { QueueEntry } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
 import { APPLICATION_ID, MIGRATIONS } from '../../../src/engines/sqlite/schema.ts'
 import { Machine, scratch } from './support.ts'
@@ -11,7 +11,7 @@ const SECOND_VERSION = 2
 function writeSecondVersion(
   path: string,
   machine: Machine,
-  stands: readonly { held: boolean; place: Place; fence: number }[],
+  stands: readonly { held: boolean; place: QueueEntry; fence: number }[],
 ): void {
   const connection = loadBinding()(path)
   connection.exec('PRAGMA journal_mode = WAL')

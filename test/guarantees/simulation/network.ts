@@ -3,8 +3,8 @@ import {
   type Clock,
   type Engine,
   EngineError,
-  type Place,
-  type Standing,
+  type EntryStatus,
+  type QueueEntry,
 } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import type { SimulatedClock } from 'holdfast/testing'
@@ -156,7 +156,7 @@ export class Wire implements Engine {
     this.guarantees = this.#engine.guarantees
   }
 
-  async acquire(claim: Claim): Promise<Standing> {
+  async acquire(claim: Claim): Promise<EntryStatus> {
     const sentAt = this.#clock.now()
     // A server refuses what comes after its sender gave up.
     const lastAt = sentAt + COMMAND_TIMEOUT_MS
@@ -167,11 +167,11 @@ export class Wire implements Engine {
     return await this.#call('acquire', call, claim.name)
   }
 
-  async renew(places: readonly Place[]): ReturnType<Engine['renew']> {
+  async renew(places: readonly QueueEntry[]): ReturnType<Engine['renew']> {
     const sentAt = this.#clock.now()
     const call = async (engine: Engine) => {
       const standings = await engine.renew(places)
-      return standings.map((standing, at) => asSent(standing, places[at] as Place, sentAt))
+      return standings.map((standing, at) => asSent(standing, places[at] as QueueEntry, sentAt))
     }
     return await this.#call('renew', call)
   }
@@ -202,7 +202,7 @@ export class Wire implements Engine {
     return this.#told && this.#told.micros + (this.#clock.now() - this.#told.atMs) * 1000
   }
 
-  wait(place: Place, signal: AbortSignal): Promise<Standing> {
+  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     return new Promise((resolve, reject) => {
       const inner = new AbortController()
       const end = () => {
@@ -210,7 +210,7 @@ export class Wire implements Engine {
         signal.removeEventListener('abort', onAbort)
         inner.abort(new Error('no more news are wanted'))
       }
-      const tell = (news: Standing) =>
+      const tell = (news: EntryStatus) =>
         this.#network.send(this.cut.answers || !this.#server.up, () =>
           this.#clock.enter(() => {
             if (inner.signal.aborted) return
@@ -304,7 +304,7 @@ export class Wire implements Engine {
 /** A lease counts from before it was asked for, as a server far away cannot be relied on more. */
 function asSent<S extends { readonly state: string }>(
   standing: S,
-  place: Place,
+  place: QueueEntry,
   sentAt: number,
 ): S {
   if (standing.state !== 'held') return standing

@@ -3,7 +3,7 @@ import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { place, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
-import type { Standing } from '../../../../src/core/contract/engine.ts'
+import type { EntryStatus } from '../../../../src/core/contract/engine.ts'
 import { EngineError } from '../../../../src/core/contract/errors.ts'
 import { watch } from '../../../support/rig.ts'
 
@@ -188,7 +188,7 @@ describe('a place that was lost while somebody listens for it', () => {
     const asked = place('lock', { waitTtlMs: 1_000 })
     const waits = { ...asked, wait: true }
     expect(await engine.acquire(waits)).toMatchObject({ state: 'waiting' })
-    let hear: (news: Standing) => void = () => {}
+    let hear: (news: EntryStatus) => void = () => {}
     first.wait = () =>
       new Promise((resolve) => {
         hear = resolve

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
-import { Chain, type Chained } from '../../../../core/util/linked-list.ts'
+import { LinkedList, type ListNode } from '../../../../core/util/linked-list.ts'
 import type { RedisFailure, Reply } from '../../port.ts'
 import type { Command, Connection } from '../protocol/connection.ts'
 import { limit } from './time-limit.ts'
@@ -17,7 +17,7 @@ export interface Outcomes {
 }
 
 /** A command somebody waits for. */
-export class PendingCommand implements Command, Chained<PendingCommand> {
+export class PendingCommand implements Command, ListNode<PendingCommand> {
   readonly name: string
   readonly args: readonly (string | number)[]
   readonly asking: boolean
@@ -31,7 +31,7 @@ export class PendingCommand implements Command, Chained<PendingCommand> {
   dueAt = 0
   /** The group it stands in; `undefined` once it is settled. */
   group: LimitGroup | undefined
-  chain: object | undefined
+  list: object | undefined
   previous: PendingCommand | undefined
   next: PendingCommand | undefined
   follower: Command | undefined
@@ -69,7 +69,7 @@ class LimitGroup {
   readonly #timeoutMs: number
   readonly #expire: (command: PendingCommand) => void
   readonly #done: (timeoutMs: number) => void
-  readonly #pending = new Chain<PendingCommand>()
+  readonly #pending = new LinkedList<PendingCommand>()
   #timer: Timer | undefined
 
   constructor(

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { engineError } from '../../failure.ts'
+import { engineError } from '../../errors.ts'
 import { ask, type Command } from './connection.ts'
 import { failureOf } from './failure.ts'
 import { dialBy, type Find, type ServerTarget } from './wire.ts'

@@ -3,7 +3,7 @@ import { SimulatedClock } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { sleep } from '../../core/contract/clock.ts'
 import type { OwnConnection } from './clients.ts'
-import { Ear, type Hearing } from './ear.ts'
+import { Ear, type Hearing } from './notifications.ts'
 
 /** Connections that answer until the network drops them, which tells nobody. */
 function network(clock: SimulatedClock) {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { ALL, type Claim, type Shape } from '../../core/contract/engine.ts'
-import { Line, type Moment, type Spot } from './line.ts'
+import { Line, type Moment, type Spot } from './queue.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 const THREE: Shape = { kind: 'semaphore', capacity: 3 }

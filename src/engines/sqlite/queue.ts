@@ -1,4 +1,4 @@
-import type { Claim, LockState, Occupant, Place, Shape } from '../../core/contract/engine.ts'
+import type { Claim, LockState, Occupant, QueueEntry, Shape } from '../../core/contract/engine.ts'
 import { ShapeError } from '../../core/contract/errors.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
 import { freeUs, type Holder } from './holders.ts'
@@ -87,7 +87,7 @@ export class Line {
     return { state: 'absent', ...this.#occupant() }
   }
 
-  renew(place: Place): Spot {
+  renew(place: QueueEntry): Spot {
     if (place.shape.kind !== this.#lock.kind) return { state: 'absent' }
     this.#sweep()
     const holder = this.#holder(place.identity)
@@ -107,7 +107,7 @@ export class Line {
     return granted === undefined ? this.#stands(place, waiter) : this.#held(granted)
   }
 
-  release(place: Place, force = false): boolean {
+  release(place: QueueEntry, force = false): boolean {
     if (place.shape.kind !== this.#lock.kind) return false
     this.#sweep()
     const { identity } = place
@@ -204,7 +204,7 @@ export class Line {
    * Ends the leases of processes that provably ended, and holds from before the machine was started
    * that are over; says whether there were any.
    */
-  #bury(asking?: Place): boolean {
+  #bury(asking?: QueueEntry): boolean {
     if (this.#lock.taken === 0 || this.#isFresh() || !this.#tx.mayBury(this.#lock.id)) return false
     if (asking !== undefined && this.#lock.waiting > 1 && !this.#isFront(asking)) return false
     let found = this.#endEarlierHolds()
@@ -237,7 +237,7 @@ export class Line {
     return this.#lock.capacity === 1 && Math.abs(this.#tx.wallMicros - this.#lock.fence) < FRESH_US
   }
 
-  #isFront(place: Place): boolean {
+  #isFront(place: QueueEntry): boolean {
     return this.#tx.sql.front.get(this.#lock.id)?.[0] === place.identity
   }
 
@@ -245,7 +245,7 @@ export class Line {
    * Grants from the front while permits last. The first that does not fit blocks the rest. Returns
    * what is granted to the place that asks.
    */
-  #admit(asking?: Place): Holder | undefined {
+  #admit(asking?: QueueEntry): Holder | undefined {
     const { sql, nowUs, news } = this.#tx
     let answer: Holder | undefined
     while (this.#lock.waiting > 0 && !this.#isFull()) {
@@ -356,7 +356,7 @@ export class Line {
   }
 
   /** Ends what stays taken after this identity, or after anybody where it is empty. */
-  #clear({ identity, fence }: Place): boolean {
+  #clear({ identity, fence }: QueueEntry): boolean {
     if (this.#lock.taken === 0) return false
     const { sql } = this.#tx
     const { id } = this.#lock
@@ -382,7 +382,7 @@ export class Line {
   }
 
   /** A holder lives on. A life is never cut short by a call that asks for less. */
-  #stay(holder: Holder, place: Place): Spot {
+  #stay(holder: Holder, place: QueueEntry): Spot {
     holder.endsUs = Math.max(holder.endsUs, this.#tx.nowUs + place.ttlMs * 1000)
     holder.process = this.#tx.process
     this.#lock.update(holder)
@@ -391,7 +391,7 @@ export class Line {
   }
 
   /** A waiter lives on. */
-  #wait(place: Place, { endsUs }: Waiter): void {
+  #wait(place: QueueEntry, { endsUs }: Waiter): void {
     const untilUs = Math.max(endsUs, this.#tx.nowUs + place.waitTtlMs * 1000)
     this.#tx.sql.prolongWaiter.run(untilUs, this.#tx.process, this.#lock.id, place.identity)
   }
@@ -400,13 +400,13 @@ export class Line {
     return { state: 'held', fence, leftUs: endsUs - this.#tx.nowUs }
   }
 
-  #stands(place: Place, { ticket, joined }: Waiter): Spot {
+  #stands(place: QueueEntry, { ticket, joined }: Waiter): Spot {
     const counted =
       this.#lock.waiting > 1 ? this.#tx.sql.ahead.get(this.#lock.id, ticket, joined) : undefined
     return this.#waits((counted?.['n'] as number | undefined) ?? 0, ticket, place)
   }
 
-  #waits(ahead: number, ticket: number, place: Place): Spot {
+  #waits(ahead: number, ticket: number, place: QueueEntry): Spot {
     // The front looks when the first lease can be over, and now and then for a holder that died.
     // Behind the front nothing is due before the next renewal, which looks as well.
     const leftMs = Math.ceil((this.#lock.quietUs - this.#tx.nowUs) / 1000)

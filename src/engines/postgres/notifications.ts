@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import { end, type OwnConnection } from './clients.ts'
-import { shortMessage } from './failure.ts'
+import { shortMessage } from './errors.ts'
 import { ADVISORY_CLASS } from './schema.ts'
 import { askPrimary } from './text.ts'
 

@@ -4,7 +4,7 @@ import type {
   Kind,
   LockState,
   Occupant,
-  Place,
+  QueueEntry,
   Shape,
 } from '../../core/contract/engine.ts'
 
@@ -35,14 +35,14 @@ export type Spot =
  * due.
  */
 export interface LineNotice {
-  readonly place: Place
+  readonly place: QueueEntry
   readonly grant: { readonly fence: number; readonly ttlMs: number } | null
   /** Whether it still stands in the line. */
   readonly stays: boolean
 }
 
 interface Holder {
-  readonly place: Place
+  readonly place: QueueEntry
   fence: number
   readonly grantedMs: number
   /** The lease is over from this moment on. */
@@ -56,7 +56,7 @@ interface Rest {
 }
 
 interface Waiter {
-  readonly place: Place
+  readonly place: QueueEntry
   readonly ticket: number
   endsMs: number
 }
@@ -129,7 +129,7 @@ export class Line {
   }
 
   /** The place lives on, if it is here. */
-  renew(place: Place, moment: Moment): Spot {
+  renew(place: QueueEntry, moment: Moment): Spot {
     if (place.shape.kind !== this.kind) return { state: 'absent' }
     this.#sweep(moment.nowMs)
     this.#keepAlive(place, moment.nowMs)
@@ -139,7 +139,7 @@ export class Line {
   }
 
   /** The place leaves; says whether it was here. With `force` nothing of it stays taken. */
-  release(place: Place, moment: Moment, force = false): boolean {
+  release(place: QueueEntry, moment: Moment, force = false): boolean {
     if (place.shape.kind !== this.kind) return false
     this.#sweep(moment.nowMs)
     const holder = this.#holders.get(place.identity)
@@ -231,7 +231,7 @@ export class Line {
   }
 
   /** How many permits a place may still take: it is judged by the capacity that it came with. */
-  #room({ shape }: Place): number {
+  #room({ shape }: QueueEntry): number {
     return shape.capacity - this.#taken
   }
 
@@ -271,7 +271,7 @@ export class Line {
     if (overMs - nowMs < (front.endsMs - nowMs) / 3) this.#tellFront()
   }
 
-  #grant(place: Place, ttlMs: number, moment: Moment): Holder {
+  #grant(place: QueueEntry, ttlMs: number, moment: Moment): Holder {
     this.fence = Math.max(this.fence + 1, moment.nowMicros, place.fence ?? 0)
     const endsMs = moment.nowMs + ttlMs
     const holder = { place, fence: this.fence, grantedMs: moment.nowMs, endsMs }
@@ -296,7 +296,7 @@ export class Line {
    * Ends what stays taken after this identity; where it is empty, after the grant with this fence
    * or after anybody.
    */
-  #clear({ identity, fence }: Place): boolean {
+  #clear({ identity, fence }: QueueEntry): boolean {
     const before = this.#rests.length
     this.#keepRests(({ holder }) =>
       identity === ''
@@ -322,7 +322,7 @@ export class Line {
   }
 
   /** A place that is here lives on. A life is never cut short by a call that asks for less. */
-  #keepAlive(place: Place, nowMs: number): boolean {
+  #keepAlive(place: QueueEntry, nowMs: number): boolean {
     const holder = this.#holders.get(place.identity)
     const waiter = this.#waiters.get(place.identity)
     if (holder !== undefined) holder.endsMs = Math.max(holder.endsMs, nowMs + place.ttlMs)
@@ -344,7 +344,7 @@ export class Line {
     this.#order.splice(this.#position(waiter), 1)
   }
 
-  #spot(place: Place, nowMs: number): Spot {
+  #spot(place: QueueEntry, nowMs: number): Spot {
     const holder = this.#holders.get(place.identity)
     if (holder !== undefined) {
       return { state: 'held', fence: holder.fence, ttlMs: holder.endsMs - nowMs }
@@ -368,7 +368,7 @@ export class Line {
   }
 
   /** When there is room for the place at the earliest, if nobody renews and nobody releases. */
-  #fitsMs(place: Place): number {
+  #fitsMs(place: QueueEntry): number {
     const ends = [...this.#holders.values()]
       .map((holder) => ({ atMs: freeMs(holder), permits: holder.place.permits }))
       .concat(

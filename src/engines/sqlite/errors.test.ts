@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { isBusy, isFull, resultCode } from './failure.ts'
+import { isBusy, isFull, resultCode } from './errors.ts'
 
 const thrown = (message: string, more: object = {}) =>
   Object.assign(new Error(message), { code: 'ERR_SQLITE_ERROR', ...more })
