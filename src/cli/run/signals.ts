@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
+import { readProcStat } from '../../system/proc.ts'
 import type { Decoy } from './decoy.ts'
 
 /** What is handed on to the command. */
@@ -135,11 +135,6 @@ export class Signals {
 /** Whether this process is in the foreground of a terminal. Where unknown: as the output is. */
 function isInFront(): boolean {
   if (process.platform !== 'linux') return process.stdin.isTTY === true
-  try {
-    const stat = readFileSync('/proc/self/stat', 'latin1')
-    const [, , group, , , front] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-    return group !== undefined && group === front
-  } catch {
-    return false
-  }
+  const stat = readProcStat('self')
+  return stat !== undefined && stat.groupId === stat.foregroundGroupId
 }

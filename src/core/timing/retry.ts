@@ -1,6 +1,7 @@
 import { type Clock, type Random, sleep } from '../contract/clock.ts'
 import { EngineError } from '../contract/errors.ts'
 import { onAbort } from '../util/abort.ts'
+import { backoffMs, withJitter } from './backoff.ts'
 
 /** First pause and longest pause between two tries, before jitter. */
 const FIRST_PAUSE_MS = 20
@@ -70,8 +71,7 @@ export class RetryQueue {
 
 /** The pause before try number `failures + 1`: doubling, capped, between half and all of it. */
 export function retryDelayMs(failures: number, random: Random): number {
-  const full = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** Math.min(failures - 1, 10))
-  return full * (0.5 + random.fraction() / 2)
+  return withJitter(backoffMs(failures - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), random)
 }
 
 /**

@@ -13,7 +13,7 @@ import type {
   ReleaseOptions,
 } from '../../core/contract/engine.ts'
 import { closedError, ShapeError } from '../../core/contract/errors.ts'
-import { clearInterval, setInterval } from '../../system/timers.ts'
+import { ProcessRef } from '../../system/process-ref.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import type { LineNotice, Spot } from './queue.ts'
 import { MemoryStore, type WaitingProcess } from './store.ts'
@@ -34,9 +34,6 @@ const GUARANTEES: Guarantees = {
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 
-/** Any time will do: nothing happens then. */
-const ANCHOR_MS = 60_000
-
 /** The weighted line in this process: for tests, for single processes, and as the definition. */
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
@@ -48,7 +45,7 @@ export class MemoryEngine implements Engine {
   readonly #mailboxes = new Mailboxes((waits) => this.#attend(waits))
   readonly #listener: WaitingProcess & { closed: boolean }
   /** Keeps the process alive while a call waits: else it would end without an answer. */
-  #anchor: NodeJS.Timeout | undefined
+  readonly #processRef = new ProcessRef()
 
   /** `left` is called once, when the engine is closed. */
   constructor(options: MemoryOptions = {}, left: () => void = () => undefined) {
@@ -121,11 +118,8 @@ export class MemoryEngine implements Engine {
   }
 
   #attend(waits: number): void {
-    if (waits > 0) this.#anchor ??= setInterval(() => undefined, ANCHOR_MS)
-    else {
-      clearInterval(this.#anchor)
-      this.#anchor = undefined
-    }
+    if (waits > 0) this.#processRef.set(true)
+    else this.#processRef.clear()
   }
 
   #standing(place: QueueEntry, spot: Spot, sentAt: number): EntryStatus {

@@ -1,0 +1,33 @@
+import { readFileSync } from 'node:fs'
+
+/** Fields of Linux's `/proc/<pid>/stat`; see proc_pid_stat(5). */
+export interface ProcStat {
+  /** One letter, such as `R` (running), `T` (stopped) or `Z` (zombie). */
+  readonly state: string
+  readonly parentPid: number
+  readonly groupId: number
+  /** The foreground process group of its terminal, or -1 without one. */
+  readonly foregroundGroupId: number
+  /** Clock ticks since boot. It distinguishes two processes that had the same pid. */
+  readonly startTime: string
+}
+
+/** Returns `undefined` if the process is gone or hidden, or the system has no `/proc`. */
+export function readProcStat(pid: number | string): ProcStat | undefined {
+  let stat: string
+  try {
+    stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
+  } catch {
+    return undefined
+  }
+  // The command name is in parentheses and may itself contain spaces and parentheses.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  const [state = '', parentPid, groupId, , , foregroundGroupId] = fields
+  return {
+    state,
+    parentPid: Number(parentPid),
+    groupId: Number(groupId),
+    foregroundGroupId: Number(foregroundGroupId),
+    startTime: fields[19] ?? '',
+  }
+}
