@@ -1,4 +1,4 @@
-import type { CommandSpec } from './spec.ts'
+import type { CommandSpec } from './common/spec.ts'
 import { COMPLETION, DOCTOR, LIST, POSTGRES, RELEASE, SHOW, WATCH } from './specs/looking.ts'
 import { BENCH, DEMO, ELECT, RUN } from './specs/running.ts'
 

@@ -1,18 +1,12 @@
 import { write } from 'node:fs'
 import { constants } from 'node:os'
-import { HelpWanted, readArguments } from './arguments.ts'
-import { CliError, EXIT, usageError } from './exit.ts'
-import { problemLine } from './problem.ts'
-import { Reader } from './reader.ts'
-import type { CommandSpec } from './spec.ts'
-import { tellWarningsDaily } from './warnings.ts'
-
-/** What a command may use of the process it runs in. */
-export interface CommandStreams {
-  readonly stdout: NodeJS.WriteStream
-  readonly stderr: NodeJS.WritableStream
-  readonly env: NodeJS.ProcessEnv
-}
+import { HelpWanted, readArguments } from './common/arguments.ts'
+import { CliError, EXIT, usageError } from './common/exit.ts'
+import { Reader } from './common/output-monitor.ts'
+import { problemLine } from './common/problem.ts'
+import type { CommandSpec } from './common/spec.ts'
+import { tellWarningsDaily } from './common/warnings.ts'
+import type { CommandStreams } from './terminal/streams.ts'
 
 /** Does the work and resolves to the exit code. */
 type Action = (args: readonly string[], world: CommandStreams) => Promise<number>

@@ -1,14 +1,14 @@
 import type { Finding } from '../index.ts'
-import { parse, wordsOf } from './arguments.ts'
-import type { CommandStreams } from './commands.ts'
-import { explained, open, urlOf } from './engine.ts'
-import { EXIT } from './exit.ts'
-import { problemLine } from './problem.ts'
-import { shownUrl, withoutSecrets } from './secret.ts'
+import { parse, wordsOf } from './common/arguments.ts'
+import { explained, open, urlOf } from './common/connection.ts'
+import { EXIT } from './common/exit.ts'
+import { problemLine } from './common/problem.ts'
+import { shownUrl, withoutSecrets } from './common/secret.ts'
+import { IN_VAIN, tellWarnings } from './common/warnings.ts'
 import { DOCTOR } from './specs/looking.ts'
+import type { CommandStreams } from './terminal/streams.ts'
 import { type Style, styleFor, widthFor } from './terminal/style.ts'
 import { count, jsonLine, visible, wrap } from './terminal/text.ts'
-import { IN_VAIN, tellWarnings } from './warnings.ts'
 
 /** Checks the engine; exits with 1 when something endangers a promise. */
 export async function doctor(args: readonly string[], world: CommandStreams): Promise<number> {

@@ -1,8 +1,8 @@
 import { postgresSchema } from '../engines/postgres/index.ts'
-import { parse, wordsOf } from './arguments.ts'
-import type { CommandStreams } from './commands.ts'
-import { EXIT, usageError } from './exit.ts'
+import { parse, wordsOf } from './common/arguments.ts'
+import { EXIT, usageError } from './common/exit.ts'
 import { POSTGRES } from './specs/looking.ts'
+import type { CommandStreams } from './terminal/streams.ts'
 
 /** Prints the statements that make the schema of the locks in PostgreSQL. */
 export async function postgres(args: readonly string[], world: CommandStreams): Promise<number> {

@@ -1,12 +1,12 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { HolderReport, Holdfast, LockReport } from '../index.ts'
-import { onlyName, parse } from './arguments.ts'
-import type { CommandStreams } from './commands.ts'
-import { explained, open, urlOf } from './engine.ts'
-import { EXIT, usageError } from './exit.ts'
-import { lockJson, who } from './report.ts'
+import { onlyName, parse } from './common/arguments.ts'
+import { explained, open, urlOf } from './common/connection.ts'
+import { EXIT, usageError } from './common/exit.ts'
+import { lockJson, who } from './common/report.ts'
 import { RELEASE } from './specs/looking.ts'
+import type { CommandStreams } from './terminal/streams.ts'
 import { duration, fill, jsonLine, visible } from './terminal/text.ts'
 
 /** Takes a lock away from its holders, after it said who they are. */

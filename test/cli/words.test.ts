@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { CATALOGUE } from '../../src/cli/catalogue.ts'
-import { EXIT, EXIT_TABLE } from '../../src/cli/exit.ts'
+import { EXIT, EXIT_TABLE } from '../../src/cli/common/exit.ts'
 import { exitsOf } from '../../src/cli/help.ts'
 import { Desk, main, root } from './support.ts'
 

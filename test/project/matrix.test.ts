@@ -36,7 +36,10 @@ function libraries(): string[] {
 /** Everything that there is, from the sources themselves. */
 function product(): Combination[] {
   const kinds = wordsOf('src/core/contract/engine.ts', /export type Kind =([^\n]*)\n/)
-  const topologies = wordsOf('src/engines/redis/port.ts', /readonly topology:([^\n]*)\n/)
+  const topologies = wordsOf(
+    'src/engines/redis/clients/base/port.ts',
+    /readonly topology:([^\n]*)\n/,
+  )
   const engines = readdirSync(new URL('src/engines/', root)).filter((name) => name !== 'shared')
   return [...kinds, 'all'].flatMap((primitive) =>
     engines.flatMap((engine) => {

@@ -1,5 +1,5 @@
 import { machineMs } from '../../system/monotonic.ts'
-import { open } from '../engine.ts'
+import { open } from '../common/connection.ts'
 import { CommandCounter } from './commands-sent.ts'
 
 /* One of the two processes that hand a lock over: measures from the other's release to its grant. */

@@ -1,5 +1,5 @@
 import { CATALOGUE } from '../catalogue.ts'
-import type { CommandSpec } from '../spec.ts'
+import type { CommandSpec } from '../common/spec.ts'
 import { forms, words } from './options.ts'
 
 /** Completes the names of locks. There may be thousands: no process and no read for each. */

@@ -1,4 +1,4 @@
-import type { OptionSpec } from '../spec.ts'
+import type { OptionSpec } from '../common/spec.ts'
 
 /** Short and long forms of an option. */
 export function forms({ name, short }: OptionSpec): string[] {

@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
 import { machineMs } from '../../system/monotonic.ts'
-import { Reader } from '../reader.ts'
+import { Reader } from '../common/output-monitor.ts'
 
 /** A terminal signals a whole group, and npm passes it on again: that is one interruption. */
 const SAME_MS = 500

@@ -1,6 +1,6 @@
-import { parse, readInteger, textOf, wordsOf } from '../arguments.ts'
-import { urlOf } from '../engine.ts'
-import { usageError } from '../exit.ts'
+import { parse, readInteger, textOf, wordsOf } from '../common/arguments.ts'
+import { urlOf } from '../common/connection.ts'
+import { usageError } from '../common/exit.ts'
 import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../specs/running.ts'
 
 /** Which story is played: everybody in turn, everybody once, or a holder that dies. */

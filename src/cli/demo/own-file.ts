@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { CliError, EXIT } from '../exit.ts'
+import { CliError, EXIT } from '../common/exit.ts'
 import { reach } from './reach.ts'
 import type { DemoServer } from './server.ts'
 

@@ -1,4 +1,4 @@
-import { open } from '../engine.ts'
+import { open } from '../common/connection.ts'
 
 /**
  * Connects once, so that what is wrong is told once and not by every process. Resolves to the name

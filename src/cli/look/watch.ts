@@ -1,10 +1,9 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import type { Holdfast, LockReport } from '../../index.ts'
-import { parse, readMs, textOf, wordsOf } from '../arguments.ts'
-import type { CommandStreams } from '../commands.ts'
-import { asCliError, open, urlOf } from '../engine.ts'
-import { CliError, EXIT, usageError } from '../exit.ts'
-import { Reader } from '../reader.ts'
+import { parse, readMs, textOf, wordsOf } from '../common/arguments.ts'
+import { asCliError, open, urlOf } from '../common/connection.ts'
+import { CliError, EXIT, usageError } from '../common/exit.ts'
+import { Reader } from '../common/output-monitor.ts'
 import {
   allNames,
   inspectAll,
@@ -14,9 +13,10 @@ import {
   locksTable,
   since,
   who,
-} from '../report.ts'
+} from '../common/report.ts'
 import { WATCH } from '../specs/looking.ts'
 import { Screen } from '../terminal/screen.ts'
+import type { CommandStreams } from '../terminal/streams.ts'
 import { isScreen, paperFor, type Style, styleFor } from '../terminal/style.ts'
 import type { Paper } from '../terminal/table.ts'
 import { count, fill, fit, jsonLine, visible } from '../terminal/text.ts'

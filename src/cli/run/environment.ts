@@ -1,4 +1,4 @@
-import { maskedUrl } from '../secret.ts'
+import { maskedUrl } from '../common/secret.ts'
 
 /** The lock that a command runs under, as its environment names it. */
 export interface HeldLock {

@@ -1,9 +1,9 @@
 import type { AcquireOptions, Holdfast, Lease } from '../../index.ts'
-import { parse, textOf } from '../arguments.ts'
-import type { CommandStreams } from '../commands.ts'
-import { urlOf } from '../engine.ts'
-import { usageError } from '../exit.ts'
+import { parse, textOf } from '../common/arguments.ts'
+import { urlOf } from '../common/connection.ts'
+import { usageError } from '../common/exit.ts'
 import { RUN } from '../specs/running.ts'
+import type { CommandStreams } from '../terminal/streams.ts'
 import { granted, underLease, untilStarted, withVoice } from './turn.ts'
 import { readConflictCodes, readShare, readWish, type Share } from './wish.ts'
 

@@ -1,7 +1,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { connect, type Holdfast, ReplicaError } from '../../index.ts'
-import { MAX_DURATION_MS } from '../arguments.ts'
-import { CliError, EXIT } from '../exit.ts'
+import { MAX_DURATION_MS } from '../common/arguments.ts'
+import { CliError, EXIT } from '../common/exit.ts'
 import type { Signals } from './signals.ts'
 import type { Voice } from './voice.ts'
 

@@ -6,12 +6,12 @@ import {
   type Lease,
   ReplicaError,
 } from '../../index.ts'
-import type { Arguments } from '../arguments.ts'
-import { asCliError } from '../engine.ts'
-import { CliError, EXIT } from '../exit.ts'
-import { withoutSecrets } from '../secret.ts'
+import type { Arguments } from '../common/arguments.ts'
+import { asCliError } from '../common/connection.ts'
+import { CliError, EXIT } from '../common/exit.ts'
+import { withoutSecrets } from '../common/secret.ts'
+import { tellWarningsDaily, warningsTold } from '../common/warnings.ts'
 import { duration } from '../terminal/text.ts'
-import { tellWarningsDaily, warningsTold } from '../warnings.ts'
 import { inherited } from './descriptors.ts'
 import { environmentFor } from './environment.ts'
 import { type Ending, runGuarded } from './guard.ts'

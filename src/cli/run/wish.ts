@@ -1,7 +1,13 @@
 import { basename } from 'node:path'
-import { type Arguments, MAX_DURATION_MS, readInteger, readMs, textOf } from '../arguments.ts'
-import { EXIT, usageError } from '../exit.ts'
-import type { CommandSpec } from '../spec.ts'
+import {
+  type Arguments,
+  MAX_DURATION_MS,
+  readInteger,
+  readMs,
+  textOf,
+} from '../common/arguments.ts'
+import { EXIT, usageError } from '../common/exit.ts'
+import type { CommandSpec } from '../common/spec.ts'
 
 /** Which permits of which lock. */
 export type Share =

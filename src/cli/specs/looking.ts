@@ -1,4 +1,4 @@
-import { type CommandSpec, HELP_OPTION, jsonOption, URL_OPTION } from '../spec.ts'
+import { type CommandSpec, HELP_OPTION, jsonOption, URL_OPTION } from '../common/spec.ts'
 
 export const LIST: CommandSpec = {
   name: 'list',

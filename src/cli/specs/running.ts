@@ -1,4 +1,10 @@
-import { type CommandSpec, HELP_OPTION, jsonOption, type OptionSpec, URL_OPTION } from '../spec.ts'
+import {
+  type CommandSpec,
+  HELP_OPTION,
+  jsonOption,
+  type OptionSpec,
+  URL_OPTION,
+} from '../common/spec.ts'
 
 /** What run and elect share: the lease, and how the command is kept and stopped. */
 const LEASE_OPTIONS: readonly OptionSpec[] = [

@@ -1,4 +1,4 @@
-import type { CommandStreams } from '../commands.ts'
+import type { CommandStreams } from './streams.ts'
 import type { Paper } from './table.ts'
 
 /** Marks for people; none where nobody sees them. */

@@ -1,5 +1,5 @@
 import { EngineError, type Outcome } from '../../core/contract/errors.ts'
-import { type FailureKind, RedisFailure, type Reply } from './port.ts'
+import { type FailureKind, RedisFailure, type Reply } from './clients/base/port.ts'
 
 const engine = 'redis'
 

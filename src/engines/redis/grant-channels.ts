@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
-import type { RedisPort } from './port.ts'
+import type { RedisPort } from './clients/base/port.ts'
 
 /** Is told what comes on the channels. Neither call may throw. */
 export interface ChannelListener {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import type { ServerClocks } from '../shared/server-clock.ts'
+import type { RedisPort, Reply } from './clients/base/port.ts'
 import { historyKey } from './keys.ts'
-import type { RedisPort, Reply } from './port.ts'
 import { number, text } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { greet } from './scripts.generated.ts'

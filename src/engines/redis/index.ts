@@ -11,11 +11,12 @@ import {
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
+import type { AccessOptions, Address, PortOptions } from './clients/base/port.ts'
+import { maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { portFromUrl, type TlsOptions } from './clients/from-url.ts'
 import { SharedPort } from './clients/shared-port.ts'
 import { RedisEngine } from './engine.ts'
-import type { AccessOptions, Address, PortOptions } from './port.ts'
 import {
   type ReplicaOptions,
   type ReplicaSettings,
@@ -23,7 +24,6 @@ import {
   replicaSettings,
 } from './replicas.ts'
 import type { RedisSettings } from './settings.ts'
-import { maskUrl, type ParsedRedisUrl, parseRedisUrl } from './url.ts'
 
 export { StaleFenceError } from '../../core/contract/errors.ts'
 export { type FencedWrite, fencedSet, fenceGuard } from './fenced-set.ts'

@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { keysOf, lockKeys, slotOf } from './keys.ts'
+import { slotOf } from './clients/base/slots.ts'
+import { keysOf, lockKeys } from './keys.ts'
 
 /** The slot of a key by the words of the specification, apart from the code under test. */
 function slotOfKey(key: string): number {

@@ -1,4 +1,5 @@
 import { bucketOf } from '../shared/bucket.ts'
+import { crcOf, hashTag, SLOTS, slotOf, tagOfSlot } from './clients/base/slots.ts'
 
 /** The keys of one lock. All are in the slot of `lock` on a Redis Cluster. */
 export interface LockKeys {
@@ -12,8 +13,6 @@ export interface LockKeys {
   readonly holders: string
   readonly leases: string
 }
-
-const SLOTS = 16_384
 
 /** The keys in which the processes of quorums note their lists of nodes, one slot for both. */
 export function nodeListKeys(prefix: string): string[] {
@@ -107,48 +106,4 @@ function tagFor(clientPrefix: string, lock: string): string {
   if (tag !== undefined) return tag
   // Without a hash tag the whole key is hashed, which braces around it keep unless it has its own.
   return whole.includes('}') ? tagOfSlot(slotOf(whole)) : whole
-}
-
-/** The part of a key that Redis Cluster hashes, `undefined` when it is the whole key. */
-function hashTag(key: string): string | undefined {
-  const open = key.indexOf('{')
-  if (open === -1) return undefined
-  const close = key.indexOf('}', open + 1)
-  return close > open + 1 ? key.slice(open + 1, close) : undefined
-}
-
-/** The slot of a key on a Redis Cluster, given as the server sees it. */
-export function slotOfKey(key: string): number {
-  return slotOf(hashTag(key) ?? key)
-}
-
-const tags = new Map<number, string>()
-
-/** A short text that hashes to `slot`, always the same one; kept, since the search is long. */
-export function tagOfSlot(slot: number): string {
-  const known = tags.get(slot)
-  if (known !== undefined) return known
-  for (let number = 0; ; number++) {
-    const text = number.toString(36)
-    if (slotOf(text) !== slot) continue
-    tags.set(slot, text)
-    return text
-  }
-}
-
-/** Redis Cluster specification, "Key distribution model". */
-export function slotOf(text: string): number {
-  return crcOf(text) % SLOTS
-}
-
-/** CRC-16/XMODEM of the UTF-8 bytes, behind those that `crc` was computed from. */
-function crcOf(text: string, before = 0): number {
-  let crc = before
-  for (const byte of new TextEncoder().encode(text)) {
-    crc ^= byte << 8
-    for (let bit = 0; bit < 8; bit++) {
-      crc = crc & 0x80_00 ? ((crc << 1) ^ 0x10_21) & 0xff_ff : (crc << 1) & 0xff_ff
-    }
-  }
-  return crc
 }

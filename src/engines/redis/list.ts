@@ -1,6 +1,6 @@
 import type { ListQuery, LockPage } from '../../core/contract/engine.ts'
+import type { RedisPort, Reply } from './clients/base/port.ts'
 import { isPartOfLock } from './keys.ts'
-import type { RedisPort, Reply } from './port.ts'
 
 /**
  * One page of names by SCAN, which never keeps the server busy for long. Strings under the prefix

@@ -1,6 +1,6 @@
 import type { NodeList, NodeRegistration } from '../../core/contract/engine.ts'
+import type { Reply } from './clients/base/port.ts'
 import { nodeListKeys } from './keys.ts'
-import type { Reply } from './port.ts'
 import { number, text } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { enlist } from './scripts.generated.ts'

@@ -1,4 +1,4 @@
-import { RedisFailure } from './port.ts'
+import { RedisFailure } from './clients/base/port.ts'
 import type { Script } from './script.ts'
 
 /** Where inside a script the server stopped; its lines are counted from 1. */

@@ -1,7 +1,7 @@
 import type { EntryStatus, Kind, LockState, Occupant, Shape } from '../../core/contract/engine.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
+import type { Reply } from './clients/base/port.ts'
 import { unreadable } from './errors.ts'
-import type { Reply } from './port.ts'
 
 /** What stands where a script promised a number; large ones may come as text. */
 export function number(reply: Reply | undefined): number {

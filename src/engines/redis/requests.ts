@@ -1,8 +1,8 @@
 import { closedError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
+import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
 import { engineError } from './errors.ts'
 import { namingPermission } from './permissions.ts'
-import { RedisFailure, type RedisPort, type Reply } from './port.ts'
 import type { ScriptCall } from './recipes.ts'
 import type { ReplicaSettings, ReplicaWrites } from './replicas.ts'
 

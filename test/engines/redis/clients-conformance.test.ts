@@ -1,7 +1,11 @@
 import { createHash } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import type {
+  RedisPort,
+  Reply,
+  SubscriptionListener,
+} from '../../../src/engines/redis/clients/base/port.ts'
 import { portFor } from '../../../src/engines/redis/clients/detect.ts'
-import type { RedisPort, Reply, SubscriptionListener } from '../../../src/engines/redis/port.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { until } from '../../support/until.ts'
 import { failureOf } from './clients-support.ts'

@@ -2,7 +2,7 @@
 
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../../src/core/contract/clock.ts'
-import type { SubscriptionListener } from '../../../src/engines/redis/port.ts'
+import type { SubscriptionListener } from '../../../src/engines/redis/clients/base/port.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'

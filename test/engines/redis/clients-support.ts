@@ -2,8 +2,12 @@ import { Redis as Ioredis6 } from 'ioredis'
 import { Redis as Ioredis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
 import { createClient as createClient5 } from 'redis5'
+import {
+  type PortOptions,
+  RedisFailure,
+  type RedisPort,
+} from '../../../src/engines/redis/clients/base/port.ts'
 import { portFor, type RedisClient } from '../../../src/engines/redis/clients/detect.ts'
-import { type PortOptions, RedisFailure, type RedisPort } from '../../../src/engines/redis/port.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { GlideClient } from '../../support/glide.ts'
 

@@ -1,8 +1,9 @@
 import { fencedSet, fenceGuard, type RedisClient, StaleFenceError } from 'holdfast/redis'
 import type { Redis as Ioredis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
 import { evaluatorFor } from '../../../src/engines/redis/clients/evaluate.ts'
-import { markKey, slotOfKey } from '../../../src/engines/redis/keys.ts'
+import { markKey } from '../../../src/engines/redis/keys.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 import {
   combinations,

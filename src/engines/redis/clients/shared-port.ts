@@ -5,7 +5,7 @@ import {
   type Reply,
   type Routing,
   type SubscriptionListener,
-} from '../port.ts'
+} from './base/port.ts'
 import { portFor, type RedisClient } from './detect.ts'
 import { selectedDatabase } from './libraries/ioredis.ts'
 

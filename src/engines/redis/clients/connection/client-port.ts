@@ -1,4 +1,4 @@
-import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from '../../port.ts'
+import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from '../base/port.ts'
 import type { Dial } from '../protocol/connection.ts'
 import { Anchor } from './anchor.ts'
 import { withPrefix } from './prefix.ts'

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import type { RedisPort, Reply, SubscriptionListener } from '../../port.ts'
+import type { RedisPort, Reply, SubscriptionListener } from '../base/port.ts'
 import { ask, type Command, type Connection, type Watcher } from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
 import { ClientPort } from './client-port.ts'

@@ -1,4 +1,4 @@
-import { type PortOptions, RedisFailure, type Reply } from '../../port.ts'
+import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { failureOf, isFromReplica, notSent, timeoutFailure, underWay } from '../protocol/failure.ts'
 import {

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import { RedisFailure, type Reply } from '../../port.ts'
+import { RedisFailure, type Reply } from '../base/port.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 /** How often the connections are brought together at once before it is taken for a server's way. */

@@ -1,5 +1,5 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
-import { type PortOptions, RedisFailure } from '../../port.ts'
+import { type PortOptions, RedisFailure } from '../base/port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'
 import { limit } from './time-limit.ts'

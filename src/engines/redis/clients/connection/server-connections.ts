@@ -1,6 +1,6 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { systemRandom } from '../../../../system/random.ts'
-import { type PortOptions, RedisFailure, type Reply } from '../../port.ts'
+import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import { ask, type Connection, type Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'
 import { readHello } from '../protocol/hello.ts'

@@ -1,6 +1,6 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { queueMicrotask } from '../../../../system/timers.ts'
-import { type PortOptions, RedisFailure, type SubscriptionListener } from '../../port.ts'
+import { type PortOptions, RedisFailure, type SubscriptionListener } from '../base/port.ts'
 import { ask, type Connection, type Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'
 import { Reconnector } from './reconnector.ts'

@@ -1,7 +1,7 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { loadPackage } from '../../../../system/packages.ts'
 import { queueMicrotask } from '../../../../system/timers.ts'
-import type { Address, PortOptions, RedisPort } from '../../port.ts'
+import type { Address, PortOptions, RedisPort } from '../base/port.ts'
 import { ClientPort } from '../connection/client-port.ts'
 import { limit } from '../connection/time-limit.ts'
 import { passwordOf } from '../protocol/access.ts'

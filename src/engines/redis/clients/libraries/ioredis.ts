@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import type { Address, PortOptions, RedisPort } from '../../port.ts'
+import type { Address, PortOptions, RedisPort } from '../base/port.ts'
 import { ClientPort } from '../connection/client-port.ts'
 import { withAccess, withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'

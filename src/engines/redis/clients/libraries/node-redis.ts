@@ -1,4 +1,4 @@
-import type { Address, PortOptions, RedisPort } from '../../port.ts'
+import type { Address, PortOptions, RedisPort } from '../base/port.ts'
 import { ClientPort } from '../connection/client-port.ts'
 import { withAccess } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'

@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
-import type { AccessOptions, Address } from '../../port.ts'
+import type { AccessOptions, Address } from '../base/port.ts'
 import { Explained, messageOf } from './failure.ts'
 import type { Credentials, Find, Login, ServerTarget } from './wire.ts'
 

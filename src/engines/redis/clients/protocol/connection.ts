@@ -1,4 +1,4 @@
-import type { Reply } from '../../port.ts'
+import type { Reply } from '../base/port.ts'
 
 /** What a connection tells its maker. Neither call may throw. */
 export interface Watcher {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { RedisFailure } from '../../port.ts'
+import { RedisFailure } from '../base/port.ts'
 import { failureOf, NotSent, notSent, timeoutFailure, underWay } from './failure.ts'
 
 class ReplyError extends Error {

@@ -1,4 +1,4 @@
-import { type FailureKind, RedisFailure } from '../../port.ts'
+import { type FailureKind, RedisFailure } from '../base/port.ts'
 
 /** The library refused a command before a byte of it was written. */
 export class NotSent extends Error {

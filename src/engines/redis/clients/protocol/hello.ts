@@ -1,4 +1,4 @@
-import type { Reply } from '../../port.ts'
+import type { Reply } from '../base/port.ts'
 
 /** What HELLO tells of a connection and of its server. It needs no right. */
 export interface Introduction {

@@ -1,4 +1,4 @@
-import type { Reply } from '../../port.ts'
+import type { Reply } from '../base/port.ts'
 import { Explained } from './failure.ts'
 
 /** What the server answers when it refuses a command. */

@@ -1,7 +1,7 @@
 import { isIP, type NetConnectOpts, connect as overTcp, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as overTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
-import type { Reply } from '../../port.ts'
+import type { Reply } from '../base/port.ts'
 import { addressesOf, type Destination, includesAny } from './address-lookup.ts'
 import {
   ask,

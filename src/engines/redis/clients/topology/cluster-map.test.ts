@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { RedisFailure } from '../../port.ts'
+import { RedisFailure } from '../base/port.ts'
 import { addressOf, nameOf, readSlots, redirectionOf } from './cluster-map.ts'
 
 const asked = { host: 'seed', port: 7000 }

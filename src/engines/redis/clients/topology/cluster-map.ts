@@ -1,4 +1,4 @@
-import { type Address, RedisFailure, type Reply } from '../../port.ts'
+import { type Address, RedisFailure, type Reply } from '../base/port.ts'
 
 export type { Address }
 

@@ -1,4 +1,4 @@
-import type { PortOptions, RedisFailure, Reply } from '../../port.ts'
+import type { PortOptions, RedisFailure, Reply } from '../base/port.ts'
 import type { CommandOptions } from '../connection/pending-commands.ts'
 import { ServerConnections } from '../connection/server-connections.ts'
 import type { Subscriptions } from '../connection/subscriptions.ts'

@@ -1,6 +1,5 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
-import { slotOfKey, tagOfSlot } from '../../keys.ts'
 import {
   type PortOptions,
   RedisFailure,
@@ -8,7 +7,8 @@ import {
   type Reply,
   type Routing,
   type SubscriptionListener,
-} from '../../port.ts'
+} from '../base/port.ts'
+import { slotOfKey, tagOfSlot } from '../base/slots.ts'
 import { Anchor } from '../connection/anchor.ts'
 import { Meeting } from '../connection/meeting.ts'
 import { withPrefix } from '../connection/prefix.ts'

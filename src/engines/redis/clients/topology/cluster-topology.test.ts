@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
-import type { Address, Reply } from '../../port.ts'
+import type { Address, Reply } from '../base/port.ts'
 import { Topology } from './cluster-topology.ts'
 
 const slots = (primary: string, ...replicas: readonly string[]): Reply => [

@@ -1,5 +1,5 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
-import { type PortOptions, RedisFailure, type Reply } from '../../port.ts'
+import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import { limit } from '../connection/time-limit.ts'
 import { failureOf } from '../protocol/failure.ts'
 import { type Address, addressOf, type ClusterMap, nameOf, readSlots } from './cluster-map.ts'

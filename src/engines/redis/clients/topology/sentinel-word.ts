@@ -1,4 +1,4 @@
-import type { Reply } from '../../port.ts'
+import type { Reply } from '../base/port.ts'
 import { type Address, nameOf } from './cluster-map.ts'
 
 /** What one Sentinel says of the primary. */

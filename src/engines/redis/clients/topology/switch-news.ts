@@ -1,4 +1,4 @@
-import { type PortOptions, RedisFailure } from '../../port.ts'
+import { type PortOptions, RedisFailure } from '../base/port.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
 import { limit } from '../connection/time-limit.ts'
 import { ask, type Connection, type Dial, type Watcher } from '../protocol/connection.ts'

@@ -1,5 +1,5 @@
+import { jsonLine, visible } from '../terminal/text.ts'
 import { hasSecret, withoutSecrets } from './secret.ts'
-import { jsonLine, visible } from './terminal/text.ts'
 
 /** Who tells of a problem on stderr, and how. */
 export interface ProblemSource {

@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/contract/clock.ts'
+import type { Clock } from '../../../../core/contract/clock.ts'
 
 /** What a server answers, whichever client and protocol version carried it. */
 export type Reply = string | number | null | readonly Reply[]

@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto'
 import { statSync, writeFileSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
-import { defaultPath } from '../engines/sqlite/files.ts'
-import { makeFolder } from '../system/folders.ts'
+import { defaultPath } from '../../engines/sqlite/files.ts'
+import { makeFolder } from '../../system/folders.ts'
 
 /** A little less than a day: a job that runs once a day must not miss every second time. */
 const DAY_MS = 23 * 3_600_000

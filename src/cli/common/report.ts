@@ -1,6 +1,6 @@
-import type { HolderReport, Holdfast, LockReport, WaiterReport } from '../index.ts'
-import { type Column, type Paper, table } from './terminal/table.ts'
-import { count, duration, fill, visible } from './terminal/text.ts'
+import type { HolderReport, Holdfast, LockReport, WaiterReport } from '../../index.ts'
+import { type Column, type Paper, table } from '../terminal/table.ts'
+import { count, duration, fill, visible } from '../terminal/text.ts'
 
 /** A lock as `--json` prints it: plain values only, durations in milliseconds. */
 export function lockJson(name: string, report: LockReport | null): object {

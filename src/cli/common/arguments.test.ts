@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { RUN } from '../specs/running.ts'
 import { parse, readMs, wordsOf } from './arguments.ts'
-import { RUN } from './specs/running.ts'
 
 describe('parse', () => {
   it('leaves everything after -- as it is', () => {

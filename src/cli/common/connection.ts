@@ -1,5 +1,5 @@
-import { connect, type ErrorCode, type Holdfast, type HoldfastOptions } from '../index.ts'
-import { readEnv } from '../system/env.ts'
+import { connect, type ErrorCode, type Holdfast, type HoldfastOptions } from '../../index.ts'
+import { readEnv } from '../../system/env.ts'
 import { type Arguments, textOf } from './arguments.ts'
 import { CliError, EXIT, usageError } from './exit.ts'
 import { hasSecret, isMasked, withoutSecrets } from './secret.ts'
