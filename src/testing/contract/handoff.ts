@@ -128,7 +128,7 @@ function waits({ describe, property }: Suite, form: Form): void {
       const reason = new Error('enough')
       await assert.rejects(a!.wait(waiter, AbortSignal.abort(reason)), reason)
       const controller = new AbortController()
-      const news = a!.wait(waiter, controller.signal)
+      const news = listen(a!, waiter, controller.signal)
       controller.abort(reason)
       await assert.rejects(outcome(world, news), reason)
       assert.equal(asWaiting(await look(a!, waiter)).ahead, 0)
@@ -157,7 +157,7 @@ function waits({ describe, property }: Suite, form: Form): void {
       await outcome(world, listen(b!, waiter))
       const controller = new AbortController()
       let told = false
-      const again = b!.wait(waiter, controller.signal).then(
+      const again = listen(b!, waiter, controller.signal).then(
         () => {
           told = true
         },

@@ -272,8 +272,11 @@ export async function outcome<T>(world: World, promise: Promise<T>): Promise<T> 
   return await promise
 }
 
-async function untilGranted(engine: Engine, place: QueueEntry): Promise<EntryStatus> {
-  const { signal } = new AbortController()
+async function untilGranted(
+  engine: Engine,
+  place: QueueEntry,
+  signal: AbortSignal,
+): Promise<EntryStatus> {
   let standing = await engine.wait(place, signal)
   // Hints to look are news too, and may come whenever the line moved.
   while (standing.state !== 'held') standing = await engine.wait(place, signal)
@@ -281,8 +284,12 @@ async function untilGranted(engine: Engine, place: QueueEntry): Promise<EntrySta
 }
 
 /** Listens for the grant of a place that waits, and for nothing else. */
-export function listen(engine: Engine, place: QueueEntry): Promise<EntryStatus> {
-  const news = untilGranted(engine, place)
+export function listen(
+  engine: Engine,
+  place: QueueEntry,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<EntryStatus> {
+  const news = untilGranted(engine, place, signal)
   // A test that fails before it asks for the news must not fail a second time for them.
   news.catch(() => undefined)
   return news

@@ -54,6 +54,26 @@ describe('the contract on a slow machine', () => {
     expect(failures).toEqual([])
   })
 
+  it('passes if a waiter is first asked to poll, as when its listener connects late', async () => {
+    const start = async (): Promise<World> => {
+      const world = await memoryWorld()
+      const engine = async () => {
+        const original = await world.engine()
+        const wait = original.wait.bind(original)
+        const hints = [{ state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 } as const]
+        original.wait = async (entry, signal) =>
+          (!signal.aborted && hints.pop()) || (await wait(entry, signal))
+        return original
+      }
+      return { ...world, engine }
+    }
+    const failures: string[] = []
+    for (const { title, run } of propertiesOf(start)) {
+      await run().catch((error) => failures.push(`${title}: ${error}`))
+    }
+    expect(failures).toEqual([])
+  })
+
   it.each([
     ['a second holder', 'keeps everybody else out, in any process', { state: 'held' }],
     ['a falling fencing token', 'grows when a lease ended by itself', { fence: 1 }],
