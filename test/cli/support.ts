@@ -49,7 +49,7 @@ export class Run {
     delete inherited['_']
     const [name = '', value] = this.#mark.split('=')
     this.child = spawn(program, args, { cwd, env: { ...inherited, [name]: value, ...env } })
-    if (this.child.pid !== undefined) reaper.watchProcess(this.child.pid)
+    reaper.watchProcess(this.child)
     this.child.stdin?.on('error', () => {})
     this.child.stdout?.on('data', (text: Buffer) => this.#out.push(text))
     this.child.stderr?.on('data', (text: Buffer) => {
@@ -81,7 +81,6 @@ export class Run {
   async end(): Promise<Result> {
     await this.#ended
     const { exitCode: code, signalCode: signal } = this.child
-    reaper.forgetProcess(this.pid)
     return { code, signal, out: this.out, err: this.err }
   }
 

@@ -44,7 +44,7 @@ beforeAll(async () => {
   setting = spawn('unshare', [...options, root, process.execPath], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  reaper.watchProcess(Number(setting.pid))
+  reaper.watchProcess(setting)
   const [said] = await once(setting.stdout ?? setting, 'data')
   expect(String(said)).toBe('ready\n')
   inside = [`--mount=/proc/${setting.pid}/ns/mnt`, '--']

@@ -44,10 +44,9 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
       cwd: library,
       stdio: ['ignore', 'inherit', 'pipe'],
     })
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    reaper.watchProcess(child)
     const exit = new Promise<number | null>((resolve) => child.once('exit', resolve))
     const errors = await text(child.stderr)
-    if (child.pid !== undefined) reaper.forgetProcess(child.pid)
     return { code: await exit, errors }
   }
 

@@ -25,7 +25,7 @@ class Machine {
     this.child = spawn(process.execPath, [script, url, pattern, `${reportMs}`], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })
-    if (this.child.pid !== undefined) reaper.watchProcess(this.child.pid)
+    reaper.watchProcess(this.child)
     if (this.child.stdout === null) return
     createInterface({ input: this.child.stdout }).on('line', (line) => {
       const [time = '', ...said] = line.split(' ')
@@ -41,7 +41,6 @@ class Machine {
     const exit = once(this.child, 'exit')
     this.child.kill('SIGTERM')
     const [code] = await exit
-    if (this.child.pid !== undefined) reaper.forgetProcess(this.child.pid)
     return code
   }
 }

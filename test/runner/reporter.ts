@@ -5,6 +5,7 @@ import {
   type TestCase,
   type TestModule,
   type TestRunEndReason,
+  type TestState,
 } from 'vitest/node'
 
 /** Vitest's report with one line per file, followed by the tests that did not run and why. */
@@ -19,9 +20,14 @@ export class Reporter extends DefaultReporter {
     reason: TestRunEndReason,
   ): void {
     super.onTestRunEnd(modules, errors, reason)
-    const tests = (state: 'passed' | 'failed' | 'skipped'): TestCase[] =>
+    const tests = (state: TestState): TestCase[] =>
       modules.flatMap((module) => [...module.children.allTests(state)])
     for (const line of notRun(tests('skipped'))) this.log(line)
+    // Vitest does not say what a worker was running when it crashed.
+    for (const module of modules) {
+      const [test] = module.children.allTests('pending')
+      if (test) this.log(`UNFINISHED: ${module.relativeModuleId} > ${test.fullName}`)
+    }
 
     // .ci/run adds up the counts of both tiers.
     const file = process.env['HOLDFAST_TEST_COUNTS']

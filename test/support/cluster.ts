@@ -145,10 +145,7 @@ async function tryCluster(options: ClusterOptions): Promise<RunningCluster> {
 
 async function layOut(primaries: number, count: number, tls: boolean): Promise<Plan[]> {
   const ports: number[] = []
-  while (ports.length < count * (tls ? 2 : 1)) {
-    const port = await freePort()
-    if (!ports.some((other) => Math.abs(other - port) % 10_000 === 0)) ports.push(port)
-  }
+  while (ports.length < count * (tls ? 2 : 1)) ports.push(await freePort())
   return ports.slice(0, count).map((plain, index) => ({
     id: randomBytes(20).toString('hex'),
     plain,

@@ -69,7 +69,7 @@ export async function startPostgres({
   let child: ChildProcess | undefined
   const start = async () => {
     child = spawn(join(programs, 'postgres'), args, { cwd: folder, stdio: 'ignore', ...user })
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    reaper.watchProcess(child)
     const patience = { what: 'PostgreSQL to answer', timeoutMs: 30_000, everyMs: 50 }
     await until(() => answers(url), patience)
   }
@@ -78,7 +78,6 @@ export async function startPostgres({
     const exit = once(child, 'exit')
     child.kill(signal)
     await exit
-    if (child.pid !== undefined) reaper.forgetProcess(child.pid)
     child = undefined
   }
   await start()
@@ -148,7 +147,7 @@ export async function startPgBouncer(
   let child: ChildProcess | undefined
   const start = async () => {
     child = spawn(program, [settings], { cwd: folder, stdio: 'ignore', ...user })
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    reaper.watchProcess(child)
     await until(() => answers(url), { what: 'PgBouncer to answer', everyMs: 50 })
   }
   const stop = async () => {
@@ -156,7 +155,6 @@ export async function startPgBouncer(
     const exit = once(child, 'exit')
     child.kill('SIGTERM')
     await exit
-    if (child.pid !== undefined) reaper.forgetProcess(child.pid)
     child = undefined
   }
   await start()

@@ -17,15 +17,12 @@ export class Program implements AsyncDisposable {
       env: { ...process.env, ...env },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
-    const { pid } = this.child
-    if (pid !== undefined) reaper.watchProcess(pid)
+    reaper.watchProcess(this.child)
     for (const stream of [this.child.stdout, this.child.stderr]) {
       if (stream) createInterface({ input: stream }).on('line', (line) => this.lines.push(line))
     }
     // Only then have all its lines arrived.
-    this.#ended = once(this.child, 'close').then(() => {
-      if (pid !== undefined) reaper.forgetProcess(pid)
-    })
+    this.#ended = once(this.child, 'close')
   }
 
   /** The first line that fits, as soon as there is one. */

@@ -6,8 +6,7 @@ import type { Socket } from 'node:net'
  * a small shell in a session of its own reads what to look after, and its input ends with us.
  */
 export interface Reaper {
-  watchProcess(pid: number): void
-  forgetProcess(pid: number): void
+  watchProcess(process: ChildProcess): void
   /** Removes a temporary folder too, and what is mounted in it. */
   watchFolder(path: string): void
 }
@@ -54,7 +53,11 @@ function start(): ChildProcess {
 }
 
 export const reaper: Reaper = {
-  watchProcess: (pid) => tell(`watch ${pid}`),
-  forgetProcess: (pid) => tell(`forget ${pid}`),
+  watchProcess(process) {
+    if (process.pid === undefined) return
+    tell(`watch ${process.pid}`)
+    // The pid can be reused as soon as the process has exited.
+    process.once('exit', () => tell(`forget ${process.pid}`))
+  },
   watchFolder: (path) => tell(`folder ${path}`),
 }

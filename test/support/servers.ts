@@ -2,17 +2,18 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync } from 'node:fs'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { type ServerBinary, type ServerName } from '../../scripts/servers.mjs'
 import { declaredServer } from './declared.ts'
+import { freePort } from './ports.ts'
 import { connect, type Reply } from './raw-redis.ts'
 import { reaper } from './reaper.ts'
 import { until } from './until.ts'
 
 export type { ServerName } from '../../scripts/servers.mjs'
+export { freePort }
 
 export interface StartOptions {
   /** Which server to start; by default any supported one. */
@@ -97,32 +98,6 @@ export async function startReplica(
   return replica
 }
 
-/**
- * Picks a port nobody listens on. It lies below the range from which the system takes ports of
- * outgoing connections, so that it is still free when a killed server comes back, and so does the
- * port 10000 above it, which a cluster node uses.
- */
-export async function freePort(): Promise<number> {
-  for (let attempt = 0; attempt < 200; attempt += 1) {
-    const port = 11_000 + Math.floor(Math.random() * 11_000)
-    if (await isFree(port)) return port
-  }
-  throw new Error('no free port between 11000 and 22000')
-}
-
-async function isFree(port: number): Promise<boolean> {
-  const probe = createServer()
-  try {
-    probe.listen(port, '127.0.0.1')
-    await once(probe, 'listening')
-    return true
-  } catch {
-    return false
-  } finally {
-    probe.close()
-  }
-}
-
 export class PortTakenError extends Error {
   override name = 'PortTakenError'
 }
@@ -177,10 +152,7 @@ class ServerProcess implements RunningServer {
       env: { ...process.env, ...this.#settings.environment },
     })
     closeSync(log)
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
-    child.once('exit', () => {
-      if (child.pid !== undefined) reaper.forgetProcess(child.pid)
-    })
+    reaper.watchProcess(child)
     // Neither a running server nor a forgotten one keeps the test process alive.
     child.unref()
     this.#child = child

@@ -101,7 +101,7 @@ class WorkerProcess implements Worker {
 
   constructor(child: ChildProcess) {
     this.child = child
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    reaper.watchProcess(child)
     child.stdin?.on('error', () => {})
     child.once('exit', () => this.#ended())
     if (child.stdout)
@@ -148,7 +148,6 @@ class WorkerProcess implements Worker {
 
   #ended(): void {
     this.#gone = true
-    if (this.child.pid !== undefined) reaper.forgetProcess(this.child.pid)
     for (const { reject } of this.#pending.values()) reject(new Error('the worker has ended'))
     this.#pending.clear()
     this.#wake()

@@ -99,7 +99,7 @@ async function storm({ scale, openWindow }: Timing): Promise<void> {
         ...(clock && { LD_PRELOAD: shim, HOLDFAST_CLOCK_OFFSET: clock.path }),
       },
     })
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    reaper.watchProcess(child)
     return { child, name, clock }
   }
   const members = Array.from({ length: PROCESSES }, start)
@@ -184,7 +184,6 @@ async function kill(child: ChildProcess): Promise<void> {
   const exit = once(child, 'exit')
   child.kill('SIGKILL')
   await exit
-  if (child.pid !== undefined) reaper.forgetProcess(child.pid)
 }
 
 /** Whether a process whose time is over does not end by itself. */

@@ -92,7 +92,7 @@ export async function startProcess(path: string, user?: User): Promise<Process> 
   const child = spawn(process.execPath, [script, JSON.stringify({ library, path, user })], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
-  if (child.pid !== undefined) reaper.watchProcess(child.pid)
+  reaper.watchProcess(child)
   const exit = once(child, 'exit')
   const pending = new Map<
     number,
@@ -103,7 +103,6 @@ export async function startProcess(path: string, user?: User): Promise<Process> 
   child.stdin.on('error', () => undefined)
   child.once('exit', () => {
     gone = true
-    if (child.pid !== undefined) reaper.forgetProcess(child.pid)
     for (const { reject } of pending.values()) reject(new Error('the process has ended'))
   })
   const answer = (id: number) =>

@@ -195,10 +195,9 @@ export class Crew {
       stdio: ['pipe', 'inherit', 'inherit'],
       env: { ...process.env, ...slots[0]?.environment },
     })
-    if (child.pid !== undefined) reaper.watchProcess(child.pid)
+    reaper.watchProcess(child)
     child.stdin.on('error', () => {})
     const exit = once(child, 'exit').then(([code]) => {
-      if (child.pid !== undefined) reaper.forgetProcess(child.pid)
       const end = code === 0 && this.#stopping ? 'closed' : 'crashed'
       for (const { name } of members) if (!this.#ends.has(name)) this.#ends.set(name, end)
     })

@@ -267,7 +267,7 @@ async function startResource(folder: string, checks: boolean): Promise<Resource>
     [resourceScript, JSON.stringify({ path, checks })],
     { stdio: ['pipe', 'pipe', 'inherit'] },
   )
-  if (child.pid !== undefined) reaper.watchProcess(child.pid)
+  reaper.watchProcess(child)
   if (child.stdout) await once(child.stdout, 'data')
   return {
     path,
@@ -278,7 +278,6 @@ async function startResource(folder: string, checks: boolean): Promise<Resource>
       return report
     },
     stop() {
-      if (child.pid !== undefined) reaper.forgetProcess(child.pid)
       child.kill('SIGKILL')
     },
   }
