@@ -1,7 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { BlockingClock } from '../../test/guarantees/simulation/blocking-clock.ts'
 import { blockedTotal, startTimeout } from '../core/timing/timeout.ts'
-import { SimulatedClock } from '../testing/simulated-clock.ts'
+import { SimulatedClock } from '../testing/time/simulated-clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
 
 function setup() {

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Guarantees, Kind } from '../core/contract/engine.ts'
 import { memory } from '../engines/memory/index.ts'
-import { place } from './contract/world.ts'
+import { queueEntry } from './contract/steps.ts'
 import { engineContract } from './contract.ts'
-import { SimulatedClock } from './simulated-clock.ts'
+import { SimulatedClock } from './time/simulated-clock.ts'
 
 /** Collects the contract's tests instead of running them, and runs those whose title is given. */
 function contractOf(guarantees: Partial<Guarantees>) {
@@ -50,11 +50,11 @@ function contractOf(guarantees: Partial<Guarantees>) {
 
 describe('the contract', () => {
   it.each([
-    [{ kinds: ['mutex'] as Kind[] }, 'counts the permits of each place', 'lacks kind semaphore'],
+    [{ kinds: ['mutex'] as Kind[] }, 'counts the permits of each entry', 'lacks kind semaphore'],
     [{ fifo: false }, 'grants in the order of arrival', 'lacks fifo'],
-    [{ push: false }, 'tells the next that it was granted', 'lacks push'],
+    [{ push: false }, 'notifies the next waiter of its grant', 'lacks push'],
     [{ fence: false }, 'stays the same as long as a lease lasts', 'lacks fence'],
-    [{}, 'stands in the line once', 'lacks a way to lose replies'],
+    [{}, 'joins the queue once', 'lacks a way to lose replies'],
     [{}, 'grants a free lock at once', 'ran'],
   ])('of an engine with %j: %s: %s', async (guarantees, title, note) => {
     const { tests, stopped } = contractOf(guarantees)
@@ -65,15 +65,15 @@ describe('the contract', () => {
 
   it('catches an engine whose processes do not share anything', async () => {
     const { tests, stopped } = contractOf({})
-    const found = tests.find(({ title }) => title === 'keeps everybody else out, in any process')
+    const found = tests.find(({ title }) => title === 'excludes other callers in any process')
     await expect(found?.run()).rejects.toMatchObject({ code: 'ERR_ASSERTION' })
     expect(stopped()).toBe(1)
   })
 })
 
-describe('place', () => {
+describe('queueEntry', () => {
   it('has an identity of its own and takes details', () => {
-    const [one, other] = [place('lock'), place('lock', { permits: 2, about: 'me' })]
+    const [one, other] = [queueEntry('lock'), queueEntry('lock', { permits: 2, about: 'me' })]
     expect(one.identity).toMatch(/^[0-9a-f]{32}$/)
     expect(one.identity).not.toBe(other.identity)
     expect(other).toMatchObject({ name: 'lock', permits: 2, about: 'me' })

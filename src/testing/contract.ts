@@ -2,31 +2,30 @@ import { strict as assert } from 'node:assert'
 import type { Guarantees } from '../core/contract/engine.ts'
 import { capacities } from './contract/capacities.ts'
 import { capacity, exclusion, readersAndWriters } from './contract/exclusion.ts'
-import { expiry, ownLives } from './contract/expiry.ts'
+import { expiry, independentExpiry } from './contract/expiry.ts'
 import { fencing, raising, sharedFences } from './contract/fencing.ts'
-import { force, forcedShares } from './contract/force.ts'
-import { handoff, vanished } from './contract/handoff.ts'
-import { inspection, listing, shares } from './contract/inspection.ts'
+import { force, forcedPermits } from './contract/force.ts'
+import { deadWaiters, handoff } from './contract/handoff.ts'
+import { idempotency, retriedPermits } from './contract/idempotency.ts'
+import { inspection, listing, semaphoreHolders } from './contract/inspection.ts'
 import { fairReaders, order, weights } from './contract/order.ts'
-import { repeatedPermits, repetition } from './contract/repetition.ts'
 import { shape } from './contract/shape.ts'
+import { EXCLUSIVE_LOCKS, SHORT_MS } from './contract/steps.ts'
 import {
-  EXCLUSIVE,
-  missing,
-  SHORT_MS,
+  type ContractEnvironment,
+  missingGuarantee,
   type Suite,
   type TestContext,
   type TestRunner,
-  type World,
-} from './contract/world.ts'
-import { type Timing, withTimeWindows } from './time-window.ts'
+} from './contract/suite.ts'
+import { type Timing, withTimeWindows } from './time/time-window.ts'
 
-/** An engine, and how to test it. */
+/** Options for `engineContract`. */
 export interface ContractOptions extends TestRunner {
-  /** Name of the engine, for titles. */
+  /** The engine's name in test titles. */
   readonly name: string
-  /** Starts engines on a store. Tests use names of their own, so that the store may be shared. */
-  readonly start: () => Promise<World>
+  /** Starts the environment of one test. Lock names are unique, so tests may share a store. */
+  readonly start: () => Promise<ContractEnvironment>
   /**
    * The engine's `guarantees`. If given, properties that do not apply to the engine are left out
    * instead of being reported as skipped, and one more test checks that the engine declares these.
@@ -35,12 +34,18 @@ export interface ContractOptions extends TestRunner {
 }
 
 /**
- * Declares the tests that every engine must pass: what `Engine` guarantees, property by property.
- * Pass `describe` and `it` from Vitest or `node:test`.
+ * Declares the tests that every `Engine` must pass.
  *
  * A property is skipped only if it needs a guarantee that the engine does not declare, or a lost
- * reply that the world cannot produce. Do not enable the test runner's retries: a property that
- * races a short TTL repeats itself if the machine was too slow (see `withTimeWindows`).
+ * reply that the environment cannot produce. Do not enable the test runner's retries: a property
+ * that races a short TTL repeats itself if the machine was too slow (see `withTimeWindows`).
+ *
+ * @example
+ * ```ts
+ * import { describe, it } from 'node:test'
+ *
+ * engineContract({ name: 'mysql', describe, it, start: startMysqlEnvironment })
+ * ```
  */
 export function engineContract(options: ContractOptions): void {
   const { describe, it, name, start, guarantees: declared } = options
@@ -57,48 +62,48 @@ export function engineContract(options: ContractOptions): void {
       if (inner.length > 0) outer.push(() => describe(title, () => declareAll(inner)))
     },
     property(title, needs, body) {
-      if (declared !== undefined && missing(needs, declared) !== undefined) return
+      if (declared !== undefined && missingGuarantee(needs, declared) !== undefined) return
       const test = async (context: TestContext): Promise<void> => {
-        let world: World
+        let env: ContractEnvironment
         const attempt = async ({ scale, openWindow }: Timing): Promise<void> => {
-          world = await start()
+          env = await start()
           try {
-            guarantees ??= (await world.engine()).guarantees
-            let lacks = missing(needs, guarantees)
-            if (needs.loseReply && world.loseReply === undefined) lacks ??= 'a way to lose replies'
-            if (lacks === undefined) await body(world, { shortMs: SHORT_MS * scale, openWindow })
+            guarantees ??= (await env.engine()).guarantees
+            let lacks = missingGuarantee(needs, guarantees)
+            if (needs.loseReply && env.loseReply === undefined) lacks ??= 'a way to lose replies'
+            if (lacks === undefined) await body(env, { shortMs: SHORT_MS * scale, openWindow })
             else context.skip(`${name} lacks ${lacks}`)
           } finally {
-            await world.stop()
+            await env.stop()
           }
         }
-        await withTimeWindows(attempt, { now: () => world.clock.now() })
+        await withTimeWindows(attempt, { now: () => env.clock.now() })
       }
       pending.push(() => it(title, test))
     },
   }
   suite.describe(`contract of ${name}`, () => {
     if (declared !== undefined) {
-      suite.property('declares the guarantees that it is tested for', {}, async (world) => {
-        assert.deepEqual((await world.engine()).guarantees, declared)
+      suite.property('declares the guarantees that it is tested for', {}, async (env) => {
+        assert.deepEqual((await env.engine()).guarantees, declared)
       })
     }
-    for (const form of EXCLUSIVE) {
-      const brief = [exclusion, order, handoff, fencing, raising, repetition, force, inspection]
-      // These wait for leases to end, and an election is a mutex by another name.
-      const long = form.shape.kind === 'election' ? [] : [expiry, vanished]
-      for (const group of [...brief, ...long]) group(suite, form)
+    for (const lock of EXCLUSIVE_LOCKS) {
+      const brief = [exclusion, order, handoff, fencing, raising, idempotency, force, inspection]
+      // These are slow, and an election is stored like a semaphore of one.
+      const long = lock.shape.kind === 'election' ? [] : [expiry, deadWaiters]
+      for (const group of [...brief, ...long]) group(suite, lock)
     }
     for (const group of [
       capacity,
       readersAndWriters,
       weights,
       fairReaders,
-      ownLives,
+      independentExpiry,
       sharedFences,
-      forcedShares,
-      repeatedPermits,
-      shares,
+      forcedPermits,
+      retriedPermits,
+      semaphoreHolders,
       listing,
       shape,
       capacities,

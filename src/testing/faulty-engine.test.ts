@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import type { Engine } from '../core/contract/engine.ts'
 import { MemoryStore, memory } from '../engines/memory/index.ts'
-import { place } from './contract/world.ts'
+import { queueEntry } from './contract/steps.ts'
 import { type Fault, faultyEngine } from './faulty-engine.ts'
-import { SimulatedClock, seededRandom } from './simulated-clock.ts'
+import { SimulatedClock, seededRandom } from './time/simulated-clock.ts'
 
 function world(...plan: Fault[]) {
   const clock = new SimulatedClock()
@@ -27,13 +27,14 @@ async function outcome(clock: SimulatedClock, call: Promise<unknown>): Promise<s
   return ended ?? 'nothing'
 }
 
-const acquire = (engine: Engine, name = 'lock') => engine.acquire({ ...place(name), wait: true })
+const acquire = (engine: Engine, name = 'lock') =>
+  engine.acquire({ ...queueEntry(name), wait: true })
 const LOST = 'HOLDFAST_ENGINE_FAILED unknown after 1000'
 
 describe('a faulty engine', () => {
   it('changes nothing without a plan', async () => {
     const { clock, faulty } = world()
-    const holder = place('lock')
+    const holder = queueEntry('lock')
     expect(await outcome(clock, acquire(faulty))).toBe('answer after 0')
     expect(await faulty.renew([holder])).toMatchObject([{ state: 'absent' }])
     expect(await faulty.list({ prefix: '', limit: 5 })).toEqual({ names: ['lock'] })
@@ -70,14 +71,14 @@ describe('a faulty engine', () => {
 
   it('runs a call twice', async () => {
     const { faulty } = world({ duplicate: 1, operations: ['release'] })
-    const holder = place('lock')
+    const holder = queueEntry('lock')
     await faulty.acquire({ ...holder, wait: true })
     expect(await faulty.release(holder)).toBe(false)
   })
 
   it('says of single places that they are unknown', async () => {
     const { faulty } = world({ unknown: 1 })
-    const holder = place('lock')
+    const holder = queueEntry('lock')
     await faulty.acquire({ ...holder, wait: true })
     expect(await faulty.renew([holder])).toMatchObject([
       { state: 'unknown', error: { code: 'HOLDFAST_ENGINE_FAILED' } },
@@ -93,7 +94,7 @@ describe('a faulty engine', () => {
 
   it('loses a push, so that only a look finds the grant', async () => {
     const { clock, faulty, sound } = world({ loseRequest: 1, operations: ['push'] })
-    const [holder, waiter] = [place('lock'), place('lock')]
+    const [holder, waiter] = [queueEntry('lock'), queueEntry('lock')]
     await sound.acquire({ ...holder, wait: true })
     await faulty.acquire({ ...waiter, wait: true })
     const [enough, over] = [new AbortController(), AbortSignal.abort('over')]

@@ -13,56 +13,67 @@ import type {
 } from '../core/contract/engine.ts'
 import { EngineError, type Outcome } from '../core/contract/errors.ts'
 
-/** Calls that faults can strike. `push` is the grant that a waiter should hear of. */
+/** The operations that a fault can affect. `push` is the notification of a waiter. */
 export type Operation = 'acquire' | 'push' | 'renew' | 'release' | 'inspect' | 'list'
 
-/** What goes wrong during one stretch of time. Chances run from 0, never, to 1, always. */
+/** The failures to inject during one period. Probabilities range from 0 to 1. */
 export interface Fault {
-  /** Default: from the beginning. Counted on the clock that was handed in. */
+  /** Start of the period, on the given clock. By default it has already started. */
   readonly fromMs?: number
-  /** Default: without end. */
+  /** End of the period. By default it never ends. */
   readonly untilMs?: number
-  /** Default: all. */
+  /** The affected operations; all by default. */
   readonly operations?: readonly Operation[]
-  /** Chance that a call is refused without having run, and says so. */
+  /** Probability that a call is rejected without running, with the outcome `none`. */
   readonly refuse?: number
-  /**
-   * Chance that a call never arrives; its outcome is unknown to the caller. For a push: that it is
-   * lost.
-   */
+  /** Probability that a notification is lost, or a request, whose outcome is then `unknown`. */
   readonly loseRequest?: number
-  /** Chance that a call runs and its answer is lost. */
+  /** Probability that a call runs and its reply is lost. */
   readonly loseReply?: number
-  /** Chance that a call arrives only after its caller was told that the outcome is unknown. */
+  /** Probability that a call runs only after its caller has timed out. */
   readonly late?: number
-  /** Chance that a call runs twice; the caller gets the second answer. */
+  /** Probability that a call runs twice. The caller gets the second reply. */
   readonly duplicate?: number
-  /** Chance, for each place of a renewal, that its standing is unknown. */
+  /** Probability, for each entry of a renewal, that its status is `unknown`. */
   readonly unknown?: number
-  /** Each call takes from 0 to this long to arrive, and again to answer. */
+  /** The maximum random delay of each request and each reply. */
   readonly delayMs?: number
-  /** How long a caller waits for an answer that does not come. Default: 1000. */
+  /** The timeout for a reply that never arrives; 1000 by default. */
   readonly patienceMs?: number
 }
 
-/** What goes wrong, as data. Faults whose stretches overlap all strike. */
+/** A list of faults. If periods overlap, all of their faults apply. */
 export type FaultPlan = readonly Fault[]
 
-/** What `faultyEngine` needs from outside. */
+/** Options for `faultyEngine`. */
 export interface FaultOptions {
   readonly random: Random
   readonly clock: Clock
   readonly plan: FaultPlan
 }
 
-/** A fault that a call was struck by, other than delays. */
-type Blow = 'refuse' | 'loseRequest' | 'loseReply' | 'late' | 'duplicate'
+type FailureKind = 'refuse' | 'loseRequest' | 'loseReply' | 'late' | 'duplicate'
 
-const BLOWS: readonly Blow[] = ['refuse', 'loseRequest', 'loseReply', 'late', 'duplicate']
+const FAILURE_KINDS: readonly FailureKind[] = [
+  'refuse',
+  'loseRequest',
+  'loseReply',
+  'late',
+  'duplicate',
+]
 
-const PATIENCE_MS = 1_000
+const DEFAULT_TIMEOUT_MS = 1_000
 
-/** Wraps an engine so that its calls fail as a network lets them fail, by chance and by plan. */
+/**
+ * Wraps an engine and injects network failures into its calls.
+ *
+ * @example
+ * ```ts
+ * const clock = new SimulatedClock()
+ * const plan = [{ untilMs: 5000, loseReply: 0.2 }]
+ * const engine = faultyEngine(memory({ clock }), { clock, random: seededRandom(1), plan })
+ * ```
+ */
 export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
   return new FaultyEngine(engine, options)
 }
@@ -85,71 +96,74 @@ class FaultyEngine implements Engine {
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
-    return await this.#strike('acquire', () => this.#engine.acquire(claim), claim.name)
+    return await this.#inject('acquire', () => this.#engine.acquire(claim), claim.name)
   }
 
-  async wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    const faults = this.#faults('push')
-    const standing = await this.#engine.wait(place, signal)
+  async wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+    const faults = this.#activeFaults('push')
+    const status = await this.#engine.wait(entry, signal)
     await this.#delay(faults, signal)
-    if (!this.#happens(faults, 'loseRequest')) return standing
+    if (!this.#happens(faults, 'loseRequest')) return status
     return await new Promise((_, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
       if (signal.aborted) reject(signal.reason as Error)
     })
   }
 
-  async renew(places: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
-    const standings = await this.#strike('renew', () => this.#engine.renew(places))
-    const faults = this.#faults('renew')
-    return standings.map((standing) =>
+  async renew(entries: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
+    const statuses = await this.#inject('renew', () => this.#engine.renew(entries))
+    const faults = this.#activeFaults('renew')
+    return statuses.map((status) =>
       this.#happens(faults, 'unknown')
         ? { state: 'unknown', error: this.#error('renew', 'unknown') }
-        : standing,
+        : status,
     )
   }
 
-  async release(place: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
-    return await this.#strike('release', () => this.#engine.release(place, options), place.name)
+  async release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
+    return await this.#inject('release', () => this.#engine.release(entry, options), entry.name)
   }
 
   async inspect(name: string): Promise<LockState | null> {
-    return await this.#strike('inspect', () => this.#engine.inspect(name), name)
+    return await this.#inject('inspect', () => this.#engine.inspect(name), name)
   }
 
   async list(query: ListQuery): Promise<LockPage> {
-    return await this.#strike('list', () => this.#engine.list(query))
+    return await this.#inject('list', () => this.#engine.list(query))
   }
 
   async close(): Promise<void> {
     await this.#engine.close()
   }
 
-  async #strike<T>(operation: Operation, call: () => Promise<T>, lock?: string): Promise<T> {
-    const faults = this.#faults(operation)
-    const blow = BLOWS.find((each) => this.#happens(faults, each))
+  async #inject<T>(operation: Operation, call: () => Promise<T>, lock?: string): Promise<T> {
+    const faults = this.#activeFaults(operation)
+    const failure = FAILURE_KINDS.find((kind) => this.#happens(faults, kind))
     await this.#delay(faults)
-    if (blow === 'refuse') throw this.#error(operation, 'none', lock)
-    if (blow === 'loseReply') await call()
-    if (blow === 'loseReply' || blow === 'loseRequest' || blow === 'late') {
-      await sleep(this.#clock, Math.max(...faults.map((each) => each.patienceMs ?? PATIENCE_MS)))
-      if (blow === 'late') this.#runLate(call)
+    if (failure === 'refuse') throw this.#error(operation, 'none', lock)
+    if (failure === 'loseReply') await call()
+    if (failure === 'loseReply' || failure === 'loseRequest' || failure === 'late') {
+      await sleep(
+        this.#clock,
+        Math.max(...faults.map((fault) => fault.patienceMs ?? DEFAULT_TIMEOUT_MS)),
+      )
+      if (failure === 'late') this.#runLate(call)
       throw this.#error(operation, 'unknown', lock)
     }
-    if (blow === 'duplicate') await call()
-    const answer = await call()
+    if (failure === 'duplicate') await call()
+    const reply = await call()
     await this.#delay(faults)
-    return answer
+    return reply
   }
 
-  /** The caller has gone on: what comes of the call, good or bad, reaches nobody. */
+  /** The caller has already timed out, so the result is discarded. */
   #runLate(call: () => Promise<unknown>): void {
     this.#clock.setTimer(() => {
       call().catch(() => undefined)
-    }, this.#random.fraction() * PATIENCE_MS)
+    }, this.#random.fraction() * DEFAULT_TIMEOUT_MS)
   }
 
-  #faults(operation: Operation): FaultPlan {
+  #activeFaults(operation: Operation): FaultPlan {
     const nowMs = this.#clock.now()
     return this.#plan.filter(
       ({ fromMs = Number.NEGATIVE_INFINITY, untilMs = Number.POSITIVE_INFINITY, operations }) =>
@@ -157,13 +171,13 @@ class FaultyEngine implements Engine {
     )
   }
 
-  #happens(faults: FaultPlan, kind: Blow | 'unknown'): boolean {
+  #happens(faults: FaultPlan, kind: FailureKind | 'unknown'): boolean {
     return faults.some((fault) => this.#random.fraction() < (fault[kind] ?? 0))
   }
 
   async #delay(faults: FaultPlan, signal?: AbortSignal): Promise<void> {
-    const mostMs = Math.max(0, ...faults.map((fault) => fault.delayMs ?? 0))
-    if (mostMs > 0) await sleep(this.#clock, this.#random.fraction() * mostMs, signal)
+    const maxMs = Math.max(0, ...faults.map((fault) => fault.delayMs ?? 0))
+    if (maxMs > 0) await sleep(this.#clock, this.#random.fraction() * maxMs, signal)
   }
 
   #error(operation: Operation, outcome: Outcome, lock?: string): EngineError {

@@ -1,10 +1,7 @@
-export {
-  place,
-  type TestContext,
-  type TestRunner,
-  type World,
-} from './contract/world.ts'
+export { queueEntry } from './contract/steps.ts'
+export type { ContractEnvironment, TestContext, TestRunner } from './contract/suite.ts'
 export { type ContractOptions, engineContract } from './contract.ts'
+export { place, type World } from './deprecated.ts'
 export {
   type Fault,
   type FaultOptions,
@@ -12,5 +9,5 @@ export {
   faultyEngine,
   type Operation,
 } from './faulty-engine.ts'
-export { SimulatedClock, seededRandom, settled } from './simulated-clock.ts'
-export { type TimeWindow, type Timing, withTimeWindows } from './time-window.ts'
+export { SimulatedClock, seededRandom, settled } from './time/simulated-clock.ts'
+export { type TimeWindow, type Timing, withTimeWindows } from './time/time-window.ts'

@@ -7,7 +7,7 @@ import {
 } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { type FaultPlan, faultyEngine } from '../../src/testing/faulty-engine.ts'
-import { SimulatedClock, seededRandom } from '../../src/testing/simulated-clock.ts'
+import { SimulatedClock, seededRandom } from '../../src/testing/time/simulated-clock.ts'
 
 /** One simulated world: a clock, a store, and as many processes as a test asks for. */
 export interface Rig {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { watch } from '../../../test/support/rig.ts'
-import { SimulatedClock } from '../../testing/simulated-clock.ts'
+import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { sleep } from './clock.ts'
 
 describe('sleep', () => {

@@ -5,7 +5,7 @@ import { ChannelLog } from '../../../test/support/channels.ts'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { seed } from '../../../test/support/until.ts'
 import { faultyEngine } from '../../testing/faulty-engine.ts'
-import { seededRandom } from '../../testing/simulated-clock.ts'
+import { seededRandom } from '../../testing/time/simulated-clock.ts'
 import { sleep } from '../contract/clock.ts'
 
 const HANDOVER = { handover: true } as const

@@ -2,7 +2,7 @@ import { createHoldfast, type Engine, EngineError } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { expect, it } from 'vitest'
 import { watch } from '../../../test/support/rig.ts'
-import { SimulatedClock, seededRandom } from '../../testing/simulated-clock.ts'
+import { SimulatedClock, seededRandom } from '../../testing/time/simulated-clock.ts'
 
 /** A memory engine that forgets, and says so. */
 function forgetful(clock: SimulatedClock) {

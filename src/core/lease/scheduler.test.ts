@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
 import { traces } from '../../system/traces.ts'
-import { SimulatedClock } from '../../testing/simulated-clock.ts'
+import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import type { Engine, EntryStatus, QueueEntry, Unknown } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
 import { Reentry } from './reentry.ts'

@@ -4,7 +4,7 @@ import { createHoldfast } from 'holdfast'
 import { SimulatedClock } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { sleep } from '../../core/contract/clock.ts'
-import { place, take } from '../../testing/contract/world.ts'
+import { acquire, queueEntry } from '../../testing/contract/steps.ts'
 import { postgres } from './index.ts'
 import { SEPARATOR } from './schema.ts'
 
@@ -78,7 +78,7 @@ it('lets no request run after its caller gave up, whatever the answers before to
   }
   const engine = postgres(client, { clock })
   for (const name of ['a', 'b', 'c']) {
-    await Promise.all([take(engine, place(name)), clock.advance(900)])
+    await Promise.all([acquire(engine, queueEntry(name)), clock.advance(900)])
   }
   expect(limits).toEqual([1000, 1000, 1000])
   await engine.close()
@@ -92,7 +92,7 @@ it('names no other lock where the schema cannot be made', async () => {
     },
   }
   const engine = postgres(client)
-  const all = ['a', 'b', 'c'].map((name) => take(engine, place(name)))
+  const all = ['a', 'b', 'c'].map((name) => acquire(engine, queueEntry(name)))
   const refused = (await Promise.allSettled(all)).map((one) => 'reason' in one && one.reason)
   const itself = { operation: 'install', lock: undefined, outcome: 'none' }
   expect(refused).toMatchObject([itself, itself, itself])

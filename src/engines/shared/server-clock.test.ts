@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { SimulatedClock } from '../../testing/simulated-clock.ts'
+import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { ServerClock, ServerClocks } from './server-clock.ts'
 
 it('reckons the time of the server from what it last told', async () => {

@@ -1,310 +1,307 @@
 import { strict as assert } from 'node:assert'
 import {
+  acquire,
   asAbsent,
   asHeld,
   asWaiting,
-  attempt,
-  type Form,
+  type ExclusiveLock,
+  enqueue,
+  entryFactory,
   freshName,
   holders,
   LONG_MS,
-  look,
-  place,
-  placesOf,
-  poll,
-  processes,
-  queue,
+  openEngines,
+  pollUntil,
+  queueEntry,
+  renew,
+  SEMAPHORE_3,
   SHORT_MS,
-  type Suite,
-  THREE,
-  take,
+  tryAcquire,
+  untilAcquired,
   untilHeld,
-  untilTaken,
-} from './world.ts'
+} from './steps.ts'
+import { type Suite } from './suite.ts'
 
-/** Servers count whole milliseconds: what a moment may be off by. */
+/** Tolerance for servers that round to whole milliseconds. */
 const ROUNDING_MS = 2
 
-/** A lease ends when its time is over, not earlier and not never. */
-export function expiry(suite: Suite, form: Form): void {
-  leases(suite, form)
-  shortHolds(suite, form)
-  delays(suite, form)
+/** A lease expires after its TTL, and never before. */
+export function expiry(suite: Suite, lock: ExclusiveLock): void {
+  leases(suite, lock)
+  minimumHolds(suite, lock)
+  lockDelays(suite, lock)
 }
 
-function leases({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind] } as const
-  describe(`expiry: ${form.title}`, () => {
+function leases({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind] } as const
+  describe(`expiry: ${lock.title}`, () => {
     property(
-      'ends a lease that nobody renews, no earlier than its deadline',
+      'expires an unrenewed lease, no earlier than its deadline',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const holder = make({ ttlMs: shortMs })
         const inTime = openWindow(shortMs)
-        const { deadline } = await inTime(() => take(a!, holder))
-        await untilTaken(world, b!, make())
-        assert.ok(world.clock.now() >= deadline - ROUNDING_MS)
-        asAbsent(await look(a!, holder))
+        const { deadline } = await inTime(() => acquire(a!, holder))
+        await untilAcquired(env, b!, make())
+        assert.ok(env.clock.now() >= deadline - ROUNDING_MS)
+        asAbsent(await renew(a!, holder))
         assert.equal(await a!.release(holder), false)
-        asAbsent(await attempt(a!, make()))
+        asAbsent(await tryAcquire(a!, make()))
       },
     )
 
-    property('keeps a lease that is renewed', needs, async (world, { shortMs, openWindow }) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('keeps a lease that is renewed', needs, async (env, { shortMs, openWindow }) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const holder = make({ ttlMs: shortMs })
       let inTime = openWindow(shortMs)
-      const first = await inTime(() => take(a!, holder))
-      const endMs = world.clock.now() + 2 * shortMs
+      const first = await inTime(() => acquire(a!, holder))
+      const endMs = env.clock.now() + 2 * shortMs
       let last = first.deadline
-      await poll(world, async () => {
-        const [sentAt, next] = [world.clock.now(), openWindow(shortMs)]
-        const renewed = await inTime(async () => asHeld(await look(a!, holder)))
+      await pollUntil(env, async () => {
+        const [sentAt, next] = [env.clock.now(), openWindow(shortMs)]
+        const renewed = await inTime(async () => asHeld(await renew(a!, holder)))
         inTime = next
         assert.ok(renewed.deadline >= last - ROUNDING_MS)
         last = renewed.deadline
         return sentAt >= endMs
       })
       assert.ok(last > first.deadline + shortMs)
-      await inTime(async () => asAbsent(await attempt(b!, make())))
+      await inTime(async () => asAbsent(await tryAcquire(b!, make())))
     })
 
     property(
-      'is not cut short by a renewal that asks for less',
+      'is not shortened by a renewal with a smaller TTL',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const holder = make()
-        await take(a!, holder)
+        await acquire(a!, holder)
         const inTime = openWindow(shortMs / 3)
         await inTime(async () => {
-          asHeld(await look(a!, { ...holder, ttlMs: shortMs / 3 }))
+          asHeld(await renew(a!, { ...holder, ttlMs: shortMs / 3 }))
         })
-        await world.advance(shortMs)
-        asHeld(await look(a!, holder))
-        asAbsent(await attempt(b!, make()))
+        await env.advance(shortMs)
+        asHeld(await renew(a!, holder))
+        asAbsent(await tryAcquire(b!, make()))
       },
     )
 
-    property('is not renewed once it is over', needs, async (world, { shortMs, openWindow }) => {
-      const [a] = await processes(world, 1)
-      const holder = placesOf(form)({ ttlMs: shortMs })
+    property('does not renew an expired lease', needs, async (env, { shortMs, openWindow }) => {
+      const [a] = await openEngines(env, 1)
+      const holder = entryFactory(lock)({ ttlMs: shortMs })
       const inTime = openWindow(shortMs)
-      await inTime(() => take(a!, holder))
-      // From the answer on: on a busy machine the lease began long after it was asked for.
-      await world.advance(shortMs * 1.2)
-      asAbsent(await look(a!, holder))
+      await inTime(() => acquire(a!, holder))
+      // Counted from the reply: on a busy machine, the lease may start long after the request.
+      await env.advance(shortMs * 1.2)
+      asAbsent(await renew(a!, holder))
       assert.equal(await a!.inspect(holder.name), null)
     })
   })
 }
 
-function shortHolds({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind] } as const
-  describe(`expiry: ${form.title}: minHoldMs`, () => {
-    property(
-      'keeps a released lock taken, by nobody',
-      needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
-        const minHoldMs = 2 * shortMs
-        const [holder, waiter] = [make({ minHoldMs }), make()]
-        const sentAt = world.clock.now()
-        const inTime = openWindow(minHoldMs)
-        const { fence } = await take(a!, holder)
-        assert.equal(await a!.release(holder), true)
-        await inTime(async () => {
-          asAbsent(await attempt(b!, make()))
-        })
-        asAbsent(await look(a!, holder))
-        assert.equal(await a!.release(holder), false)
-        assert.deepEqual(await holders(a!, holder.name), [])
-        await inTime(() => queue(b!, waiter))
-        const next = await untilHeld(world, b!, waiter)
-        assert.ok(world.clock.now() >= sentAt + minHoldMs - ROUNDING_MS)
-        assert.ok(next.fence > fence)
-      },
-    )
+function minimumHolds({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind] } as const
+  describe(`expiry: ${lock.title}: minHoldMs`, () => {
+    property('keeps a released lock unavailable', needs, async (env, { shortMs, openWindow }) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
+      const minHoldMs = 2 * shortMs
+      const [holder, waiter] = [make({ minHoldMs }), make()]
+      const sentAt = env.clock.now()
+      const inTime = openWindow(minHoldMs)
+      const { fence } = await acquire(a!, holder)
+      assert.equal(await a!.release(holder), true)
+      await inTime(async () => {
+        asAbsent(await tryAcquire(b!, make()))
+      })
+      asAbsent(await renew(a!, holder))
+      assert.equal(await a!.release(holder), false)
+      assert.deepEqual(await holders(a!, holder.name), [])
+      await inTime(() => enqueue(b!, waiter))
+      const next = await untilHeld(env, b!, waiter)
+      assert.ok(env.clock.now() >= sentAt + minHoldMs - ROUNDING_MS)
+      assert.ok(next.fence > fence)
+    })
 
-    const tells = { ...needs, push: true } as const
+    const needsPush = { ...needs, push: true } as const
     property(
-      'lets the first waiter look again by its end',
-      tells,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      'makes the first waiter poll when it ends',
+      needsPush,
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const [holder, waiter] = [make({ minHoldMs: 3 * shortMs }), make()]
         const inTime = openWindow(holder.minHoldMs)
-        await take(a!, holder)
-        const { lookMs } = await queue(b!, waiter)
-        // A waiter that looks that soon anyway need not be told.
+        await acquire(a!, holder)
+        const { lookMs } = await enqueue(b!, waiter)
+        // A waiter that polls this soon needs no notification.
         if (lookMs <= 3 * shortMs) return
-        const news = b!.wait(waiter, new AbortController().signal)
+        const notification = b!.wait(waiter, new AbortController().signal)
         await a!.release(holder)
         await inTime(async () => {
-          assert.equal(asWaiting(await news).lookMs, 0)
-          const again = asWaiting(await look(b!, waiter))
+          assert.equal(asWaiting(await notification).lookMs, 0)
+          const again = asWaiting(await renew(b!, waiter))
           assert.ok(again.lookMs <= 3 * shortMs + ROUNDING_MS)
         })
       },
     )
 
-    property('outlives a lease that ends', needs, async (world, { shortMs, openWindow }) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      const sentAt = world.clock.now()
+    property('outlasts an expired lease', needs, async (env, { shortMs, openWindow }) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
+      const sentAt = env.clock.now()
       const inTime = openWindow(shortMs / 3)
-      await inTime(() => take(a!, make({ ttlMs: shortMs / 3, minHoldMs: shortMs })))
-      await untilTaken(world, b!, make())
-      assert.ok(world.clock.now() >= sentAt + shortMs - ROUNDING_MS)
+      await inTime(() => acquire(a!, make({ ttlMs: shortMs / 3, minHoldMs: shortMs })))
+      await untilAcquired(env, b!, make())
+      assert.ok(env.clock.now() >= sentAt + shortMs - ROUNDING_MS)
     })
 
-    property('changes nothing once it is over', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('has no effect after it has passed', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const holder = make({ minHoldMs: SHORT_MS / 3 })
-      await take(a!, holder)
-      await world.advance(SHORT_MS / 2)
+      await acquire(a!, holder)
+      await env.advance(SHORT_MS / 2)
       assert.equal(await a!.release(holder), true)
-      asHeld(await attempt(b!, make()))
+      asHeld(await tryAcquire(b!, make()))
     })
 
-    property('does not hold back a waiter that leaves', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('does not apply to a waiter that leaves', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make({ minHoldMs: LONG_MS })]
-      await take(a!, holder)
-      await queue(b!, waiter)
+      await acquire(a!, holder)
+      await enqueue(b!, waiter)
       assert.equal(await b!.release(waiter), true)
       await a!.release(holder)
-      asHeld(await attempt(b!, make()))
+      asHeld(await tryAcquire(b!, make()))
     })
   })
 }
 
-function delays({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind] } as const
-  describe(`expiry: ${form.title}: lockDelayMs`, () => {
+function lockDelays({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind] } as const
+  describe(`expiry: ${lock.title}: lockDelayMs`, () => {
     property(
-      'keeps others out for a while after a holder vanished',
+      'delays the next grant after a lease expired',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const [ttlMs, lockDelayMs] = [shortMs, 2 * shortMs]
         const [holder, waiter] = [make({ ttlMs, lockDelayMs }), make()]
-        const sentAt = world.clock.now()
+        const sentAt = env.clock.now()
         const beforeDelayEnds = openWindow(ttlMs + lockDelayMs)
         const inTime = openWindow(ttlMs)
-        const { deadline } = await inTime(() => take(a!, holder))
-        assert.ok(deadline <= world.clock.now() + ttlMs)
-        await beforeDelayEnds(() => queue(b!, waiter))
-        await untilHeld(world, b!, waiter)
-        assert.ok(world.clock.now() >= sentAt + ttlMs + lockDelayMs - ROUNDING_MS)
+        const { deadline } = await inTime(() => acquire(a!, holder))
+        assert.ok(deadline <= env.clock.now() + ttlMs)
+        await beforeDelayEnds(() => enqueue(b!, waiter))
+        await untilHeld(env, b!, waiter)
+        assert.ok(env.clock.now() >= sentAt + ttlMs + lockDelayMs - ROUNDING_MS)
       },
     )
 
-    property('does not bring the holder back', needs, async (world, { shortMs, openWindow }) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('does not revive the lease', needs, async (env, { shortMs, openWindow }) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const holder = make({ ttlMs: shortMs / 2, lockDelayMs: LONG_MS })
       const inTime = openWindow(holder.ttlMs)
-      await inTime(() => take(a!, holder))
-      await world.advance(shortMs)
-      asAbsent(await look(a!, holder))
+      await inTime(() => acquire(a!, holder))
+      await env.advance(shortMs)
+      asAbsent(await renew(a!, holder))
       assert.equal(await a!.release(holder), false)
-      asAbsent(await attempt(a!, holder))
-      asAbsent(await attempt(b!, make()))
+      asAbsent(await tryAcquire(a!, holder))
+      asAbsent(await tryAcquire(b!, make()))
     })
 
-    property('does not delay after a release', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('does not delay after a release', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const holder = make({ lockDelayMs: LONG_MS })
-      await take(a!, holder)
+      await acquire(a!, holder)
       assert.equal(await a!.release(holder), true)
-      asHeld(await attempt(b!, make()))
+      asHeld(await tryAcquire(b!, make()))
     })
   })
 }
 
-/** Each place has its own life. */
-export function ownLives({ describe, property }: Suite): void {
+/** Each entry expires independently. */
+export function independentExpiry({ describe, property }: Suite): void {
   const needs = { kinds: ['semaphore'] } as const
   describe('expiry: semaphore', () => {
-    property('ends one lease and leaves the others', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
+    property('expires one lease and keeps the others', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
       const name = freshName()
-      const long = place(name, { shape: THREE })
-      const short = place(name, { shape: THREE, permits: 2, ttlMs: SHORT_MS })
-      await take(a!, long)
-      await take(b!, short)
-      const next = place(name, { shape: THREE, permits: 2 })
-      await untilTaken(world, b!, next)
-      asHeld(await look(a!, long))
-      asAbsent(await look(b!, short))
-      asHeld(await look(b!, next))
+      const long = queueEntry(name, { shape: SEMAPHORE_3 })
+      const short = queueEntry(name, { shape: SEMAPHORE_3, permits: 2, ttlMs: SHORT_MS })
+      await acquire(a!, long)
+      await acquire(b!, short)
+      const next = queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })
+      await untilAcquired(env, b!, next)
+      asHeld(await renew(a!, long))
+      asAbsent(await renew(b!, short))
+      asHeld(await renew(b!, next))
     })
 
     property(
-      'does not prolong one lease by renewing another',
+      'does not extend one lease by renewing another',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
         const name = freshName()
-        const [silent, renewed] = [1, 1].map(() =>
-          place(name, { shape: THREE, permits: 1, ttlMs: shortMs }),
+        const [unresponsive, renewed] = [1, 1].map(() =>
+          queueEntry(name, { shape: SEMAPHORE_3, permits: 1, ttlMs: shortMs }),
         )
         let inTime = openWindow(shortMs)
-        await take(a!, silent!)
-        await take(b!, renewed!)
-        const next = place(name, { shape: THREE, permits: 2 })
-        await inTime(() => queue(b!, next))
-        await poll(world, async () => {
+        await acquire(a!, unresponsive!)
+        await acquire(b!, renewed!)
+        const next = queueEntry(name, { shape: SEMAPHORE_3, permits: 2 })
+        await inTime(() => enqueue(b!, next))
+        await pollUntil(env, async () => {
           const afterRenewal = openWindow(shortMs)
-          await inTime(async () => asHeld(await look(b!, renewed!)))
+          await inTime(async () => asHeld(await renew(b!, renewed!)))
           inTime = afterRenewal
-          return (await look(b!, next)).state === 'held'
+          return (await renew(b!, next)).state === 'held'
         })
-        asAbsent(await look(a!, silent!))
+        asAbsent(await renew(a!, unresponsive!))
       },
     )
 
     property(
-      'serves with the line who does not wait, once a lease is over',
+      'grants waiters and a non-waiting caller together after an expiry',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
         const name = freshName()
-        const one = () => place(name, { shape: THREE, permits: 1 })
+        const one = () => queueEntry(name, { shape: SEMAPHORE_3, permits: 1 })
         const inTime = openWindow(4 * shortMs)
-        await take(a!, place(name, { shape: THREE, permits: 3, ttlMs: 4 * shortMs }))
+        await acquire(a!, queueEntry(name, { shape: SEMAPHORE_3, permits: 3, ttlMs: 4 * shortMs }))
         const waiter = one()
-        await inTime(() => queue(b!, waiter))
-        // No look before: it would serve the line.
-        await world.advance(5 * shortMs)
-        asHeld(await attempt(a!, one()))
-        asHeld(await look(b!, waiter))
+        await inTime(() => enqueue(b!, waiter))
+        // Do not poll first: a poll would grant the waiter.
+        await env.advance(5 * shortMs)
+        asHeld(await tryAcquire(a!, one()))
+        asHeld(await renew(b!, waiter))
       },
     )
 
-    property('keeps permits of a short hold and of a vanished holder', needs, async (world) => {
-      const [a] = await processes(world, 1)
+    property('counts permits in a minimum hold or lock delay', needs, async (env) => {
+      const [a] = await openEngines(env, 1)
       const name = freshName()
-      const share = (details: object) => place(name, { shape: THREE, ...details })
-      const left = share({ minHoldMs: LONG_MS })
-      await take(a!, left)
-      await take(a!, share({ ttlMs: SHORT_MS / 3, lockDelayMs: LONG_MS }))
+      const permitEntry = (overrides: object) =>
+        queueEntry(name, { shape: SEMAPHORE_3, ...overrides })
+      const left = permitEntry({ minHoldMs: LONG_MS })
+      await acquire(a!, left)
+      await acquire(a!, permitEntry({ ttlMs: SHORT_MS / 3, lockDelayMs: LONG_MS }))
       await a!.release(left)
-      await world.advance(SHORT_MS / 2)
-      asAbsent(await attempt(a!, share({ permits: 2 })))
-      asHeld(await attempt(a!, share({ permits: 1 })))
-      asWaiting(await queue(a!, share({ permits: 1 })))
+      await env.advance(SHORT_MS / 2)
+      asAbsent(await tryAcquire(a!, permitEntry({ permits: 2 })))
+      asHeld(await tryAcquire(a!, permitEntry({ permits: 1 })))
+      asWaiting(await enqueue(a!, permitEntry({ permits: 1 })))
     })
   })
 }

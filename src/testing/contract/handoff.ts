@@ -1,185 +1,185 @@
 import { strict as assert } from 'node:assert'
 import { getEventListeners } from 'node:events'
 import {
+  acquire,
   asAbsent,
   asHeld,
   asWaiting,
-  attempt,
-  type Form,
-  join,
+  type ExclusiveLock,
+  enqueue,
+  entryFactory,
   LONG_MS,
   listen,
-  look,
+  openEngines,
   outcome,
-  patiently,
-  placesOf,
-  poll,
-  processes,
-  queue,
+  pollUntil,
+  renew,
+  request,
   SHORT_MS,
-  type Suite,
-  take,
+  tryAcquire,
   untilHeld,
-} from './world.ts'
+  waitLikeCaller,
+} from './steps.ts'
+import { type Suite } from './suite.ts'
 
-/** What is freed goes to the front at once, and the front is told. */
-export function handoff(suite: Suite, form: Form): void {
-  pushes(suite, form)
-  looks(suite, form)
-  waits(suite, form)
+/** Freed permits go to the first waiter at once, and that waiter is notified. */
+export function handoff(suite: Suite, lock: ExclusiveLock): void {
+  pushes(suite, lock)
+  polls(suite, lock)
+  waits(suite, lock)
 }
 
-function pushes({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind], push: true } as const
-  describe(`handoff: ${form.title}`, () => {
-    property('tells the next that it was granted', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+function pushes({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind], push: true } as const
+  describe(`handoff: ${lock.title}`, () => {
+    property('notifies the next waiter of its grant', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
-      const before = await take(a!, holder)
-      await queue(b!, waiter)
-      const news = listen(b!, waiter)
-      const releasedAt = world.clock.now()
+      const before = await acquire(a!, holder)
+      await enqueue(b!, waiter)
+      const notification = listen(b!, waiter)
+      const releasedAt = env.clock.now()
       await a!.release(holder)
-      const held = asHeld(await outcome(world, news))
+      const held = asHeld(await outcome(env, notification))
       assert.ok(held.fence > before.fence)
-      assert.ok(held.deadline <= world.clock.now() + waiter.grantTtlMs)
+      assert.ok(held.deadline <= env.clock.now() + waiter.grantTtlMs)
       assert.ok(held.deadline > releasedAt)
-      assert.equal(asHeld(await look(b!, waiter)).fence, held.fence)
-      asAbsent(await attempt(a!, make()))
+      assert.equal(asHeld(await renew(b!, waiter)).fence, held.fence)
+      asAbsent(await tryAcquire(a!, make()))
     })
 
-    property('tells a waiter of the same process', needs, async (world) => {
-      const [a] = await processes(world, 1)
-      const make = placesOf(form)
+    property('notifies a waiter in the same process', needs, async (env) => {
+      const [a] = await openEngines(env, 1)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
-      await take(a!, holder)
-      await queue(a!, waiter)
-      const news = listen(a!, waiter)
+      await acquire(a!, holder)
+      await enqueue(a!, waiter)
+      const notification = listen(a!, waiter)
       await a!.release(holder)
-      asHeld(await outcome(world, news))
+      asHeld(await outcome(env, notification))
     })
 
-    property('keeps news for a waiter that asks late', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('keeps a notification until wait is called', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
-      await take(a!, holder)
-      await queue(b!, waiter)
+      await acquire(a!, holder)
+      await enqueue(b!, waiter)
       await a!.release(holder)
-      asHeld(await outcome(world, listen(b!, waiter)))
+      asHeld(await outcome(env, listen(b!, waiter)))
     })
 
-    property('hands on when the front leaves the line', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('grants the second waiter if the first has left', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, front, next] = [make(), make(), make()]
-      await take(a!, holder)
-      await queue(a!, front)
-      await queue(b!, next)
-      const news = listen(b!, next)
+      await acquire(a!, holder)
+      await enqueue(a!, front)
+      await enqueue(b!, next)
+      const notification = listen(b!, next)
       assert.equal(await a!.release(front), true)
-      assert.equal(asWaiting(await look(b!, next)).ahead, 0)
+      assert.equal(asWaiting(await renew(b!, next)).ahead, 0)
       await a!.release(holder)
-      asHeld(await outcome(world, news))
+      asHeld(await outcome(env, notification))
     })
   })
 }
 
-function looks({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind], push: true } as const
-  describe(`handoff: ${form.title}: looking`, () => {
+function polls({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind], push: true } as const
+  describe(`handoff: ${lock.title}: polling`, () => {
     property(
-      'grants when a look finds the holder expired',
+      'grants when a poll finds the holder expired',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const waiter = make()
         const inTime = openWindow(shortMs)
         await inTime(async () => {
-          await take(a!, make({ ttlMs: shortMs }))
-          await queue(b!, waiter)
+          await acquire(a!, make({ ttlMs: shortMs }))
+          await enqueue(b!, waiter)
         })
-        const news = listen(b!, waiter)
+        const notification = listen(b!, waiter)
         let granted = false
-        news.then(() => {
+        notification.then(() => {
           granted = true
         }, assert.fail)
-        await world.settle(async () => {
-          await attempt(a!, make())
+        await env.settle(async () => {
+          await tryAcquire(a!, make())
           return granted
         })
-        asHeld(await news)
+        asHeld(await notification)
       },
     )
   })
 }
 
-function waits({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind] } as const
-  describe(`handoff: ${form.title}: waiting`, () => {
-    property('ends with the reason of its signal', needs, async (world) => {
-      const [a] = await processes(world, 1)
-      const make = placesOf(form)
+function waits({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind] } as const
+  describe(`handoff: ${lock.title}: waiting`, () => {
+    property('rejects with the reason of its signal', needs, async (env) => {
+      const [a] = await openEngines(env, 1)
+      const make = entryFactory(lock)
       const waiter = make()
-      await take(a!, make())
-      await queue(a!, waiter)
+      await acquire(a!, make())
+      await enqueue(a!, waiter)
       const reason = new Error('enough')
       await assert.rejects(a!.wait(waiter, AbortSignal.abort(reason)), reason)
       const controller = new AbortController()
-      const news = listen(a!, waiter, controller.signal)
+      const notification = listen(a!, waiter, controller.signal)
       controller.abort(reason)
-      await assert.rejects(outcome(world, news), reason)
-      assert.equal(asWaiting(await look(a!, waiter)).ahead, 0)
+      await assert.rejects(outcome(env, notification), reason)
+      assert.equal(asWaiting(await renew(a!, waiter)).ahead, 0)
     })
 
-    property('leaves no listener on its signal', { ...needs, push: true }, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('leaves no listener on its signal', { ...needs, push: true }, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
-      await take(a!, holder)
-      await queue(b!, waiter)
+      await acquire(a!, holder)
+      await enqueue(b!, waiter)
       const { signal } = new AbortController()
-      const news = b!.wait(waiter, signal)
+      const notification = b!.wait(waiter, signal)
       await a!.release(holder)
-      await outcome(world, news)
+      await outcome(env, notification)
       assert.equal(getEventListeners(signal, 'abort').length, 0)
     })
 
-    property('says nothing twice', { ...needs, push: true }, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('delivers a grant once', { ...needs, push: true }, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
-      await take(a!, holder)
-      await queue(b!, waiter)
+      await acquire(a!, holder)
+      await enqueue(b!, waiter)
       await a!.release(holder)
-      await outcome(world, listen(b!, waiter))
+      await outcome(env, listen(b!, waiter))
       const controller = new AbortController()
-      let told = false
+      let notified = false
       const again = listen(b!, waiter, controller.signal).then(
         () => {
-          told = true
+          notified = true
         },
         () => undefined,
       )
-      await world.advance(SHORT_MS / 3)
-      assert.equal(told, false)
+      await env.advance(SHORT_MS / 3)
+      assert.equal(notified, false)
       controller.abort()
-      await outcome(world, again)
+      await outcome(env, again)
     })
 
-    property('ends when the engine is closed', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('rejects when the engine is closed', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const waiter = make()
-      await take(a!, make())
-      await queue(b!, waiter)
-      const news = listen(b!, waiter)
+      await acquire(a!, make())
+      await enqueue(b!, waiter)
+      const notification = listen(b!, waiter)
       await b!.close()
-      await assert.rejects(outcome(world, news), { code: 'HOLDFAST_CLOSED' })
-      await assert.rejects(join(b!, waiter), { code: 'HOLDFAST_CLOSED' })
-      await assert.rejects(look(b!, waiter), { code: 'HOLDFAST_CLOSED' })
+      await assert.rejects(outcome(env, notification), { code: 'HOLDFAST_CLOSED' })
+      await assert.rejects(request(b!, waiter), { code: 'HOLDFAST_CLOSED' })
+      await assert.rejects(renew(b!, waiter), { code: 'HOLDFAST_CLOSED' })
       await assert.rejects(b!.release(waiter), { code: 'HOLDFAST_CLOSED' })
       await assert.rejects(b!.wait(waiter, new AbortController().signal), {
         code: 'HOLDFAST_CLOSED',
@@ -190,162 +190,158 @@ function waits({ describe, property }: Suite, form: Form): void {
   })
 }
 
-/** A waiter that is gone holds nobody up for longer than its place lasts. */
-export function vanished(suite: Suite, form: Form): void {
-  silent(suite, form)
-  pushedLeases(suite, form)
-  shortLives(suite, form)
+/** A dead waiter delays the queue only until its entry expires. */
+export function deadWaiters(suite: Suite, lock: ExclusiveLock): void {
+  unresponsive(suite, lock)
+  pushedLeases(suite, lock)
+  deathOnGrant(suite, lock)
 }
 
-/** The next in the line planned its looks while somebody else held the lock, for longer. */
-function shortLives({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind] } as const
-  describe(`handoff: ${form.title}: a waiter that dies as it is granted`, () => {
-    property(
-      'holds the next one up for its own short lease, after a push',
-      needs,
-      async (world) => {
-        const [a, b, c] = await processes(world, 3)
-        const make = placesOf(form)
-        const [holder, next] = [make(), make({ waitTtlMs: 2 * LONG_MS })]
-        await take(a!, holder)
-        await queue(b!, make({ ttlMs: SHORT_MS, grantTtlMs: SHORT_MS }))
-        const served = patiently(world, c!, next, await queue(c!, next))
-        await a!.release(holder)
-        await served
-      },
-    )
+/** The second waiter scheduled its poll by the first holder's longer lease. */
+function deathOnGrant({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind] } as const
+  describe(`handoff: ${lock.title}: a waiter that dies as it is granted`, () => {
+    property('delays the next waiter by its own TTL, after a push', needs, async (env) => {
+      const [a, b, c] = await openEngines(env, 3)
+      const make = entryFactory(lock)
+      const [holder, next] = [make(), make({ waitTtlMs: 2 * LONG_MS })]
+      await acquire(a!, holder)
+      await enqueue(b!, make({ ttlMs: SHORT_MS, grantTtlMs: SHORT_MS }))
+      const served = waitLikeCaller(env, c!, next, await enqueue(c!, next))
+      await a!.release(holder)
+      await served
+    })
 
     property(
-      'holds the next one up for its own short lease, after a look',
+      'delays the next waiter by its own TTL, after a poll',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b, c] = await processes(world, 3)
-        const make = placesOf(form)
-        // On a slow machine it may be pushed the grant, before it looks.
+      async (env, { shortMs, openWindow }) => {
+        const [a, b, c] = await openEngines(env, 3)
+        const make = entryFactory(lock)
+        // On a slow machine, it may be granted the lock before it polls.
         const dead = make({ ttlMs: shortMs, grantTtlMs: shortMs })
         const next = make({ waitTtlMs: 2 * LONG_MS })
         const inTime = openWindow(4 * shortMs)
         const queued = await inTime(async () => {
-          await take(a!, make({ ttlMs: 4 * shortMs }))
-          await queue(b!, dead)
-          return await queue(c!, next)
+          await acquire(a!, make({ ttlMs: 4 * shortMs }))
+          await enqueue(b!, dead)
+          return await enqueue(c!, next)
         })
         let isServed = false
-        const served = patiently(world, c!, next, queued).then(() => {
+        const served = waitLikeCaller(env, c!, next, queued).then(() => {
           isServed = true
         })
-        // In a quorum the next may overtake it.
-        await world.settle(async () => isServed || (await join(b!, dead)).state === 'held')
+        // On a quorum, the next waiter may overtake it.
+        await env.settle(async () => isServed || (await request(b!, dead)).state === 'held')
         await served
       },
     )
   })
 }
 
-function silent({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind] } as const
+function unresponsive({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind] } as const
   const ordered = { ...needs, fifo: true } as const
-  describe(`handoff: ${form.title}: a waiter that vanishes`, () => {
+  describe(`handoff: ${lock.title}: a dead waiter`, () => {
     property(
-      'lets a waiter in that looks when it is told to',
+      'grants a waiter that polls after lookMs',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const waiter = make()
         const inTime = openWindow(shortMs)
-        await inTime(() => take(a!, make({ ttlMs: shortMs })))
-        let standing = await join(b!, waiter)
-        for (let looks = 0; standing.state === 'waiting' && looks < 20; looks++) {
-          assert.ok(standing.lookMs >= 0 && standing.lookMs <= waiter.waitTtlMs)
-          await world.advance(Math.max(1, standing.lookMs))
-          standing = await look(b!, waiter)
+        await inTime(() => acquire(a!, make({ ttlMs: shortMs })))
+        let status = await request(b!, waiter)
+        for (let polls = 0; status.state === 'waiting' && polls < 20; polls++) {
+          assert.ok(status.lookMs >= 0 && status.lookMs <= waiter.waitTtlMs)
+          await env.advance(Math.max(1, status.lookMs))
+          status = await renew(b!, waiter)
         }
-        asHeld(standing)
+        asHeld(status)
       },
     )
 
-    property('passes over a front whose process is gone', ordered, async (world) => {
-      const [a, b, c] = await processes(world, 3)
-      const make = placesOf(form)
+    property('skips a waiter whose process is gone', ordered, async (env) => {
+      const [a, b, c] = await openEngines(env, 3)
+      const make = entryFactory(lock)
       const [holder, dead, next] = [make(), make({ grantTtlMs: SHORT_MS }), make()]
-      await take(a!, holder)
-      await queue(b!, dead)
-      await queue(c!, next)
+      await acquire(a!, holder)
+      await enqueue(b!, dead)
+      await enqueue(c!, next)
       await b!.close()
       await a!.release(holder)
-      await untilHeld(world, c!, next)
+      await untilHeld(env, c!, next)
     })
 
-    property('passes over a front that has been silent too long', ordered, async (world) => {
-      const [a, b, c] = await processes(world, 3)
-      const make = placesOf(form)
-      const [holder, silent, next] = [make(), make({ waitTtlMs: SHORT_MS }), make()]
-      await take(a!, holder)
-      await queue(b!, silent)
-      await queue(c!, next)
-      await poll(world, async () => asWaiting(await look(c!, next)).ahead === 0)
-      asAbsent(await look(b!, silent))
+    property('skips a waiter whose entry has expired', ordered, async (env) => {
+      const [a, b, c] = await openEngines(env, 3)
+      const make = entryFactory(lock)
+      const [holder, unresponsive, next] = [make(), make({ waitTtlMs: SHORT_MS }), make()]
+      await acquire(a!, holder)
+      await enqueue(b!, unresponsive)
+      await enqueue(c!, next)
+      await pollUntil(env, async () => asWaiting(await renew(c!, next)).ahead === 0)
+      asAbsent(await renew(b!, unresponsive))
       await a!.release(holder)
-      await untilHeld(world, c!, next)
+      await untilHeld(env, c!, next)
     })
 
     property(
-      'keeps a waiter that renews its place',
+      'keeps a waiter that renews its entry',
       ordered,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const waiter = make({ waitTtlMs: shortMs })
-        await take(a!, make())
+        await acquire(a!, make())
         let inTime = openWindow(shortMs)
-        await queue(b!, waiter)
-        const endMs = world.clock.now() + 2 * shortMs
-        await poll(world, async () => {
+        await enqueue(b!, waiter)
+        const endMs = env.clock.now() + 2 * shortMs
+        await pollUntil(env, async () => {
           const next = openWindow(shortMs)
-          const status = await look(b!, waiter)
+          const status = await renew(b!, waiter)
           assert.notEqual(status.state, 'held')
           await inTime(() => asWaiting(status))
           inTime = next
-          return world.clock.now() >= endMs
+          return env.clock.now() >= endMs
         })
       },
     )
   })
 }
 
-function pushedLeases({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind], fifo: true } as const
-  describe(`handoff: ${form.title}: pushed leases`, () => {
-    property('ends a pushed lease that nobody renews', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+function pushedLeases({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind], fifo: true } as const
+  describe(`handoff: ${lock.title}: pushed leases`, () => {
+    property('expires a pushed lease that is not renewed', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, dead, next] = [make(), make({ grantTtlMs: SHORT_MS }), make()]
-      await take(a!, holder)
-      await queue(b!, dead)
-      await queue(b!, next)
+      await acquire(a!, holder)
+      await enqueue(b!, dead)
+      await enqueue(b!, next)
       await a!.release(holder)
-      await untilHeld(world, b!, next)
-      asAbsent(await look(b!, dead))
+      await untilHeld(env, b!, next)
+      asAbsent(await renew(b!, dead))
     })
 
     property(
-      'gives a pushed lease its full life when it is renewed',
+      'extends a pushed lease to its full TTL on renewal',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const [holder, waiter] = [make(), make({ grantTtlMs: shortMs })]
-        await take(a!, holder)
-        await queue(b!, waiter)
+        await acquire(a!, holder)
+        await enqueue(b!, waiter)
         const inTime = openWindow(shortMs)
         await a!.release(holder)
-        const sentAt = world.clock.now()
-        const renewed = await inTime(async () => asHeld(await look(b!, waiter)))
+        const sentAt = env.clock.now()
+        const renewed = await inTime(async () => asHeld(await renew(b!, waiter)))
         assert.ok(renewed.deadline > sentAt + LONG_MS / 2)
-        await world.advance(shortMs * 1.2)
-        asHeld(await look(b!, waiter))
+        await env.advance(shortMs * 1.2)
+        asHeld(await renew(b!, waiter))
       },
     )
   })

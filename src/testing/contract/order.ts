@@ -1,184 +1,199 @@
 import { strict as assert } from 'node:assert'
 import { ALL, type Engine, type QueueEntry } from '../../core/contract/engine.ts'
 import {
+  acquire,
   asAbsent,
   asHeld,
   asWaiting,
-  attempt,
-  type Form,
+  type ExclusiveLock,
+  enqueue,
+  entryFactory,
   freshName,
-  join,
   LONG_MS,
   listen,
-  look,
+  openEngines,
   outcome,
-  place,
-  placesOf,
-  processes,
-  queue,
+  queueEntry,
   READ_WRITE,
-  type Suite,
-  THREE,
-  take,
+  renew,
+  request,
+  SEMAPHORE_3,
+  tryAcquire,
   untilHeld,
-} from './world.ts'
+} from './steps.ts'
+import { type Suite } from './suite.ts'
 
 /** First come, first served. */
-export function order(suite: Suite, form: Form): void {
-  arrivals(suite, form)
-  tickets(suite, form)
+export function order(suite: Suite, lock: ExclusiveLock): void {
+  arrivals(suite, lock)
+  tickets(suite, lock)
 }
 
-function arrivals({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind], fifo: true } as const
-  describe(`order: ${form.title}`, () => {
-    property('grants in the order of arrival', needs, async (world) => {
-      const engines = await processes(world, 3)
-      const make = placesOf(form)
-      const line = Array.from({ length: 6 }, (_, index) => ({
+function arrivals({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind], fifo: true } as const
+  describe(`order: ${lock.title}`, () => {
+    property('grants in the order of arrival', needs, async (env) => {
+      const engines = await openEngines(env, 3)
+      const make = entryFactory(lock)
+      const entries = Array.from({ length: 6 }, (_, index) => ({
         engine: engines[index % 3]!,
-        place: make(),
+        entry: make(),
       }))
-      for (const [index, each] of line.entries()) {
-        const standing = await join(each.engine, each.place)
-        assert.equal(standing.state, index === 0 ? 'held' : 'waiting')
+      for (const [index, item] of entries.entries()) {
+        const status = await request(item.engine, item.entry)
+        assert.equal(status.state, index === 0 ? 'held' : 'waiting')
       }
-      for (const [index, { engine, place }] of line.entries()) {
-        await untilHeld(world, engine, place)
-        for (const later of line.slice(index + 1)) asWaiting(await look(later.engine, later.place))
-        assert.equal(await engine.release(place), true)
+      for (const [index, { engine, entry }] of entries.entries()) {
+        await untilHeld(env, engine, entry)
+        for (const later of entries.slice(index + 1))
+          asWaiting(await renew(later.engine, later.entry))
+        assert.equal(await engine.release(entry), true)
       }
     })
 
-    property('says how many stand in front', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
-      await take(a!, make())
+    property('reports the position in the queue', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
+      await acquire(a!, make())
       const waiters = [make(), make(), make()]
       const seen = []
-      for (const waiter of waiters) seen.push(await queue(b!, waiter))
+      for (const waiter of waiters) seen.push(await enqueue(b!, waiter))
       assert.deepEqual(
         seen.map(({ ahead }) => ahead),
         [0, 1, 2],
       )
       assert.equal(new Set(seen.map(({ ticket }) => ticket)).size, 3)
       assert.equal(await b!.release(waiters[0]!), true)
-      assert.equal(asWaiting(await look(b!, waiters[2]!)).ahead, 1)
+      assert.equal(asWaiting(await renew(b!, waiters[2]!)).ahead, 1)
     })
 
-    property('lets nobody past who would not wait', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('does not let a non-waiting caller jump the queue', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
-      await take(a!, holder)
-      await queue(a!, waiter)
+      await acquire(a!, holder)
+      await enqueue(a!, waiter)
       await a!.release(holder)
-      asAbsent(await attempt(b!, make()))
-      await untilHeld(world, a!, waiter)
+      asAbsent(await tryAcquire(b!, make()))
+      await untilHeld(env, a!, waiter)
     })
   })
 }
 
-function tickets({ describe, property }: Suite, form: Form): void {
-  const needs = { kinds: [form.shape.kind], fifo: true } as const
-  describe(`order: ${form.title}: tickets`, () => {
+function tickets({ describe, property }: Suite, lock: ExclusiveLock): void {
+  const needs = { kinds: [lock.shape.kind], fifo: true } as const
+  describe(`order: ${lock.title}: tickets`, () => {
     property(
-      'brings a lost place back by its ticket',
+      'restores the position of a lost entry by its ticket',
       needs,
-      async (world, { shortMs, openWindow }) => {
-        const [a, b] = await processes(world, 2)
-        const make = placesOf(form)
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
         const [holder, first, third] = [make(), make(), make()]
         let second = make({ waitTtlMs: shortMs / 3 })
-        await take(a!, holder)
-        await queue(b!, first)
+        await acquire(a!, holder)
+        await enqueue(b!, first)
         const inTime = openWindow(second.waitTtlMs)
-        const { ticket } = await queue(b!, second)
-        const { ahead } = await queue(b!, third)
+        const { ticket } = await enqueue(b!, second)
+        const { ahead } = await enqueue(b!, third)
         await inTime(() => assert.equal(ahead, 2))
-        await world.settle(async () => (await a!.inspect(holder.name))?.waiting === 2)
+        await env.settle(async () => (await a!.inspect(holder.name))?.waiting === 2)
         second = { ...second, waitTtlMs: LONG_MS }
         const back = asWaiting(await b!.acquire({ ...second, wait: true, ticket }))
         assert.deepEqual([back.ahead, back.ticket], [1, ticket])
-        assert.equal(asWaiting(await look(b!, third)).ahead, 2)
-        // Newcomers stand behind, and a place that is there keeps its ticket whatever it brings.
-        assert.equal((await queue(a!, make())).ahead, 3)
+        assert.equal(asWaiting(await renew(b!, third)).ahead, 2)
+        // New entries go last, and a queued entry keeps its ticket even if it claims another.
+        assert.equal((await enqueue(a!, make())).ahead, 3)
         assert.equal(asWaiting(await b!.acquire({ ...third, wait: true, ticket: 1 })).ahead, 2)
         await a!.release(holder)
-        await untilHeld(world, b!, first)
+        await untilHeld(env, b!, first)
         await b!.release(first)
-        await untilHeld(world, b!, second)
+        await untilHeld(env, b!, second)
       },
     )
 
-    property('puts ticket 0 in front of everybody who waits', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
-      const make = placesOf(form)
+    property('puts ticket 0 ahead of all waiters', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
+      const make = entryFactory(lock)
       const [holder, waiter, first] = [make(), make(), make()]
-      await take(a!, holder)
-      await queue(b!, waiter)
+      await acquire(a!, holder)
+      await enqueue(b!, waiter)
       assert.equal(asWaiting(await a!.acquire({ ...first, wait: true, ticket: 0 })).ahead, 0)
-      assert.equal(asWaiting(await look(b!, waiter)).ahead, 1)
+      assert.equal(asWaiting(await renew(b!, waiter)).ahead, 1)
       await a!.release(holder)
-      await untilHeld(world, a!, first)
-      asWaiting(await look(b!, waiter))
+      await untilHeld(env, a!, first)
+      asWaiting(await renew(b!, waiter))
     })
   })
 }
 
-/** The first place that does not fit blocks everybody behind it. */
+/** The first entry that does not fit blocks all entries behind it. */
 export function weights({ describe, property }: Suite): void {
   const needs = { kinds: ['semaphore'], fifo: true } as const
-  const share = (name: string, permits: number) => place(name, { shape: THREE, permits })
+  const permitEntry = (name: string, permits: number) =>
+    queueEntry(name, { shape: SEMAPHORE_3, permits })
   describe('order: semaphore', () => {
-    property('holds back a small place behind a large one', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
+    property('keeps a small request behind a large one', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
       const name = freshName()
-      const [holder, large, small] = [share(name, 2), share(name, 2), share(name, 1)]
-      await take(a!, holder)
-      await queue(b!, large)
-      assert.equal((await queue(b!, small)).ahead, 1)
-      asAbsent(await attempt(a!, share(name, 1)))
+      const [holder, large, small] = [
+        permitEntry(name, 2),
+        permitEntry(name, 2),
+        permitEntry(name, 1),
+      ]
+      await acquire(a!, holder)
+      await enqueue(b!, large)
+      assert.equal((await enqueue(b!, small)).ahead, 1)
+      asAbsent(await tryAcquire(a!, permitEntry(name, 1)))
       await a!.release(holder)
-      await untilHeld(world, b!, large)
-      await untilHeld(world, b!, small)
+      await untilHeld(env, b!, large)
+      await untilHeld(env, b!, small)
     })
 
-    property('lets the next in when a large place leaves the line', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
+    property('grants the next waiter when a large request leaves', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
       const name = freshName()
-      const [holder, large, small] = [share(name, 2), share(name, 2), share(name, 1)]
-      await take(a!, holder)
-      await queue(b!, large)
-      await queue(b!, small)
+      const [holder, large, small] = [
+        permitEntry(name, 2),
+        permitEntry(name, 2),
+        permitEntry(name, 1),
+      ]
+      await acquire(a!, holder)
+      await enqueue(b!, large)
+      await enqueue(b!, small)
       assert.equal(await b!.release(large), true)
-      await untilHeld(world, b!, small)
-      asHeld(await look(a!, holder))
+      await untilHeld(env, b!, small)
+      asHeld(await renew(a!, holder))
     })
 
     property(
-      'tells the next when a large place stops waiting',
+      'notifies the next waiter when a large request stops waiting',
       { ...needs, push: true },
-      async (world) => {
-        const [a, b] = await processes(world, 2)
+      async (env) => {
+        const [a, b] = await openEngines(env, 2)
         const name = freshName()
-        const [large, small] = [share(name, 2), share(name, 1)]
-        await take(a!, share(name, 2))
-        await queue(b!, large)
-        await queue(b!, small)
-        const news = listen(b!, small)
-        asAbsent(await attempt(b!, large))
-        asHeld(await outcome(world, news))
+        const [large, small] = [permitEntry(name, 2), permitEntry(name, 1)]
+        await acquire(a!, permitEntry(name, 2))
+        await enqueue(b!, large)
+        await enqueue(b!, small)
+        const notification = listen(b!, small)
+        asAbsent(await tryAcquire(b!, large))
+        asHeld(await outcome(env, notification))
       },
     )
 
-    property('grants as many as fit in one release', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
+    property('grants as many as fit in one release', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
       const name = freshName()
-      const holder = share(name, 3)
-      await take(a!, holder)
-      const waiters = [share(name, 1), share(name, 1), share(name, 2), share(name, 1)]
-      for (const waiter of waiters) await queue(b!, waiter)
+      const holder = permitEntry(name, 3)
+      await acquire(a!, holder)
+      const waiters = [
+        permitEntry(name, 1),
+        permitEntry(name, 1),
+        permitEntry(name, 2),
+        permitEntry(name, 1),
+      ]
+      for (const waiter of waiters) await enqueue(b!, waiter)
       await a!.release(holder)
       await statesAre(b!, waiters, ['held', 'held', 'waiting', 'waiting'])
       await b!.release(waiters[0]!)
@@ -190,48 +205,48 @@ export function weights({ describe, property }: Suite): void {
 /** Neither readers nor writers starve. */
 export function fairReaders({ describe, property }: Suite): void {
   const needs = { kinds: ['read-write'], fifo: true } as const
-  const reader = (name: string) => place(name, { shape: READ_WRITE, permits: 1 })
-  const writer = (name: string) => place(name, { shape: READ_WRITE, permits: ALL })
+  const reader = (name: string) => queueEntry(name, { shape: READ_WRITE, permits: 1 })
+  const writer = (name: string) => queueEntry(name, { shape: READ_WRITE, permits: ALL })
   describe('order: read-write lock', () => {
-    property('keeps new readers behind a writer that waits', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
+    property('keeps new readers behind a writer that waits', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
       const name = freshName()
       const [first, second, late] = [reader(name), reader(name), reader(name)]
       const waiting = writer(name)
-      await take(a!, first)
-      await take(a!, second)
-      await queue(b!, waiting)
-      assert.equal((await queue(a!, late)).ahead, 1)
+      await acquire(a!, first)
+      await acquire(a!, second)
+      await enqueue(b!, waiting)
+      assert.equal((await enqueue(a!, late)).ahead, 1)
       await a!.release(first)
-      asWaiting(await look(b!, waiting))
+      asWaiting(await renew(b!, waiting))
       await a!.release(second)
-      await untilHeld(world, b!, waiting)
-      asWaiting(await look(a!, late))
+      await untilHeld(env, b!, waiting)
+      asWaiting(await renew(a!, late))
       await b!.release(waiting)
-      await untilHeld(world, a!, late)
+      await untilHeld(env, a!, late)
     })
 
-    property('lets readers in up to the next writer', needs, async (world) => {
-      const [a, b] = await processes(world, 2)
+    property('admits readers up to the next writer', needs, async (env) => {
+      const [a, b] = await openEngines(env, 2)
       const name = freshName()
       const holder = writer(name)
-      await take(a!, holder)
-      const line = [reader(name), reader(name), writer(name), reader(name)]
-      for (const each of line) await queue(b!, each)
+      await acquire(a!, holder)
+      const entries = [reader(name), reader(name), writer(name), reader(name)]
+      for (const item of entries) await enqueue(b!, item)
       await a!.release(holder)
-      await statesAre(b!, line, ['held', 'held', 'waiting', 'waiting'])
+      await statesAre(b!, entries, ['held', 'held', 'waiting', 'waiting'])
     })
   })
 }
 
 async function statesAre(
   engine: Engine,
-  places: readonly QueueEntry[],
+  entries: readonly QueueEntry[],
   states: readonly string[],
 ): Promise<void> {
-  const standings = await engine.renew(places)
+  const statuses = await engine.renew(entries)
   assert.deepEqual(
-    standings.map((standing) => standing.state),
+    statuses.map((status) => status.state),
     states,
   )
 }

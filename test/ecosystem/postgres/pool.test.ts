@@ -7,7 +7,7 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { DataSource } from 'typeorm'
 import { describe, expect, it } from 'vitest'
-import { freshName } from '../../../src/testing/contract/world.ts'
+import { freshName } from '../../../src/testing/contract/steps.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 import { until } from '../../support/until.ts'
 

@@ -75,8 +75,8 @@ describe('the contract on a slow machine', () => {
   })
 
   it.each([
-    ['a second holder', 'keeps everybody else out, in any process', { state: 'held' }],
-    ['a falling fencing token', 'grows when a lease ended by itself', { fence: 1 }],
+    ['a second holder', 'excludes other callers in any process', { state: 'held' }],
+    ['a falling fencing token', 'grows after a lease expired', { fence: 1 }],
   ])('fails for %s that appears only once, during a stall', async (_, title, wrong) => {
     let calls = 0
     const start = () =>

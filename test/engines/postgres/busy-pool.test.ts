@@ -3,7 +3,7 @@ import { connect } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
-import { place, take } from '../../../src/testing/contract/world.ts'
+import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
 
@@ -45,9 +45,9 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
     const pool = new pg.Pool({ connectionString: url(), max: 1 })
     await pool.query(postgresSchema())
     const engine = postgres(pool)
-    const held = place('held', { ttlMs: 60_000 })
-    await take(engine, held)
-    const absent = Array.from({ length: count - 1 }, (_, index) => place(`absent ${index}`))
+    const held = queueEntry('held', { ttlMs: 60_000 })
+    await acquire(engine, held)
+    const absent = Array.from({ length: count - 1 }, (_, index) => queueEntry(`absent ${index}`))
     const connection = await pool.connect()
     const confirmed: number[] = []
     await Promise.allSettled([

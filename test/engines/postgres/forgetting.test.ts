@@ -3,13 +3,13 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
-  attempt,
-  EXCLUSIVE,
-  place,
-  placesOf,
-  queue,
-  take,
-} from '../../../src/testing/contract/world.ts'
+  acquire,
+  EXCLUSIVE_LOCKS,
+  enqueue,
+  entryFactory,
+  queueEntry,
+  tryAcquire,
+} from '../../../src/testing/contract/steps.ts'
 import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 
@@ -59,48 +59,48 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
   /** The names that are left after a look at all of them. */
   async function left(): Promise<readonly string[]> {
     await pool.query("UPDATE holdfast.epoch SET fresh_until_us = 0, patrolled = ''")
-    const one = place('new')
-    await take(a, one)
+    const one = queueEntry('new')
+    await acquire(a, one)
     await a.release(one)
     const { rows } = await pool.query(`SELECT name FROM holdfast.lock UNION
       SELECT lock FROM holdfast.holder UNION SELECT lock FROM holdfast.waiter ORDER BY name`)
     return rows.map(({ name }) => name as string)
   }
 
-  describe.each(EXCLUSIVE)('$title', (form) => {
+  describe.each(EXCLUSIVE_LOCKS)('$title', (form) => {
     it('has one holder after a week without any', async () => {
-      const fresh = placesOf(form)
+      const fresh = entryFactory(form)
       const before = fresh()
-      await take(a, before)
+      await acquire(a, before)
       await a.release(before)
       await pass(7)
       const holder = fresh()
-      await take(a, holder)
-      expect(await attempt(b, fresh())).toMatchObject({ state: 'absent' })
+      await acquire(a, holder)
+      expect(await tryAcquire(b, fresh())).toMatchObject({ state: 'absent' })
       expect(await a.renew([holder])).toMatchObject([{ state: 'held' }])
       expect(await a.release(holder)).toBe(true)
     })
 
     it('is passed on to one holder after a lease of more than a day', async () => {
-      const fresh = placesOf(form)
+      const fresh = entryFactory(form)
       const [first, next] = [fresh({ ttlMs: 7 * 86_400_000 }), fresh()]
-      await take(a, first)
+      await acquire(a, first)
       await pass(2)
-      await queue(b, next)
+      await enqueue(b, next)
       await pool.query('UPDATE holdfast.lock SET used_us = 1')
       await pool.query('UPDATE holdfast.epoch SET fresh_until_us = 0')
       await a.release(first)
-      expect(await attempt(a, fresh())).toMatchObject({ state: 'absent' })
+      expect(await tryAcquire(a, fresh())).toMatchObject({ state: 'absent' })
       expect(await b.renew([next])).toMatchObject([{ state: 'held' }])
     })
 
     it('is forgotten with a minimum hold, a holder and a waiter that are over', async () => {
       const { shape, permits } = form
-      const rested = place('rested', { shape, permits, minHoldMs: 1000 })
-      await take(a, rested)
+      const rested = queueEntry('rested', { shape, permits, minHoldMs: 1000 })
+      await acquire(a, rested)
       await a.release(rested)
-      await take(a, place('dead', { shape, permits }))
-      await queue(a, place('dead', { shape, permits }))
+      await acquire(a, queueEntry('dead', { shape, permits }))
+      await enqueue(a, queueEntry('dead', { shape, permits }))
       await pass(2)
       expect(await left()).toEqual(['new'])
     })
@@ -108,13 +108,13 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
     it('stays while anything of it lasts', async () => {
       const { shape, permits } = form
       const DAYS_MS = 5 * 86_400_000
-      const rests = place('rests', { shape, permits, minHoldMs: DAYS_MS })
-      await take(a, rests)
+      const rests = queueEntry('rests', { shape, permits, minHoldMs: DAYS_MS })
+      await acquire(a, rests)
       await a.release(rests)
-      await take(a, place('held', { shape, permits, ttlMs: DAYS_MS }))
-      await take(a, place('delayed', { shape, permits, lockDelayMs: DAYS_MS }))
-      const guarded = place('guarded', { shape, permits })
-      const { fence } = await take(a, guarded)
+      await acquire(a, queueEntry('held', { shape, permits, ttlMs: DAYS_MS }))
+      await acquire(a, queueEntry('delayed', { shape, permits, lockDelayMs: DAYS_MS }))
+      const guarded = queueEntry('guarded', { shape, permits })
+      const { fence } = await acquire(a, guarded)
       const transaction = await pool.connect()
       await transaction.query('BEGIN')
       await transaction.query('SELECT holdfast.guard_1($1, $2, $3)', [
@@ -133,7 +133,7 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
   it('do not keep a list of the others waiting', async () => {
     await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
       SELECT 'idle:' || number, 'mutex', 1, holdfast.now_1() FROM generate_series(1, 25000) number`)
-    for (const name of ['a', 'idle:held', 'z']) await take(a, place(name))
+    for (const name of ['a', 'idle:held', 'z']) await acquire(a, queueEntry(name))
     const pages: (readonly string[])[] = []
     let cursor: string | undefined
     do {
@@ -151,8 +151,8 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       SELECT 'old:' || number, 'mutex', 1, 1 FROM generate_series(1, 5000) number`)
     await pool.query('UPDATE holdfast.epoch SET fresh_until_us = 0')
     const isDone = async () => {
-      const one = placesOf(EXCLUSIVE[0]!)()
-      await take(a, one)
+      const one = entryFactory(EXCLUSIVE_LOCKS[0]!)()
+      await acquire(a, one)
       await a.release(one)
       const { rows } = await pool.query('SELECT 1 FROM holdfast.lock WHERE used_us = 1 LIMIT 1')
       return rows.length === 0

@@ -4,7 +4,7 @@ import { withTimeWindows } from 'holdfast/testing'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
 import { joined } from '../../../src/engines/postgres/text.ts'
-import { freshName, place, queue } from '../../../src/testing/contract/world.ts'
+import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
@@ -25,8 +25,8 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     }
     const engine = postgres({ query })
     await pool.query(postgresSchema())
-    const claim = place(freshName())
-    await expect(queue(engine, claim)).rejects.toThrow(/no answer within 1000 ms/)
+    const claim = queueEntry(freshName())
+    await expect(enqueue(engine, claim)).rejects.toThrow(/no answer within 1000 ms/)
     const end = performance.now() + 1000
     await until(() => performance.now() > end, { what: 'the request to be late' })
     expect(waiting).toHaveLength(1)

@@ -2,7 +2,7 @@ import { connect, createHoldfast } from 'holdfast'
 import { postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
-import { freshName, place, queue } from '../../../src/testing/contract/world.ts'
+import { enqueue, freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPgBouncer } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 import { databases, handOver } from './databases.ts'
@@ -43,10 +43,10 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     }
     const [one, other] = [postgres(pool), postgres({ query }, { direct: url() })]
     const name = freshName()
-    const [holder, waiter] = [place(name), place(name)]
+    const [holder, waiter] = [queueEntry(name), queueEntry(name)]
     await one.acquire({ ...holder, wait: false })
     // The line learns the channel once the connection that listens is there.
-    const { ticket } = await queue(other, waiter)
+    const { ticket } = await enqueue(other, waiter)
     const news = other.wait(waiter, new AbortController().signal)
     refuses = true
     await expect(other.acquire({ ...waiter, wait: true, ticket })).rejects.toThrow('read-only')
@@ -61,7 +61,7 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('early')
     const pool = new pg.Pool({ connectionString: url() })
     const name = freshName()
-    const [holder, first, late] = [place(name), place(name), place(name)]
+    const [holder, first, late] = [queueEntry(name), queueEntry(name), queueEntry(name)]
     let hears = (): void => undefined
     const heard = new Promise<void>((resolve) => {
       hears = resolve
@@ -73,8 +73,8 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     }
     const engine = postgres({ query }, { direct: url() })
     await engine.acquire({ ...holder, wait: false })
-    const standing = queue(engine, late)
-    await queue(engine, first)
+    const standing = enqueue(engine, late)
+    await enqueue(engine, first)
     const { signal } = new AbortController()
     // It is told once the connection that listens is there.
     expect(await engine.wait(first, signal)).toMatchObject({ state: 'waiting' })

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { StatusListener } from '../../../src/core/contract/engine.ts'
 import { joined } from '../../../src/engines/postgres/text.ts'
-import { attempt, place, queue, take } from '../../../src/testing/contract/world.ts'
+import { acquire, enqueue, queueEntry, tryAcquire } from '../../../src/testing/contract/steps.ts'
 import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 
@@ -39,18 +39,18 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     const patient = postgres(pool, { commandTimeoutMs: 20_000 })
     const [first, second] = [await pool.connect(), await pool.connect()]
     // The renewal has seen which names there are, and waits for one of them.
-    const held = place('a')
-    await take(a, held)
+    const held = queueEntry('a')
+    await acquire(a, held)
     await first.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'a' FOR UPDATE")
     let isRenewed = false
-    const renewal = patient.renew([held, place('b')]).finally(() => {
+    const renewal = patient.renew([held, queueEntry('b')]).finally(() => {
       isRenewed = true
     })
     await until(() => isBlocked(1), { what: 'the renewal to wait' })
 
     // Now comes the other name, and its lock is being taken while the renewal goes on.
-    const before = place('b')
-    await take(b, before)
+    const before = queueEntry('b')
+    await acquire(b, before)
     await b.release(before)
     await second.query('BEGIN')
     const times = [60_000_000, 60_000_000, 60_000_000, 0, 0]
@@ -61,17 +61,17 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     await second.query('COMMIT')
 
     expect(await renewal).toMatchObject([{ state: 'held' }, { state: 'absent' }])
-    expect(await attempt(b, place('b'))).toMatchObject({ state: 'absent' })
+    expect(await tryAcquire(b, queueEntry('b'))).toMatchObject({ state: 'absent' })
     for (const client of [first, second]) client.release()
     await patient.close()
   })
 
   it('of a lease does not wait for the line of another lock', async () => {
-    const lease = place('lease')
-    await take(a, lease)
-    await take(b, place('busy'))
-    const waiting = place('busy')
-    await queue(a, waiting)
+    const lease = queueEntry('lease')
+    await acquire(a, lease)
+    await acquire(b, queueEntry('busy'))
+    const waiting = queueEntry('busy')
+    await enqueue(a, waiting)
     const busy = await pool.connect()
     await busy.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'busy' FOR UPDATE")
     const told: unknown[] = []
@@ -90,9 +90,9 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     'of places in the line of a %s tells where they stand, and rewrites no more than them',
     async (kind) => {
       const shape = { kind, capacity: 1 }
-      await take(b, place('a', { shape }))
-      const line = Array.from({ length: 5 }, () => place('a', { shape }))
-      for (const one of line) await queue(a, one)
+      await acquire(b, queueEntry('a', { shape }))
+      const line = Array.from({ length: 5 }, () => queueEntry('a', { shape }))
+      for (const one of line) await enqueue(a, one)
       const version = async () =>
         (await pool.query('SELECT ctid FROM holdfast.lock')).rows[0].ctid as string
       const before = await version()

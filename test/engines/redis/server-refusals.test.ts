@@ -4,7 +4,7 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { withTimeWindows } from 'holdfast/testing'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { freshName, place, processes, queue } from '../../../src/testing/contract/world.ts'
+import { enqueue, freshName, openEngines, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { clients, open, take } from '../../support/holdfasts.ts'
 import { connect } from '../../support/raw-redis.ts'
 import { watch } from '../../support/rig.ts'
@@ -252,12 +252,12 @@ describeOnce('a replica', () => {
   it('tells a waiter of its grant that it refused meanwhile', async () => {
     await using server = await startServer()
     const world = await redisWorld(server)
-    const [one, other] = await processes(world, 2)
+    const [one, other] = await openEngines(world, 2)
     const name = freshName()
-    const holder = place(name)
-    const waiter = place(name)
+    const holder = queueEntry(name)
+    const waiter = queueEntry(name)
     await one!.acquire({ ...holder, wait: false })
-    const { ticket } = await queue(other!, waiter)
+    const { ticket } = await enqueue(other!, waiter)
     const news = other!.wait(waiter, new AbortController().signal)
     await set(server, 'min-replicas-to-write', 1)
     await expect(other!.acquire({ ...waiter, wait: true, ticket })).rejects.toThrow('NOREPLICAS')

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
+import { SimulatedClock } from '../../../../testing/time/simulated-clock.ts'
 import type { Connection } from '../protocol/connection.ts'
 import { Meeting } from './meeting.ts'
 import type { Subscriptions } from './subscriptions.ts'

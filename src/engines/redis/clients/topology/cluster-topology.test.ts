@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
+import { SimulatedClock } from '../../../../testing/time/simulated-clock.ts'
 import type { Address, Reply } from '../base/port.ts'
 import { Topology } from './cluster-topology.ts'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
+import { SimulatedClock } from '../../../../testing/time/simulated-clock.ts'
 import type { Command, Watcher } from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
 import { SwitchNews } from './switch-news.ts'

@@ -1,4 +1,4 @@
-import type { Clock } from '../core/contract/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 
 /** The factor by which each attempt lengthens a test's durations. */
 const SCALES = [1, 2, 4, 8]

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { sleep } from '../core/contract/clock.ts'
+import { sleep } from '../../core/contract/clock.ts'
 import { SimulatedClock, seededRandom } from './simulated-clock.ts'
 
 describe('a simulated clock', () => {
