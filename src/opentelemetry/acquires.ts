@@ -18,31 +18,30 @@ import {
   PERMITS,
   WAITED,
 } from './attributes.ts'
-import { recordFailure } from './failure.ts'
+import { recordFailure } from './errors.ts'
 import type { LockNames } from './lock-names.ts'
 import type { Meters } from './meters.ts'
 
-/** Where a call came from. */
 export interface Origin {
-  /** What was active where the call was made. */
+  /** The context that was active at the call site. */
   readonly parent: Context
-  /** The span of the call itself. */
+  /** The acquire span. */
   readonly span: Span
 }
 
 interface AcquireSpan extends Origin {
-  readonly measured: Attributes
-  readonly named: boolean
-  waits: boolean
+  readonly metricAttributes: Attributes
+  readonly exposesName: boolean
+  isWaiting: boolean
 }
 
-/** Calls that want a lease: a span each, the time they waited, how many stand in lines. */
+/** Records a span and the wait duration for each acquire, and the number of waiters. */
 export class Acquires {
   readonly #tracer: Tracer
   readonly #meters: Meters
   readonly #names: LockNames
   readonly #spans = new Map<AcquireTrace, AcquireSpan>()
-  /** Outlives the call, for the lease that came of it. */
+  /** Kept after the acquire ends, for the span of its lease. */
   readonly #origins = new WeakMap<AcquireTrace, Origin>()
 
   constructor(tracer: Tracer, meters: Meters, names: LockNames) {
@@ -53,20 +52,26 @@ export class Acquires {
 
   start(acquire: AcquireTrace): void {
     const { engine, kind, name, permits } = acquire
-    const shown = this.#names.shown(name)
-    const attributes = { ...lockAttributes(engine, kind, shown), [PERMITS]: permits }
+    const label = this.#names.forSpan(name)
+    const attributes = { ...lockAttributes(engine, kind, label), [PERMITS]: permits }
     const parent = context.active()
     const span = this.#tracer.startSpan(`acquire ${kind}`, { attributes }, parent)
-    const measured = lockAttributes(engine, kind, this.#names.counted(shown))
-    this.#spans.set(acquire, { parent, span, measured, named: shown === name, waits: false })
+    const metricAttributes = lockAttributes(engine, kind, this.#names.forMetric(label))
+    this.#spans.set(acquire, {
+      parent,
+      span,
+      metricAttributes,
+      exposesName: label === name,
+      isWaiting: false,
+    })
     this.#origins.set(acquire, { parent, span })
   }
 
   waiting(acquire: AcquireTrace): void {
     const open = this.#spans.get(acquire)
-    if (open === undefined || open.waits) return
-    open.waits = true
-    this.#meters.waiters.add(1, open.measured)
+    if (open === undefined || open.isWaiting) return
+    open.isWaiting = true
+    this.#meters.waiters.add(1, open.metricAttributes)
   }
 
   end(acquire: AcquireTrace): void {
@@ -75,27 +80,26 @@ export class Acquires {
     try {
       this.#report(acquire, open)
     } finally {
-      // Also where a report fails: calls that are over must not pile up.
+      // Do not leak the span if reporting throws.
       this.#finish(acquire, open)
     }
   }
 
-  /** The span of a call, and what was active where it was made. */
   origin(acquire: AcquireTrace | undefined): Origin | undefined {
     return acquire && this.#origins.get(acquire)
   }
 
-  /** Ends what is under way: nothing more is heard of it. */
+  /** Ends all open spans. */
   stop(): void {
     for (const [acquire, open] of this.#spans) this.#finish(acquire, open)
   }
 
   #report(acquire: AcquireTrace, open: AcquireSpan): void {
-    const { parent, span, measured, named } = open
+    const { parent, span, metricAttributes, exposesName } = open
     const { ahead, error, joinedAhead, result, waitedMs = 0 } = acquire
     const outcome = { [ACQUIRE_OUTCOME]: outcomeOf(acquire), ...errorAttributes(error) }
-    const within = trace.setSpan(parent, span)
-    this.#meters.wait.record(waitedMs / 1000, { ...measured, ...outcome }, within)
+    const spanContext = trace.setSpan(parent, span)
+    this.#meters.wait.record(waitedMs / 1000, { ...metricAttributes, ...outcome }, spanContext)
     span.setAttributes({
       ...outcome,
       [WAITED]: waitedMs / 1000,
@@ -103,12 +107,12 @@ export class Acquires {
       ...(ahead === undefined ? {} : { [AHEAD]: ahead }),
       ...(result ? { [FENCE]: result.fence } : {}),
     })
-    recordFailure(span, error, named)
+    recordFailure(span, error, exposesName)
   }
 
-  #finish(acquire: AcquireTrace, { span, measured, waits }: AcquireSpan): void {
+  #finish(acquire: AcquireTrace, { span, metricAttributes, isWaiting }: AcquireSpan): void {
     this.#spans.delete(acquire)
-    if (waits) this.#meters.waiters.add(-1, measured)
+    if (isWaiting) this.#meters.waiters.add(-1, metricAttributes)
     span.end()
   }
 }
@@ -116,6 +120,6 @@ export class Acquires {
 function outcomeOf({ error, result }: AcquireTrace): string {
   if (result !== undefined) return result === null ? 'busy' : 'granted'
   if (error instanceof AcquireTimeoutError) return 'timeout'
-  // What is no error of Holdfast's is the reason of the caller's signal.
+  // Any other error is the reason of the caller's signal.
   return error instanceof HoldfastError ? 'failed' : 'aborted'
 }

@@ -17,28 +17,27 @@ import {
   lossAttributes,
   PERMITS,
 } from './attributes.ts'
-import { recordFailure } from './failure.ts'
+import { recordFailure } from './errors.ts'
 import type { LockNames } from './lock-names.ts'
 import type { Meters } from './meters.ts'
 
-/** Why a lease can be lost while it is held. */
-const LOSSES = ['expired', 'overdue', 'refused'] as const
+const LOSS_REASONS = ['expired', 'overdue', 'refused'] as const
 
 interface HoldSpan {
   readonly parent: Context
   readonly span: Span
-  readonly measured: Attributes
-  readonly named: boolean
+  readonly metricAttributes: Attributes
+  readonly exposesName: boolean
 }
 
-/** Leases: a span each, how long they were held, how many there are, how many were lost. */
+/** Records a span and the duration of each lease, and the numbers of held and lost leases. */
 export class Holds {
   readonly #tracer: Tracer
   readonly #meters: Meters
   readonly #names: LockNames
   readonly #spans = new Map<HoldTrace, HoldSpan>()
-  /** Locks whose losses are counted, as few as metrics keep names apart. */
-  readonly #counted = new Set<string>()
+  /** Attribute sets whose loss counters exist. Bounded by the limit on lock names in metrics. */
+  readonly #seen = new Set<string>()
 
   constructor(tracer: Tracer, meters: Meters, names: LockNames) {
     this.#tracer = tracer
@@ -46,29 +45,29 @@ export class Holds {
     this.#names = names
   }
 
-  /** The grant may have come in another context than the call's: `origin` says where that was. */
+  /** `origin` supplies the caller's context, because a grant can arrive in a different one. */
   start(hold: HoldTrace, origin: Origin | undefined): void {
     const { engine, lease } = hold
     const { fence, kind, name, permits } = lease
-    const shown = this.#names.shown(name)
+    const label = this.#names.forSpan(name)
     const parent = origin?.parent ?? ROOT_CONTEXT
     const span = this.#tracer.startSpan(
       `hold ${kind}`,
       {
         attributes: {
-          ...lockAttributes(engine, kind, shown),
+          ...lockAttributes(engine, kind, label),
           [PERMITS]: permits,
           [FENCE]: fence,
         },
-        // Without a span around the call, the two would stand in traces of their own.
+        // Without a parent span, only this link connects the two traces.
         links: origin === undefined ? [] : [{ context: origin.span.spanContext() }],
       },
       parent,
     )
-    const measured = lockAttributes(engine, kind, this.#names.counted(shown))
-    this.#countFromZero(measured)
-    this.#spans.set(hold, { parent, span, measured, named: shown === name })
-    this.#meters.leases.add(1, measured)
+    const metricAttributes = lockAttributes(engine, kind, this.#names.forMetric(label))
+    this.#initLossCounters(metricAttributes)
+    this.#spans.set(hold, { parent, span, metricAttributes, exposesName: label === name })
+    this.#meters.leases.add(1, metricAttributes)
   }
 
   end(hold: HoldTrace): void {
@@ -77,42 +76,42 @@ export class Holds {
     try {
       this.#report(hold, open)
     } finally {
-      // Also where a report fails: leases that are over must not pile up.
+      // Do not leak the span if reporting throws.
       this.#finish(hold, open)
     }
   }
 
-  /** Ends what is under way: nothing more is heard of it. */
+  /** Ends all open spans. */
   stop(): void {
     for (const [hold, open] of this.#spans) this.#finish(hold, open)
   }
 
   #report({ error, heldMs = 0 }: HoldTrace, open: HoldSpan): void {
-    const { parent, span, measured, named } = open
+    const { parent, span, metricAttributes, exposesName } = open
     const failure = errorAttributes(error)
     const outcome = { [HOLD_OUTCOME]: outcomeOf(error), ...failure }
-    const within = trace.setSpan(parent, span)
-    this.#meters.hold.record(heldMs / 1000, { ...measured, ...outcome }, within)
+    const spanContext = trace.setSpan(parent, span)
+    this.#meters.hold.record(heldMs / 1000, { ...metricAttributes, ...outcome }, spanContext)
     if (error instanceof LeaseLostError) {
-      this.#meters.losses.add(1, { ...measured, ...failure }, within)
+      this.#meters.losses.add(1, { ...metricAttributes, ...failure }, spanContext)
     }
     span.setAttributes(outcome)
-    recordFailure(span, error, named)
+    recordFailure(span, error, exposesName)
   }
 
-  /** A count that begins with its first loss would hide that one: rates are of differences. */
-  #countFromZero(measured: Attributes): void {
-    const key = JSON.stringify(measured)
-    if (this.#counted.has(key)) return
-    this.#counted.add(key)
-    for (const reason of LOSSES) {
-      this.#meters.losses.add(0, { ...measured, ...lossAttributes(reason) })
+  /** Starts the counters at 0. Otherwise a rate query would miss the first loss. */
+  #initLossCounters(metricAttributes: Attributes): void {
+    const key = JSON.stringify(metricAttributes)
+    if (this.#seen.has(key)) return
+    this.#seen.add(key)
+    for (const reason of LOSS_REASONS) {
+      this.#meters.losses.add(0, { ...metricAttributes, ...lossAttributes(reason) })
     }
   }
 
-  #finish(hold: HoldTrace, { span, measured }: HoldSpan): void {
+  #finish(hold: HoldTrace, { span, metricAttributes }: HoldSpan): void {
     this.#spans.delete(hold)
-    this.#meters.leases.add(-1, measured)
+    this.#meters.leases.add(-1, metricAttributes)
     span.end()
   }
 }

@@ -11,40 +11,43 @@ import { Renewals } from './renewals.ts'
 
 export type { LockNaming } from './lock-names.ts'
 
-/** The package's own, which a bundle would not find in its manifest. A test compares the two. */
+/** Inlined because a bundle cannot read package.json. A test keeps the two equal. */
 const VERSION = '0.1.0'
 
-/** What is reported, and where to. */
+/** Options for `instrument`. */
 export interface InstrumentOptions {
-  /** Takes the spans; default: the one that is registered globally. */
+  /** Defaults to the global tracer provider. */
   readonly tracerProvider?: TracerProvider | undefined
-  /** Takes the metrics; default: the one that is registered globally when `instrument` is called. */
+  /** Defaults to the global meter provider at the time of the call. */
   readonly meterProvider?: MeterProvider | undefined
   /**
-   * What to tell of the name of a lock, as the attribute `holdfast.lock.name`; `undefined` tells
-   * nothing. By default no name is told, since names often hold what belongs to a single user or
-   * order: let it return what stays the same for many of them. Metrics keep the first 100 different
-   * answers apart; all further ones count together as `_OTHER`. The messages of errors, which name
-   * the lock, are recorded where the name is told unchanged.
+   * Maps a lock name to the `holdfast.lock.name` attribute; return `undefined` to omit it. Names
+   * are omitted by default because they often contain user or order IDs. Metrics keep the first 100
+   * distinct values and report the rest as `_OTHER`. Error messages contain the lock name, so they
+   * are recorded only if this function returns the name unchanged.
    */
   readonly lockName?: LockNaming | undefined
 }
 
-const NAMES = optionNames<InstrumentOptions>('instrument', {
+const OPTION_NAMES = optionNames<InstrumentOptions>('instrument', {
   tracerProvider: true,
   meterProvider: true,
   lockName: true,
 })
 
 /**
- * Reports every Holdfast of this process to OpenTelemetry: spans for each acquire and each hold,
- * and metrics. Call it once, after the OpenTelemetry SDK was started. Returns a function that ends
- * the reports; spans under way end with it. What fails in reporting is told to OpenTelemetry's
- * `diag` and to nobody else. Throws TypeError when an option cannot be read.
+ * Records OpenTelemetry spans and metrics for every Holdfast in this process. Call it once, after
+ * starting the SDK. Returns a function that stops recording and ends open spans. Reporting errors
+ * go only to OpenTelemetry's `diag`. Throws TypeError for an invalid option.
+ *
+ * @example
+ * ```ts
+ * const stop = instrument({ lockName: (name) => name.split(':')[0] })
+ * ```
  */
 export function instrument(options: InstrumentOptions = {}): () => void {
   checkObject('options', options)
-  warnUnknownOptions(options, NAMES, ({ code, seen, endangers, advice }) => {
+  warnUnknownOptions(options, OPTION_NAMES, ({ code, seen, endangers, advice }) => {
     process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
   })
   const { tracerProvider = trace, meterProvider = metrics, lockName } = options
@@ -55,35 +58,35 @@ export function instrument(options: InstrumentOptions = {}): () => void {
   const acquires = new Acquires(tracer, meters, names)
   const holds = new Holds(tracer, meters, names)
   const renewals = new Renewals(meters, names)
-  const ends = [
-    hear<AcquireTrace>('tracing:holdfast:acquire:start', (traced) => acquires.start(traced)),
-    hear<AcquireTrace>('holdfast:waiting', (traced) => acquires.waiting(traced)),
-    hear<AcquireTrace>('tracing:holdfast:acquire:asyncEnd', (traced) => acquires.end(traced)),
-    hear<HoldTrace>('tracing:holdfast:hold:start', (traced) =>
+  const subscriptions = [
+    listen<AcquireTrace>('tracing:holdfast:acquire:start', (traced) => acquires.start(traced)),
+    listen<AcquireTrace>('holdfast:waiting', (traced) => acquires.waiting(traced)),
+    listen<AcquireTrace>('tracing:holdfast:acquire:asyncEnd', (traced) => acquires.end(traced)),
+    listen<HoldTrace>('tracing:holdfast:hold:start', (traced) =>
       holds.start(traced, acquires.origin(traced.acquire)),
     ),
-    hear<HoldTrace>('tracing:holdfast:hold:asyncEnd', (traced) => holds.end(traced)),
-    hear<RenewTrace>('tracing:holdfast:renew:asyncEnd', (traced) => renewals.end(traced)),
+    listen<HoldTrace>('tracing:holdfast:hold:asyncEnd', (traced) => holds.end(traced)),
+    listen<RenewTrace>('tracing:holdfast:renew:asyncEnd', (traced) => renewals.end(traced)),
   ]
   return () => {
-    for (const end of ends.splice(0)) end()
+    for (const end of subscriptions.splice(0)) end()
     acquires.stop()
     holds.stop()
   }
 }
 
-/** Listens to a channel of Node until the returned function is called. */
-function hear<T>(name: string, listener: (traced: T) => void): () => void {
-  const hearing = (message: unknown): void => {
+/** Subscribes to a diagnostics channel, and returns a function that unsubscribes. */
+function listen<T>(name: string, listener: (traced: T) => void): () => void {
+  const onMessage = (message: unknown): void => {
     try {
       listener(message as T)
     } catch (error) {
-      // Node would end the process: it takes what a listener throws for an uncaught exception.
+      // Node treats an error from a subscriber as an uncaught exception.
       diag.error(`holdfast: a report on ${name} failed`, error)
     }
   }
-  subscribe(name, hearing)
+  subscribe(name, onMessage)
   return () => {
-    unsubscribe(name, hearing)
+    unsubscribe(name, onMessage)
   }
 }

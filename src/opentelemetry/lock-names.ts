@@ -1,39 +1,38 @@
 import { diag } from '@opentelemetry/api'
 
-/** Most different names in metrics: each is kept by the meter for as long as the process lives. */
-const MOST_NAMES = 100
+/** Limits cardinality: the meter keeps every distinct name until the process exits. */
+const MAX_NAMES = 100
 
-/** Stands for all names past the limit. */
+/** Replaces all names beyond the limit. */
 const OTHER = '_OTHER'
 
-/** The user's choice of what to tell of the names of locks. */
+/** Maps a lock name to its telemetry attribute, or to `undefined` to omit it. */
 export type LockNaming = (name: string) => string | undefined
 
-/** Which names are told where. */
+/** Applies the `lockName` option. */
 export class LockNames {
   readonly #naming: LockNaming | undefined
-  readonly #counted = new Set<string>()
+  readonly #seen = new Set<string>()
 
   constructor(naming: LockNaming | undefined) {
     this.#naming = naming
   }
 
-  /** For spans: what the user makes of the name; `undefined` when it is not to be told. */
-  shown(name: string): string | undefined {
+  forSpan(name: string): string | undefined {
     try {
-      const shown: unknown = this.#naming?.(name)
-      return typeof shown === 'string' ? shown : undefined
+      const label: unknown = this.#naming?.(name)
+      return typeof label === 'string' ? label : undefined
     } catch (error) {
       diag.error('holdfast: lockName failed', error)
       return undefined
     }
   }
 
-  /** For metrics: the same, as long as there are few. */
-  counted(shown: string | undefined): string | undefined {
-    if (shown === undefined || this.#counted.has(shown)) return shown
-    if (this.#counted.size >= MOST_NAMES) return OTHER
-    this.#counted.add(shown)
-    return shown
+  /** Applies the cardinality limit to a result of `forSpan`. */
+  forMetric(label: string | undefined): string | undefined {
+    if (label === undefined || this.#seen.has(label)) return label
+    if (this.#seen.size >= MAX_NAMES) return OTHER
+    this.#seen.add(label)
+    return label
   }
 }

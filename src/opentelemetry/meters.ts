@@ -1,17 +1,16 @@
 import type { Counter, Histogram, Meter, UpDownCounter } from '@opentelemetry/api'
 
-/** Seconds: from a free lock on a near server to a long wait in a line. */
+/** In seconds, from an uncontended lock on a nearby server to a long queue. */
 const WAIT_BUCKETS = [
   0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300,
 ]
 
-/** Seconds: from a quick write to a job of hours. */
+/** In seconds, from a quick write to a job that takes hours. */
 const HOLD_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3600, 14_400]
 
-/** Seconds: one exchange with the engine, up to its time limit. */
+/** In seconds, from a fast round trip to a timeout. */
 const RENEW_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5]
 
-/** Everything that is measured. */
 export class Meters {
   readonly wait: Histogram
   readonly hold: Histogram
@@ -23,7 +22,7 @@ export class Meters {
 
   constructor(meter: Meter) {
     this.wait = meter.createHistogram('holdfast.wait.duration', {
-      description: 'Time from asking for a lock to the answer.',
+      description: 'Time from requesting a lock until the call settles.',
       unit: 's',
       advice: { explicitBucketBoundaries: WAIT_BUCKETS },
     })
@@ -33,12 +32,12 @@ export class Meters {
       advice: { explicitBucketBoundaries: HOLD_BUCKETS },
     })
     this.renew = meter.createHistogram('holdfast.renew.duration', {
-      description: 'Time from sending a renewal, of any number of places, to its answer.',
+      description: 'Round-trip time of a renewal batch.',
       unit: 's',
       advice: { explicitBucketBoundaries: RENEW_BUCKETS },
     })
     this.waiters = meter.createUpDownCounter('holdfast.waiter.count', {
-      description: 'Calls of this process that stand in a line now.',
+      description: 'Calls in this process that are waiting for a lock.',
       unit: '{waiter}',
     })
     this.leases = meter.createUpDownCounter('holdfast.lease.count', {
@@ -50,7 +49,7 @@ export class Meters {
       unit: '{loss}',
     })
     this.renewals = meter.createCounter('holdfast.lease.renewals', {
-      description: 'Renewals of single leases, by what came of them.',
+      description: 'Lease renewals, by outcome.',
       unit: '{renewal}',
     })
   }

@@ -4,7 +4,7 @@ import { ENGINE, errorAttributes, lockAttributes, RENEWAL_OUTCOME } from './attr
 import type { LockNames } from './lock-names.ts'
 import type { Meters } from './meters.ts'
 
-/** Renewals: how long each took, and what came of it for every lease in it. */
+/** Records the duration of each renewal batch and the outcome for each lease in it. */
 export class Renewals {
   readonly #meters: Meters
   readonly #names: LockNames
@@ -16,13 +16,13 @@ export class Renewals {
 
   end({ engine, error, places, tookMs = 0 }: RenewTrace): void {
     const attributes = { [ENGINE]: engine, ...errorAttributes(error) }
-    // One renewal serves many: it belongs to no trace, whatever is active while it is answered.
+    // A batch serves many callers, so it belongs to no trace.
     this.#meters.renew.record(tookMs / 1000, attributes, ROOT_CONTEXT)
     for (const renewed of places) {
       if (!renewed.leased) continue
       const { name, shape } = renewed.place
-      const shown = this.#names.counted(this.#names.shown(name))
-      const lock = lockAttributes(engine, shape.kind, shown)
+      const label = this.#names.forMetric(this.#names.forSpan(name))
+      const lock = lockAttributes(engine, shape.kind, label)
       const outcome = { [RENEWAL_OUTCOME]: outcomeOf(renewed) }
       this.#meters.renewals.add(1, { ...lock, ...outcome }, ROOT_CONTEXT)
     }

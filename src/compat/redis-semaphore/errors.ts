@@ -1,9 +1,9 @@
-/** A lock that is refreshed was lost. */
+/** Passed to `onLockLost` when an automatically refreshed lock is lost. */
 export class LostLockError extends Error {
   override readonly name = 'LostLockError'
 }
 
-/** `acquire` was not granted in its time. */
+/** `acquire` timed out. */
 export class TimeoutError extends Error {
   override readonly name = 'TimeoutError'
 }

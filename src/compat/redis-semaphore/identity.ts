@@ -1,48 +1,49 @@
 import { createHash } from 'node:crypto'
 import type { Runtime } from '../../core/lease/runtime.ts'
 
-/** What engines take for an identity. */
 const IDENTITY = /^[0-9a-f]{32}$/
 
-/** A quorum may store an identity with other last digits. */
-const CERTAIN_DIGITS = 24
+/** A quorum may replace the remaining digits of an identity. */
+const STABLE_DIGITS = 24
 
-/** How many digits of a stored identity come from a chosen identifier; the others are random. */
-const CHOSEN_DIGITS = 16
+/** Digits of an identity that are derived from a custom identifier. The rest are random. */
+const HASH_DIGITS = 16
 
 /**
- * What a chosen identifier is stored as: never the same twice, since two holders with one identity
- * would be one holder, both with the lock.
+ * Derives a new identity from a custom identifier. It is partly random, because the engine would
+ * grant the lock to two callers that shared one identity.
  */
-export function identityFor(identifier: string, core: Runtime): string {
-  return digitsOf(identifier) + core.random.identity().slice(CHOSEN_DIGITS)
+export function identityFor(identifier: string, runtime: Runtime): string {
+  return hashIdentifier(identifier) + runtime.random.identity().slice(HASH_DIGITS)
 }
 
 /**
- * What is stored of the holder that this identifier names: a drawn identifier, a chosen one, or one
- * that the original library stored as it is.
+ * Finds the holder's stored identity by its identifier, which may be generated, custom, or stored
+ * verbatim by the original library.
  */
-export async function holderOf(
-  core: Runtime,
+export async function findHolder(
+  runtime: Runtime,
   name: string,
   identifier: string,
 ): Promise<string | undefined> {
-  core.assertOpen(name)
-  const state = await core.withRetry(() => core.engine.inspect(name))
+  runtime.assertOpen(name)
+  const state = await runtime.withRetry(() => runtime.engine.inspect(name))
   const identities = state?.holders.map(({ identity }) => identity) ?? []
-  const drawn = IDENTITY.test(identifier) ? identifier.slice(0, CERTAIN_DIGITS) : undefined
-  const chosen = digitsOf(identifier)
+  const generated = IDENTITY.test(identifier) ? identifier.slice(0, STABLE_DIGITS) : undefined
+  const hashed = hashIdentifier(identifier)
   return identities.find((identity) => {
     if (!IDENTITY.test(identity)) return identity === identifier
-    return (drawn !== undefined && identity.startsWith(drawn)) || identity.startsWith(chosen)
+    return (
+      (generated !== undefined && identity.startsWith(generated)) || identity.startsWith(hashed)
+    )
   })
 }
 
-/** Whether an identity is one of Holdfast's; another program's goes only by force. */
-export function isOwn(identity: string): boolean {
+/** Whether Holdfast created this identity. Releasing any other requires `force`. */
+export function isHoldfastIdentity(identity: string): boolean {
   return IDENTITY.test(identity)
 }
 
-function digitsOf(identifier: string): string {
-  return createHash('sha256').update(identifier).digest('hex').slice(0, CHOSEN_DIGITS)
+function hashIdentifier(identifier: string): string {
+  return createHash('sha256').update(identifier).digest('hex').slice(0, HASH_DIGITS)
 }

@@ -16,22 +16,22 @@ import { checkName } from '../../core/options/options.ts'
 import { onAbort } from '../../core/util/abort.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { warn } from '../../system/warnings.ts'
-import { asClient, holdfastOf } from '../holdfasts.ts'
+import { sharedHoldfast, toClientError } from '../shared/instances.ts'
 import { LostLockError, TimeoutError } from './errors.ts'
-import { holderOf, identityFor, isOwn } from './identity.ts'
-import { type FaceSettings, type LockOptions, readOptions } from './options.ts'
+import { findHolder, identityFor, isHoldfastIdentity } from './identity.ts'
+import { type LockOptions, type ResolvedOptions, readOptions } from './options.ts'
 
-/** What a lock is. */
+/** The lock that an object refers to. */
 export interface Target {
   readonly clients: readonly RedisClient[]
-  /** For messages, as in the original. */
+  /** The name that the original library uses in messages. */
   readonly kind: string
   readonly name: string
   readonly shape: Shape
   readonly permits: number
 }
 
-/** As in the original, whose users find out when the first release ends the work of the others. */
+/** The original library has the same pitfall, but does not warn about it. */
 const SHARED_OBJECT: Finding = {
   code: 'semaphore-object',
   severity: 'warning',
@@ -40,12 +40,12 @@ const SHARED_OBJECT: Finding = {
   advice: 'Make an object for each call, or use holdfast.semaphore(name, { capacity }).run().',
 }
 
-/** What all locks of this door have in common. */
+/** The base class of all `redis-semaphore` locks. */
 export abstract class Lock {
   readonly #target: Target
-  readonly #settings: FaceSettings
+  readonly #settings: ResolvedOptions
   #identifier: string
-  /** The identifier was used: the next acquisition draws another. */
+  /** Once used, a generated identifier is replaced on the next acquisition. */
   #used = false
   #external: boolean
   #lease: Lease | undefined
@@ -55,34 +55,34 @@ export abstract class Lock {
   constructor(target: Target, options: LockOptions) {
     checkName(target.name)
     this.#target = target
-    // Wrong clients and kinds that a quorum does not serve are told here.
-    const { runtime: core } = holdfastOf(target.clients)
-    core.assertSupports(target.shape.kind, target.name)
-    this.#settings = readOptions(options, core.defaults)
+    // Fail early for invalid clients and for kinds that a quorum does not support.
+    const { runtime } = sharedHoldfast(target.clients)
+    runtime.assertSupports(target.shape.kind, target.name)
+    this.#settings = readOptions(options, runtime.defaults)
     this.#external = this.#settings.external
-    this.#identifier = this.#settings.identifier ?? core.random.identity()
+    this.#identifier = this.#settings.identifier ?? runtime.random.identity()
   }
 
-  /** Names the holder. Unless chosen, it is another one each time the lock is acquired again. */
+  /** Identifies the holder. Unless set in the options, it changes with each acquisition. */
   get identifier(): string {
     return this.#identifier
   }
 
-  /** Whether the lock is held, computed from the clock at this moment. */
+  /** Whether the lock is held. Each read checks the clock. */
   get isAcquired(): boolean {
     return this.#lease?.held ?? false
   }
 
-  /** Renews no more: the lock ends with `lockTimeout`, and `onLockLost` is not called. */
+  /** Stops renewing. The lock expires after `lockTimeout`, without calling `onLockLost`. */
   stopRefresh(): void {
     this.#refreshing = false
     this.#lease?.lapse()
   }
 
   /**
-   * Waits in the line for the lock. Rejects with `TimeoutError`, with the reason of `abortSignal`,
-   * with `EngineError` when the only server cannot be reached, and with `ShapeError` when the key
-   * holds something else. Servers of several that cannot be reached count as if it was taken there.
+   * Waits for the lock. Rejects with `TimeoutError`, the reason of `abortSignal`, `EngineError` if
+   * the only server is unreachable, or `ShapeError` if the key stores something else. With several
+   * servers, an unreachable one counts as a vote against.
    */
   async acquire(abortSignal?: AbortSignal): Promise<void> {
     if (await this.tryAcquire(abortSignal)) return
@@ -90,30 +90,30 @@ export abstract class Lock {
     throw new TimeoutError(`Acquire ${kind} ${name} timeout`)
   }
 
-  /** Like `acquire`, but resolves to whether the lock was granted in its time. */
+  /** Like `acquire`, but resolves to `false` on a timeout. */
   async tryAcquire(abortSignal?: AbortSignal): Promise<boolean> {
     try {
       return await this.#tryAcquire(abortSignal)
     } catch (error) {
-      throw asClient(error)
+      throw toClientError(error)
     }
   }
 
   async #tryAcquire(abortSignal: AbortSignal | undefined): Promise<boolean> {
-    const { runtime: core } = holdfastOf(this.#target.clients)
-    if (this.#external) return await this.#adopt(core)
+    const { runtime } = sharedHoldfast(this.#target.clients)
+    if (this.#external) return await this.#adopt(runtime)
     if (this.isAcquired && this.#target.shape.kind === 'semaphore') {
-      // It holds its permits already, and holds them once.
+      // As in the original, one object holds its permits only once.
       warn(SHARED_OBJECT)
       await this.#lease?.renew()
       return true
     }
-    return await this.#take(core, abortSignal)
+    return await this.#acquire(runtime, abortSignal)
   }
 
   /**
-   * Gives the lock back, if it is still held. Rejects with `EngineError` when the server cannot be
-   * reached; the release is then repeated in the background.
+   * Releases the lock if it is still held. If the server is unreachable, rejects with `EngineError`
+   * and retries in the background.
    */
   async release(): Promise<void> {
     const lease = this.#lease
@@ -122,86 +122,93 @@ export abstract class Lock {
     this.#refreshing = false
     this.#external = false
     try {
-      if (lease !== undefined) await (isOwn(lease.identity) ? lease.release() : lease.giveBack())
+      if (lease !== undefined)
+        await (isHoldfastIdentity(lease.identity) ? lease.release() : lease.giveBack())
       else if (external) await this.#releaseExternal()
     } catch (error) {
-      throw asClient(error)
+      throw toClientError(error)
     }
   }
 
-  async #take(core: Runtime, signal: AbortSignal | undefined): Promise<boolean> {
-    const { lease: settings, patienceMs, identifier } = this.#settings
-    let own = this.#identifier
-    const nextPlace = (): QueueEntry => {
-      if (this.#used) own = identifier ?? core.random.identity()
+  async #acquire(runtime: Runtime, signal: AbortSignal | undefined): Promise<boolean> {
+    const { lease: settings, acquireTimeoutMs, identifier } = this.#settings
+    let current = this.#identifier
+    const nextEntry = (): QueueEntry => {
+      if (this.#used) current = identifier ?? runtime.random.identity()
       this.#used = true
-      return this.#place(core, identifier === undefined ? own : identityFor(identifier, core))
+      return this.#createEntry(
+        runtime,
+        identifier === undefined ? current : identityFor(identifier, runtime),
+      )
     }
-    const endMs = core.clock.now() + patienceMs
+    const endMs = runtime.clock.now() + acquireTimeoutMs
     try {
-      // A majority may come back while there is time.
+      // A quorum may regain its majority before the timeout.
       const throughOutages = this.#target.clients.length > 1
-      const asked = { keeping: settings, signal, throughOutages }
-      const answer = await acquireAndStart(core, {
-        timeoutMs: patienceMs,
+      const request = { keeping: settings, signal, throughOutages }
+      const result = await acquireAndStart(runtime, {
+        timeoutMs: acquireTimeoutMs,
         signal,
         ticks: WRAPPED_TICKS,
-        acquire: (timeoutMs) => acquire(core, { ...asked, place: nextPlace(), timeoutMs }),
+        acquire: (timeoutMs) => acquire(runtime, { ...request, place: nextEntry(), timeoutMs }),
         start: (granted) => granted,
       })
-      if (!(answer instanceof Lease)) return false
-      // Another call of this object may have been faster: it holds once.
-      if (this.isAcquired) await answer.giveBack()
-      else this.#keep(answer, own)
+      if (!(result instanceof Lease)) return false
+      // A concurrent call on this object may have acquired first.
+      if (this.isAcquired) await result.giveBack()
+      else this.#setLease(result, current)
       return true
     } catch (error) {
-      // As in the original: a server that does not answer has not voted.
+      // As in the original, an unresponsive server is a missing vote and not an error.
       if (error instanceof AcquireTimeoutError || error instanceof QuorumError) return false
-      // One whose answer takes longer than the caller waits is no failure either.
-      const isSlow = error instanceof EngineError && error.cause === undefined && patienceMs > 0
-      if (isSlow && core.clock.now() >= endMs) return false
+      // The same applies to a reply that takes longer than the caller's timeout.
+      const isSlow =
+        error instanceof EngineError && error.cause === undefined && acquireTimeoutMs > 0
+      if (isSlow && runtime.clock.now() >= endMs) return false
       throw error
     }
   }
 
-  async #adopt(core: Runtime): Promise<boolean> {
-    const identity = await holderOf(core, this.#target.name, this.#identifier)
+  async #adopt(runtime: Runtime): Promise<boolean> {
+    const identity = await findHolder(runtime, this.#target.name, this.#identifier)
     if (identity === undefined) return false
-    const lease = await adopt(core, this.#place(core, identity), this.#settings.lease)
+    const lease = await adopt(runtime, this.#createEntry(runtime, identity), this.#settings.lease)
     if (lease === null) return false
     this.#external = false
-    this.#keep(lease, this.#identifier)
+    this.#setLease(lease, this.#identifier)
     return true
   }
 
-  #keep(lease: Lease, identifier: string): void {
+  #setLease(lease: Lease, identifier: string): void {
     this.#lease = lease
     this.#identifier = identifier
     this.#refreshing = this.#settings.lease.renew
-    onAbort(lease.signal, () => this.#lost(lease))
+    onAbort(lease.signal, () => this.#onLost(lease))
   }
 
   async #releaseExternal(): Promise<void> {
-    const { runtime: core } = holdfastOf(this.#target.clients)
-    const identity = await holderOf(core, this.#target.name, this.#identifier)
+    const { runtime } = sharedHoldfast(this.#target.clients)
+    const identity = await findHolder(runtime, this.#target.name, this.#identifier)
     if (identity === undefined) return
-    const place = this.#place(core, identity)
-    await core.withRetry(() => core.engine.release(place, { force: !isOwn(identity) }))
+    const place = this.#createEntry(runtime, identity)
+    await runtime.withRetry(() =>
+      runtime.engine.release(place, { force: !isHoldfastIdentity(identity) }),
+    )
   }
 
-  #place(core: Runtime, identity: string): QueueEntry {
+  #createEntry(runtime: Runtime, identity: string): QueueEntry {
     const { name, shape, permits } = this.#target
-    return core.createEntry({ name, shape, permits, settings: this.#settings.lease, identity })
+    return runtime.createEntry({ name, shape, permits, settings: this.#settings.lease, identity })
   }
 
-  #lost(lease: Lease): void {
+  #onLost(lease: Lease): void {
     const { reason } = lease.signal as { reason: unknown }
     const isReported = this.#lease === lease && this.#refreshing
     if (!isReported || !(reason instanceof LeaseLostError)) return
     this.#refreshing = false
     const { kind, name } = this.#target
     const error = new LostLockError(`Lost ${kind} for key ${name}`, { cause: reason })
-    // What it throws is a rejection that nobody handles, as in the original, and ends no timer.
+    // As in the original, an error from the callback becomes an unhandled rejection.
     void (async () => this.#settings.onLockLost.call(this, error))()
   }
 }

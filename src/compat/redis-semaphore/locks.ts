@@ -1,27 +1,44 @@
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { Lock } from './lock.ts'
 import type { LockOptions } from './options.ts'
-import { many, mutexTarget, one, onlyOne, semaphoreTarget } from './target.ts'
+import {
+  mutexTarget,
+  requireClient,
+  requireClients,
+  requireSingleClient,
+  semaphoreTarget,
+} from './target.ts'
 
-/** The exclusive lock `mutex:<key>`: the key that the original makes. */
+/**
+ * An exclusive lock on `mutex:<key>`, the key that the original library uses.
+ *
+ * @example
+ * ```ts
+ * const mutex = new Mutex(redis, 'report')
+ * await mutex.acquire()
+ * await sendReport().finally(() => mutex.release())
+ * ```
+ */
 export class Mutex extends Lock {
-  /** Throws Error, TypeError or RangeError for a wrong argument. */
+  /** Throws Error, TypeError or RangeError for an invalid argument. */
   constructor(client: RedisClient, key: string, options: LockOptions = {}) {
-    super(mutexTarget('mutex', one(client), key), options)
+    super(mutexTarget('mutex', requireClient(client), key), options)
   }
 }
 
-/** The lock `semaphore:<key>` that up to `limit` hold. Each object counts to its own limit. */
+/**
+ * A semaphore on `semaphore:<key>` with up to `limit` holders. Each object applies its own limit.
+ */
 export class Semaphore extends Lock {
-  /** Throws Error, TypeError or RangeError for a wrong argument. */
+  /** Throws Error, TypeError or RangeError for an invalid argument. */
   constructor(client: RedisClient, key: string, limit: number, options: LockOptions = {}) {
-    super(semaphoreTarget('semaphore', one(client), { key, limit, permits: 1 }), options)
+    super(semaphoreTarget('semaphore', requireClient(client), { key, limit, permits: 1 }), options)
   }
 }
 
-/** Takes several permits of `semaphore:<key>` at once. */
+/** Acquires several permits of `semaphore:<key>` at once. */
 export class MultiSemaphore extends Lock {
-  /** Throws Error, TypeError or RangeError for a wrong argument. */
+  /** Throws Error, TypeError or RangeError for an invalid argument. */
   constructor(
     client: RedisClient,
     key: string,
@@ -29,21 +46,24 @@ export class MultiSemaphore extends Lock {
     permits: number,
     options: LockOptions = {},
   ) {
-    super(semaphoreTarget('multi-semaphore', one(client), { key, limit, permits }), options)
+    super(
+      semaphoreTarget('multi-semaphore', requireClient(client), { key, limit, permits }),
+      options,
+    )
   }
 }
 
-/** The exclusive lock `mutex:<key>` on a majority of 3, 5, 7 or 9 independent servers, or on one. */
+/** A `Mutex` on one server, or on a majority of 3, 5, 7 or 9 independent servers. */
 export class RedlockMutex extends Lock {
-  /** Throws Error, TypeError or RangeError for a wrong argument. */
+  /** Throws Error, TypeError or RangeError for an invalid argument. */
   constructor(clients: readonly RedisClient[], key: string, options: LockOptions = {}) {
-    super(mutexTarget('redlock-mutex', many(clients), key), options)
+    super(mutexTarget('redlock-mutex', requireClients(clients), key), options)
   }
 }
 
-/** A semaphore on one server. Several cannot keep its limit. */
+/** A `Semaphore`, limited to one server because a quorum cannot enforce the limit. */
 export class RedlockSemaphore extends Lock {
-  /** Throws `UnsupportedError` for several clients, and like `Semaphore`. */
+  /** Throws `UnsupportedError` for more than one client. */
   constructor(
     clients: readonly RedisClient[],
     key: string,
@@ -51,13 +71,16 @@ export class RedlockSemaphore extends Lock {
     options: LockOptions = {},
   ) {
     const kind = 'redlock-semaphore'
-    super(semaphoreTarget(kind, onlyOne(kind, clients), { key, limit, permits: 1 }), options)
+    super(
+      semaphoreTarget(kind, requireSingleClient(kind, clients), { key, limit, permits: 1 }),
+      options,
+    )
   }
 }
 
-/** Several permits of a semaphore on one server. Several servers cannot keep its limit. */
+/** A `MultiSemaphore`, limited to one server because a quorum cannot enforce the limit. */
 export class RedlockMultiSemaphore extends Lock {
-  /** Throws `UnsupportedError` for several clients, and like `MultiSemaphore`. */
+  /** Throws `UnsupportedError` for more than one client. */
   constructor(
     clients: readonly RedisClient[],
     key: string,
@@ -66,6 +89,9 @@ export class RedlockMultiSemaphore extends Lock {
     options: LockOptions = {},
   ) {
     const kind = 'redlock-multi-semaphore'
-    super(semaphoreTarget(kind, onlyOne(kind, clients), { key, limit, permits }), options)
+    super(
+      semaphoreTarget(kind, requireSingleClient(kind, clients), { key, limit, permits }),
+      options,
+    )
   }
 }

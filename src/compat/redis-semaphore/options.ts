@@ -10,30 +10,30 @@ import { warn } from '../../system/warnings.ts'
 import type { LostLockError } from './errors.ts'
 import type { Lock } from './lock.ts'
 
-/** Times of a lock, in milliseconds. */
+/** Timing options, in milliseconds. */
 export interface TimeoutOptions {
-  /** Life of the lock, renewed while it is refreshed: 20 to 2147483647, 10000 by default. */
+  /** The lock's TTL: 20 to 2147483647, 10000 by default. */
   lockTimeout?: number | undefined
-  /** How long `acquire` and `tryAcquire` wait: 10000 by default, `Infinity` for ever. */
+  /** The timeout of `acquire` and `tryAcquire`: 10000 by default, `Infinity` for none. */
   acquireTimeout?: number | undefined
-  /** With `retryInterval` another limit of the wait; 1 tries once. `Infinity` by default. */
+  /** Limits the wait to `(attempts - 1) * retryInterval`. `Infinity` by default. */
   acquireAttemptsLimit?: number | undefined
-  /** The time that goes with one attempt: 10 by default. Nobody polls. */
+  /** Only used to convert `acquireAttemptsLimit` into a timeout. 10 by default. */
   retryInterval?: number | undefined
-  /** 0 turns renewal off. Any other number leaves its times to Holdfast. */
+  /** 0 disables renewal. With any other value, Holdfast chooses the interval. */
   refreshInterval?: number | undefined
 }
 
-/** What is called when a lock that is refreshed was lost. */
+/** Called when an automatically refreshed lock is lost. */
 export type LockLostCallback = (this: Lock, error: LostLockError) => void
 
-/** Options of a lock. */
+/** Options for all lock classes. */
 export interface LockOptions extends TimeoutOptions {
   /** @deprecated Use `identifier` and `acquiredExternally: true`. */
   externallyAcquiredIdentifier?: string | undefined
   /** @deprecated Has no effect. Use `identifier`. */
   identifierSuffix?: string | undefined
-  /** Names the holder, to take the lock over elsewhere with `acquiredExternally`. Not empty. */
+  /** A non-empty ID for the holder. Another process can use it with `acquiredExternally`. */
   identifier?: string | undefined
   /** Take over the lock that `identifier` holds, instead of acquiring one. */
   acquiredExternally?: true | undefined
@@ -41,7 +41,7 @@ export interface LockOptions extends TimeoutOptions {
   onLockLost?: LockLostCallback | undefined
 }
 
-/** What times are unless told otherwise. */
+/** The default timing options. */
 export const defaultTimeoutOptions: Record<
   Exclude<keyof TimeoutOptions, 'refreshInterval'>,
   number
@@ -52,16 +52,15 @@ export const defaultTimeoutOptions: Record<
   retryInterval: 10,
 }
 
-/** The options as the door works with them. */
-export interface FaceSettings {
+export interface ResolvedOptions {
   readonly lease: LeaseSettings
-  readonly patienceMs: number
+  readonly acquireTimeoutMs: number
   readonly identifier: string | undefined
   readonly external: boolean
   readonly onLockLost: LockLostCallback
 }
 
-const NAMES = optionNames<LockOptions>('redis-semaphore', {
+const OPTION_NAMES = optionNames<LockOptions>('redis-semaphore', {
   lockTimeout: true,
   acquireTimeout: true,
   acquireAttemptsLimit: true,
@@ -74,20 +73,20 @@ const NAMES = optionNames<LockOptions>('redis-semaphore', {
   onLockLost: true,
 })
 
-/** Throws Error like the original for identifiers that contradict, RangeError for wrong numbers. */
-export function readOptions(options: LockOptions, defaults: LeaseSettings): FaceSettings {
+/** Throws the original's errors for conflicting identifiers, and RangeError for invalid numbers. */
+export function readOptions(options: LockOptions, defaults: LeaseSettings): ResolvedOptions {
   checkIdentifiers(options)
-  warnUnknownOptions(options, NAMES, warn)
+  warnUnknownOptions(options, OPTION_NAMES, warn)
   const { acquiredExternally, externallyAcquiredIdentifier } = options
-  const times = { ...defaultTimeoutOptions, ...withoutGaps(options) }
+  const times = { ...defaultTimeoutOptions, ...omitUndefined(options) }
   const { refreshInterval = times.lockTimeout } = times
   checkInteger('lockTimeout', times.lockTimeout, MIN_TTL_MS, MAX_MS)
   return {
     lease: leaseSettings({ ttlMs: times.lockTimeout, renew: refreshInterval > 0 }, defaults),
-    patienceMs: patienceMs(times),
+    acquireTimeoutMs: acquireTimeoutMs(times),
     identifier: options.identifier ?? (externallyAcquiredIdentifier || undefined),
     external: Boolean(acquiredExternally || externallyAcquiredIdentifier),
-    onLockLost: options.onLockLost ?? throwIt,
+    onLockLost: options.onLockLost ?? rethrow,
   }
 }
 
@@ -104,20 +103,20 @@ function checkIdentifiers(options: LockOptions): void {
   }
 }
 
-/** As long as the original would try; one attempt waits not at all. */
-function patienceMs(times: typeof defaultTimeoutOptions): number {
+/** The time for which the original library would retry. */
+function acquireTimeoutMs(times: typeof defaultTimeoutOptions): number {
   const { acquireTimeout, acquireAttemptsLimit, retryInterval } = times
-  const tries = acquireAttemptsLimit > 1 ? acquireAttemptsLimit - 1 : 0
-  // Without a limit of attempts their interval says nothing, not even 0.
-  const triesMs = tries === Number.POSITIVE_INFINITY ? tries : tries * retryInterval
-  return Math.max(0, Math.ceil(Math.min(acquireTimeout, triesMs)))
+  const retries = acquireAttemptsLimit > 1 ? acquireAttemptsLimit - 1 : 0
+  // Avoids `Infinity * 0`, which is NaN.
+  const retriesMs = retries === Number.POSITIVE_INFINITY ? retries : retries * retryInterval
+  return Math.max(0, Math.ceil(Math.min(acquireTimeout, retriesMs)))
 }
 
-function withoutGaps(options: TimeoutOptions): Partial<Record<keyof TimeoutOptions, number>> {
+function omitUndefined(options: TimeoutOptions): Partial<Record<keyof TimeoutOptions, number>> {
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
   return Object.fromEntries(given) as Partial<Record<keyof TimeoutOptions, number>>
 }
 
-function throwIt(error: LostLockError): never {
+function rethrow(error: LostLockError): never {
   throw error
 }

@@ -3,13 +3,12 @@ import { checkInteger, MAX_MS } from '../../core/options/options.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import type { Target } from './lock.ts'
 
-/** The lock of a mutex. Throws Error like the original when something is missing. */
+/** Validates the arguments of a mutex, with the original library's messages. */
 export function mutexTarget(kind: string, clients: readonly RedisClient[], key: string): Target {
   checkKey(key)
   return { clients, kind, name: `mutex:${key}`, shape: { kind: 'mutex', capacity: 1 }, permits: 1 }
 }
 
-/** The lock of a semaphore. */
 export function semaphoreTarget(
   kind: string,
   clients: readonly RedisClient[],
@@ -22,21 +21,21 @@ export function semaphoreTarget(
   return { clients, kind, name: `semaphore:${key}`, shape, permits }
 }
 
-/** The one client of a lock. */
-export function one(client: RedisClient): readonly RedisClient[] {
+export function requireClient(client: RedisClient): readonly RedisClient[] {
   if (!client) throw new Error('"client" is required')
   return [client]
 }
 
-/** The clients of a lock on several servers. */
-export function many(clients: readonly RedisClient[]): readonly RedisClient[] {
+export function requireClients(clients: readonly RedisClient[]): readonly RedisClient[] {
   if (!clients || !Array.isArray(clients)) throw new Error('"clients" array is required')
   return clients
 }
 
-/** The client of a semaphore: several servers would admit too many. */
-export function onlyOne(kind: string, clients: readonly RedisClient[]): readonly RedisClient[] {
-  const given = many(clients)
+export function requireSingleClient(
+  kind: string,
+  clients: readonly RedisClient[],
+): readonly RedisClient[] {
+  const given = requireClients(clients)
   if (given.length === 1) return given
   throw new UnsupportedError(
     `A ${kind} on ${given.length} independent servers lets in more holders than its limit: each ` +
@@ -50,8 +49,8 @@ function checkKey(key: string): void {
   if (typeof key !== 'string') throw new Error('"key" must be a string')
 }
 
-function checkCount(option: string, count: number, most: number): void {
+function checkCount(option: string, count: number, max: number): void {
   if (!count) throw new Error(`"${option}" is required`)
   if (typeof count !== 'number') throw new Error(`"${option}" must be a number`)
-  checkInteger(option, count, 1, most)
+  checkInteger(option, count, 1, max)
 }

@@ -1,6 +1,6 @@
 import type { ExecutionStats } from './types.ts'
 
-/** One or more of the resources are locked by somebody else, or not locked by this lock. */
+/** At least one resource is held by another lock, or no longer held by this one. */
 export class ResourceLockedError extends Error {
   override readonly name = 'ResourceLockedError'
   override readonly message: string
@@ -11,7 +11,7 @@ export class ResourceLockedError extends Error {
   }
 }
 
-/** An operation had no success. `attempts` tells which client said what; `cause` is the reason. */
+/** An operation failed. `attempts` has each client's vote, and `cause` the reason. */
 export class ExecutionError extends Error {
   override readonly name = 'ExecutionError'
   override readonly message: string

@@ -2,16 +2,16 @@ import type { Redlock } from './redlock.ts'
 import type { ExecutionResult, ExecutionStats } from './types.ts'
 
 /**
- * A lock on resources. It can be made anew from its `resources`, `value` and `expiration`, to
- * release or extend it elsewhere.
+ * A lock on one or more resources. Another process can reconstruct it from `resources`, `value` and
+ * `expiration` to release or extend it.
  */
 export class Lock {
   readonly redlock: Redlock
   readonly resources: string[]
-  /** What the resource's key holds; with several resources, what their keys' values derive from. */
+  /** The value stored in the key. With several resources, each key's value is derived from it. */
   readonly value: string
   readonly attempts: readonly Promise<ExecutionStats>[]
-  /** Until when the lock is certain to last, by `Date.now()`; 0 once released or extended. */
+  /** The `Date.now()` time until which the lock is valid; 0 after `release` or `extend`. */
   expiration: number
 
   constructor(

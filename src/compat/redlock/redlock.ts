@@ -7,31 +7,40 @@ import { formatValue } from '../../core/options/options.ts'
 import { onAbort } from '../../core/util/abort.ts'
 import { liveController } from '../../core/util/live-signal.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
-import { endConnectionsOf, holdfastOf } from '../holdfasts.ts'
+import { closeConnections, sharedHoldfast } from '../shared/instances.ts'
+import {
+  type AcquiredResources,
+  acquireResources,
+  entriesFor,
+  type ResourceRequest,
+} from './acquire.ts'
 import { ExecutionError } from './errors.ts'
 import { Lock } from './lock.ts'
-import { checkDuration, extraDriftMs, patienceMs, readSettings } from './settings.ts'
-import { placesFor, type Taken, take, type Wanted } from './take.ts'
+import { acquireTimeoutMs, checkDuration, extraDriftMs, readSettings } from './settings.ts'
 import type { ExecutionResult, RedlockAbortSignal, Settings } from './types.ts'
 import { executionError, lockedError, votesFor } from './votes.ts'
 
-/** A client that can be told to leave. */
-interface Quitting {
+interface QuittableClient {
   quit?(): unknown
 }
 
 /**
- * The class of `redlock` 5 on Holdfast. Several clients are a quorum of 3, 5, 7 or 9. Locks are the
- * plain keys that the original makes, so that programs with the one and with the other exclude
- * each other. docs/migrating.md lists what differs.
+ * The API of `redlock` 5, on one client or a quorum of 3, 5, 7 or 9. It uses the same keys as the
+ * original library, so the two exclude each other. docs/migrating.md lists the differences.
+ *
+ * @example
+ * ```ts
+ * const redlock = new Redlock([redis])
+ * await redlock.using(['report'], 5000, (signal) => sendReport({ signal }))
+ * ```
  */
 export class Redlock extends EventEmitter {
   readonly clients: Set<RedisClient>
   readonly settings: Settings
 
   /**
-   * Throws Error without a client, RangeError for a number of clients that makes no quorum, and
-   * TypeError for a client that is none and for scripts of your own.
+   * Throws Error without a client, RangeError for an unsupported number of clients, and TypeError
+   * for an invalid client or custom scripts.
    */
   constructor(
     clients: Iterable<RedisClient>,
@@ -39,34 +48,33 @@ export class Redlock extends EventEmitter {
     scripts: Readonly<Record<string, unknown>> = {},
   ) {
     super()
-    // As in the original: an error event that nobody listens to ends no process.
+    // As in the original, an `error` event without a listener must not crash the process.
     this.on('error', () => undefined)
     this.clients = new Set(clients)
     if (this.clients.size === 0) {
       throw new Error('Redlock must be instantiated with at least one redis client.')
     }
-    const own = Object.keys(scripts).find((name) => scripts[name] !== undefined)
-    if (own !== undefined) {
+    const customScript = Object.keys(scripts).find((name) => scripts[name] !== undefined)
+    if (customScript !== undefined) {
       throw new TypeError(
-        `${own} cannot be replaced: the locks are kept by Holdfast's own scripts. ` +
+        `${customScript} cannot be replaced: the locks are kept by Holdfast's own scripts. ` +
           `Leave the third argument out, got ${formatValue(scripts)}.`,
       )
     }
     this.settings = readSettings(settings)
-    // Wrong clients are told here.
-    holdfastOf([...this.clients])
+    // Fail early for invalid clients.
+    sharedHoldfast([...this.clients])
   }
 
-  /** Ends the connections of Holdfast and quits the clients. What is held stays until its end. */
+  /** Closes Holdfast's connections and the clients. Held locks remain until they expire. */
   async quit(): Promise<void> {
-    await endConnectionsOf([...this.clients])
-    await Promise.all([...this.clients].map((client) => (client as Quitting).quit?.()))
+    await closeConnections([...this.clients])
+    await Promise.all([...this.clients].map((client) => (client as QuittableClient).quit?.()))
   }
 
   /**
-   * Locks all resources or none, for `duration` milliseconds: 20 to 2147483647. Waits in the line
-   * of each for as long as `retryCount` and `retryDelay` make together. Rejects with
-   * `ExecutionError` when it was not granted or the servers cannot be reached.
+   * Locks all resources or none for `duration` milliseconds (20 to 2147483647), waiting for up to
+   * `retryCount * retryDelay`. Rejects with `ExecutionError` on a timeout or a server failure.
    */
   async acquire(
     resources: string[],
@@ -74,72 +82,71 @@ export class Redlock extends EventEmitter {
     settings?: Partial<Settings>,
   ): Promise<Lock> {
     checkDuration(duration)
-    const wanted = { resources, duration, renew: false }
-    return await this.#take(wanted, settings, (taken) => {
-      const lock = this.#lockFor(taken, resources, this.#drift(duration, settings))
-      for (const lease of taken.leases) lease.detach()
+    const request = { resources, duration, renew: false }
+    return await this.#acquire(request, settings, (acquired) => {
+      const lock = this.#lockFor(acquired, resources, this.#drift(duration, settings))
+      for (const lease of acquired.leases) lease.detach()
       return lock
     })
   }
 
   /**
-   * Gives the resources back. Rejects with `ExecutionError` at once when one of them was not
-   * locked by this lock any more, and when the servers cannot be reached; the lock then ends with
-   * its duration.
+   * Releases the resources. Rejects with `ExecutionError` if one of them is no longer held by this
+   * lock, or if the servers are unreachable. In that case the lock expires after its duration.
    */
   async release(lock: Lock, _settings?: Partial<Settings>): Promise<ExecutionResult> {
     lock.expiration = 0
-    const core = this.#core()
-    const places = placesFor(core, wantedBy(lock), lock.value)
-    const outcomes = await this.#tell(() =>
+    const runtime = this.#runtime()
+    const entries = entriesFor(runtime, requestOf(lock), lock.value)
+    const outcomes = await this.#execute(() =>
       Promise.all(
-        places.map(async (place) => {
+        entries.map(async (entry) => {
           try {
-            return await core.releaseWithRetry(() => core.engine.release(place))
+            return await runtime.releaseWithRetry(() => runtime.engine.release(entry))
           } catch (error) {
-            core.releaseInBackground(place)
+            runtime.releaseInBackground(entry)
             throw error
           }
         }),
       ),
     )
     const applied = outcomes.filter(Boolean).length
-    if (applied < places.length) this.#refuse({ applied, of: places.length })
+    if (applied < entries.length) this.#throwLocked({ applied, of: entries.length })
     return { attempts: [votesFor(this.clients)] }
   }
 
   /**
-   * Lets a lock last for `duration` from now, or longer where it did already, and resolves to its
-   * replacement. Rejects with `ExecutionError` when the lock is over or not this lock's any more,
-   * and when the servers cannot be reached, which loses nothing yet.
+   * Extends a lock to at least `duration` from now, and resolves to its replacement. Rejects with
+   * `ExecutionError` if the lock was lost, or if the servers are unreachable (it then stays valid).
    */
   async extend(existing: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock> {
     checkDuration(duration)
     if (existing.expiration < Date.now()) {
       throw new ExecutionError('Cannot extend an already-expired lock.', [])
     }
-    const core = this.#core()
-    const wanted = { ...wantedBy(existing), duration }
-    const places = placesFor(core, wanted, existing.value)
-    const found = await this.#tell(() =>
-      Promise.all(places.map((place) => adopt(core, place, { ...core.defaults, renew: false }))),
+    const runtime = this.#runtime()
+    const request = { ...requestOf(existing), duration }
+    const entries = entriesFor(runtime, request, existing.value)
+    const found = await this.#execute(() =>
+      Promise.all(
+        entries.map((entry) => adopt(runtime, entry, { ...runtime.defaults, renew: false })),
+      ),
     )
     const leases = found.filter((lease) => lease !== null)
-    const taken = { value: existing.value, leases }
-    const lock = this.#lockFor(taken, existing.resources, this.#drift(duration, settings))
+    const acquired = { value: existing.value, leases }
+    const lock = this.#lockFor(acquired, existing.resources, this.#drift(duration, settings))
     for (const lease of leases) lease.detach()
-    if (leases.length < places.length) {
-      this.#refuse({ applied: leases.length, of: places.length })
+    if (leases.length < entries.length) {
+      this.#throwLocked({ applied: leases.length, of: entries.length })
     }
     existing.expiration = 0
     return lock
   }
 
   /**
-   * Locks the resources, calls `routine`, and releases them. They renew themselves meanwhile; when
-   * they are lost all the same, the signal aborts, with the reason in `signal.error`. Resolves and
-   * rejects like `routine`; with `ExecutionError` when it ended well but the lock was lost before,
-   * and like `acquire`.
+   * Runs `routine` under an automatically renewed lock, and settles with its result. If the lock is
+   * lost, the signal aborts with the reason in `signal.error`, and the call rejects with
+   * `ExecutionError` even if the routine succeeds. It can also reject like `acquire`.
    */
   using<T>(
     resources: string[],
@@ -169,24 +176,26 @@ export class Redlock extends EventEmitter {
           '`automaticExtensionThreshold` setting.',
       )
     }
-    const wanted = { resources, duration, renew: true }
-    return await this.#take(wanted, settings, ({ leases }) => runWith(leases, routine))
+    const request = { resources, duration, renew: true }
+    return await this.#acquire(request, settings, ({ leases }) => runWith(leases, routine))
   }
 
-  async #take<T>(
-    wanted: Wanted,
+  async #acquire<T>(
+    request: ResourceRequest,
     settings: Partial<Settings> | undefined,
-    start: (taken: Taken) => T | Promise<T>,
+    start: (acquired: AcquiredResources) => T | Promise<T>,
   ): Promise<T> {
-    const timeoutMs = patienceMs(readSettings(settings ?? {}, this.settings))
-    const taken = await this.#tell(() => take(this.#core(), wanted, timeoutMs, start))
-    if (taken === null) this.#refuse({ applied: 0, of: wanted.resources.length })
-    return await taken.started
+    const timeoutMs = acquireTimeoutMs(readSettings(settings ?? {}, this.settings))
+    const acquired = await this.#execute(() =>
+      acquireResources(this.#runtime(), request, timeoutMs, start),
+    )
+    if (acquired === null) this.#throwLocked({ applied: 0, of: request.resources.length })
+    return await acquired.started
   }
 
-  #lockFor({ value, leases }: Taken, resources: string[], driftMs: number): Lock {
-    const leftMs = Math.min(...leases.map(({ remainingMs }) => remainingMs)) - driftMs
-    const expiration = Math.floor(Date.now() + leftMs)
+  #lockFor({ value, leases }: AcquiredResources, resources: string[], driftMs: number): Lock {
+    const remainingMs = Math.min(...leases.map(({ remainingMs }) => remainingMs)) - driftMs
+    const expiration = Math.floor(Date.now() + remainingMs)
     return new Lock(this, resources, value, [votesFor(this.clients)], expiration)
   }
 
@@ -194,12 +203,12 @@ export class Redlock extends EventEmitter {
     return extraDriftMs(readSettings(settings ?? {}, this.settings), duration)
   }
 
-  #core(): Runtime {
-    return holdfastOf([...this.clients]).runtime
+  #runtime(): Runtime {
+    return sharedHoldfast([...this.clients]).runtime
   }
 
-  /** Tells failures of the servers as `error` events, and rejects with what they are here. */
-  async #tell<T>(operation: () => Promise<T>): Promise<T> {
+  /** Emits engine failures as `error` events and converts them to `ExecutionError`. */
+  async #execute<T>(operation: () => Promise<T>): Promise<T> {
     try {
       return await operation()
     } catch (error) {
@@ -208,19 +217,19 @@ export class Redlock extends EventEmitter {
     }
   }
 
-  #refuse(counts: { applied: number; of: number }): never {
+  #throwLocked(counts: { applied: number; of: number }): never {
     const error = lockedError(this.clients, counts)
     this.emit('error', error.cause)
     throw error
   }
 }
 
-function wantedBy({ resources }: Lock): Wanted {
-  return { resources, duration: LONGEST_RELEASE_MS, renew: false }
+function requestOf({ resources }: Lock): ResourceRequest {
+  return { resources, duration: RELEASE_TTL_MS, renew: false }
 }
 
-/** The ttl says for how long a release that does not get through is repeated. */
-const LONGEST_RELEASE_MS = 10_000
+/** The TTL of a release's entry, which limits its background retries. */
+const RELEASE_TTL_MS = 10_000
 
 async function runWith<T>(
   leases: readonly Lease[],
@@ -237,7 +246,7 @@ async function runWith<T>(
   try {
     const result = await routine(signal)
     const losses = await Promise.all(leases.map((lease) => lease.finish()))
-    const loss = losses.find((each) => each !== undefined)
+    const loss = losses.find((error) => error !== undefined)
     if (loss !== undefined) throw lostError(loss)
     return result
   } catch (error) {
@@ -249,6 +258,6 @@ async function runWith<T>(
 }
 
 function lostError(cause: unknown): ExecutionError {
-  const why = cause instanceof LeaseLostError ? 'was lost' : 'was given up'
-  return new ExecutionError(`The lock ${why} while the routine ran.`, [], { cause })
+  const event = cause instanceof LeaseLostError ? 'was lost' : 'was given up'
+  return new ExecutionError(`The lock ${event} while the routine ran.`, [], { cause })
 }

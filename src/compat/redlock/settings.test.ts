@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { patienceMs, readSettings } from './settings.ts'
+import { acquireTimeoutMs, readSettings } from './settings.ts'
 
 describe('how long redlock waits', () => {
   it.each([
@@ -11,6 +11,6 @@ describe('how long redlock waits', () => {
     [{ retryCount: Number.POSITIVE_INFINITY, retryDelay: 0 }, Number.POSITIVE_INFINITY],
     [{ retryCount: 0, retryDelay: Number.POSITIVE_INFINITY }, 0],
   ])('is what its retries would take: %j', (settings, expected) => {
-    expect(patienceMs(readSettings(settings))).toBe(expected)
+    expect(acquireTimeoutMs(readSettings(settings))).toBe(expected)
   })
 })

@@ -10,7 +10,7 @@ const DEFAULTS: Settings = Object.freeze({
   automaticExtensionThreshold: 500,
 })
 
-const NAMES = optionNames<Settings>('Redlock', {
+const OPTION_NAMES = optionNames<Settings>('Redlock', {
   driftFactor: true,
   retryCount: true,
   retryDelay: true,
@@ -18,9 +18,9 @@ const NAMES = optionNames<Settings>('Redlock', {
   automaticExtensionThreshold: true,
 })
 
-/** Fills up with what else holds; what is no number counts as not given, like in the original. */
+/** Merges settings over `others`. As in the original, non-numeric values are ignored. */
 export function readSettings(given: Partial<Settings>, others: Settings = DEFAULTS): Settings {
-  warnUnknownOptions(given, NAMES, warn)
+  warnUnknownOptions(given, OPTION_NAMES, warn)
   const number = (name: keyof Settings): number => {
     const value: unknown = given[name]
     return typeof value === 'number' ? value : others[name]
@@ -34,20 +34,19 @@ export function readSettings(given: Partial<Settings>, others: Settings = DEFAUL
   }
 }
 
-/** How long to wait in the line: as long as the original would try. */
-export function patienceMs({ retryCount, retryDelay }: Settings): number {
+/** The time for which the original library would retry. */
+export function acquireTimeoutMs({ retryCount, retryDelay }: Settings): number {
   if (retryCount === -1) return Number.POSITIVE_INFINITY
-  // No end times no delay is no number, and would end the wait at once.
-  const pausesMs = Math.round(retryCount * retryDelay) || 0
-  return Math.max(0, retryCount, pausesMs)
+  // `Infinity * 0` is NaN, which would end the wait at once.
+  const delaysMs = Math.round(retryCount * retryDelay) || 0
+  return Math.max(0, retryCount, delaysMs)
 }
 
-/** What a drift factor above the own one takes off a lease besides. */
+/** The part of the drift allowance that exceeds Holdfast's own. */
 export function extraDriftMs({ driftFactor }: Settings, duration: number): number {
   return Math.max(0, Math.round((driftFactor - DEFAULTS.driftFactor) * duration))
 }
 
-/** Throws unless a duration is a whole number of milliseconds. */
 export function checkDuration(duration: number): void {
   if (Number.isInteger(duration)) return
   throw new Error('Duration must be an integer value in milliseconds.')

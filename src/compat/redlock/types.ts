@@ -1,40 +1,37 @@
 import type { RedisClient } from '../../engines/redis/index.ts'
 
-/** How locks are asked for. Each call may change them for itself. */
+/** Acquisition settings. Each call can override them. */
 export interface Settings {
-  /**
-   * Share of the duration by which clocks may drift apart. Below 0.01 it has no effect: Holdfast
-   * always takes 1 % and 2 ms off.
-   */
+  /** Clock drift allowance, as a fraction of the duration. Holdfast allows at least 1% + 2 ms. */
   readonly driftFactor: number
-  /** How often to try again; -1 without end. With `retryDelay` it makes the time to wait. */
+  /** The number of retries, or -1 for no limit. The timeout is `retryCount * retryDelay`. */
   readonly retryCount: number
-  /** Milliseconds that go with one retry. */
+  /** Milliseconds per retry. */
   readonly retryDelay: number
-  /** Has no effect: waiters stand in a line, and are told of their grant. */
+  /** Has no effect, because waiters are queued and notified. */
   readonly retryJitter: number
   /** `using` needs a duration of at least 100 ms more than this. */
   readonly automaticExtensionThreshold: number
 }
 
-/** What one client said to one operation. */
+/** One client's vote on an operation. */
 export type ClientExecutionResult =
   | { client: RedisClient; vote: 'for'; value: number }
   | { client: RedisClient; vote: 'against'; error: Error }
 
-/** What the clients said to one operation. */
+/** All votes on an operation. */
 export interface ExecutionStats {
   readonly membershipSize: number
   readonly quorumSize: number
-  /** With one client, that client. A success on a quorum does not tell who voted for it. */
+  /** The client, if there is only one. A quorum does not report who voted for a success. */
   readonly votesFor: Set<RedisClient>
   readonly votesAgainst: Map<RedisClient, Error>
 }
 
-/** What an operation that succeeded resolves to. */
+/** The result of a successful operation. */
 export interface ExecutionResult {
   readonly attempts: readonly Promise<ExecutionStats>[]
 }
 
-/** The signal of `using`. */
+/** The signal that `using` passes to its routine. */
 export type RedlockAbortSignal = AbortSignal & { error?: Error }

@@ -1,18 +1,18 @@
 import { HoldfastError, QuorumError } from '../../core/contract/errors.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
-import { asClient } from '../holdfasts.ts'
+import { toClientError } from '../shared/instances.ts'
 import { ExecutionError, ResourceLockedError } from './errors.ts'
 import type { ExecutionStats } from './types.ts'
 
 const FAILED = 'The operation was unable to achieve a quorum during its retry window.'
 
-/** The tally of an operation that succeeded. */
+/** The votes on a successful operation. */
 export function votesFor(clients: ReadonlySet<RedisClient>): Promise<ExecutionStats> {
-  // A quorum says that enough voted for it, not which.
+  // A quorum does not report which nodes formed the majority.
   return tally(clients, clients.size === 1 ? clients : [], [])
 }
 
-/** An operation that found its resources locked, or not locked by this lock. */
+/** The error for resources that are held by another lock, or no longer by this one. */
 export function lockedError(
   clients: ReadonlySet<RedisClient>,
   { applied, of, cause }: { applied: number; of: number; cause?: unknown },
@@ -25,12 +25,12 @@ export function lockedError(
   return new ExecutionError(FAILED, [tally(clients, [], against)], { cause: error })
 }
 
-/** What a failure of the engine is here; anything else, such as a wrong argument, as it is. */
+/** Wraps a `HoldfastError` in an `ExecutionError`. Other errors pass through. */
 export function executionError(clients: ReadonlySet<RedisClient>, error: unknown): unknown {
   if (!(error instanceof HoldfastError)) return error
   const against = [...clients].flatMap((client, index) => {
     const vote = error instanceof QuorumError ? error.votes[index] : undefined
-    if (vote === undefined) return [[client, asClient(error) as Error] as const]
+    if (vote === undefined) return [[client, toClientError(error) as Error] as const]
     if (vote.vote === 'granted' || vote.vote === 'absent') return []
     return [[client, new Error(vote.error ?? `The node was ${vote.vote}.`)] as const]
   })
@@ -39,13 +39,13 @@ export function executionError(clients: ReadonlySet<RedisClient>, error: unknown
 
 async function tally(
   clients: ReadonlySet<RedisClient>,
-  pro: Iterable<RedisClient>,
-  contra: Iterable<readonly [RedisClient, Error]>,
+  inFavor: Iterable<RedisClient>,
+  against: Iterable<readonly [RedisClient, Error]>,
 ): Promise<ExecutionStats> {
   return {
     membershipSize: clients.size,
     quorumSize: Math.floor(clients.size / 2) + 1,
-    votesFor: new Set(pro),
-    votesAgainst: new Map(contra),
+    votesFor: new Set(inFavor),
+    votesAgainst: new Map(against),
   }
 }

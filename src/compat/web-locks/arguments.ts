@@ -3,15 +3,15 @@ import { formatValue } from '../../core/options/options.ts'
 import { warn } from '../../system/warnings.ts'
 import type { LockGrantedCallback, LockMode, LockOptions } from './types.ts'
 
-const NAMES = optionNames<LockOptions>('request of Web Locks', {
+const OPTION_NAMES = optionNames<LockOptions>('request of Web Locks', {
   ifAvailable: true,
   mode: true,
   signal: true,
   steal: true,
 })
 
-/** The arguments of `request`, converted the way Web IDL says. */
-export interface LockRequest {
+/** The arguments of `request` after Web IDL conversion. */
+export interface RequestArguments {
   readonly name: string
   readonly mode: LockMode
   readonly ifAvailable: boolean
@@ -20,17 +20,14 @@ export interface LockRequest {
   readonly callback: LockGrantedCallback<unknown>
 }
 
-/**
- * Converts the arguments from left to right, the members of the options in the order of their
- * names, each read once. Throws TypeError.
- */
+/** Follows Web IDL: arguments from left to right, options alphabetically, each read once. */
 export function readArguments(
   name: unknown,
   second: unknown,
   rest: readonly unknown[],
-): LockRequest {
+): RequestArguments {
   const [options, callback] = rest.length === 0 ? [undefined, second] : [second, rest[0]]
-  // A template, since it throws for a symbol.
+  // Unlike `String()`, a template literal throws for a symbol.
   const text = `${name as string}`
   const read = readOptions(options)
   if (typeof callback !== 'function') {
@@ -39,14 +36,14 @@ export function readArguments(
   return { name: text, ...read, callback: callback as LockGrantedCallback<unknown> }
 }
 
-function readOptions(options: unknown): Omit<LockRequest, 'name' | 'callback'> {
+function readOptions(options: unknown): Omit<RequestArguments, 'name' | 'callback'> {
   if (options !== undefined && options !== null) {
     if (typeof options !== 'object' && typeof options !== 'function') {
       throw new TypeError(`options must be an object, got ${formatValue(options)}.`)
     }
   }
   const from = (options ?? {}) as Record<string, unknown>
-  warnUnknownOptions(from, NAMES, warn)
+  warnUnknownOptions(from, OPTION_NAMES, warn)
   const ifAvailable = Boolean(from['ifAvailable'])
   const mode = readMode(from['mode'])
   const signal = readSignal(from['signal'])

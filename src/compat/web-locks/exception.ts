@@ -1,4 +1,3 @@
-/** Names of the exceptions that the specification gives to requests. */
 type ExceptionName = 'AbortError' | 'InvalidStateError' | 'NotSupportedError'
 
 export function exception(name: ExceptionName, message: string, cause?: unknown): Error {

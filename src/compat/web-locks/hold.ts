@@ -1,32 +1,31 @@
 import type { Lease } from '../../core/lease/lease.ts'
 import { onAbort } from '../../core/util/abort.ts'
-import type { LockRequest } from './arguments.ts'
+import type { RequestArguments } from './arguments.ts'
 import { exception } from './exception.ts'
-import { assertOwn, formInterface, OWN } from './interface.ts'
 import type { Lock, LockMode } from './types.ts'
+import { assertConstructorKey, CONSTRUCTOR_KEY, defineInterface } from './web-idl.ts'
 
 /**
- * Calls the callback with the lock, and releases it when the callback's promise has settled.
- * Resolves and rejects like that promise, after the release; with an AbortError as soon as the
- * lease is gone before.
+ * Runs the callback, releases the lock, and settles with the callback's result. Rejects with an
+ * AbortError as soon as the lease is lost.
  */
-export async function hold(lease: Lease, request: LockRequest): Promise<unknown> {
+export async function hold(lease: Lease, request: RequestArguments): Promise<unknown> {
   const { signal, callback } = request
   if (signal?.aborted === true) {
-    // Aborted between the grant and the callback, which must not run then.
+    // The callback must not run if the request was aborted after the grant.
     await lease.giveBack()
     signal.throwIfAborted()
   }
   let stop = (): void => undefined
-  const gone = new Promise<never>((_, reject) => {
-    const tell = () => reject(lostError(lease.signal.reason))
-    if (lease.signal.aborted) tell()
-    else stop = onAbort(lease.signal, tell)
+  const lost = new Promise<never>((_, reject) => {
+    const onLost = () => reject(lostError(lease.signal.reason))
+    if (lease.signal.aborted) onLost()
+    else stop = onAbort(lease.signal, onLost)
   })
-  const lock = new GrantedLock(OWN, lease, request)
+  const lock = new GrantedLock(CONSTRUCTOR_KEY, lease, request)
   const settled = (async () => await callback(lock))()
   try {
-    return await Promise.race([gone, released(lease, settled)])
+    return await Promise.race([lost, released(lease, settled)])
   } finally {
     stop()
   }
@@ -49,11 +48,13 @@ class GrantedLock implements Lock {
   readonly #mode: LockMode
 
   static {
-    formInterface(this, 'Lock')
+    defineInterface(this, 'Lock')
   }
 
-  constructor(...[key, lease, request]: readonly [typeof OWN, Lease, LockRequest]) {
-    assertOwn(key)
+  constructor(
+    ...[key, lease, request]: readonly [typeof CONSTRUCTOR_KEY, Lease, RequestArguments]
+  ) {
+    assertConstructorKey(key)
     this.#lease = lease
     this.#name = request.name
     this.#mode = request.mode

@@ -3,8 +3,8 @@ import { optionNames, warnUnknownOptions } from '../../core/options/option-names
 import { checkObject, formatValue, type LeaseOptions } from '../../core/options/options.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
-import { OWN } from './interface.ts'
 import { LockManager } from './manager.ts'
+import { CONSTRUCTOR_KEY } from './web-idl.ts'
 
 export type { LockManager } from './manager.ts'
 export type {
@@ -16,30 +16,33 @@ export type {
   LockOptions,
 } from './types.ts'
 
-/** How Web Locks stand on a Holdfast. */
+/** Options for `webLocks`. */
 export interface WebLocksOptions extends Pick<LeaseOptions, 'ttlMs'> {
   /**
-   * In front of every name, `web:` by default: what an origin is on the web. Managers with the same
-   * prefix share their locks, and `query` tells of these only. 1 byte or more.
+   * A non-empty prefix for all lock names, `web:` by default. It acts as the origin: managers with
+   * the same prefix share locks, and `query` reports only those.
    */
   readonly prefix?: string | undefined
-  /**
-   * What `query` calls this manager, as `clientId`: 1 to 200 characters. 128 random bits by default.
-   */
+  /** This manager's ID in `query` results: 1 to 200 characters, random by default. */
   readonly clientId?: string | undefined
 }
 
-const NAMES = optionNames<WebLocksOptions>('webLocks', {
+const OPTION_NAMES = optionNames<WebLocksOptions>('webLocks', {
   prefix: true,
   clientId: true,
   ttlMs: true,
 })
 
 /**
- * The `LockManager` of the W3C Web Locks API, `navigator.locks` in browsers, across the processes
- * and machines that share the Holdfast's engine. Each lock is the read-write lock of the same name,
- * with the prefix in front. Throws TypeError or RangeError for a wrong option, and
- * `UnsupportedError` where the engine has no read-write locks.
+ * Creates a W3C Web Locks `LockManager` (`navigator.locks` in browsers) that works across all
+ * processes on the same engine. Each lock is a read-write lock. Throws TypeError or RangeError for
+ * an invalid option, and `UnsupportedError` if the engine has no read-write locks.
+ *
+ * @example
+ * ```ts
+ * const locks = webLocks(holdfast)
+ * await locks.request('config', { mode: 'shared' }, () => readConfig())
+ * ```
  */
 export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): LockManager {
   if (!(holdfast instanceof Holdfast)) {
@@ -48,13 +51,13 @@ export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): Loc
     )
   }
   checkObject('options', options)
-  warnUnknownOptions(options, NAMES, warn)
+  warnUnknownOptions(options, OPTION_NAMES, warn)
   const { prefix = 'web:', clientId = systemRandom.identity(), ttlMs } = options
   if (prefix === '' || clientId === '') {
     throw new RangeError(`${prefix === '' ? 'prefix' : 'clientId'} must not be empty.`)
   }
   const settings = { label: clientId, ...(ttlMs === undefined ? {} : { ttlMs }) }
-  // Wrong options are told here, and an engine without such locks as well.
+  // Fail early for invalid options or an engine without read-write locks.
   holdfast.readWriteLock(prefix, settings)
-  return new LockManager(OWN, holdfast, { prefix, clientId, settings })
+  return new LockManager(CONSTRUCTOR_KEY, holdfast, { prefix, clientId, settings })
 }

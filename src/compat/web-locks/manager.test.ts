@@ -120,22 +120,22 @@ describe('a request', () => {
     const acquire = engine.acquire.bind(engine)
     Object.assign(engine, {
       acquire: async (claim: Claim) => {
-        const standing = await acquire(claim)
+        const queued = await acquire(claim)
         await sleep(clock, slow.get(claim.name) ?? 0)
-        return standing
+        return queued
       },
     })
     const locks = webLocks(process({ engine }).holdfast)
     const order: string[] = []
-    const ask = (name: string) => void locks.request(name, () => order.push(name))
-    ask('a')
-    ask('b')
+    const lockRequest = (name: string) => void locks.request(name, () => order.push(name))
+    lockRequest('a')
+    lockRequest('b')
     await clock.advance(199)
     expect(order).toEqual([])
     await clock.advance(1)
     expect(order).toEqual(['a', 'b'])
-    ask('c')
-    ask('d')
+    lockRequest('c')
+    lockRequest('d')
     await clock.advance(999)
     expect(order).toEqual(['a', 'b'])
     await clock.advance(1)

@@ -6,17 +6,16 @@ import type { Holdfast } from '../../core/holdfast.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
 import type { LeaseOptions } from '../../core/options/options.ts'
-import { type LockRequest, readArguments } from './arguments.ts'
-import { Decisions } from './decisions.ts'
+import { type RequestArguments, readArguments } from './arguments.ts'
+import { CallbackOrder } from './callback-order.ts'
 import { exception } from './exception.ts'
 import { hold } from './hold.ts'
-import { assertOwn, formInterface, OWN } from './interface.ts'
 import { toLockName } from './names.ts'
+import { RequestOrder } from './request-order.ts'
 import { snapshot } from './snapshot.ts'
-import { Turns } from './turns.ts'
 import type { LockGrantedCallback, LockManagerSnapshot, LockOptions } from './types.ts'
+import { assertConstructorKey, CONSTRUCTOR_KEY, defineInterface } from './web-idl.ts'
 
-/** What a manager is made with. */
 interface ManagerSettings {
   readonly prefix: string
   readonly clientId: string
@@ -24,44 +23,46 @@ interface ManagerSettings {
 }
 
 /** A request with the name of its lock on the engine. */
-type NamedRequest = LockRequest & { readonly lock: string }
+type NamedRequest = RequestArguments & { readonly lock: string }
 
-/** The `LockManager` of the Web Locks API. Made with `webLocks`. */
+/** The `LockManager` of the Web Locks API. Create one with `webLocks`. */
 export class LockManager {
   readonly #clientId: string
   readonly #holdfast: Holdfast
   readonly #prefix: string
   readonly #settings: LeaseOptions
-  readonly #turns = new Turns()
-  readonly #decisions: Decisions
+  readonly #requestOrder = new RequestOrder()
+  readonly #callbackOrder: CallbackOrder
 
   static {
-    formInterface(this, 'LockManager')
+    defineInterface(this, 'LockManager')
   }
 
   /** @internal */
-  constructor(...[key, holdfast, made]: readonly [typeof OWN, Holdfast, ManagerSettings]) {
-    assertOwn(key)
+  constructor(
+    ...[key, holdfast, options]: readonly [typeof CONSTRUCTOR_KEY, Holdfast, ManagerSettings]
+  ) {
+    assertConstructorKey(key)
     this.#holdfast = holdfast
-    this.#prefix = made.prefix
-    this.#clientId = made.clientId
-    this.#settings = made.settings
-    this.#decisions = new Decisions(holdfast.runtime.clock)
+    this.#prefix = options.prefix
+    this.#clientId = options.clientId
+    this.#settings = options.settings
+    this.#callbackOrder = new CallbackOrder(holdfast.runtime.clock)
   }
 
-  /** What `query` calls the requests of this manager. */
+  /** This manager's ID in `query` results. */
   get clientId(): string {
     return this.#clientId
   }
 
   /**
-   * Requests a lock, calls `callback` with it, and releases it when the promise that `callback`
-   * returned has settled. Resolves and rejects like that promise, after the release. Rejects
-   * with TypeError for wrong arguments; with the reason of `signal` when that aborts first; with a
-   * DOMException `NotSupportedError` for a name that starts with `-` or is too long and for options
-   * that exclude each other, `AbortError` when the lock was stolen or its lease lost while
-   * `callback` ran, `InvalidStateError` when the Holdfast is closed; and with `EngineError` when
-   * the engine cannot be reached.
+   * Runs `callback` under the lock, releases it, and settles with the callback's result.
+   *
+   * Rejects with TypeError for invalid arguments, the reason of `signal`, `EngineError` if the
+   * engine is unreachable, or one of these DOMExceptions:
+   * - `NotSupportedError`: the name starts with `-` or is too long, or options conflict.
+   * - `AbortError`: the lock was stolen or lost while `callback` ran.
+   * - `InvalidStateError`: the Holdfast is closed.
    */
   request<T>(name: string, callback: LockGrantedCallback<T>): Promise<Awaited<T>>
   request<T>(
@@ -70,75 +71,74 @@ export class LockManager {
     callback: LockGrantedCallback<T>,
   ): Promise<Awaited<T>>
   async request(name: unknown, second: unknown, ...rest: readonly unknown[]): Promise<unknown> {
-    // Before anything is read of them.
-    // biome-ignore lint/complexity/noArguments: the names make the length that Web IDL asks for
+    // Web IDL checks the argument count before converting any argument.
+    // biome-ignore lint/complexity/noArguments: Web IDL requires `request.length` to be 2
     if (arguments.length < 2) throw new TypeError('request needs a name and a callback.')
-    const asked = readArguments(name, second, rest)
+    const args = readArguments(name, second, rest)
     this.#assertOpen()
-    assertSupported(asked)
-    asked.signal?.throwIfAborted()
-    const request = { ...asked, lock: toLockName(this.#prefix, asked.name) }
-    const decision = this.#decisions.next()
+    assertSupported(args)
+    args.signal?.throwIfAborted()
+    const request = { ...args, lock: toLockName(this.#prefix, args.name) }
+    const slot = this.#callbackOrder.next()
     let hasStarted = false
     try {
       return await acquireAndStart(this.#holdfast.runtime, {
-        timeoutMs: asked.ifAvailable ? 0 : Number.POSITIVE_INFINITY,
-        signal: asked.signal,
+        timeoutMs: args.ifAvailable ? 0 : Number.POSITIVE_INFINITY,
+        signal: args.signal,
         ticks: WRAPPED_TICKS,
         acquire: async () => {
-          const lease = await this.#turns.take(request.lock, asked.signal, (stands) =>
+          const lease = await this.#requestOrder.enqueue(request.lock, args.signal, (onQueued) =>
             this.#grant(request, () => {
-              decision.made()
-              stands()
+              slot.done()
+              onQueued()
             }),
           )
-          await decision.due()
+          await slot.ready()
           return lease
         },
         start: (lease: Lease | null) => {
           hasStarted = true
-          const { callback } = asked
-          const answer = lease === null ? callback(null) : hold(lease, asked)
-          // The callback was called, however long it takes.
-          decision.made()
-          return answer
+          const { callback } = args
+          const result = lease === null ? callback(null) : hold(lease, args)
+          // Later requests wait for the callback to start, not to finish.
+          slot.done()
+          return result
         },
       })
     } catch (error) {
       if (hasStarted || !isClosed(error)) throw error
       throw exception('AbortError', 'The Holdfast was closed while the request waited.', error)
     } finally {
-      decision.made()
+      slot.done()
     }
   }
 
   /**
-   * Resolves to the locks that are held and the requests that wait, of all managers with this
-   * prefix. Names are looked at one after the other, so that they are not of one moment. Of each
-   * name it tells the first 100 that wait. Rejects with a DOMException `InvalidStateError` when the
-   * Holdfast is closed, and with `EngineError` when the engine cannot be reached.
+   * Lists the held locks and pending requests (up to 100 per name) of all managers with this
+   * prefix. The snapshot is not atomic across names. Rejects with an `InvalidStateError`
+   * DOMException if the Holdfast is closed, and with `EngineError` if the engine is unreachable.
    */
   async query(): Promise<LockManagerSnapshot> {
     this.#assertOpen()
-    await this.#turns.all()
+    await this.#requestOrder.all()
     await this.#holdfast.runtime.settled()
     return await snapshot(this.#holdfast, this.#prefix)
   }
 
-  /** Resolves to `null` when the lock is not available and nobody would wait. */
-  async #grant(request: NamedRequest, stands: () => void): Promise<Lease | null> {
-    const { runtime: core } = this.#holdfast
+  /** Resolves to `null` if `ifAvailable` is set and the lock is held. */
+  async #grant(request: NamedRequest, onQueued: () => void): Promise<Lease | null> {
+    const { runtime } = this.#holdfast
     const { read, write } = this.#holdfast.readWriteLock(request.lock, this.#settings)
-    const ask = (request.mode === 'shared' ? read : write).request(core, undefined)
-    const keeping = ask.settings
+    const lockRequest = (request.mode === 'shared' ? read : write).request(runtime, undefined)
+    const keeping = lockRequest.settings
     const { ifAvailable, signal } = request
-    // What was given up before this request is out of its way.
-    if (ifAvailable) await core.settled()
-    const place = core.createEntry(ask)
-    if (request.steal) return await seize(core, place, keeping)
+    // Requests that were aborted earlier must not make the lock look unavailable.
+    if (ifAvailable) await runtime.settled()
+    const place = runtime.createEntry(lockRequest)
+    if (request.steal) return await seize(runtime, place, keeping)
     const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY
-    const answer = await acquire(core, { place, keeping, timeoutMs, signal, joined: stands })
-    return answer instanceof Lease ? answer : null
+    const result = await acquire(runtime, { place, keeping, timeoutMs, signal, joined: onQueued })
+    return result instanceof Lease ? result : null
   }
 
   #assertOpen(): void {
@@ -151,8 +151,8 @@ function isClosed(error: unknown): boolean {
   return error instanceof HoldfastError && error.code === 'HOLDFAST_CLOSED'
 }
 
-/** The conditions of the specification, in its order. */
-function assertSupported({ name, mode, ifAvailable, steal, signal }: LockRequest): void {
+/** The specification's checks, in its order. */
+function assertSupported({ name, mode, ifAvailable, steal, signal }: RequestArguments): void {
   const problem = name.startsWith('-')
     ? 'name must not start with "-".'
     : steal && ifAvailable

@@ -1,15 +1,15 @@
-/** `shared` locks of one name exclude only `exclusive` ones, which exclude all others. */
+/** A name can have many `shared` holders or one `exclusive` holder. */
 export type LockMode = 'exclusive' | 'shared'
 
-/** Options of `request`. */
+/** Options for `request`. */
 export interface LockOptions {
   /** Call the callback with `null` when the lock cannot be granted at once. `false` by default. */
   readonly ifAvailable?: boolean | undefined
   /** `exclusive` by default. */
   readonly mode?: LockMode | undefined
-  /** Gives up the request while it waits. Ignored once the lock is granted. */
+  /** Aborts the request while it waits. Ignored once the lock is granted. */
   readonly signal?: AbortSignal | undefined
-  /** Take the lock from its holders, in front of all who wait. `false` by default. */
+  /** Take the lock from its holders, ahead of all waiters. `false` by default. */
   readonly steal?: boolean | undefined
 }
 
@@ -17,7 +17,7 @@ export interface LockOptions {
 export interface Lock {
   readonly name: string
   readonly mode: LockMode
-  /** Larger than that of every earlier grant of this name: let the resource refuse smaller ones. */
+  /** The fencing token, which is greater than that of every earlier grant of this name. */
   readonly fence: number
   /** Aborts when the lock is stolen or its lease lost, while the callback still runs. */
   readonly signal: AbortSignal
@@ -26,15 +26,15 @@ export interface Lock {
 /** Called with the granted lock, or with `null` when `ifAvailable` found it taken. */
 export type LockGrantedCallback<T> = (lock: Lock | null) => T
 
-/** A lock that is held, or a request that waits. */
+/** A held lock or a pending request. */
 export interface LockInfo {
   name: string
   mode: LockMode
-  /** The manager it belongs to. */
+  /** The ID of the manager that made the request. */
   clientId: string
 }
 
-/** What the locks looked like. */
+/** The result of `query`. */
 export interface LockManagerSnapshot {
   held: LockInfo[]
   pending: LockInfo[]

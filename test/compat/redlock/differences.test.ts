@@ -2,7 +2,7 @@
 import * as door from 'holdfast/redlock'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { holdfastOf } from '../../../src/compat/holdfasts.ts'
+import { sharedHoldfast } from '../../../src/compat/shared/instances.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
@@ -102,7 +102,7 @@ describe('holdfast/redlock differs:', () => {
     const redlock = new Redlock([client])
     const lock = await redlock.acquire([setting.name(), setting.name()], 60_000)
     await lock.extend(60_000)
-    expect(holdfastOf([client]).runtime.scheduler.tended).toEqual([])
+    expect(sharedHoldfast([client]).runtime.scheduler.tended).toEqual([])
   })
 
   it('a larger drift factor counts, a smaller one does not', async () => {

@@ -7,19 +7,19 @@ import type {
   QueueEntry,
   ReleaseOptions,
   StatusListener,
-} from '../core/contract/engine.ts'
-import { EngineError } from '../core/contract/errors.ts'
-import type { Expectations } from '../core/contract/finding.ts'
-import { type RedisClient, redis } from '../engines/redis/index.ts'
+} from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
+import type { Expectations } from '../../core/contract/finding.ts'
+import { type RedisClient, redis } from '../../engines/redis/index.ts'
 
-/** What clients of ioredis and node-redis have for listeners; GLIDE has none. */
+/** The event API of ioredis and node-redis. GLIDE has none. */
 interface Emitter {
   on?(event: 'end' | 'ready', listener: () => void): unknown
-  /** Of ioredis. */
+  /** ioredis only. */
   readonly status?: unknown
 }
 
-/** What a client says to a call after its end, in the words of ioredis. */
+/** Mimics the error that ioredis throws after the client has been closed. */
 export class ClientEndedError extends Error {
   override readonly name = 'Error'
 
@@ -29,8 +29,8 @@ export class ClientEndedError extends Error {
 }
 
 /**
- * The engine of a client that somebody else may end. Its connections end with the client, so that
- * the process can exit; from then on every call is refused, until the client is connected again.
+ * A Redis engine that follows the lifecycle of the user's client. It disconnects when the client
+ * ends, so that the process can exit, and rejects calls until the client reconnects.
  */
 export class ClientEngine implements Engine {
   readonly name: string
@@ -43,7 +43,7 @@ export class ClientEngine implements Engine {
   constructor(client: RedisClient, onEnd: () => void) {
     this.#client = client
     this.#onEnd = onEnd
-    // Wrong clients are told here. Nothing is connected before the first call.
+    // Validates the client. The engine does not connect until its first call.
     this.#inner = redis(client, { prefix: '' })
     this.name = this.#inner.name
     this.guarantees = this.#inner.guarantees
@@ -55,7 +55,7 @@ export class ClientEngine implements Engine {
     })
   }
 
-  /** The client has ended: what is held ends with its ttl. */
+  /** Disconnects without releasing: held locks expire with their TTL. */
   async end(): Promise<void> {
     if (this.#ended) return
     this.#ended = true
@@ -69,16 +69,19 @@ export class ClientEngine implements Engine {
     return await this.#engine('acquire', claim.name).acquire(claim)
   }
 
-  async wait(place: QueueEntry, signal: AbortSignal): ReturnType<Engine['wait']> {
-    return await this.#engine('wait', place.name).wait(place, signal)
+  async wait(entry: QueueEntry, signal: AbortSignal): ReturnType<Engine['wait']> {
+    return await this.#engine('wait', entry.name).wait(entry, signal)
   }
 
-  async renew(places: readonly QueueEntry[], tell?: StatusListener): ReturnType<Engine['renew']> {
-    return await this.#engine('renew').renew(places, tell)
+  async renew(
+    entries: readonly QueueEntry[],
+    onStatus?: StatusListener,
+  ): ReturnType<Engine['renew']> {
+    return await this.#engine('renew').renew(entries, onStatus)
   }
 
-  async release(place: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
-    return await this.#engine('release', place.name).release(place, options)
+  async release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean> {
+    return await this.#engine('release', entry.name).release(entry, options)
   }
 
   async inspect(name: string): ReturnType<Engine['inspect']> {

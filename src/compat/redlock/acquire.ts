@@ -13,16 +13,13 @@ import { checkName, formatValue, leaseSettings } from '../../core/options/option
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 
-/** Which locks are asked for. */
-export interface Wanted {
+export interface ResourceRequest {
   readonly resources: readonly string[]
   readonly duration: number
-  /** Whether they renew themselves. */
   readonly renew: boolean
 }
 
-/** Locks that were taken. */
-export interface Taken {
+export interface AcquiredResources {
   readonly value: string
   readonly leases: readonly Lease[]
 }
@@ -31,32 +28,37 @@ export interface Taken {
  * Acquires all resources or none, and calls `start` while they are valid. Resolves to `null` if the
  * timeout passed first. The result is wrapped, so that a promise from `start` is not awaited.
  */
-export async function take<T>(
-  core: Runtime,
-  wanted: Wanted,
+export async function acquireResources<T>(
+  runtime: Runtime,
+  request: ResourceRequest,
   timeoutMs: number,
-  start: (taken: Taken) => T,
+  start: (acquired: AcquiredResources) => T,
 ): Promise<{ readonly started: T } | null> {
-  const until = core.clock.now() + timeoutMs
+  const until = runtime.clock.now() + timeoutMs
   const limits = { timeoutMs, until, signal: undefined }
   let value = ''
   try {
-    return await acquireAndStart(core, {
+    return await acquireAndStart(runtime, {
       ...limits,
       ticks: WRAPPED_TICKS,
-      acquire: (leftMs): Promise<unknown> => {
-        // A value is never used twice: what a lost reply left behind is released by it.
-        value = core.random.identity()
-        const asks = asksFor(core, wanted, value)
-        const [only] = asks
-        if (only === undefined || asks.length > 1) return acquireAll(core, asks, limits)
-        const place = core.createEntry(only)
-        return acquire(core, { ...limits, timeoutMs: leftMs, place, keeping: only.settings })
+      acquire: (remainingMs): Promise<unknown> => {
+        // Each attempt needs a new value: the previous one may still be released in the background.
+        value = runtime.random.identity()
+        const locks = lockRequestsFor(runtime, request, value)
+        const [only] = locks
+        if (only === undefined || locks.length > 1) return acquireAll(runtime, locks, limits)
+        const place = runtime.createEntry(only)
+        return acquire(runtime, {
+          ...limits,
+          timeoutMs: remainingMs,
+          place,
+          keeping: only.settings,
+        })
       },
-      start: (answer) => {
-        if (answer instanceof Lease) return { started: start({ value, leases: [answer] }) }
-        return answer instanceof AllLease
-          ? { started: start({ value, leases: answer.leases }) }
+      start: (result) => {
+        if (result instanceof Lease) return { started: start({ value, leases: [result] }) }
+        return result instanceof AllLease
+          ? { started: start({ value, leases: result.leases }) }
           : null
       },
     })
@@ -66,38 +68,42 @@ export async function take<T>(
   }
 }
 
-/** The places of a lock with this value, one for each resource. */
-export function placesFor(core: Runtime, wanted: Wanted, value: string): readonly QueueEntry[] {
-  return asksFor(core, wanted, value).map((ask) => core.createEntry(ask))
+/** One queue entry per resource of the lock with this value. */
+export function entriesFor(
+  runtime: Runtime,
+  request: ResourceRequest,
+  value: string,
+): readonly QueueEntry[] {
+  return lockRequestsFor(runtime, request, value).map((lock) => runtime.createEntry(lock))
 }
 
-/** In the order of the names, which is the same for everybody. */
-function asksFor(
-  core: Runtime,
-  { resources, duration, renew }: Wanted,
+/** Sorted by name, so that callers cannot deadlock each other. */
+function lockRequestsFor(
+  runtime: Runtime,
+  { resources, duration, renew }: ResourceRequest,
   value: string,
 ): LockRequest[] {
-  // A string would be taken letter by letter.
+  // A string would be iterated character by character.
   if (!Array.isArray(resources)) {
     throw new TypeError(`resources must be an array of names, got ${formatValue(resources)}.`)
   }
   if (resources.length === 0) throw new RangeError('resources must name at least one resource.')
   for (const name of resources) checkName(name)
   const names = [...new Set<string>(resources)].sort()
-  const settings = leaseSettings({ ttlMs: duration, renew }, core.defaults)
+  const settings = leaseSettings({ ttlMs: duration, renew }, runtime.defaults)
   return names.map((name) => ({
     name,
     shape: MUTEX,
     permits: 1,
     settings,
-    identity: names.length === 1 ? value : derive(value, name),
+    identity: names.length === 1 ? value : deriveIdentity(value, name),
   }))
 }
 
 /**
- * The identities of one acquisition differ, as pushes are told apart by them; they follow from the
- * value, so that the lock can be released by it.
+ * Each resource needs its own identity, because notifications are routed by it. Deriving it from
+ * the value lets another process release the lock.
  */
-function derive(value: string, name: string): string {
+function deriveIdentity(value: string, name: string): string {
   return createHash('sha256').update(`${value}\0${name}`).digest('hex').slice(0, 32)
 }

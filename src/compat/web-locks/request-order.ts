@@ -1,0 +1,52 @@
+import { onAbort } from '../../core/util/abort.ts'
+
+/**
+ * Sends a manager's requests for one name one at a time, so that the connection cannot reorder
+ * them. Each is sent once the previous one is queued or has settled.
+ */
+export class RequestOrder {
+  readonly #last = new Map<string, Promise<void>>()
+
+  /**
+   * Calls `enter` after all earlier requests. It must call `onQueued` to unblock the next one.
+   * Rejects with the signal's reason if the signal aborts first.
+   */
+  async enqueue<T>(
+    name: string,
+    signal: AbortSignal | undefined,
+    enter: (onQueued: () => void) => Promise<T>,
+  ): Promise<T> {
+    const before = this.#last.get(name)
+    let onQueued: () => void = () => undefined
+    const queued = new Promise<void>((resolve) => {
+      onQueued = resolve
+    })
+    // Aborting this request must not let later ones overtake earlier ones.
+    const done = Promise.all([before, queued]).then(() => {
+      if (this.#last.get(name) === done) this.#last.delete(name)
+    })
+    this.#last.set(name, done)
+    try {
+      if (before !== undefined) await unlessAborted(before, signal)
+      return await enter(onQueued)
+    } finally {
+      onQueued()
+    }
+  }
+
+  /** Resolves when all requests so far are queued or have settled. */
+  async all(): Promise<void> {
+    await Promise.all(this.#last.values())
+  }
+}
+
+function unlessAborted(before: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  if (signal === undefined) return before
+  return new Promise((resolve, reject) => {
+    const stop = onAbort(signal, () => reject(signal.reason as Error))
+    void before.then(() => {
+      stop()
+      resolve()
+    })
+  })
+}
