@@ -14,7 +14,7 @@ import {
   tryAcquire,
   waitLikeCaller,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 const semaphoreOf = (capacity: number): Shape => ({ kind: 'semaphore', capacity })
 

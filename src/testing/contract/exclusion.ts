@@ -16,7 +16,7 @@ import {
   SEMAPHORE_3,
   tryAcquire,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 /** A lock has one holder at a time, and only the holder can renew or release it. */
 export function exclusion({ describe, property }: Suite, lock: ExclusiveLock): void {

@@ -20,7 +20,7 @@ import {
   untilAcquired,
   untilHeld,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 /** Tolerance for servers that round to whole milliseconds. */
 const ROUNDING_MS = 2

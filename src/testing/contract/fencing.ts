@@ -13,7 +13,7 @@ import {
   untilAcquired,
   untilHeld,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 /** Each grant's fencing token is greater than every earlier one. */
 export function fencing({ describe, property }: Suite, lock: ExclusiveLock): void {

@@ -18,7 +18,7 @@ import {
   SEMAPHORE_3,
   tryAcquire,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 const FORCE = { force: true } as const
 

@@ -20,7 +20,7 @@ import {
   untilHeld,
   waitLikeCaller,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 /** Freed permits go to the first waiter at once, and that waiter is notified. */
 export function handoff(suite: Suite, lock: ExclusiveLock): void {

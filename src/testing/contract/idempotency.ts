@@ -19,7 +19,7 @@ import {
   SEMAPHORE_3,
   tryAcquire,
 } from './steps.ts'
-import { type ContractEnvironment, type Suite } from './suite.ts'
+import type { ContractEnvironment, Suite } from './suite.ts'
 
 /** Every call is idempotent, because it is retried if its reply is lost. */
 export function idempotency(suite: Suite, lock: ExclusiveLock): void {

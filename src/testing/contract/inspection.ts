@@ -14,7 +14,7 @@ import {
   SEMAPHORE_3,
   tryAcquire,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 /** `inspect` reports holders and waiters, with enough detail to release them. */
 export function inspection(suite: Suite, lock: ExclusiveLock): void {

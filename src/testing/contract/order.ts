@@ -21,7 +21,7 @@ import {
   tryAcquire,
   untilHeld,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 /** First come, first served. */
 export function order(suite: Suite, lock: ExclusiveLock): void {

@@ -19,7 +19,7 @@ import {
   tryAcquire,
   untilAcquired,
 } from './steps.ts'
-import { type Suite } from './suite.ts'
+import type { Suite } from './suite.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 const ELECTION: Shape = { kind: 'election', capacity: 1 }

@@ -1,9 +1,9 @@
-import type { Warn } from './core/options/option-names.ts'
-import type { PostgresOptions } from './engines/postgres/index.ts'
-import type { QuorumOptions } from './engines/quorum/index.ts'
-import type { RedisUrlOptions } from './engines/redis/index.ts'
+import type { Warn } from '../core/options/option-names.ts'
+import type { PostgresOptions } from '../engines/postgres/index.ts'
+import type { QuorumOptions } from '../engines/quorum/index.ts'
+import type { RedisUrlOptions } from '../engines/redis/index.ts'
 
-/** An option of `connect` that some engines know and others do not. */
+/** An option of `connect` that only some engines support. */
 type EngineOptionName = Exclude<
   | keyof RedisUrlOptions
   | keyof Pick<PostgresOptions, 'direct'>
@@ -11,16 +11,13 @@ type EngineOptionName = Exclude<
   'clock'
 >
 
-/**
- * An engine that `connect` can make. Not the one in memory: tests give it the options of the server
- * that it stands for, and there is nothing that could fail, be late or be overheard.
- */
+/** Excludes the memory engine, which stands in for any server in tests and accepts all options. */
 export type UrlEngineName = 'redis' | 'quorum' | 'postgres' | 'sqlite'
 
-/** What to do instead of each option; nothing where the engine serves it, or cannot need it. */
-type Instead = Readonly<Record<EngineOptionName, string | undefined>>
+/** Advice for each unsupported option, and `undefined` for those that need no warning. */
+type AdviceByOption = Readonly<Record<EngineOptionName, string | undefined>>
 
-const ON_REDIS: Instead = {
+const REDIS_ADVICE: AdviceByOption = {
   prefix: undefined,
   commandTimeoutMs: undefined,
   connectTimeoutMs: undefined,
@@ -39,20 +36,20 @@ const ON_REDIS: Instead = {
 const IN_URL =
   'Put it into the URL, as in postgres://user:password@host:5432/database, or hand in a pool with ' +
   'postgres(pool) from "holdfast/postgres".'
-const BY_ITSELF =
+const BUILT_IN =
   'Leave it out: after a failover nobody is let in there before the leases that were lost are over.'
 const NO_SERVER = 'Leave it out, or name a server in the URL if one was meant.'
 
-const INSTEAD: Readonly<Record<UrlEngineName, Instead>> = {
-  redis: ON_REDIS,
-  quorum: { ...ON_REDIS, nodeTimeoutMs: undefined },
+const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
+  redis: REDIS_ADVICE,
+  quorum: { ...REDIS_ADVICE, nodeTimeoutMs: undefined },
   postgres: {
     prefix: 'Begin the names of the locks with it, or give each application a database of its own.',
     commandTimeoutMs: undefined,
     connectTimeoutMs: 'There commandTimeoutMs limits connecting too.',
     fenceTtlMs: 'Leave it out: there it is always a day.',
-    replicas: BY_ITSELF,
-    afterFailover: BY_ITSELF,
+    replicas: BUILT_IN,
+    afterFailover: BUILT_IN,
     username: IN_URL,
     password: IN_URL,
     database: IN_URL,
@@ -90,18 +87,17 @@ const TITLES: Readonly<Record<UrlEngineName, string>> = {
 }
 
 /**
- * Tells of each option that `connect` knows and this engine does not, once in a process: a program
- * that gives a prefix believes to have locks of its own. It goes on all the same, since one set of
- * options may serve several engines.
+ * Warns about options that this engine ignores: a program that sets `prefix` expects isolated
+ * locks. It does not throw, because one set of options may be used with several engines.
  */
 export function warnUnsupportedOptions(engine: UrlEngineName, options: object, warn: Warn): void {
-  for (const [name, advice] of Object.entries(INSTEAD[engine])) {
+  for (const [name, advice] of Object.entries(ADVICE[engine])) {
     if (advice === undefined || (options as Record<string, unknown>)[name] === undefined) continue
-    tell(engine, { what: `option ${JSON.stringify(name)}`, name, advice }, warn)
+    warnIgnored(engine, { subject: `option ${JSON.stringify(name)}`, name, advice }, warn)
   }
 }
 
-/** Parameters of Redis URLs that are called otherwise in the options. */
+/** Redis URL parameters whose corresponding option has a different name. */
 const PARAMETERS: Readonly<Record<string, string>> = {
   db: 'database',
   replicasTimeoutMs: 'replicas',
@@ -112,38 +108,43 @@ const PARAMETERS: Readonly<Record<string, string>> = {
   rejectUnauthorized: 'tls',
 }
 
-/**
- * The same for the parameters of a PostgreSQL URL. The package `pg` gets them all and drops what it
- * does not know; those of Redis URLs are refused where they are wrong. `known` are the options.
- */
-export function warnIgnoredParameters(url: string, known: ReadonlySet<string>, warn: Warn): void {
+/** Warns about Holdfast options in a PostgreSQL URL, which `pg` would silently ignore. */
+export function warnIgnoredParameters(
+  url: string,
+  optionNames: ReadonlySet<string>,
+  warn: Warn,
+): void {
   const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
   for (const parameter of new URLSearchParams(query).keys()) {
     const name = Object.hasOwn(PARAMETERS, parameter) ? PARAMETERS[parameter] : parameter
-    // This one `pg` reads.
-    if (name === undefined || !known.has(name) || name === 'password') continue
+    // `pg` does read `password`.
+    if (name === undefined || !optionNames.has(name) || name === 'password') continue
     const advice =
-      (INSTEAD.postgres as Readonly<Record<string, string | undefined>>)[name] ??
+      (ADVICE.postgres as Readonly<Record<string, string | undefined>>)[name] ??
       'Give it to connect as an option.'
-    tell(
+    warnIgnored(
       'postgres',
-      { what: `parameter ${JSON.stringify(parameter)} of a URL`, name, advice },
+      { subject: `parameter ${JSON.stringify(parameter)} of a URL`, name, advice },
       warn,
     )
   }
 }
 
-function tell(
+function warnIgnored(
   engine: UrlEngineName,
-  { what, name, advice }: { readonly what: string; readonly name: string; readonly advice: string },
+  {
+    subject,
+    name,
+    advice,
+  }: { readonly subject: string; readonly name: string; readonly advice: string },
   warn: Warn,
 ): void {
-  const meet = name === 'prefix' ? ': programs with another one meet at the same locks' : ''
+  const consequence = name === 'prefix' ? ': programs with another one meet at the same locks' : ''
   warn({
     code: 'unknown-option',
     severity: 'warning',
-    seen: `${TITLES[engine]} does not know the ${what}.`,
-    endangers: `It has no effect${meet}.`,
+    seen: `${TITLES[engine]} does not know the ${subject}.`,
+    endangers: `It has no effect${consequence}.`,
     advice,
   })
 }

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import type { Address } from './engines/redis/index.ts'
-import { type ConnectOptions, connect } from './index.ts'
+import type { Address } from '../engines/redis/index.ts'
+import { type ConnectOptions, connect } from '../index.ts'
 
 let folder: string
 let warned: string[]

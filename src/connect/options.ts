@@ -1,0 +1,97 @@
+import { hostname } from 'node:os'
+import type { Clock, Random } from '../core/contract/clock.ts'
+import type { Engine } from '../core/contract/engine.ts'
+import type { RuntimeOptions } from '../core/lease/runtime.ts'
+import { LEASE_OPTION_NAMES, type OptionNames, optionNames } from '../core/options/option-names.ts'
+import {
+  checkInteger,
+  checkObject,
+  DEFAULT_LEASE,
+  type LeaseOptions,
+  leaseSettings,
+  MAX_MS,
+} from '../core/options/options.ts'
+import type { PostgresOptions } from '../engines/postgres/index.ts'
+import type { QuorumOptions } from '../engines/quorum/index.ts'
+import type { RedisUrlOptions } from '../engines/redis/index.ts'
+import { asyncContext } from '../system/context.ts'
+import { systemRandom } from '../system/random.ts'
+import { traces } from '../system/traces.ts'
+import { warn } from '../system/warnings.ts'
+
+/** Options for a Holdfast. The lease options are the defaults for all of its locks. */
+export interface HoldfastOptions extends LeaseOptions {
+  /**
+   * How long a call retries while the engine is unreachable: 1 to 2147483647, 5000 by default. It
+   * does not limit the time spent waiting for a lock.
+   */
+  readonly requestTimeoutMs?: number | undefined
+  /**
+   * How long `close` waits for an unresponsive engine: 1 to 2147483647. Defaults to 2000 or
+   * `requestTimeoutMs`, whichever is less.
+   */
+  readonly closeTimeoutMs?: number | undefined
+  /** Replaces the system clock in tests. The engine must use the same clock. */
+  readonly clock?: Clock | undefined
+  /** Replaces the system's source of randomness in tests. */
+  readonly random?: Random | undefined
+}
+
+const HOLDFAST_OPTION_NAMES: Readonly<Record<keyof HoldfastOptions, true>> = {
+  ...LEASE_OPTION_NAMES,
+  requestTimeoutMs: true,
+  closeTimeoutMs: true,
+  clock: true,
+  random: true,
+}
+
+export const CREATE_OPTIONS: OptionNames = optionNames<HoldfastOptions & { engine: Engine }>(
+  'createHoldfast',
+  {
+    ...HOLDFAST_OPTION_NAMES,
+    engine: true,
+  },
+)
+
+/** Options for `connect`: those of a Holdfast plus the connection settings. */
+export type ConnectOptions = HoldfastOptions &
+  Omit<RedisUrlOptions, 'clock'> &
+  Pick<PostgresOptions, 'direct'> &
+  Pick<QuorumOptions, 'nodeTimeoutMs'>
+
+export const CONNECT_OPTIONS: OptionNames = optionNames<ConnectOptions>('connect', {
+  ...HOLDFAST_OPTION_NAMES,
+  prefix: true,
+  commandTimeoutMs: true,
+  connectTimeoutMs: true,
+  fenceTtlMs: true,
+  replicas: true,
+  afterFailover: true,
+  username: true,
+  password: true,
+  database: true,
+  address: true,
+  tls: true,
+  direct: true,
+  nodeTimeoutMs: true,
+})
+
+export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
+  checkObject('options', options)
+  const { requestTimeoutMs = 5000, random = systemRandom } = options
+  checkInteger('requestTimeoutMs', requestTimeoutMs, 1, MAX_MS)
+  const { closeTimeoutMs = Math.min(2000, requestTimeoutMs) } = options
+  checkInteger('closeTimeoutMs', closeTimeoutMs, 1, MAX_MS)
+  const defaults = leaseSettings(options, DEFAULT_LEASE)
+  return {
+    random,
+    defaults,
+    requestTimeoutMs,
+    closeTimeoutMs,
+    host: hostname(),
+    pid: process.pid,
+    context: asyncContext(),
+    traces,
+    warn,
+  }
+}
