@@ -1,4 +1,12 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { rolldown } from 'rolldown'
@@ -162,4 +170,22 @@ describe('a bundle', () => {
       expect(run(process.execPath, [file, url], tmpdir())).toBe('sqlite true\n')
     },
   )
+})
+
+// The files in released/ must keep working unchanged. Do not migrate them to newer names.
+describe('code written against the release a5474c3', () => {
+  const released = join(folder, 'consumer/released')
+
+  beforeAll(() => {
+    cpSync(join(root, 'test/package/released'), released, { recursive: true })
+    expect(complaints(folder, typescript, 'released/tsconfig.consumer')).toEqual([])
+  })
+
+  it('runs a program on a custom and a built-in engine', () => {
+    expect(run(process.execPath, ['program.js'], released)).toBe('done\n')
+  })
+
+  it('passes the contract suite with a custom engine', () => {
+    expect(Number(run(process.execPath, ['contract.js'], released))).toBeGreaterThan(60)
+  })
 })
