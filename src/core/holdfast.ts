@@ -22,19 +22,19 @@ import { Election } from './locks/election.ts'
 import { Mutex } from './locks/mutex.ts'
 import { ReadWriteLock } from './locks/read-write-lock.ts'
 import { Semaphore, type SemaphoreOptions } from './locks/semaphore.ts'
-import { OF, type OptionNames } from './options/option-names.ts'
+import { OPTIONS, type OptionNames } from './options/option-names.ts'
 import {
   checkFunction,
   checkInteger,
   checkName,
   checkObject,
   formatValue,
-  handoverLimits,
   type LeaseOptions,
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
   type MutexOptions,
+  parseHandover,
 } from './options/options.ts'
 import { onAbort } from './util/abort.ts'
 
@@ -50,168 +50,206 @@ const EVENTS = [
   'error',
 ] as const
 
-/** How a Holdfast is closed. */
+/** Options of `holdfast.close`. */
 export interface CloseOptions {
-  /**
-   * How long work under way may go on before its locks are given back: 0 to 2147483647, 0 by
-   * default.
-   */
+  /** How long to wait for running work before releasing its locks, 0 to 2147483647. Default: 0. */
   readonly finishMs?: number | undefined
 }
 
-/** Locks on one engine. Make one per process with `connect` or `createHoldfast`, and close it. */
+/** Provides locks on one engine. Create one per process with `connect` or `createHoldfast`. */
 export class Holdfast implements AsyncDisposable {
-  readonly #core: Runtime
+  readonly #runtime: Runtime
   #closing: Promise<void> | undefined
-  /** Aborts when work under way has had its time. */
-  readonly #finished = new AbortController()
+  /** Aborts when `finishMs` has elapsed. */
+  readonly #drainTimeout = new AbortController()
 
   /** @internal */
-  constructor(parts: RuntimeOptions) {
-    this.#core = new Runtime(parts)
+  constructor(options: RuntimeOptions) {
+    this.#runtime = new Runtime(options)
   }
 
-  /** @internal What its locks share, for the faces that stand on them. */
+  /** @internal For the compatibility layers and the CLI. */
   get runtime(): Runtime {
-    return this.#core
+    return this.#runtime
   }
 
-  /** The engine that the locks stand on. */
+  /** The engine that stores the locks. */
   get engine(): Engine {
-    return this.#core.engine
+    return this.#runtime.engine
   }
 
   /**
-   * The exclusive lock of this name: 1 byte to 1 KiB of UTF-8, any characters. Costs nothing and
-   * changes nothing; `options` are defaults for its leases.
+   * Returns an exclusive lock, without contacting the engine. `name` is any text of 1 byte to 1 KiB
+   * in UTF-8. `options` are the defaults for the lock's leases.
+   * @example
+   * ```ts
+   * await holdfast.mutex('report').run(() => buildReport())
+   * ```
    */
   mutex(name: string, options?: MutexOptions): Mutex {
     checkName(name)
-    const settings = this.#settings(options, OF.mutex)
-    const limits = handoverLimits(options)
+    const settings = this.#resolveSettings(options, OPTIONS.mutex)
+    const limits = parseHandover(options)
     if (limits !== undefined && options?.handover !== true) {
-      this.#core.warnUnknownOptions(options?.handover, OF.handover)
+      this.#runtime.warnUnknownOptions(options?.handover, OPTIONS.handover)
     }
-    return new Mutex(this.#core, name, settings, limits)
+    return new Mutex(this.#runtime, name, settings, limits)
   }
 
   /**
-   * The lock of this name that leases share, up to `capacity` permits together. Where processes name
-   * different capacities, each call goes by its own: it is granted when no more permits are taken
-   * then than that. Throws `UnsupportedError` where the engine has no semaphores.
+   * Returns a lock whose holders share `capacity` permits. If processes disagree on the capacity,
+   * each call is checked against its own. Throws `UnsupportedError` if the engine lacks semaphores.
+   * @example
+   * ```ts
+   * await holdfast.semaphore('uploads', { capacity: 5 }).run(() => upload(), { permits: 2 })
+   * ```
    */
   semaphore(name: string, options: SemaphoreOptions): Semaphore {
     checkName(name)
     checkObject('options', options)
-    return new Semaphore(this.#core, name, options.capacity, this.#settings(options, OF.semaphore))
+    return new Semaphore(
+      this.#runtime,
+      name,
+      options.capacity,
+      this.#resolveSettings(options, OPTIONS.semaphore),
+    )
   }
 
   /**
-   * The lock of this name that many readers or one writer hold. Throws `UnsupportedError` where the
-   * engine has none.
+   * Returns a lock for many readers or one writer. Throws `UnsupportedError` if the engine lacks
+   * read-write locks.
+   * @example
+   * ```ts
+   * const catalog = holdfast.readWriteLock('catalog')
+   * await catalog.read.run(() => search())
+   * await catalog.write.run(() => reindex())
+   * ```
    */
   readWriteLock(name: string, options?: LeaseOptions): ReadWriteLock {
     checkName(name)
-    return new ReadWriteLock(this.#core, name, this.#settings(options))
+    return new ReadWriteLock(this.#runtime, name, this.#resolveSettings(options))
   }
 
   /**
-   * Several locks of this Holdfast as one, all or nothing, without deadlock: mutexes, semaphores
-   * (`{ lock, permits }` for more than one permit), read and write locks, and others made with
-   * `all`, in any order. `options` go before those of the locks. Throws RangeError when one lock is
-   * named twice.
+   * Combines locks of this Holdfast, given in any order, into one that is acquired all or nothing
+   * and without deadlock. Use `{ lock, permits }` for several permits of a semaphore. `options`
+   * override those of the locks. Throws `RangeError` if a name occurs twice.
+   * @example
+   * ```ts
+   * await holdfast.all([holdfast.mutex('alice'), holdfast.mutex('bob')]).run(() => transfer())
+   * ```
    */
   all(locks: readonly AllMember[], options?: LeaseOptions): AllLocks {
-    return new AllLocks(this.#core, locks, options)
+    return new AllLocks(this.#runtime, locks, options)
   }
 
   /**
-   * The election of this name, in which one of many candidates leads. Throws `UnsupportedError`
-   * where the engine has none.
+   * Returns a leader election. Throws `UnsupportedError` if the engine lacks elections.
+   * @example
+   * ```ts
+   * const leadership = await holdfast.election('scheduler').campaign()
+   * ```
    */
   election(name: string, options?: LeaseOptions): Election {
     checkName(name)
-    return new Election(this.#core, name, this.#settings(options))
+    return new Election(this.#runtime, name, this.#resolveSettings(options))
   }
 
-  /** Who holds the lock and who waits for it, without touching it; `null` when nobody does. */
+  /**
+   * Returns the holders and waiters of a lock without acquiring it, or `null` if there are none.
+   * @example
+   * ```ts
+   * const lock = await holdfast.inspect('report')
+   * console.log(lock?.holders[0]?.about.host, lock?.waiting)
+   * ```
+   */
   inspect(name: string): Promise<LockReport | null>
   async inspect(name: string, ...unused: readonly unknown[]): Promise<LockReport | null> {
-    this.#core.warnUnknownOptions(unused[0], OF.inspect)
+    this.#runtime.warnUnknownOptions(unused[0], OPTIONS.inspect)
     checkName(name)
-    return await inspect(this.#core, name)
+    return await inspect(this.#runtime, name)
   }
 
   /**
-   * A page of the names of held locks. Locks that come and go meanwhile may be missed, and one name
-   * may stand on two pages.
+   * Returns one page of the names of held locks. Locks acquired or released during the scan may be
+   * missed, and a name may appear on more than one page.
    */
   async list(options: ListOptions = {}): Promise<LockPage> {
-    this.#core.warnUnknownOptions(options, OF.list)
-    return await list(this.#core, options)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.list)
+    return await list(this.#runtime, options)
   }
 
-  /** The names of held locks, page after page, each once. Rejects like `list`. */
+  /** Iterates over the names of held locks, without duplicates. Rejects like `list`. */
   names(options: NamesOptions = {}): AsyncIterableIterator<string> {
-    this.#core.warnUnknownOptions(options, OF.list)
-    return names(this.#core, options)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.list)
+    return names(this.#runtime, options)
   }
 
   /**
-   * Breaks the leases that are there, and ends a minimum hold or a lock delay. The next waiters are
-   * granted at once, with larger fences. A holder that was broken is told by a `LeaseLostError` with
-   * the reason `refused`, at once when it is one of this Holdfast, else at its next renewal: until
-   * then it may go on writing, so let the resource refuse smaller fences. Resolves to who was
-   * broken; nobody when the lock was free. With `only` nobody else is broken, also where another
-   * holds the lock by then. Rejects with `EngineError` when the engine cannot be reached.
+   * Removes the current holders, or `only` those given, along with any minimum hold or lock delay,
+   * and grants the next waiters. Resolves to the removed holders. Rejects with `EngineError` if the
+   * engine is unreachable.
+   *
+   * A removed holder gets a `LeaseLostError` with reason `refused`: immediately if it belongs to
+   * this Holdfast, otherwise at its next renewal. Until then it can overlap with the next holder,
+   * so protect the resource with fencing tokens.
+   * @example
+   * ```ts
+   * const { broken } = await holdfast.forceRelease('report')
+   * ```
    */
   async forceRelease(name: string, options: ForceReleaseOptions = {}): Promise<BreakReport> {
     checkName(name)
-    this.#core.warnUnknownOptions(options, OF.forceRelease)
-    return await forceRelease(this.#core, name, options)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.forceRelease)
+    return await forceRelease(this.#runtime, name, options)
   }
 
   /**
-   * What endangers the promises here, the worst first; empty when nothing was found. Looks at the
-   * engine and at what is around it, takes a lock of its own and gives it back. It needs no further
-   * rights: what it may not ask is a finding too. An engine that does not answer is a finding.
+   * Checks the engine and its environment, tries a temporary lock, and returns any risks to the
+   * guarantees, most severe first. It needs no extra permissions: a denied check is reported as a
+   * finding, and so is an unreachable engine.
    */
   diagnose(): Promise<readonly Finding[]>
   async diagnose(...unused: readonly unknown[]): Promise<readonly Finding[]> {
-    this.#core.warnUnknownOptions(unused[0], OF.diagnose)
-    this.#core.assertOpen()
-    return await diagnose(this.#core)
+    this.#runtime.warnUnknownOptions(unused[0], OPTIONS.diagnose)
+    this.#runtime.assertOpen()
+    return await diagnose(this.#runtime)
   }
 
   /**
-   * Calls `listener` at each `event` until the returned function is called. A listener that throws
-   * is reported as an `error` event.
+   * Subscribes to an event. Exceptions from `listener` are reported as `error` events.
+   * @example
+   * ```ts
+   * const unsubscribe = holdfast.on('lost', ({ lease, error }) => console.warn(lease.name, error))
+   * ```
    */
   on<K extends keyof HoldfastEvents>(event: K, listener: Listener<K>): () => void {
     if (!EVENTS.includes(event)) {
       throw new RangeError(`event must be one of ${EVENTS.join(', ')}, got ${formatValue(event)}.`)
     }
     checkFunction('listener', listener)
-    return this.#core.events.on(event, listener)
+    return this.#runtime.events.on(event, listener)
   }
 
   /**
-   * Releases every lease (its signal aborts), settles every waiting call with `HOLDFAST_CLOSED`,
-   * and closes the connections that Holdfast made, so that the process can exit. Never rejects, and
-   * takes at most `closeTimeoutMs` when the engine does not answer: what could not be given back
-   * then ends with its ttl. Calling it again is harmless.
+   * Releases all leases and aborts their signals, rejects waiting calls with `HOLDFAST_CLOSED`, and
+   * closes the connections that Holdfast opened. It is idempotent and never rejects. If the engine
+   * does not respond within `closeTimeoutMs`, the remaining leases are left to expire.
    *
-   * With `finishMs` it first waits for that long until every lease has been released, as at the end
-   * of `run`. Meanwhile they renew themselves, work inside `run` may take further locks, and every
-   * other call for a lock rejects with `HOLDFAST_CLOSED`. Another call with a smaller `finishMs`
-   * ends that sooner.
+   * For a graceful shutdown, `finishMs` first waits up to that long for leases to be released. They
+   * keep renewing, and `run` callbacks may still acquire locks, but all other acquisitions reject
+   * with `HOLDFAST_CLOSED`. Calling it again with a smaller `finishMs` shortens the wait.
+   * @example
+   * ```ts
+   * process.once('SIGTERM', () => holdfast.close({ finishMs: 10_000 }))
+   * ```
    */
   close(options: CloseOptions = {}): Promise<void> {
-    // Handed to somebody as a callback, it may be called with anything. Without a default the
-    // function had a length, and jest would wait for it to call `done`.
+    // Used as a callback, this can receive any argument. The default value keeps `close.length` at
+    // 0; otherwise Jest would wait for it to call `done`.
     const finishMs = (options as CloseOptions | null)?.finishMs
-    this.#core.warnUnknownOptions(options, OF.close)
-    if (finishMs !== undefined) this.#finishWithin(finishMs)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.close)
+    if (finishMs !== undefined) this.#limitDrain(finishMs)
     this.#closing ??= this.#close()
     return this.#closing
   }
@@ -221,42 +259,45 @@ export class Holdfast implements AsyncDisposable {
     return this.close()
   }
 
-  #settings(options: LeaseOptions | undefined, names: OptionNames = OF.lock): LeaseSettings {
-    const settings = leaseSettings(options, this.#core.defaults)
-    this.#core.warnUnknownOptions(options, names)
+  #resolveSettings(
+    options: LeaseOptions | undefined,
+    names: OptionNames = OPTIONS.lock,
+  ): LeaseSettings {
+    const settings = leaseSettings(options, this.#runtime.defaults)
+    this.#runtime.warnUnknownOptions(options, names)
     return settings
   }
 
-  /** The time that work under way has to end; the shortest that was asked for counts. */
-  #finishWithin(finishMs: number): void {
+  /** Sets a deadline for running work. If called repeatedly, the earliest deadline wins. */
+  #limitDrain(finishMs: number): void {
     checkInteger('finishMs', finishMs, 0, MAX_MS)
-    const core = this.#core
-    if (core.closed) return
-    core.finishing = true
-    void sleep(core.clock, finishMs, core.closing).then(
-      () => this.#finished.abort(),
+    const runtime = this.#runtime
+    if (runtime.closed) return
+    runtime.draining = true
+    void sleep(runtime.clock, finishMs, runtime.closing).then(
+      () => this.#drainTimeout.abort(),
       () => undefined,
     )
   }
 
   async #close(): Promise<void> {
-    const core = this.#core
-    if (core.finishing) await this.#finish()
-    core.startClosing()
-    const { clock } = core
-    const until = clock.now() + core.closeTimeoutMs
-    const patience = new AbortController()
-    const patient = sleep(clock, core.closeTimeoutMs, patience.signal).catch(() => undefined)
-    await Promise.race([this.#leave(), patient])
-    core.end()
-    const closing = this.#closeEngine(Math.max(0, until - clock.now()))
-    await Promise.race([closing, patient])
-    patience.abort()
+    const runtime = this.#runtime
+    if (runtime.draining) await this.#drain()
+    runtime.startClosing()
+    const { clock } = runtime
+    const deadline = clock.now() + runtime.closeTimeoutMs
+    const timer = new AbortController()
+    const timeout = sleep(clock, runtime.closeTimeoutMs, timer.signal).catch(() => undefined)
+    await Promise.race([this.#releaseAll(), timeout])
+    runtime.stop()
+    const closing = this.#closeEngine(Math.max(0, deadline - clock.now()))
+    await Promise.race([closing, timeout])
+    timer.abort()
   }
 
-  /** An engine of the user's own may do it at once, or throw. */
+  /** A custom engine's `close` may return or throw synchronously. */
   async #closeEngine(withinMs: number): Promise<void> {
-    const { engine, events } = this.#core
+    const { engine, events } = this.#runtime
     try {
       await engine.close(withinMs)
     } catch (error) {
@@ -264,19 +305,20 @@ export class Holdfast implements AsyncDisposable {
     }
   }
 
-  /** Resolves when the work is done, or when its time is over. */
-  async #finish(): Promise<void> {
-    const core = this.#core
-    for (const tended of core.scheduler.tended) if (!tended.working) void tended.shutdown()
-    const over = new Promise<void>((resolve) => onAbort(this.#finished.signal, resolve))
-    await Promise.race([core.atRest(), over])
+  /** Rejects waiters outside running work, then waits for that work or for `finishMs`. */
+  async #drain(): Promise<void> {
+    const runtime = this.#runtime
+    for (const participant of runtime.scheduler.tended) {
+      if (!participant.inCriticalSection) void participant.shutdown()
+    }
+    const timeout = new Promise<void>((resolve) => onAbort(this.#drainTimeout.signal, resolve))
+    await Promise.race([runtime.whenIdle(), timeout])
   }
 
-  /** Resolves when the engine knows that nothing of this Holdfast is held any more. */
-  async #leave(): Promise<void> {
-    const core = this.#core
-    await Promise.all(core.scheduler.tended.map((tended) => tended.shutdown()))
-    await core.atRest()
-    await core.settleOwed()
+  async #releaseAll(): Promise<void> {
+    const runtime = this.#runtime
+    await Promise.all(runtime.scheduler.tended.map((participant) => participant.shutdown()))
+    await runtime.whenIdle()
+    await runtime.drainBackground()
   }
 }

@@ -16,367 +16,364 @@ import {
   ReplicaError,
 } from '../contract/errors.ts'
 import type { Grant } from '../lease/grant.ts'
-import { trustedUntil } from '../lease/keep-alive.ts'
+import { safeDeadline } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import type { Schedule, Tended } from '../lease/scheduler.ts'
+import type { Participant, Schedule } from '../lease/scheduler.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
 import { retryDelayMs } from '../timing/retry.ts'
-import { BLAME_SHARE, blameFor, blockedTotal, responsiveNow } from '../timing/timeout.ts'
+import {
+  blockedTotal,
+  responsiveNow,
+  SIGNIFICANT_BLOCK_SHARE,
+  significantBlockMs,
+} from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
-import { call, type Request } from './caller.ts'
+import { type AcquireRequest, startCall } from './caller.ts'
 import { claimOf } from './claim.ts'
 
-/** Share of its ttl that a lease without renewals has at least when it is handed out. */
-export const LEAST_WHOLE = 0.95
+/** A lease with `renew: false` must have this share of its TTL left when it is handed out. */
+export const MIN_UNRENEWED_TTL_SHARE = 0.95
 
 /** How many grants may expire unused before a call that does not wait gives up. */
 export const MAX_UNUSED_GRANTS = 10
 
-/** The reason of every abort that ends a wait: without one, each abort would make an error. */
+/** A shared abort reason, which saves creating an error for every wait that ends. */
 const SETTLED: Error = new Error('The call is over')
 
-/** The caller, or a handover, that asked for a place. It is told one end of the request. */
+/** The `Caller` or `Handover` behind an acquisition. It receives exactly one outcome. */
 export interface AcquisitionListener {
-  /** What watchers outside see of the call; absent while nobody watches. */
+  /** Set only while tracing has subscribers. */
   readonly trace: AcquireTrace | undefined
-  /** See `Tended.working`. */
-  readonly working: boolean
-  /** Whether the lease that would be made of a grant now renews itself. */
+  /** See `Participant.inCriticalSection`. */
+  readonly inCriticalSection: boolean
+  /** Whether the lease would renew automatically if it were granted now. */
   readonly renews: boolean
-  /** Whether what it was granted is given back, by itself or by whom it was passed on to. */
-  hasReturned(place: QueueEntry): boolean
-  /** The release of the last lease made of its grant, once that has begun. */
+  /** Whether the granted entry has since been released, by its first holder or a later one. */
+  isRelinquished(entry: QueueEntry): boolean
+  /** The release of the latest lease on this grant, once it has started. */
   readonly releasing: Promise<unknown> | undefined
-  granted(grant: Grant): void
-  absent(standing: Absent): void
+  onGranted(grant: Grant): void
+  onUnavailable(status: Absent): void
   fail(reason: Error): void
 }
 
 /**
- * Takes a place and waits for its grant. Resolves to `absent` instead of a lease only when
- * `timeoutMs` is 0 and the lock is taken. Rejects with the signal's reason, `AcquireTimeoutError`,
- * `EngineError`, `ShapeError`, or `HOLDFAST_CLOSED`. Whatever the outcome, no place is left behind.
+ * Queues an entry and waits for the grant. Resolves to `absent` only if `timeoutMs` is 0 and the
+ * lock is unavailable. Rejects with the signal's reason, `AcquireTimeoutError`, `EngineError`,
+ * `ShapeError` or `HOLDFAST_CLOSED`. A failed call removes its entry in the background.
  */
-export function acquire(core: Runtime, request: Request): Promise<Lease | Absent> {
-  return call(core, request, (caller) => {
-    new Acquisition(core, request, caller, caller.startedAt).start()
+export function acquire(runtime: Runtime, request: AcquireRequest): Promise<Lease | Absent> {
+  return startCall(runtime, request, (caller) => {
+    new Acquisition(runtime, request, caller, caller.startedAt).start()
   })
 }
 
-/** One request for a place, from its first question to the engine to its only end. */
-export class Acquisition implements Tended {
-  place: QueueEntry
+/** Drives one queue entry from its first claim until it is granted, refused or cancelled. */
+export class Acquisition implements Participant {
+  entry: QueueEntry
   readonly leased = false
   schedule: Schedule | undefined
-  readonly #core: Runtime
-  readonly #request: Request
+  readonly #runtime: Runtime
+  readonly #request: AcquireRequest
   readonly #listener: AcquisitionListener
   readonly #wait: boolean
   readonly deadline: number
   #settled = false
-  /** Stops listening to the caller's signal. */
-  #stopListening: (() => void) | undefined
-  /** An acquire request is under way; its answer decides what there is to clean up. */
-  #joining: Promise<void> | undefined
-  /** The last request that may have run without an answer: the engine may know the place. */
-  #unanswered: EngineError | undefined
-  /** Since when answers are grants that were over when they came. */
-  #overdueSince: number | undefined
-  /** The fence of the lease that was handed out. */
-  #won: number | undefined
-  #listening: AbortController | undefined
-  /** The engine was asked for news and has not answered. */
-  #awaiting = false
-  #seen: Waiting | undefined
+  #removeAbortListener: (() => void) | undefined
+  /** The claim in flight. Cleanup waits for it, because the reply shows what to release. */
+  #pendingClaim: Promise<void> | undefined
+  /** The last claim failure with an unknown outcome: the engine may have stored the entry. */
+  #ambiguousFailure: EngineError | undefined
+  /** Since when every grant has already expired on arrival. */
+  #expiredGrantsSince: number | undefined
+  #grantedFence: number | undefined
+  #waitController: AbortController | undefined
+  #isWaitPending = false
+  #lastWaiting: Waiting | undefined
   #occupant: Occupant | undefined
-  /** How many stood in front when the place joined the line. */
-  #ahead: number | undefined
+  #initialAhead: number | undefined
   /** The time of the last reply, and the clock's total of blocked time at that point. */
-  #answeredAt: number
-  #blockedAtAnswer: number
+  #repliedAt: number
+  #blockedAtReply: number
   readonly #blockedAtStart: number
   /** Grants that expired, or may have, before this process could use them. */
   #unusedGrants = 0
-  #answered = false
+  #hasReply = false
   #failures = 0
-  /** Watchers were told that the engine does not answer. */
   #stalled = false
   #lastError: EngineError | undefined
 
   constructor(
-    core: Runtime,
-    request: Request,
+    runtime: Runtime,
+    request: AcquireRequest,
     listener: AcquisitionListener,
-    startedAt: number = core.clock.now(),
+    startedAt: number = runtime.clock.now(),
   ) {
-    this.#core = core
+    this.#runtime = runtime
     this.#request = request
-    this.place = request.place
+    this.entry = request.place
     this.#listener = listener
     this.#wait = request.timeoutMs > 0
-    this.#answeredAt = startedAt
-    this.#blockedAtStart = blockedTotal(core.clock, startedAt)
-    this.#blockedAtAnswer = this.#blockedAtStart
+    this.#repliedAt = startedAt
+    this.#blockedAtStart = blockedTotal(runtime.clock, startedAt)
+    this.#blockedAtReply = this.#blockedAtStart
     this.deadline = this.#wait ? startedAt + request.timeoutMs : Number.POSITIVE_INFINITY
   }
 
-  get working(): boolean {
-    return this.#listener.working
+  get inCriticalSection(): boolean {
+    return this.#listener.inCriticalSection
   }
 
   start(): void {
     const { signal } = this.#request
-    this.#core.scheduler.tend(this)
-    this.#stopListening = signal && onAbort(signal, () => this.#fail(signal.reason as Error))
-    this.#joining = this.#enter(this.#answeredAt)
+    this.#runtime.scheduler.add(this)
+    this.#removeAbortListener = signal && onAbort(signal, () => this.#fail(signal.reason as Error))
+    this.#pendingClaim = this.#claim(this.#repliedAt)
   }
 
-  stands(standing: EntryStatus | Unknown): void {
-    if (standing.state === 'unknown') return this.#doubt(standing.error)
-    this.#receive(standing, false)
+  onStatus(status: EntryStatus | Unknown): void {
+    if (status.state === 'unknown') return this.#onPollFailure(status.error)
+    this.#handleReply(status, false)
   }
 
-  /** Handles the reply to a claim or to a poll. */
-  #receive(standing: EntryStatus, isOfClaim: boolean): void {
-    const now = this.#core.clock.now()
-    const isSuspect = standing.state !== 'held' && this.#mayBlockItself(standing, isOfClaim, now)
-    const blockedMs = this.#blockedSinceAnswer(now)
-    this.#answered = true
-    this.#answeredAt = now
-    this.#blockedAtAnswer += blockedMs
+  #handleReply(status: EntryStatus, isClaimReply: boolean): void {
+    const now = this.#runtime.clock.now()
+    const mustRestart = status.state !== 'held' && this.#mayBlockItself(status, isClaimReply, now)
+    const blockedMs = this.#blockedSinceReply(now)
+    this.#hasReply = true
+    this.#repliedAt = now
+    this.#blockedAtReply += blockedMs
     this.#failures = 0
-    this.#resume()
-    if (isSuspect) {
+    this.#emitResumed()
+    if (mustRestart) {
       this.#unusedGrants += 1
       return this.#restart()
     }
-    switch (standing.state) {
+    switch (status.state) {
       case 'held':
-        return this.#granted(standing, this.place.ttlMs, now, blockedMs)
+        return this.#onHeld(status, this.entry.ttlMs, now, blockedMs)
       case 'waiting':
-        return this.#waits(standing, now)
+        return this.#onWaiting(status, now)
       case 'absent':
-        this.#occupant = standing.occupant ?? this.#occupant
-        // A look at a grant that came too late says nothing about who holds the lock.
-        if (!this.#wait && isOfClaim) return this.#settle(() => this.#listener.absent(standing))
-        // The line lost the place; the ticket brings it back where it stood.
-        return this.#join()
+        this.#occupant = status.occupant ?? this.#occupant
+        // A poll of an expired grant does not show that the lock is taken; only a claim does.
+        if (!this.#wait && isClaimReply) {
+          return this.#settle(() => this.#listener.onUnavailable(status))
+        }
+        // The engine dropped the entry. Its ticket restores its position in the queue.
+        return this.#claimAgain()
       default:
-        standing satisfies never
+        status satisfies never
     }
   }
 
-  #blockedSinceAnswer(now: number): number {
-    return blockedTotal(this.#core.clock, now) - this.#blockedAtAnswer
+  #blockedSinceReply(now: number): number {
+    return blockedTotal(this.#runtime.clock, now) - this.#blockedAtReply
   }
 
-  /** Whether a grant keeps the lock taken after it has expired. */
-  get #outlivesLease(): boolean {
-    return this.place.minHoldMs > 0 || this.place.lockDelayMs > 0
+  /** Whether a minimum hold or lock delay keeps the lock taken after a grant expires. */
+  get #hasCooldown(): boolean {
+    return this.entry.minHoldMs > 0 || this.entry.lockDelayMs > 0
   }
 
-  /** Whether a grant that this call never saw may have expired and still keep the lock taken. */
-  #mayBlockItself({ state }: EntryStatus, isOfClaim: boolean, now: number): boolean {
-    if (!this.#outlivesLease) return false
-    if (!isOfClaim) return state === 'absent'
-    const wasOutOfTouch = this.#unanswered !== undefined || this.#blockedSinceAnswer(now) > 0
-    const isLong = now - this.#answeredAt >= this.place.grantTtlMs / 2
-    return wasOutOfTouch && isLong && this.#unusedGrants < MAX_UNUSED_GRANTS
+  /** Whether the lock may be in the cooldown of a grant that expired before this call saw it. */
+  #mayBlockItself({ state }: EntryStatus, isClaimReply: boolean, now: number): boolean {
+    if (!this.#hasCooldown) return false
+    if (!isClaimReply) return state === 'absent'
+    const mayHaveMissedGrant =
+      this.#ambiguousFailure !== undefined || this.#blockedSinceReply(now) > 0
+    const mayHaveExpired = now - this.#repliedAt >= this.entry.grantTtlMs / 2
+    return mayHaveMissedGrant && mayHaveExpired && this.#unusedGrants < MAX_UNUSED_GRANTS
   }
 
   /**
-   * Clears the minimum hold and lock delay of an unused grant, then claims again. The new claim has
-   * a new identity, because a delayed copy of the release must not end the next grant.
+   * Clears the cooldown of an unused grant, then claims again. The new claim has a new identity,
+   * because a delayed copy of the release must not end the next grant.
    */
   #restart(): void {
     // The reply to a claim in flight decides what happens next.
-    this.#joining ??= this.#replacePlace()
+    this.#pendingClaim ??= this.#replaceEntry()
   }
 
-  async #replacePlace(): Promise<void> {
-    const core = this.#core
-    const unused = this.place
-    this.place = { ...unused, identity: core.random.identity() }
-    this.#unanswered = undefined
-    this.#listening?.abort(SETTLED)
-    this.#listening = undefined
-    core.scheduler.reset(this)
+  async #replaceEntry(): Promise<void> {
+    const runtime = this.#runtime
+    const unused = this.entry
+    this.entry = { ...unused, identity: runtime.random.identity() }
+    this.#ambiguousFailure = undefined
+    this.#waitController?.abort(SETTLED)
+    this.#waitController = undefined
+    runtime.scheduler.reset(this)
     try {
-      await core.withRetry(() => core.engine.release(unused, { force: true }), this.deadline)
+      await runtime.withRetry(() => runtime.engine.release(unused, { force: true }), this.deadline)
     } catch (error) {
-      core.releaseInBackground(unused, { force: true })
+      runtime.releaseInBackground(unused, { force: true })
       // A waiter is granted the lock when that release gets through.
       if (!this.#wait) return this.#fail(error as Error)
     }
-    if (!this.#settled) await this.#enter()
+    if (!this.#settled) await this.#claim()
   }
 
-  /** The time to wait is over. */
   expire(): void {
-    this.#fail(this.overdue(this.#request.timeoutMs))
+    this.#fail(this.timeoutError(this.#request.timeoutMs))
   }
 
-  /** Why a caller that waited this long has no lease. */
-  overdue(timeoutMs: number, blockedAtStart: number = this.#blockedAtStart): Error {
-    const blockedMs = blameFor(this.#core.clock, blockedAtStart, timeoutMs)
-    if (!this.#answered && (blockedMs === 0 || this.#lastError !== undefined)) {
-      return this.#lastError ?? this.#silence(`no answer within timeoutMs (${timeoutMs} ms)`)
+  /** Blames the engine if it never replied; otherwise contention or a blocked event loop. */
+  timeoutError(timeoutMs: number, blockedAtStart: number = this.#blockedAtStart): Error {
+    const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
+    if (!this.#hasReply && (blockedMs === 0 || this.#lastError !== undefined)) {
+      return this.#lastError ?? this.#engineError(`no answer within timeoutMs (${timeoutMs} ms)`)
     }
-    const ahead = this.#seen?.ahead ?? this.#ahead
-    return new AcquireTimeoutError(this.place.name, timeoutMs, {
-      occupant: this.#occupant,
-      ahead,
-      blockedMs,
-    })
+    const ahead = this.#lastWaiting?.ahead ?? this.#initialAhead
+    const details = { occupant: this.#occupant, ahead, blockedMs }
+    return new AcquireTimeoutError(this.entry.name, timeoutMs, details)
   }
 
-  /** Nobody wants it any more. */
-  giveUp(reason: Error): void {
+  cancel(reason: Error): void {
     this.#fail(reason)
   }
 
   async shutdown(): Promise<void> {
-    this.#fail(closedError(this.place.name))
-    await this.#joining
+    this.#fail(closedError(this.entry.name))
+    await this.#pendingClaim
   }
 
-  #join(): void {
-    this.#joining ??= this.#enter()
+  #claimAgain(): void {
+    this.#pendingClaim ??= this.#claim()
   }
 
-  /** Never rejects. */
-  async #enter(now?: number): Promise<void> {
-    const core = this.#core
-    const ticket = this.#seen?.ticket ?? this.#request.ticket
-    const { identity, fence } = this.place
-    const queued = this.#wait ? this.#queued : undefined
-    const terms = { wait: this.#wait, ticket, identity, fence, queued, isOver: this.#isOver }
-    const claim = claimOf(this.place, terms)
+  /** Sends the claim, retrying transient failures. Never rejects. */
+  async #claim(now?: number): Promise<void> {
+    const runtime = this.#runtime
+    const ticket = this.#lastWaiting?.ticket ?? this.#request.ticket
+    const { identity, fence } = this.entry
+    const queued = this.#wait ? this.#onQueued : undefined
+    const options = { wait: this.#wait, ticket, identity, fence, queued, isOver: this.#isSettled }
+    const claim = claimOf(this.entry, options)
     try {
-      const outlasts = this.#wait && this.#request.throughOutages === true
-      const forMs = outlasts ? Number.POSITIVE_INFINITY : core.requestTimeoutMs
-      const endsAt = responsiveNow(core.clock, now) + forMs
-      let standing: EntryStatus
+      const retriesForever = this.#wait && this.#request.throughOutages === true
+      const retryForMs = retriesForever ? Number.POSITIVE_INFINITY : runtime.requestTimeoutMs
+      const endsAt = responsiveNow(runtime.clock, now) + retryForMs
+      let status: EntryStatus
       try {
-        standing = await this.#ask(claim)
+        status = await this.#sendClaim(claim)
       } catch (error) {
-        const ask = (): Promise<EntryStatus> => this.#ask(claim)
-        standing = await core.retryAfterFailure(
-          error,
-          ask,
-          endsAt,
-          this.deadline,
-          this.#failed.bind(this),
-        )
+        const send = (): Promise<EntryStatus> => this.#sendClaim(claim)
+        const onFailure = this.#onClaimFailure.bind(this)
+        status = await runtime.retryAfterFailure(error, send, endsAt, this.deadline, onFailure)
       }
-      this.#joining = undefined
-      if (!this.#settled) this.#receive(standing, true)
-      else if (standing.state !== 'absent') this.#giveBack(standing)
+      this.#pendingClaim = undefined
+      if (!this.#settled) this.#handleReply(status, true)
+      else if (status.state !== 'absent') this.#cleanUp(status)
     } catch (error) {
-      this.#joining = undefined
-      if (this.#settled && this.#mayBeKnown) this.#giveBack()
-      this.#fail(this.#inAll(error as Error))
+      this.#pendingClaim = undefined
+      if (this.#settled && this.#mayBeStored) this.#cleanUp()
+      this.#fail(this.#overallError(error as Error))
     }
   }
 
   /**
-   * Leaves the place, unless the grant came by another way and a lease stands on it. Where that is
-   * released by now, a request that ran after the release has taken the lock again, for nobody.
+   * Removes the entry of a settled call, unless a lease is using it. A notification can deliver the
+   * grant before a claim runs. If that lease is already released, the claim took the lock again.
    */
-  #giveBack(found?: EntryStatus): void {
-    // What nobody was given has no minimum hold.
-    if (this.#won === undefined) return this.#core.releaseInBackground(this.place, { force: true })
-    const isSame = found?.state === 'held' && found.fence === this.#won
-    if (isSame || !this.#listener.hasReturned(this.place)) return
+  #cleanUp(status?: EntryStatus): void {
+    // The caller never received a lease, so no cooldown applies.
+    if (this.#grantedFence === undefined) {
+      return this.#runtime.releaseInBackground(this.entry, { force: true })
+    }
+    const isSameGrant = status?.state === 'held' && status.fence === this.#grantedFence
+    if (isSameGrant || !this.#listener.isRelinquished(this.entry)) return
     // If this overtook the holder's own release, that one would report the lease as lost.
     const released = Promise.allSettled([this.#listener.releasing])
-    this.#core.trackBackground(released.then(() => this.#core.releaseInBackground(this.place)))
+    this.#runtime.trackBackground(
+      released.then(() => this.#runtime.releaseInBackground(this.entry)),
+    )
   }
 
-  /** What is known of all requests: where the last one did not run, one before it may have. */
-  #inAll(error: Error): Error {
-    const unanswered = this.#unanswered
-    if (!unanswered || !(error instanceof EngineError) || error.outcome === 'unknown') return error
-    // Of a quorum it tells how the nodes voted.
-    if (unanswered.code !== 'HOLDFAST_ENGINE_FAILED') return unanswered
-    return this.#silence('requests stayed without an answer, and the last one failed')
+  /** Keeps the outcome `unknown` if an earlier attempt may have run, even if the last did not. */
+  #overallError(error: Error): Error {
+    const ambiguous = this.#ambiguousFailure
+    if (!ambiguous || !(error instanceof EngineError) || error.outcome === 'unknown') return error
+    // Prefer a specific error: a QuorumError carries the votes of the nodes.
+    if (ambiguous.code !== 'HOLDFAST_ENGINE_FAILED') return ambiguous
+    return this.#engineError('requests stayed without an answer, and the last one failed')
   }
 
-  #ask(claim: Claim): Promise<EntryStatus> {
-    if (this.#settled) throw this.#silence('the call was over before it was sent', 'none')
-    return this.#core.engine.acquire(claim)
+  #sendClaim(claim: Claim): Promise<EntryStatus> {
+    if (this.#settled) throw this.#engineError('the call was over before it was sent', 'none')
+    return this.#runtime.engine.acquire(claim)
   }
 
-  /** A call whose time ends before the answer has learnt that the lock is taken. */
-  readonly #queued = (standing: Waiting): void => {
-    this.#answered = true
-    this.#occupant = standing.occupant
-    this.#ahead = standing.ahead
+  /** Lets a timeout that precedes the reply be reported as contention, not as an outage. */
+  readonly #onQueued = (status: Waiting): void => {
+    this.#hasReply = true
+    this.#occupant = status.occupant
+    this.#initialAhead = status.ahead
   }
 
-  readonly #isOver = (): boolean => this.#settled
+  readonly #isSettled = (): boolean => this.#settled
 
-  #failed(error: EngineError): void {
+  #onClaimFailure(error: EngineError): void {
     this.#lastError = error
-    if (error.outcome === 'unknown') this.#unanswered = error
-    if (error.transient) this.#stall(error)
+    if (error.outcome === 'unknown') this.#ambiguousFailure = error
+    if (error.transient) this.#emitStalled(error)
   }
 
-  #stall(error: EngineError): void {
+  #emitStalled(error: EngineError): void {
     if (this.#stalled || this.#settled || !this.#wait) return
     this.#stalled = true
-    const { name, identity } = this.place
-    this.#core.events.emit('stalled', { name, identity, error })
+    const { name, identity } = this.entry
+    this.#runtime.events.emit('stalled', { name, identity, error })
   }
 
-  #resume(): void {
+  #emitResumed(): void {
     if (!this.#stalled) return
     this.#stalled = false
-    const { name, identity } = this.place
-    this.#core.events.emit('resumed', { name, identity })
+    const { name, identity } = this.entry
+    this.#runtime.events.emit('resumed', { name, identity })
   }
 
-  /** `blockedMs` is how long the event loop was blocked while the grant was on its way. */
-  #granted(held: Held, lifeMs: number, now: number, blockedMs: number): void {
-    const core = this.#core
-    const until = trustedUntil(held, lifeMs)
-    if (until <= now)
-      return this.#expiredOnArrival(held, now, blockedMs >= lifeMs * BLAME_SHARE ? blockedMs : 0)
-    this.#won = held.fence
-    this.#settle(() =>
-      this.#listener.granted({ place: this.place, fence: held.fence, until, now, blockedMs }),
-    )
-    if (this.#joining !== undefined) core.trackBackground(this.#joining)
+  /** `blockedMs` is how long the event loop was blocked while the grant was in transit. */
+  #onHeld(held: Held, ttlMs: number, now: number, blockedMs: number): void {
+    const { fence } = held
+    const validUntil = safeDeadline(held, ttlMs)
+    if (validUntil <= now) {
+      const wasBlocked = blockedMs >= ttlMs * SIGNIFICANT_BLOCK_SHARE
+      return this.#onExpiredGrant(fence, now, wasBlocked ? blockedMs : 0)
+    }
+    this.#grantedFence = fence
+    const grant: Grant = { entry: this.entry, fence, validUntil, now, blockedMs }
+    this.#settle(() => this.#listener.onGranted(grant))
+    if (this.#pendingClaim !== undefined) this.#runtime.trackBackground(this.#pendingClaim)
   }
 
-  #expiredOnArrival({ fence }: Held, now: number, blockedMs: number): void {
-    const { scheduler: renewal, requestTimeoutMs } = this.#core
+  #onExpiredGrant(fence: number, now: number, blockedMs: number): void {
+    const { scheduler, requestTimeoutMs } = this.#runtime
     if (blockedMs > 0) {
-      this.#overdueSince = undefined
+      this.#expiredGrantsSince = undefined
       if (!this.#wait && ++this.#unusedGrants >= MAX_UNUSED_GRANTS) {
         return this.#fail(
-          new LeaseLostError(this.place.name, fence, 'expired', undefined, blockedMs),
+          new LeaseLostError(this.entry.name, fence, 'expired', undefined, blockedMs),
         )
       }
     } else {
-      this.#overdueSince ??= now
-      if (now >= this.#overdueSince + requestTimeoutMs) {
-        return this.#fail(this.#silence('answers take longer than the lease (ttlMs) lasts'))
+      this.#expiredGrantsSince ??= now
+      if (now >= this.#expiredGrantsSince + requestTimeoutMs) {
+        return this.#fail(this.#engineError('answers take longer than the lease (ttlMs) lasts'))
       }
     }
-    if (this.#outlivesLease) this.#restart()
-    // A renewal says whether the lease can still be had.
-    else renewal.schedule(this, 0)
+    if (this.#hasCooldown) this.#restart()
+    // The engine may still have the grant, in which case a renewal recovers it.
+    else scheduler.schedule(this, 0)
   }
 
-  #waits(waiting: Waiting, now: number): void {
-    const { events, scheduler: renewal, traces } = this.#core
-    this.#overdueSince = undefined
-    const moved = this.#seen?.ahead !== waiting.ahead
-    if (this.#seen === undefined) this.#request.joined?.()
-    this.#seen = waiting
-    // The holder that was seen before the line moved has left; not every look names the next one.
+  #onWaiting(waiting: Waiting, now: number): void {
+    const { events, scheduler, traces } = this.#runtime
+    this.#expiredGrantsSince = undefined
+    const moved = this.#lastWaiting?.ahead !== waiting.ahead
+    if (this.#lastWaiting === undefined) this.#request.joined?.()
+    this.#lastWaiting = waiting
+    // Not every poll names the holder, and the last known one is stale once the queue advances.
     this.#occupant = waiting.occupant ?? (moved ? undefined : this.#occupant)
     if (moved) {
       const { trace } = this.#listener
@@ -385,110 +382,110 @@ export class Acquisition implements Tended {
         trace.ahead = waiting.ahead
         traces.waiting(trace)
       }
-      if (events.heard('waiting')) {
+      if (events.hasListeners('waiting')) {
         events.emit('waiting', {
-          name: this.place.name,
-          identity: this.place.identity,
-          kind: this.place.shape.kind,
-          permits: this.place.permits,
+          name: this.entry.name,
+          identity: this.entry.identity,
+          kind: this.entry.shape.kind,
+          permits: this.entry.permits,
           ahead: waiting.ahead,
           occupant: this.#occupant,
         })
       }
     }
-    const aliveMs = this.place.waitTtlMs / 3
-    const soon = waiting.lookMs < aliveMs
-    renewal.schedule(this, soon ? waiting.lookMs : aliveMs, soon ? 0 : aliveMs / 2, now)
-    if (this.#listening === undefined) void this.#listen()
+    const keepAliveMs = this.entry.waitTtlMs / 3
+    if (waiting.lookMs < keepAliveMs) scheduler.schedule(this, waiting.lookMs, 0, now)
+    else scheduler.schedule(this, keepAliveMs, keepAliveMs / 2, now)
+    if (this.#waitController === undefined) void this.#listen()
   }
 
-  /** Waits for pushes for as long as the call waits. */
+  /** Receives notifications until the call settles. */
   async #listen(): Promise<void> {
-    const { clock, controllers, engine, scheduler: renewal } = this.#core
-    const listening = controllers.take()
-    this.#listening = listening
+    const { clock, controllers, engine, scheduler } = this.#runtime
+    const controller = controllers.take()
+    this.#waitController = controller
     try {
-      while (!this.#settled && this.#listening === listening) {
-        this.#awaiting = true
-        const news = await engine.wait(this.place, listening.signal)
-        // This concerns an identity that was replaced meanwhile.
-        if (this.#listening !== listening) return
-        this.#awaiting = false
+      while (!this.#settled && this.#waitController === controller) {
+        this.#isWaitPending = true
+        const status = await engine.wait(this.entry, controller.signal)
+        // The entry was replaced, so this notification is for its old identity.
+        if (this.#waitController !== controller) return
+        this.#isWaitPending = false
         if (this.#settled) break
         const now = clock.now()
-        if (news.state === 'held' && this.#isWhole(news, now)) {
-          // By push, or by a look, which grants for the whole ttl.
-          const lifeMs = Math.max(this.place.grantTtlMs, news.deadline - now)
-          this.#granted(news, lifeMs, now, this.#blockedSinceAnswer(now))
+        if (status.state === 'held' && this.#hasEnoughTtl(status, now)) {
+          // A pushed grant lasts for grantTtlMs, but one from a poll lasts for the full TTL.
+          const ttlMs = Math.max(this.entry.grantTtlMs, status.deadline - now)
+          this.#onHeld(status, ttlMs, now, this.#blockedSinceReply(now))
         } else {
-          renewal.hurry(this)
+          scheduler.pollNow(this)
         }
       }
-      controllers.giveBack(listening)
+      controllers.recycle(controller)
     } catch {
-      if (this.#listening !== listening) return
-      // Without pushes the looks go on; the next one that finds the place waiting listens again.
-      this.#awaiting = false
-      this.#listening = undefined
+      if (this.#waitController !== controller) return
+      // Polling continues, and the next `waiting` reply restarts this loop.
+      this.#isWaitPending = false
+      this.#waitController = undefined
     }
   }
 
   /**
-   * Whether a lease that was granted by push lasts as long as it was asked for. The next renewal
-   * makes up for what is missing; without one, a look does so before the lease is handed out.
+   * A pushed grant may have less than its full TTL left. Automatic renewal makes up for that;
+   * without it, a poll has to extend the grant before it is handed out.
    */
-  #isWhole({ deadline }: Held, now: number): boolean {
-    return this.#listener.renews || deadline - now > this.place.grantTtlMs * LEAST_WHOLE
+  #hasEnoughTtl({ deadline }: Held, now: number): boolean {
+    return this.#listener.renews || deadline - now > this.entry.grantTtlMs * MIN_UNRENEWED_TTL_SHARE
   }
 
   /**
-   * The engine did not answer a look. The call gives up some time after the place must have ended,
-   * unless it is to outlast that.
+   * Polls again with backoff, until the entry must have expired and `requestTimeoutMs` has passed
+   * on top of that. With `throughOutages`, transient failures have no such limit.
    */
-  #doubt(error: EngineError): void {
-    const { clock, random, scheduler: renewal, requestTimeoutMs } = this.#core
+  #onPollFailure(error: EngineError): void {
+    const { clock, random, scheduler, requestTimeoutMs } = this.#runtime
     this.#lastError = error
-    // Granted, but not as it was asked for: the lock goes back instead of being kept for a retry.
+    // The grant reached too few replicas. Release it instead of holding it through retries.
     if (error instanceof ReplicaError) return this.#fail(error)
     this.#failures++
-    this.#stall(error)
-    const patienceMs = this.place.waitTtlMs + requestTimeoutMs
-    const outlasts = this.#request.throughOutages === true && error.transient
+    this.#emitStalled(error)
+    const maxOutageMs = this.entry.waitTtlMs + requestTimeoutMs
+    const retriesForever = this.#request.throughOutages === true && error.transient
     const now = clock.now()
-    const silentMs = now - this.#answeredAt - this.#blockedSinceAnswer(now)
-    if (!outlasts && silentMs > patienceMs) return this.#fail(error)
-    renewal.schedule(this, retryDelayMs(this.#failures, random))
+    const outageMs = now - this.#repliedAt - this.#blockedSinceReply(now)
+    if (!retriesForever && outageMs > maxOutageMs) return this.#fail(error)
+    scheduler.schedule(this, retryDelayMs(this.#failures, random))
   }
 
   #fail(reason: Error): void {
     if (this.#settled) return
     this.#settle(() => this.#listener.fail(reason))
-    // A request under way cleans up after itself, once its answer says what there is.
-    if (this.#joining !== undefined) this.#core.trackBackground(this.#joining)
-    else if (this.#mayBeKnown) this.#giveBack()
+    // A claim in flight cleans up when its reply arrives.
+    if (this.#pendingClaim !== undefined) this.#runtime.trackBackground(this.#pendingClaim)
+    else if (this.#mayBeStored) this.#cleanUp()
   }
 
-  /** Whether the engine may know the place: it has answered, or may have run what it did not. */
-  get #mayBeKnown(): boolean {
-    return this.#answered || this.#unanswered !== undefined
+  /** Whether the engine may have stored the entry. */
+  get #mayBeStored(): boolean {
+    return this.#hasReply || this.#ambiguousFailure !== undefined
   }
 
-  #settle(answer: () => void): void {
+  #settle(notify: () => void): void {
     this.#settled = true
-    this.#core.scheduler.stop(this)
-    this.#stopListening?.()
-    answer()
-    if (this.#awaiting) this.#listening?.abort(SETTLED)
+    this.#runtime.scheduler.remove(this)
+    this.#removeAbortListener?.()
+    notify()
+    if (this.#isWaitPending) this.#waitController?.abort(SETTLED)
   }
 
-  #silence(problem: string, outcome: 'none' | 'unknown' = 'unknown'): EngineError {
+  #engineError(problem: string, outcome: 'none' | 'unknown' = 'unknown'): EngineError {
     return new EngineError({
-      engine: this.#core.engine.name,
+      engine: this.#runtime.engine.name,
       operation: 'acquire',
       outcome,
       transient: false,
       problem,
-      lock: this.place.name,
+      lock: this.entry.name,
       cause: this.#lastError,
     })
   }

@@ -1,54 +1,56 @@
 import type { Absent, QueueEntry } from '../contract/engine.ts'
 import type { Grant } from '../lease/grant.ts'
-import type { Keeping } from '../lease/keep-alive.ts'
+import type { HoldPolicy } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
 
-/** How a place is asked for. */
-export interface Request {
+export interface AcquireRequest {
   readonly place: QueueEntry
-  readonly keeping: Keeping
-  /** `Infinity` waits for ever, 0 tries once. */
+  readonly keeping: HoldPolicy
+  /** `Infinity` waits forever; 0 tries once. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
-  /** Whether to go on waiting while the engine is away. */
+  /** Whether to keep waiting while the engine is unreachable. */
   readonly throughOutages?: boolean
-  /** What is made of the grant: a lease unless told otherwise. */
-  readonly make?: typeof Lease
-  /** Where in the line to join, instead of at its end: smaller tickets stand in front. */
+  /** The class to instantiate for the grant. Default: `Lease`. */
+  readonly leaseClass?: typeof Lease
+  /** Joins at this position instead of the back of the queue. Smaller tickets go first. */
   readonly ticket?: number
-  /** Told when the engine says that the place stands in the line. A grant at once is not told. */
+  /** Called once the entry is waiting in the queue. An immediate grant skips it. */
   readonly joined?: () => void
 }
 
-/** Settles the promise that the user's call returned. */
-interface Answer {
-  readonly resolve: (answer: Lease | Absent) => void
+interface Resolvers {
+  readonly resolve: (result: Lease | Absent) => void
   readonly reject: (reason: Error) => void
 }
 
-/** One call that wants a lease, and gets one answer. */
+/** One call for a lease. Turns the outcome into a settled promise, a trace and events. */
 export class Caller {
-  readonly request: Request
+  readonly request: AcquireRequest
   readonly startedAt: number
-  /** When the time to wait is over. */
   readonly deadline: number
-  /** What watchers outside see of the call; absent while nobody watches. */
+  /** Set only while tracing has subscribers. */
   readonly trace: AcquireTrace | undefined
-  /** Work that holds a lock asks for this one to get done. */
-  readonly working: boolean
-  readonly #core: Runtime
-  readonly #answer: Answer
+  /** Whether the call was made inside a `run` callback. */
+  readonly inCriticalSection: boolean
+  readonly #runtime: Runtime
+  readonly #resolvers: Resolvers
   #lease: Lease | undefined
 
-  constructor(core: Runtime, request: Request, answer: Answer, trace: AcquireTrace | undefined) {
-    this.#core = core
+  constructor(
+    runtime: Runtime,
+    request: AcquireRequest,
+    resolvers: Resolvers,
+    trace: AcquireTrace | undefined,
+  ) {
+    this.#runtime = runtime
     this.request = request
-    this.#answer = answer
+    this.#resolvers = resolvers
     this.trace = trace
-    this.working = core.reentry.working
-    this.startedAt = core.clock.now()
+    this.inCriticalSection = runtime.reentry.inCriticalSection
+    this.startedAt = runtime.clock.now()
     const { timeoutMs } = request
     this.deadline = timeoutMs > 0 ? this.startedAt + timeoutMs : Number.POSITIVE_INFINITY
   }
@@ -61,69 +63,67 @@ export class Caller {
     return this.#lease?.keepAlive.releasing
   }
 
-  hasReturned(): boolean {
-    return this.#lease?.returned === true
+  isRelinquished(): boolean {
+    return this.#lease?.keepAlive.isRelinquished === true
   }
 
-  /** The lock is this call's. */
-  granted(grant: Grant): void {
-    const core = this.#core
-    const { make = Lease, keeping } = this.request
-    const lease = new make(core, grant, keeping)
+  onGranted(grant: Grant): void {
+    const runtime = this.#runtime
+    const { leaseClass = Lease, keeping } = this.request
+    const lease = new leaseClass(runtime, grant, keeping)
     this.#lease = lease
-    const { events } = core
-    const waitedMs = events.heard('granted') ? core.clock.now() - this.startedAt : undefined
-    this.#tell({ result: lease })
-    this.#answer.resolve(lease)
-    lease.begin(this.trace)
+    const { clock, events } = runtime
+    const waitedMs = events.hasListeners('granted') ? clock.now() - this.startedAt : undefined
+    this.#endTrace({ result: lease })
+    this.#resolvers.resolve(lease)
+    lease.keepAlive.beginTrace(this.trace)
     if (waitedMs !== undefined) events.emit('granted', { lease, waitedMs })
   }
 
-  /** The lock is taken, and the call was not to wait. */
-  absent(standing: Absent): void {
-    this.#tell({ result: null })
-    this.#answer.resolve(standing)
+  /** The lock is unavailable and the call does not wait. */
+  onUnavailable(status: Absent): void {
+    this.#endTrace({ result: null })
+    this.#resolvers.resolve(status)
   }
 
   fail(error: Error): void {
-    this.#tell({ error })
-    this.#answer.reject(error)
+    this.#endTrace({ error })
+    this.#resolvers.reject(error)
   }
 
-  /** Watchers hear of the end before the caller does. */
-  #tell(outcome: Pick<AcquireTrace, 'result' | 'error'>): void {
+  #endTrace(outcome: Pick<AcquireTrace, 'result' | 'error'>): void {
     const { trace } = this
     if (trace === undefined) return
-    const core = this.#core
-    trace.waitedMs = core.clock.now() - this.startedAt
-    core.traces.acquire.end(Object.assign(trace, outcome))
+    const runtime = this.#runtime
+    trace.waitedMs = runtime.clock.now() - this.startedAt
+    runtime.traces.acquire.end(Object.assign(trace, outcome))
   }
 }
 
-/** Makes the caller of a request, and hands it to `start` unless the request is over already. */
-export function call(
-  core: Runtime,
-  request: Request,
+/** Passes a new `Caller` to `start`, unless the request is aborted or the Holdfast is closing. */
+export function startCall(
+  runtime: Runtime,
+  request: AcquireRequest,
   start: (caller: Caller) => void,
 ): Promise<Lease | Absent> {
   return new Promise((resolve, reject) => {
-    const { acquire } = core.traces
-    const trace = acquire.watched ? traceOf(core, request) : undefined
-    const caller = new Caller(core, request, { resolve, reject }, trace)
+    const { acquire } = runtime.traces
+    const trace = acquire.watched ? createTrace(runtime, request) : undefined
+    const caller = new Caller(runtime, request, { resolve, reject }, trace)
     const begin = (): Error | undefined => {
       const { place, signal } = request
       if (signal?.aborted) return signal.reason as Error
-      const refusal = core.closingError(place.name)
-      if (refusal === undefined) start(caller)
-      return refusal
+      const closing = runtime.closingError(place.name)
+      if (closing === undefined) start(caller)
+      return closing
     }
-    const refused = trace === undefined ? begin() : acquire.begin(trace, begin)
-    // Watchers hear of a beginning before they hear of its end.
-    if (refused !== undefined) caller.fail(refused)
+    const error = trace === undefined ? begin() : acquire.begin(trace, begin)
+    // Fail only after `begin` has returned, so that subscribers see the start before the end.
+    if (error !== undefined) caller.fail(error)
   })
 }
 
-function traceOf(core: Runtime, { place, timeoutMs }: Request): AcquireTrace {
+function createTrace(runtime: Runtime, { place, timeoutMs }: AcquireRequest): AcquireTrace {
   const { name, shape, permits, identity } = place
-  return { engine: core.engine.name, name, kind: shape.kind, permits, identity, timeoutMs }
+  return { engine: runtime.engine.name, name, kind: shape.kind, permits, identity, timeoutMs }
 }

@@ -1,24 +1,20 @@
 import type { Claim, QueueEntry } from '../contract/engine.ts'
 
-/** What a claim has that its place has not, or has otherwise. */
-interface Terms {
+interface ClaimOptions {
   readonly wait: boolean
   readonly ticket: number | undefined
   readonly identity: string
-  /** The smallest that a grant may draw, where that matters. */
+  /** The minimum fencing token for the grant. */
   readonly fence: number | undefined
   readonly queued?: Claim['queued']
   readonly isOver?: Claim['isOver']
 }
 
-/**
- * A claim for a place, field by field: a copy that then gets one more field is made in twice the
- * time.
- */
-export function claimOf(place: QueueEntry, terms: Terms): Claim {
-  const { wait, ticket, identity, fence, queued, isOver } = terms
-  const { name, shape, permits, ttlMs, waitTtlMs, grantTtlMs } = place
-  const { minHoldMs, lockDelayMs, about } = place
+/** Copies the entry field by field: spreading it and adding a field takes twice as long. */
+export function claimOf(entry: QueueEntry, options: ClaimOptions): Claim {
+  const { wait, ticket, identity, fence, queued, isOver } = options
+  const { name, shape, permits, ttlMs, waitTtlMs, grantTtlMs } = entry
+  const { minHoldMs, lockDelayMs, about } = entry
   const claim: { -readonly [Key in keyof Claim]: Claim[Key] } = {
     name,
     shape,

@@ -1,4 +1,9 @@
-import { AcquireTimeoutError, EngineError, LeaseLostError, thrownHere } from '../contract/errors.ts'
+import {
+  AcquireTimeoutError,
+  EngineError,
+  LeaseLostError,
+  withCallerStack,
+} from '../contract/errors.ts'
 import type { KeepAlive } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -23,7 +28,7 @@ export interface StartRequest<A, T> extends StartLimits {
    */
   readonly acquire: (timeoutMs: number) => Promise<A | LeaseLostError>
   /** Receives that result. A lease was checked in the same synchronous step. */
-  readonly start: (answer: A) => T | PromiseLike<T>
+  readonly start: (result: A) => T | PromiseLike<T>
 }
 
 /**
@@ -31,42 +36,42 @@ export interface StartRequest<A, T> extends StartLimits {
  * is released without its minimum hold and acquired again, within the caller's timeout.
  */
 export async function acquireAndStart<A, T>(
-  core: Runtime,
+  runtime: Runtime,
   request: StartRequest<A, T>,
 ): Promise<T> {
-  const call = new PendingStart(core, request)
-  core.gate.expected += 1
+  const call = new PendingStart(runtime, request)
+  runtime.gate.expected += 1
   try {
     do {
-      call.receive(await request.acquire(call.leftMs))
+      call.receive(await request.acquire(call.remainingMs))
       for (let wait = call.check(); wait !== undefined; wait = call.check()) await wait
     } while (call.mustRetry)
   } catch (error) {
-    throw thrownHere(call.fail(error))
+    throw withCallerStack(call.fail(error))
   } finally {
-    core.gate.expected -= 1
+    runtime.gate.expected -= 1
   }
-  const started = request.start(call.answer as A)
+  const started = request.start(call.result as A)
   // Awaiting a lease would let other code run before its caller does.
   return (started instanceof Promise ? await started : started) as T
 }
 
 const NONE: readonly KeepAlive[] = []
 
-function leasesOf(answer: unknown): readonly KeepAlive[] {
-  if (answer instanceof Lease) return [answer.keepAlive]
-  return answer instanceof AllLease ? answer.leases.map(({ keepAlive: tending }) => tending) : NONE
+function leasesOf(result: unknown): readonly KeepAlive[] {
+  if (result instanceof Lease) return [result.keepAlive]
+  return result instanceof AllLease ? result.leases.map(({ keepAlive }) => keepAlive) : NONE
 }
 
 /** The state of one call, from its first attempt until its work starts. */
 class PendingStart {
-  answer: unknown
+  result: unknown
   /** The timeout of the next attempt. */
-  leftMs: number
+  remainingMs: number
   mustRetry = false
-  readonly #core: Runtime
+  readonly #runtime: Runtime
   readonly #request: StartLimits
-  readonly #until: number
+  readonly #deadline: number
   #leases: readonly KeepAlive[] = NONE
   #stage: 'outside' | 'entered' | 'caught up' = 'outside'
   #losses = 0
@@ -75,37 +80,38 @@ class PendingStart {
   /** The state of the process when the leases were last renewed for this start. */
   #renewedAt: { readonly started: number; readonly blockedMs: number } | undefined
 
-  constructor(core: Runtime, request: StartLimits) {
+  constructor(runtime: Runtime, request: StartLimits) {
     const { timeoutMs } = request
-    this.#core = core
+    this.#runtime = runtime
     this.#request = request
-    this.leftMs = timeoutMs
+    this.remainingMs = timeoutMs
     const hasDeadline = timeoutMs > 0 && Number.isFinite(timeoutMs)
-    this.#until = hasDeadline ? core.clock.now() + timeoutMs : Number.POSITIVE_INFINITY
+    this.#deadline = hasDeadline ? runtime.clock.now() + timeoutMs : Number.POSITIVE_INFINITY
   }
 
-  receive(answer: unknown): void {
-    this.answer = answer
+  receive(result: unknown): void {
+    this.result = result
     this.mustRetry = false
     this.#renewedAt = undefined
-    this.#leases = leasesOf(answer)
-    for (const lease of this.#leases) lease.awaitStart()
+    this.#leases = leasesOf(result)
+    for (const lease of this.#leases) lease.markUnused()
   }
 
   /** Returns what to await before the next check, or nothing once the call can start or retry. */
   check(): Promise<void> | undefined {
     if (this.mustRetry) return undefined
-    if (this.#leases === NONE)
-      return this.answer instanceof LeaseLostError ? this.#retry(this.answer) : undefined
-    const core = this.#core
-    const { gate } = core
+    if (this.#leases === NONE) {
+      return this.result instanceof LeaseLostError ? this.#retry(this.result) : undefined
+    }
+    const runtime = this.#runtime
+    const { gate } = runtime
     const { signal, ticks = DIRECT_TICKS } = this.#request
     if (this.#stage === 'outside') {
       this.#stage = 'entered'
       const queued = gate.enter(signal)
       if (queued !== undefined) return queued
     }
-    const now = core.clock.now()
+    const now = runtime.clock.now()
     const hasWaited = this.#stage === 'caught up'
     if (!hasWaited && gate.isBehind(now)) {
       this.#stage = 'caught up'
@@ -118,18 +124,18 @@ class PendingStart {
   }
 
   #checkLeases(now: number): Promise<void> | undefined {
-    const core = this.#core
+    const runtime = this.#runtime
     const leases = this.#leases
-    let isShort = false
+    let needsRenewal = false
     for (const lease of leases) {
-      core.assertOpen(lease.place.name)
+      runtime.assertOpen(lease.entry.name)
       const loss = lease.lossAt(now)
       if (loss !== undefined) return this.#retry(loss)
-      isShort ||= lease.needsRenewal(now)
+      needsRenewal ||= lease.needsRenewal(now)
     }
-    if (isShort && this.#mayRenew(now)) return this.#renew(now)
+    if (needsRenewal && this.#mayRenew(now)) return this.#renew(now)
     for (const lease of leases) lease.start(now)
-    core.gate.started += 1
+    runtime.gate.started += 1
     return undefined
   }
 
@@ -138,52 +144,52 @@ class PendingStart {
     this.#discard()
     if (this.#losses === 0) return error
     // A retry had only the rest of the timeout, which may have been too short for any reply.
-    const isUnanswered =
+    const hadNoReply =
       error instanceof EngineError &&
       error.cause === undefined &&
-      this.#core.clock.now() >= this.#until
-    if (!isUnanswered && !(error instanceof AcquireTimeoutError)) return error
+      this.#runtime.clock.now() >= this.#deadline
+    if (!hadNoReply && !(error instanceof AcquireTimeoutError)) return error
     const { lock, occupant, ahead, blockedMs = 0 } = error as Partial<AcquireTimeoutError>
-    const seen = { occupant, ahead, blockedMs: blockedMs + this.#blockedMs }
-    return new AcquireTimeoutError(lock as string, this.#request.timeoutMs, seen)
+    const details = { occupant, ahead, blockedMs: blockedMs + this.#blockedMs }
+    return new AcquireTimeoutError(lock as string, this.#request.timeoutMs, details)
   }
 
-  /** Another renewal helps only if other callbacks used up the last, not if the engine is slow. */
+  /** Renewing again helps if other callbacks used up the TTL, but not if the engine is slow. */
   #mayRenew(now: number): boolean {
-    const { clock, gate } = this.#core
+    const { clock, gate } = this.#runtime
     const last = this.#renewedAt
     return gate.started !== last?.started && blockedTotal(clock, now) !== last?.blockedMs
   }
 
   /** Blocking work cannot renew later, so it must not start on the last part of its TTL. */
   async #renew(now: number): Promise<void> {
-    const { clock, gate, scheduler: renewal } = this.#core
+    const { clock, gate, scheduler } = this.#runtime
     this.#renewedAt = { started: gate.started, blockedMs: blockedTotal(clock, now) }
-    await renewal.renewNow(this.#leases, now)
+    await scheduler.renewNow(this.#leases, now)
     this.#request.signal?.throwIfAborted()
   }
 
-  /** Prepares the next attempt, or rejects if there is to be none. */
+  /** Prepares the next attempt, or rejects if time or attempts have run out. */
   async #retry(loss: LeaseLostError): Promise<void> {
-    const core = this.#core
+    const runtime = this.#runtime
     const { timeoutMs } = this.#request
     this.#discard()
     this.mustRetry = true
     this.#losses += 1
     this.#blockedMs += loss.blockedMs
     if (timeoutMs > 0) {
-      this.leftMs = Math.ceil(this.#until - core.clock.now())
-      if (this.leftMs <= 0) throw new AcquireTimeoutError(loss.lock as string, timeoutMs, {})
+      this.remainingMs = Math.ceil(this.#deadline - runtime.clock.now())
+      if (this.remainingMs <= 0) throw new AcquireTimeoutError(loss.lock as string, timeoutMs, {})
       return
     }
-    // "Unavailable" would be untrue: no other holder was seen.
+    // Report the loss rather than contention, because no other holder was seen.
     if (this.#losses === MAX_UNUSED_GRANTS) throw loss
     // A call that does not wait would otherwise be refused because of its own unused grant.
-    await waitAtMost(core.clock, core.settled(), core.requestTimeoutMs)
+    await waitAtMost(runtime.clock, runtime.settled(), runtime.requestTimeoutMs)
   }
 
   #discard(): void {
-    for (const lease of this.#leases) this.#core.trackBackground(lease.discard())
+    for (const lease of this.#leases) this.#runtime.trackBackground(lease.discard())
     this.#leases = NONE
   }
 }

@@ -1,20 +1,18 @@
 import { sleep } from '../contract/clock.ts'
 import type { Claim, QueueEntry } from '../contract/engine.ts'
-import { bySeverity, type Finding } from '../contract/finding.ts'
+import { type Finding, sortBySeverity } from '../contract/finding.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 
-/** Life of the leases that are taken to look whether that works. */
 const TRIAL_TTL_MS = 10_000
 
-/** Round trips that are measured; the slowest counts. */
+/** How many renewals are timed. The slowest one counts. */
 const ROUND_TRIPS = 5
 
-/** Renewals begin at a third of the ttl, and a lost one must leave time for others. */
-const TIGHT = 3
-const COMFORTABLE = 10
+/** Round trips that must fit in a TTL. Renewal starts after a third and may need retries. */
+const MIN_TRIPS_PER_TTL = 3
+const SAFE_TRIPS_PER_TTL = 10
 
-/** A step of the trial that did not come out as it must. */
 class TrialFailure extends Error {
   readonly finding: Finding
 
@@ -24,24 +22,24 @@ class TrialFailure extends Error {
   }
 }
 
-/** What endangers the promises on this engine, the worst first. */
-export async function diagnose(core: Runtime): Promise<readonly Finding[]> {
-  const { engine, defaults, requestTimeoutMs } = core
+/** Combines the engine's own checks with a trial lock. See `Holdfast.diagnose`. */
+export async function diagnose(runtime: Runtime): Promise<readonly Finding[]> {
+  const { engine, defaults, requestTimeoutMs } = runtime
   const findings: Finding[] = []
-  if (!engine.guarantees.shared) findings.push(sharedByNobody(engine.name))
+  if (!engine.guarantees.shared) findings.push(notSharedFinding(engine.name))
   try {
     const { ttlMs } = defaults
-    const found = await engine.diagnose?.({ ttlMs, requestTimeoutMs, quick: false })
-    findings.push(...(found ?? []))
+    const engineFindings = await engine.diagnose?.({ ttlMs, requestTimeoutMs, quick: false })
+    findings.push(...(engineFindings ?? []))
   } catch (error) {
-    core.assertOpen()
-    // The trial would wait for the same answer again.
-    return bySeverity([...findings, unreachable(error)])
+    runtime.assertOpen()
+    // Skip the trial, which would only run into the same failure.
+    return sortBySeverity([...findings, unreachableFinding(error)])
   }
-  return bySeverity([...findings, ...(await trial(core))])
+  return sortBySeverity([...findings, ...(await runTrial(runtime))])
 }
 
-function sharedByNobody(engine: string): Finding {
+function notSharedFinding(engine: string): Finding {
   return {
     code: 'not-shared',
     severity: 'note',
@@ -51,7 +49,7 @@ function sharedByNobody(engine: string): Finding {
   }
 }
 
-function unreachable(error: unknown): Finding {
+function unreachableFinding(error: unknown): Finding {
   return {
     code: 'unreachable',
     severity: 'danger',
@@ -61,38 +59,38 @@ function unreachable(error: unknown): Finding {
   }
 }
 
-/** Takes, renews, hands over and releases a lock of its own, and measures how long that takes. */
-async function trial(core: Runtime): Promise<Finding[]> {
-  const name = `holdfast-diagnosis:${core.random.identity()}`
-  const settings = { ...core.defaults, ttlMs: TRIAL_TTL_MS, minHoldMs: 0, lockDelayMs: 0 }
+/** Acquires, renews, hands off and releases a temporary lock, and measures the latency. */
+async function runTrial(runtime: Runtime): Promise<Finding[]> {
+  const name = `holdfast-diagnosis:${runtime.random.identity()}`
+  const settings = { ...runtime.defaults, ttlMs: TRIAL_TTL_MS, minHoldMs: 0, lockDelayMs: 0 }
   const shape = { kind: 'mutex', capacity: 1 } as const
-  // An engine may tell a waiter of the very process by the answer to the release. With a delay it
-  // has to send the message that others depend on.
-  const first = core.createEntry({
+  // An engine may deliver a grant to a local waiter in the release reply. A lock delay forces it to
+  // send a real notification, which is what other processes rely on.
+  const first = runtime.createEntry({
     name,
     shape,
     permits: 1,
     settings: { ...settings, lockDelayMs: 1 },
   })
-  const second = core.createEntry({ name, shape, permits: 1, settings })
+  const second = runtime.createEntry({ name, shape, permits: 1, settings })
   try {
-    const fence = await take(core, first)
-    await refuse(core, second)
-    const slowestMs = await measure(core, [first, second])
-    await look(core, first)
-    await leave(core, first)
-    const late = await succeed(core, second, fence)
-    await leave(core, second)
-    return [...late, ...latency(core, slowestMs)]
+    const fence = await checkAcquire(runtime, first)
+    await checkExclusion(runtime, second)
+    const slowestMs = await timeRenewals(runtime, [first, second])
+    await checkInspect(runtime, first)
+    await checkRelease(runtime, first)
+    const handoffFindings = await checkHandoff(runtime, second, fence)
+    await checkRelease(runtime, second)
+    return [...handoffFindings, ...checkLatency(runtime, slowestMs)]
   } catch (error) {
-    core.assertOpen()
-    core.releaseInBackground(first)
-    core.releaseInBackground(second)
-    return [error instanceof TrialFailure ? error.finding : failed(error)]
+    runtime.assertOpen()
+    runtime.releaseInBackground(first)
+    runtime.releaseInBackground(second)
+    return [error instanceof TrialFailure ? error.finding : trialFailedFinding(error)]
   }
 }
 
-function failed(error: unknown): Finding {
+function trialFailedFinding(error: unknown): Finding {
   return {
     code: 'trial-failed',
     severity: 'danger',
@@ -103,17 +101,17 @@ function failed(error: unknown): Finding {
 }
 
 async function claim(
-  core: Runtime,
-  place: QueueEntry,
+  runtime: Runtime,
+  entry: QueueEntry,
   wait: boolean,
 ): ReturnType<Runtime['engine']['acquire']> {
-  const asked: Claim = { ...place, wait }
-  return await core.withRetry(() => core.engine.acquire(asked))
+  const asked: Claim = { ...entry, wait }
+  return await runtime.withRetry(() => runtime.engine.acquire(asked))
 }
 
-async function take(core: Runtime, place: QueueEntry): Promise<number> {
-  const standing = await claim(core, place, false)
-  if (standing.state === 'held') return standing.fence
+async function checkAcquire(runtime: Runtime, entry: QueueEntry): Promise<number> {
+  const status = await claim(runtime, entry, false)
+  if (status.state === 'held') return status.fence
   throw new TrialFailure(
     'trial-failed',
     'A lock with a new name could not be taken at once.',
@@ -123,14 +121,14 @@ async function take(core: Runtime, place: QueueEntry): Promise<number> {
   )
 }
 
-/** Whether the engine tells a waiter of its grant, so that one can wait in the trial. */
-function isTold(core: Runtime): boolean {
-  return core.engine.guarantees.push && core.engine.guarantees.fifo
+/** The trial includes a waiter only if the engine queues and notifies waiters. */
+function notifiesWaiters(runtime: Runtime): boolean {
+  return runtime.engine.guarantees.push && runtime.engine.guarantees.fifo
 }
 
-async function refuse(core: Runtime, place: QueueEntry): Promise<void> {
-  const standing = await claim(core, place, isTold(core))
-  if (standing.state !== 'held') return
+async function checkExclusion(runtime: Runtime, entry: QueueEntry): Promise<void> {
+  const status = await claim(runtime, entry, notifiesWaiters(runtime))
+  if (status.state !== 'held') return
   throw new TrialFailure(
     'exclusion',
     'A lock that was held was granted a second time.',
@@ -140,32 +138,32 @@ async function refuse(core: Runtime, place: QueueEntry): Promise<void> {
   )
 }
 
-async function measure(
-  core: Runtime,
+async function timeRenewals(
+  runtime: Runtime,
   [first, second]: readonly [QueueEntry, QueueEntry],
 ): Promise<number> {
-  const places = isTold(core) ? [first, second] : [first]
+  const entries = notifiesWaiters(runtime) ? [first, second] : [first]
   let slowestMs = 0
   for (let trip = 0; trip < ROUND_TRIPS; trip += 1) {
-    const sentAt = responsiveNow(core.clock)
-    const [standing] = await core.withRetry(() => core.engine.renew(places))
-    slowestMs = Math.max(slowestMs, responsiveNow(core.clock) - sentAt)
-    if (standing?.state === 'unknown') throw standing.error
-    if (standing?.state !== 'held') throw goneFailure()
+    const sentAt = responsiveNow(runtime.clock)
+    const [status] = await runtime.withRetry(() => runtime.engine.renew(entries))
+    slowestMs = Math.max(slowestMs, responsiveNow(runtime.clock) - sentAt)
+    if (status?.state === 'unknown') throw status.error
+    if (status?.state !== 'held') throw vanishedFailure()
   }
   return slowestMs
 }
 
-async function look(core: Runtime, place: QueueEntry): Promise<void> {
-  const state = await core.withRetry(() => core.engine.inspect(place.name))
-  if (state?.holders[0]?.identity !== place.identity) throw goneFailure()
+async function checkInspect(runtime: Runtime, entry: QueueEntry): Promise<void> {
+  const state = await runtime.withRetry(() => runtime.engine.inspect(entry.name))
+  if (state?.holders[0]?.identity !== entry.identity) throw vanishedFailure()
 }
 
-async function leave(core: Runtime, place: QueueEntry): Promise<void> {
-  if (!(await core.withRetry(() => core.engine.release(place)))) throw goneFailure()
+async function checkRelease(runtime: Runtime, entry: QueueEntry): Promise<void> {
+  if (!(await runtime.withRetry(() => runtime.engine.release(entry)))) throw vanishedFailure()
 }
 
-function goneFailure(): TrialFailure {
+function vanishedFailure(): TrialFailure {
   return new TrialFailure(
     'lock-vanished',
     'A lock that was held was gone a moment later.',
@@ -174,36 +172,41 @@ function goneFailure(): TrialFailure {
   )
 }
 
-/** The second place gets the lock, and hears of it by itself. */
-async function succeed(core: Runtime, place: QueueEntry, fence: number): Promise<Finding[]> {
-  const heard = isTold(core) ? await hears(core, place) : true
-  const standing = await claim(core, place, false)
-  if (standing.state !== 'held') throw goneFailure()
-  if (core.engine.guarantees.fence && standing.fence <= fence) {
+/** Checks that the second entry is notified and gets the lock with a larger fencing token. */
+async function checkHandoff(
+  runtime: Runtime,
+  entry: QueueEntry,
+  fence: number,
+): Promise<Finding[]> {
+  const wasNotified = notifiesWaiters(runtime) ? await awaitNotification(runtime, entry) : true
+  const status = await claim(runtime, entry, false)
+  if (status.state !== 'held') throw vanishedFailure()
+  if (runtime.engine.guarantees.fence && status.fence <= fence) {
     throw new TrialFailure(
       'fence',
-      `The fence went from ${fence} to ${standing.fence}.`,
+      `The fence went from ${fence} to ${status.fence}.`,
       'A resource that checks fences refuses the right holder and takes late writes.',
       'Report it with the clock and the version of the engine.',
     )
   }
-  return heard ? [] : [deaf()]
+  return wasNotified ? [] : [missedNotificationFinding()]
 }
 
-async function hears(core: Runtime, place: QueueEntry): Promise<boolean> {
-  const patience = new AbortController()
-  const silence = sleep(core.clock, core.requestTimeoutMs, patience.signal).then(() => false)
-  const news = core.engine.wait(place, patience.signal).then(() => true)
+async function awaitNotification(runtime: Runtime, entry: QueueEntry): Promise<boolean> {
+  const controller = new AbortController()
+  const timeout = sleep(runtime.clock, runtime.requestTimeoutMs, controller.signal).then(
+    () => false,
+  )
+  const notified = runtime.engine.wait(entry, controller.signal).then(() => true)
   try {
-    return await Promise.race([news, silence])
+    return await Promise.race([notified, timeout])
   } finally {
-    patience.abort()
-    // Whichever came second.
-    void Promise.allSettled([news, silence])
+    controller.abort()
+    void Promise.allSettled([notified, timeout])
   }
 }
 
-function deaf(): Finding {
+function missedNotificationFinding(): Finding {
   return {
     code: 'handoff',
     severity: 'warning',
@@ -213,21 +216,22 @@ function deaf(): Finding {
   }
 }
 
-function latency(core: Runtime, slowestMs: number): Finding[] {
-  const { ttlMs } = core.defaults
-  const { requestTimeoutMs } = core
-  const isTight = slowestMs * TIGHT > ttlMs
-  const isLong = slowestMs * COMFORTABLE > ttlMs || slowestMs * TIGHT > requestTimeoutMs
-  if (!isLong) return []
+function checkLatency(runtime: Runtime, slowestMs: number): Finding[] {
+  const { ttlMs } = runtime.defaults
+  const { requestTimeoutMs } = runtime
+  const isCritical = slowestMs * MIN_TRIPS_PER_TTL > ttlMs
+  const isSlow =
+    slowestMs * SAFE_TRIPS_PER_TTL > ttlMs || slowestMs * MIN_TRIPS_PER_TTL > requestTimeoutMs
+  if (!isSlow) return []
   return [
     {
       code: 'latency',
-      severity: isTight ? 'danger' : 'warning',
+      severity: isCritical ? 'danger' : 'warning',
       seen:
         `The slowest of ${ROUND_TRIPS} renewals took ${Math.ceil(slowestMs)} ms; ttlMs is ` +
         `${ttlMs}, requestTimeoutMs ${requestTimeoutMs}.`,
       endangers: 'Leases are lost because their renewal is not confirmed in time.',
-      advice: `Use a ttlMs of at least ${Math.ceil(slowestMs * COMFORTABLE)}, or a nearer engine.`,
+      advice: `Use a ttlMs of at least ${Math.ceil(slowestMs * SAFE_TRIPS_PER_TTL)}, or a nearer engine.`,
     },
   ]
 }

@@ -15,94 +15,92 @@ import {
   MAX_NAME_BYTES,
 } from '../options/options.ts'
 
-/**
- * A cursor may hold the name that its page ended with, written in up to twice as many bytes, and
- * what each quorum on the way puts in front.
- */
+/** A cursor may hold a lock name encoded at twice its size, plus a prefix for each quorum. */
 const MAX_CURSOR_BYTES = 4 * MAX_NAME_BYTES
 
-/** Which locks `names` goes through. */
+/** Options of `holdfast.names`. */
 export interface NamesOptions {
-  /** Only names that start with this; all by default. */
+  /** Returns only names with this prefix. Default: all names. */
   readonly prefix?: string | undefined
-  /** About how many names a page holds: 1 to 10000, 100 by default. */
+  /** Approximate page size, 1 to 10000. Default: 100. */
   readonly limit?: number | undefined
 }
 
-/** Which locks `list` returns. */
+/** Options of `holdfast.list`. */
 export interface ListOptions extends NamesOptions {
-  /** Where the page before ended. */
+  /** The `cursor` of the previous page. */
   readonly cursor?: string | undefined
 }
 
-/** A holder, with what its process told of itself. */
+/** A holder with its parsed owner info. */
 export interface HolderReport extends Omit<HolderState, 'about'> {
   readonly about: OwnerInfo
 }
 
-/** A waiter, with what its process told of itself. */
+/** A waiter with its parsed owner info. */
 export interface WaiterReport extends Omit<WaiterState, 'about'> {
   readonly about: OwnerInfo
 }
 
-/** A lock at one moment. */
+/** A snapshot of a lock. */
 export interface LockReport extends Omit<LockState, 'holders' | 'waiters'> {
-  /** Who holds it. One without an identity is nobody: a minimum hold or a lock delay. */
+  /** An empty identity marks permits without a holder, as in a minimum hold or lock delay. */
   readonly holders: readonly HolderReport[]
-  /** The first 100 in line order. */
+  /** The first 100 waiters, in queue order. */
   readonly waiters: readonly WaiterReport[]
 }
 
-/** Whom `forceRelease` breaks. */
+/** Options of `holdfast.forceRelease`. */
 export interface ForceReleaseOptions {
   /**
-   * Only these of the holders, each by its `identity` or its `fence`, as `inspect` tells them. What
-   * stays taken by nobody has a fence only. Everybody by default.
+   * Releases only the holders with these identities or fencing tokens, as reported by `inspect`. A
+   * minimum hold or lock delay can be selected only by its token. Default: all holders.
    */
   readonly only?: readonly (string | number)[] | undefined
 }
 
-/** What `forceRelease` did. */
+/** The result of `holdfast.forceRelease`. */
 export interface BreakReport {
   readonly name: string
-  /** The holders that were broken, as they were seen right before. */
+  /** The holders that were removed, as inspected just before. */
   readonly broken: readonly HolderReport[]
 }
 
-/** See `Holdfast.inspect`. */
-export async function inspect(core: Runtime, name: string): Promise<LockReport | null> {
-  core.assertOpen(name)
-  const state = await core.withRetry(() => core.engine.inspect(name))
+export async function inspect(runtime: Runtime, name: string): Promise<LockReport | null> {
+  runtime.assertOpen(name)
+  const state = await runtime.withRetry(() => runtime.engine.inspect(name))
   if (state === null) return null
-  const withAbout = <T extends { about: string }>(place: T) => ({
-    ...place,
-    about: parseOwnerInfo(place.about),
+  const withOwnerInfo = <T extends { about: string }>(entry: T) => ({
+    ...entry,
+    about: parseOwnerInfo(entry.about),
   })
-  return { ...state, holders: state.holders.map(withAbout), waiters: state.waiters.map(withAbout) }
+  return {
+    ...state,
+    holders: state.holders.map(withOwnerInfo),
+    waiters: state.waiters.map(withOwnerInfo),
+  }
 }
 
-/** See `Holdfast.list`. */
-export async function list(core: Runtime, options: ListOptions): Promise<LockPage> {
+export async function list(runtime: Runtime, options: ListOptions): Promise<LockPage> {
   checkObject('options', options)
   const { prefix = '', cursor, limit = 100 } = options
   checkString('prefix', prefix)
   if (cursor !== undefined) checkString('cursor', cursor, MAX_CURSOR_BYTES)
   checkInteger('limit', limit, 1, 10_000)
-  core.assertOpen()
+  runtime.assertOpen()
   const query = { prefix, limit, ...(cursor === undefined ? {} : { cursor }) }
-  return await core.withRetry(() => core.engine.list(query))
+  return await runtime.withRetry(() => runtime.engine.list(query))
 }
 
-/** See `Holdfast.names`. */
 export async function* names(
-  core: Runtime,
+  runtime: Runtime,
   options: NamesOptions,
 ): AsyncGenerator<string, void, undefined> {
   checkObject('options', options)
   const seen = new Set<string>()
   let cursor: string | undefined
   do {
-    const page = await list(core, { ...options, ...(cursor === undefined ? {} : { cursor }) })
+    const page = await list(runtime, { ...options, ...(cursor === undefined ? {} : { cursor }) })
     for (const name of page.names) {
       if (seen.has(name)) continue
       seen.add(name)
@@ -112,63 +110,63 @@ export async function* names(
   } while (cursor !== undefined)
 }
 
-/**
- * See `Holdfast.forceRelease`. Each holder is broken by what no later one has: its identity, or the
- * fence of a grant that nobody holds any more.
- */
+/** Targets each holder by identity or fencing token, so that a later holder is never affected. */
 export async function forceRelease(
-  core: Runtime,
+  runtime: Runtime,
   name: string,
   options: ForceReleaseOptions,
 ): Promise<BreakReport> {
-  const meant = readOnly(options)
-  const state = await inspect(core, name)
+  const only = parseOnlyOption(options)
+  const state = await inspect(runtime, name)
   if (state === null) return { name, broken: [] }
-  const isMeant = ({ identity, fence }: HolderReport): boolean =>
-    meant === undefined || meant.has(identity) || (fence > 0 && meant.has(fence))
-  const asked = state.holders.filter(isMeant)
-  const there = await Promise.all(asked.map((holder) => breakOff(core, state, holder)))
-  return { name, broken: asked.filter((_, index) => there[index]) }
+  const isTarget = ({ identity, fence }: HolderReport): boolean =>
+    only === undefined || only.has(identity) || (fence > 0 && only.has(fence))
+  const targets = state.holders.filter(isTarget)
+  const removed = await Promise.all(targets.map((holder) => evictHolder(runtime, state, holder)))
+  return { name, broken: targets.filter((_, index) => removed[index]) }
 }
 
-function readOnly(options: ForceReleaseOptions): ReadonlySet<string | number> | undefined {
+function parseOnlyOption(options: ForceReleaseOptions): ReadonlySet<string | number> | undefined {
   checkObject('options', options)
   const only: unknown = options.only
   if (only === undefined) return undefined
   if (!Array.isArray(only)) throw new TypeError(`only must be an array, got ${formatValue(only)}.`)
-  for (const one of only as unknown[]) {
-    if (typeof one === 'string' && one !== '') continue
-    if (typeof one === 'number' && Number.isSafeInteger(one) && one > 0) continue
-    throw new TypeError(`only must hold identities and fences, got ${formatValue(one)}.`)
+  for (const selector of only as unknown[]) {
+    if (typeof selector === 'string' && selector !== '') continue
+    if (typeof selector === 'number' && Number.isSafeInteger(selector) && selector > 0) continue
+    throw new TypeError(`only must hold identities and fences, got ${formatValue(selector)}.`)
   }
   return new Set(only as (string | number)[])
 }
 
-/** Breaks one hold; says whether it was there. */
-export async function breakOff(
-  core: Runtime,
+/** Force-releases one holder and resolves to whether it still existed. */
+export async function evictHolder(
+  runtime: Runtime,
   { name, kind, capacity }: LockReport,
   { identity, permits, fence }: Pick<HolderReport, 'identity' | 'permits' | 'fence'>,
 ): Promise<boolean> {
-  const asked = { name, shape: { kind, capacity }, permits, settings: core.defaults }
-  const place = {
-    ...core.createEntry(asked),
+  const request = { name, shape: { kind, capacity }, permits, settings: runtime.defaults }
+  const entry = {
+    ...runtime.createEntry(request),
     identity,
     minHoldMs: 0,
     lockDelayMs: 0,
-    // What nobody holds any more has no identity to be told by.
+    // A cooldown has no identity, so its fencing token selects it.
     ...(identity === '' && fence > 0 ? { fence } : {}),
   }
-  const broken = await core.releaseWithRetry(() => core.engine.release(place, { force: true }))
-  if (broken) tellOwn(core, place)
+  const broken = await runtime.releaseWithRetry(() =>
+    runtime.engine.release(entry, { force: true }),
+  )
+  if (broken) notifyLocalHolder(runtime, entry)
   return broken
 }
 
-/** A lease of this Holdfast need not wait for its next renewal to hear of its end. */
-function tellOwn(core: Runtime, { name, identity }: QueueEntry): void {
-  for (const tended of core.scheduler.tended) {
-    const { place } = tended
-    if (place.identity === identity && place.name === name)
-      tended.stands({ state: 'absent' }, core.clock.now())
+/** Notifies a lease of this Holdfast immediately instead of at its next renewal. */
+function notifyLocalHolder(runtime: Runtime, { name, identity }: QueueEntry): void {
+  for (const participant of runtime.scheduler.tended) {
+    const { entry } = participant
+    if (entry.identity === identity && entry.name === name) {
+      participant.onStatus({ state: 'absent' }, runtime.clock.now())
+    }
   }
 }

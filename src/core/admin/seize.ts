@@ -1,55 +1,60 @@
 import { acquire } from '../acquire/acquire.ts'
 import { sleep } from '../contract/clock.ts'
 import type { QueueEntry } from '../contract/engine.ts'
-import type { Keeping } from '../lease/keep-alive.ts'
+import type { HoldPolicy } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { breakOff, inspect } from './inspection.ts'
+import { evictHolder, inspect } from './inspection.ts'
 
-/** Every ticket that an engine draws is larger. */
-const FRONT = 0
+/** Smaller than every ticket that an engine issues. */
+const FRONT_TICKET = 0
 
-/** How soon to look again at a lock whose holders were broken and that was not granted. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
 /**
- * Takes a lock away from its holders, in front of everybody who waits: the place joins at the
- * head of the line, so that it is the next once the holders are broken. Waiters stay where they
- * are. A holder is told like after `forceRelease`. Rejects with `EngineError`, `ShapeError` or
- * `HOLDFAST_CLOSED`.
+ * Steals a lock: joins at the front of the queue, then force-releases the holders. Other waiters
+ * keep their order. Rejects with `EngineError`, `ShapeError` or `HOLDFAST_CLOSED`.
  */
-export async function seize(core: Runtime, place: QueueEntry, keeping: Keeping): Promise<Lease> {
-  const stop = new AbortController()
+export async function seize(
+  runtime: Runtime,
+  entry: QueueEntry,
+  policy: HoldPolicy,
+): Promise<Lease> {
+  const cancel = new AbortController()
   const done = new AbortController()
-  let broken: Promise<void> | undefined
-  const joined = () => {
-    broken = breakHolders(core, place, done.signal).catch((error: unknown) => stop.abort(error))
+  let evicting: Promise<void> | undefined
+  const onQueued = () => {
+    evicting = evictHolders(runtime, entry, done.signal).catch((error: unknown) =>
+      cancel.abort(error),
+    )
   }
-  const asked = { place, keeping, timeoutMs: Number.POSITIVE_INFINITY, signal: stop.signal }
+  const request = {
+    place: entry,
+    keeping: policy,
+    timeoutMs: Number.POSITIVE_INFINITY,
+    signal: cancel.signal,
+  }
   try {
-    // A call without a time limit gets a lease or an error.
-    return (await acquire(core, { ...asked, ticket: FRONT, joined })) as Lease
+    // Without a timeout the result is never `absent`.
+    return (await acquire(runtime, { ...request, ticket: FRONT_TICKET, joined: onQueued })) as Lease
   } finally {
     done.abort()
-    // The grant may be here before the answer that a holder of this Holdfast is told by.
-    await broken
+    // The grant can arrive before the release reply, which is what notifies a local holder.
+    await evicting
   }
 }
 
-/**
- * Breaks the holders that are there until the place is granted. Another seizure may have come in
- * between, so that one round is not always enough.
- */
-async function breakHolders(core: Runtime, place: QueueEntry, done: AbortSignal): Promise<void> {
+/** Repeats until the entry is granted, because a concurrent `seize` may get the lock first. */
+async function evictHolders(runtime: Runtime, entry: QueueEntry, done: AbortSignal): Promise<void> {
   while (!done.aborted) {
-    const state = await inspect(core, place.name)
+    const state = await inspect(runtime, entry.name)
     if (done.aborted) return
     if (state !== null) {
-      const others = state.holders.filter(({ identity }) => identity !== place.identity)
-      // The news of the own grant may still be on its way.
+      const others = state.holders.filter(({ identity }) => identity !== entry.identity)
+      // The entry is already granted; its notification may still be in transit.
       if (others.length < state.holders.length) return
-      await Promise.all(others.map((holder) => breakOff(core, state, holder)))
+      await Promise.all(others.map((holder) => evictHolder(runtime, state, holder)))
     }
-    await sleep(core.clock, LOOK_MS, done).catch(() => undefined)
+    await sleep(runtime.clock, POLL_MS, done).catch(() => undefined)
   }
 }

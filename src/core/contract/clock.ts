@@ -1,24 +1,19 @@
 import { onAbort } from '../util/abort.ts'
 
-/** A timer that has been set. */
+/** A handle to a scheduled timer. */
 export interface Timer {
-  /** Stops the timer. Calling it again, or after it fired, does nothing. */
+  /** Cancels the timer. Does nothing if it has already fired or been cancelled. */
   cancel(): void
 }
 
-/**
- * Time, handed in from outside, so that everything above the engines runs under a simulated clock.
- */
+/** The source of time and timers. It is injected so that tests can simulate time. */
 export interface Clock {
-  /**
-   * Milliseconds that never go back and that count the time a machine was suspended. The zero is
-   * arbitrary.
-   */
+  /** Monotonic milliseconds from an arbitrary origin, including time spent suspended. */
   now(): number
   /**
-   * Calls `action` once, `delayMs` from now. Any number is accepted: below 0 counts as 0, and a
-   * delay past the platform's limit fires no earlier than asked. A timer does not keep the process
-   * alive, unless it is `awaited`: a call of the program would end without an answer.
+   * Calls `action` once after `delayMs`. A negative delay counts as 0, and one above the platform's
+   * limit does not fire early. The timer keeps the process alive only if `awaited` is set, which
+   * means that a pending call depends on it.
    */
   setTimer(action: () => void, delayMs: number, awaited?: boolean): Timer
   /**
@@ -28,18 +23,15 @@ export interface Clock {
   blockedMs?(now: number): number
 }
 
-/** Chance, handed in from outside. */
+/** The source of randomness. It is injected so that tests can be deterministic. */
 export interface Random {
   /** 128 random bits as 32 lowercase hex digits, from a cryptographic source. */
   identity(): string
-  /** A fraction from 0 up to 1, for jitter only. */
+  /** A number in [0, 1), used only for jitter. */
   fraction(): number
 }
 
-/**
- * Resolves after `ms`; rejects with the signal's reason as soon as that aborts. A call of the program
- * waits for it and keeps the process running, unless `awaited` is false.
- */
+/** Resolves after `ms` or rejects with the signal's reason. For `awaited`, see `setTimer`. */
 export function sleep(
   clock: Clock,
   ms: number,
@@ -52,11 +44,11 @@ export function sleep(
       return
     }
     const wake = (): void => {
-      stop?.()
+      unsubscribe?.()
       resolve()
     }
     const timer = clock.setTimer(wake, ms, awaited)
-    const stop =
+    const unsubscribe =
       signal &&
       onAbort(signal, () => {
         timer.cancel()

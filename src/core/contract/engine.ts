@@ -1,149 +1,139 @@
 import type { EngineError } from './errors.ts'
 import type { Expectations, Finding } from './finding.ts'
 
-/** The kinds of lock a line can serve. Kind and capacity are stored with the lock. */
+/** The kind of a lock. Engines store it with the lock, along with the capacity. */
 export type Kind = 'mutex' | 'semaphore' | 'read-write' | 'election'
 
-/** Capacity that no sum of read permits reaches: a writer asks for all of it. */
+/** The capacity of a read-write lock. Readers never exhaust it; a writer requests all of it. */
 export const ALL = 2_147_483_647
 
-/** What a lock is for a place. Two callers of one name must agree on the kind. */
+/** The kind and capacity of a lock. All users of a name must agree on the kind. */
 export interface Shape {
   readonly kind: Kind
   /**
-   * Permits in the whole lock: 1 for a mutex, `ALL` for a read-write lock. Places of one semaphore
-   * may name different ones, as while a new setting reaches one process after the other.
+   * Total permits: 1 for a mutex, `ALL` for a read-write lock. Entries of the same semaphore may
+   * disagree, for example during a rolling deployment.
    */
   readonly capacity: number
 }
 
-/**
- * One stand in the line of one lock, as holder or as waiter. Every engine call names it in full.
- */
+/** An entry in a lock's queue: a holder or a waiter. Engine calls always pass the whole entry. */
 export interface QueueEntry {
   readonly name: string
   readonly shape: Shape
-  /** Share of the capacity this place asks for, from 1 to the capacity. */
+  /** The number of permits requested, from 1 to the capacity. */
   readonly permits: number
-  /** 128 random bits in hex, fresh for every acquisition. It makes every call repeatable. */
+  /** 128 random bits in hex, new for each acquisition. It makes engine calls idempotent. */
   readonly identity: string
-  /** Life of the lease, counted again from each renewal. */
+  /** The TTL of the lease. Each renewal restarts it. */
   readonly ttlMs: number
-  /**
-   * Life of a waiting place, counted again from each renewal: what a silent waiter costs at most.
-   */
+  /** The TTL while waiting, restarted by each renewal. It bounds the cost of a dead waiter. */
   readonly waitTtlMs: number
   /**
-   * Life of a lease that the engine grants to a waiter by push. Shorter than `ttlMs` only where a
-   * renewal follows at once, so that a waiter that died unnoticed does not hold for a whole ttl.
+   * The TTL of a grant that is pushed to a waiter. It may be shorter than `ttlMs` if the lease
+   * renews automatically, so that a dead waiter does not hold the lock for a full TTL.
    */
   readonly grantTtlMs: number
-  /** The lock stays taken for at least this long after the grant, also after a release. 0: not. */
+  /** The lock stays taken this long after the grant, even if released. 0 disables it. */
   readonly minHoldMs: number
-  /** Others are kept out this long after a lease ended without a release. 0: not. */
+  /** The lock stays taken this long after the lease expires unreleased. 0 disables it. */
   readonly lockDelayMs: number
-  /** Free text shown to everybody who inspects the lock: who stands here (JSON of `About`). */
+  /** `OwnerInfo` as JSON. The engine stores it as opaque text and returns it from `inspect`. */
   readonly about: string
   /**
-   * `renew` raises the lock's fence counter and the fence of this lease to at least this, only if
-   * this identity still holds the lock: a handover reserves fences so. An `acquire` that finds the
-   * lock free draws no smaller a fence than this, so that an engine made of engines can let them
-   * agree. A forced `release` by the empty identity ends only what was granted with it. Everything
-   * else ignores it.
+   * A fencing token, used by three calls and ignored by the others. `renew` raises the lease's
+   * token and the lock's counter to at least this value if the identity still holds the lock;
+   * handover reserves tokens that way. `acquire` on a free lock issues at least this value, so that
+   * the nodes of a composite engine can agree. A forced `release` with an empty identity removes
+   * only the grant with this token.
    */
   readonly fence?: number
 }
 
-/** A place that asks to be let in. */
+/** A request to add an entry to the queue. */
 export interface Claim extends QueueEntry {
-  /** `false`: when the lock is not free at once, leave no place in the line. */
+  /** If `false`, an entry that cannot be granted immediately is not queued. */
   readonly wait: boolean
   /**
-   * The ticket of an earlier standing of this identity. A place that the line lost (data loss,
-   * a push that reached nobody) comes back where it stood instead of at the end.
+   * The ticket from an earlier `waiting` status. It restores the position of an entry that the
+   * queue dropped, for example after data loss or an undeliverable notification.
    */
   readonly ticket?: number
   /**
-   * To be called when the place stands in the line and the answer takes longer all the same, as
-   * until pushes can be heard. It must not throw.
+   * The engine calls this if the entry is queued but `acquire` cannot resolve yet, for example
+   * while it subscribes to notifications. It must not throw.
    */
-  readonly queued?: (standing: Waiting) => void
-  /**
-   * Whether the caller has given up. To be asked by an engine that let the request wait before it
-   * is sent: it would take the lock for nobody.
-   */
+  readonly queued?: (status: Waiting) => void
+  /** Whether the caller has given up. An engine should check it before sending a delayed claim. */
   readonly isOver?: () => boolean
 }
 
-/** Who holds a lock, as far as the engine can tell. */
+/** The current holder of a lock, as far as the engine knows. */
 export interface Occupant {
   /** The identity of a Holdfast lease, or the value that another program stored. */
   readonly identity: string
-  /** `false` when another program took the key with the plain recipe. */
+  /** `false` if another program set the key directly, as with `SET NX PX` on Redis. */
   readonly ours: boolean
   readonly about: string
 }
 
-/** The lease is this identity's. */
+/** The entry holds the lock. */
 export interface Held {
   readonly state: 'held'
-  /**
-   * Larger than the fence of every earlier grant of this lock. A repeated acquire gets the same
-   * one.
-   */
+  /** The fencing token, larger than all earlier ones of this lock. A retry gets the same one. */
   readonly fence: number
   /**
-   * Until when the engine keeps others out for certain, on the engine's `Clock.now()`. Counted from
-   * before the request was sent, or from a moment that is provably not later than the grant.
+   * The time on the engine's `Clock.now()` until which the lease is guaranteed. Its TTL must be
+   * counted from before the request was sent, or from another time provably not after the grant.
    */
   readonly deadline: number
 }
 
-/** The place stands in the line. */
+/** The entry is waiting in the queue. */
 export interface Waiting {
   readonly state: 'waiting'
-  /** Places in front of this one. */
+  /** The number of waiters ahead of this one. */
   readonly ahead: number
-  /** Order in the line; see `Claim.ticket`. */
+  /** The entry's sort key in the queue. See `Claim.ticket`. */
   readonly ticket: number
-  /** After this long another look is worth its cost, even when nothing was pushed. 0: look now. */
+  /** How soon to poll if no notification arrives. 0 means immediately. */
   readonly lookMs: number
   readonly occupant?: Occupant
 }
 
-/** The identity has no place: it was never there, left, expired or was taken away. */
+/** The entry does not exist: it was never queued, was released, expired or was removed. */
 export interface Absent {
   readonly state: 'absent'
   readonly occupant?: Occupant
-  /** What took the place away, where the engine knows. */
+  /** Why the entry was removed, if the engine knows. */
   readonly cause?: EngineError
 }
 
-/** Where a place stands. */
+/** The status of a queue entry. */
 export type EntryStatus = Held | Waiting | Absent
 
-/** The engine could not tell. Unknown is not lost. */
+/** The engine could not determine the status. The entry may still exist. */
 export interface Unknown {
   readonly state: 'unknown'
   readonly error: EngineError
 }
 
-/** Hears where the place at this index of a renewal stands. */
-export type StatusListener = (index: number, standing: EntryStatus | Unknown) => void
+/** Receives the status of the entry at `index` in a `renew` batch. */
+export type StatusListener = (index: number, status: EntryStatus | Unknown) => void
 
-/** What an engine promises. The contract suite skips by these and by nothing else. */
+/** What an engine guarantees. These flags alone decide which contract tests are skipped. */
 export interface Guarantees {
-  /** Each grant's fence is larger than every earlier one of that lock. */
+  /** Each fencing token is larger than all earlier ones of the same lock. */
   readonly fence: boolean
   /** Waiters are granted first come, first served. */
   readonly fifo: boolean
-  /** A grant reaches the waiter without the waiter asking for it. */
+  /** Waiters are notified of their grants and do not depend on polling. */
   readonly push: boolean
-  /** Locks are seen by other processes. */
+  /** Locks are shared with other processes. */
   readonly shared: boolean
-  /** Kinds of lock that the engine serves. */
+  /** The supported kinds of lock. */
   readonly kinds: readonly Kind[]
-  /** Why it does not serve the others, as a sentence for the error that a caller gets. */
+  /** A sentence for `UnsupportedError` that explains why other kinds are unsupported. */
   readonly withoutKinds?: string
 }
 
@@ -153,7 +143,7 @@ export interface HolderState extends Occupant {
   readonly fence: number
   /** Milliseconds until the lease ends, `Infinity` for a foreign key without a TTL. */
   readonly ttlMs: number
-  /** Milliseconds since the grant, 0 where it is not known. */
+  /** Milliseconds since the grant, or 0 if unknown. */
   readonly heldMs: number
 }
 
@@ -164,66 +154,65 @@ export interface WaiterState {
   readonly about: string
 }
 
-/** What a lock looks like at one moment. */
+/** A snapshot of a lock. */
 export interface LockState {
   readonly name: string
   readonly kind: Kind
-  /** The largest that a holder came with; where nobody holds, the first waiter's. */
+  /** The largest capacity among the holders, or the first waiter's if there are none. */
   readonly capacity: number
   readonly holders: readonly HolderState[]
-  /** The first waiters in line order, at most 100. */
+  /** The first 100 waiters, in queue order. */
   readonly waiters: readonly WaiterState[]
-  /** How many wait in all. */
+  /** The total number of waiters. */
   readonly waiting: number
 }
 
-/** How a place leaves. */
+/** Options of `Engine.release`. */
 export interface ReleaseOptions {
   /**
-   * Ends the hold at once: its minimum hold and its lock delay do not apply. That is so too when
-   * the place has already left and only these keep the lock taken. The empty identity stands for
-   * whatever stays taken by nobody, as `inspect` shows it.
+   * Frees the permits immediately, cancelling any minimum hold or lock delay, even if the entry was
+   * already released. An empty identity selects the permits that `inspect` lists without a holder.
    */
   readonly force?: boolean
 }
 
 /** Which locks to list. */
 export interface ListQuery {
-  /** Only names that start with this. */
+  /** Returns only names with this prefix. */
   readonly prefix: string
-  /** Where the page before ended; absent for the first page. */
+  /** The `cursor` of the previous page. Omitted for the first page. */
   readonly cursor?: string
-  /** About how many names to return, at least 1. A page may hold more, fewer or none. */
+  /** Approximate page size, at least 1. A page may be larger, smaller or empty. */
   readonly limit: number
 }
 
 /** A page of names. */
 export interface LockPage {
-  /** Names of locks that are held, in no order. One name may stand on two pages. */
+  /** Names of locks in use, unordered. A name may appear on more than one page. */
   readonly names: readonly string[]
-  /** Give it back for the next page; absent after the last one. */
+  /** Pass this to fetch the next page. Absent on the last page. */
   readonly cursor?: string
 }
 
-/** What an engine made of engines notes at each of its nodes, beside the locks. */
+/** The membership list that a composite engine, such as a quorum, registers on each node. */
 export interface NodeList {
-  /** Its nodes by their names in `Enlisted.node`, in any text of its own; empty to note nothing. */
+  /** The members' `NodeRegistration.node` IDs, in any encoding. If empty, no list is stored. */
   readonly list: string
-  /** Who uses the list, for messages. */
+  /** The process that uses the list, for warnings. */
   readonly by: string
-  /** A random name for this node, which it keeps if it has none yet. */
+  /** A random ID, which the node adopts if it has none yet. */
   readonly node: string
-  /** How long the note lasts. */
+  /** The TTL of the registration. */
   readonly keepMs: number
 }
 
-/** What a node answers to that. */
+/** A node's reply to `Engine.enlist`. */
 export interface NodeRegistration {
-  /** The node's name; it changes only when the node loses its data. */
+  /** The node's ID. It changes only when the node loses its data. */
   readonly node: string
-  /** How long ago the node got that name. */
+  /** The age of that ID. */
   readonly nodeMs: number
-  /** The other lists that were noted here and last, and how long ago: the latest few. */
+  /** The most recent other lists on this node that have not expired, with their ages. */
   readonly others: readonly {
     readonly list: string
     readonly by: string
@@ -232,82 +221,81 @@ export interface NodeRegistration {
 }
 
 /**
- * What a lock is stood on: one weighted line of places per name.
+ * The storage backend for locks: one weighted queue per lock name.
  *
- * A place asks for `permits` of `capacity`. Grants go from the front while permits last; the first
- * place that does not fit blocks everyone behind it. A place fits when its permits and those taken
- * are no more than the capacity that it came with itself, whatever others came with. Whatever
- * frees permits (a release, a leaving waiter, a look that finds a lease expired) grants the next
- * places in the same atomic step.
+ * An entry fits if its `permits` plus those already taken do not exceed its own `capacity`. Entries
+ * are granted from the front, and the first that does not fit blocks all behind it. Any operation
+ * that frees permits or removes a waiter, including a poll that finds an expired lease, grants the
+ * next entries in the same atomic step.
  *
- * Every call may be repeated without harm, because a lost reply is retried: a repeated `acquire`
- * finds the place it made, a repeated `release` finds nothing. Only durations go over the wire.
- * Calls reject with `EngineError` when there is no answer. `acquire` rejects with `ShapeError` when
- * the name is a lock of another kind or the engine's key holds something else; nothing was changed
- * then, and the other calls find no place there. Every call settles within the engine's own limits.
+ * Calls must be idempotent, because core retries after a lost reply: a retried `acquire` finds its
+ * entry, and a retried `release` finds nothing. TTLs are durations and deadlines are on the local
+ * clock, so client and server need not agree on the time of day.
+ *
+ * Every call except `wait` must settle within the engine's own timeouts, rejecting with
+ * `EngineError` if there is no reply. If the name belongs to another kind of lock or to unrelated
+ * data, `acquire` rejects with `ShapeError` and changes nothing, and other calls find no entry.
  */
 export interface Engine {
   /** Short name for messages, such as `redis` or `memory`. */
   readonly name: string
   readonly guarantees: Guarantees
-  /** Joins the line or is granted at once. With `wait: false` resolves to held or absent. */
+  /** Grants or queues the entry. With `wait: false`, the status is `held` or `absent`. */
   acquire(claim: Claim): Promise<EntryStatus>
   /**
-   * Resolves when something changed for a place whose last standing was `waiting`: to `held` when a
-   * push carried the grant, else to a `waiting` with `lookMs` 0, which says that a look is due.
-   * News that came between `acquire` and this call are not lost. Rejects with the signal's reason.
-   * Once it has settled, nothing of it listens to the signal, which may serve another wait.
+   * Waits for a notification about a waiting entry. Resolves to `held` if it carries the grant, or
+   * to `waiting` with `lookMs: 0` to request a poll. Notifications since `acquire` must be
+   * buffered. Rejects with the signal's reason. Core reuses signals, so the call must remove its
+   * abort listener when it settles.
    */
-  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus>
+  wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus>
   /**
-   * Keeps places alive, held and waiting ones, and says where each stands; one call for all.
-   * It never takes a lock for a place that does not stand in its line. An engine that knows some
-   * standings before the others may `tell` each as soon as it knows it, and resolves to all.
-   * If a reply arrives after the call timed out, the engine may still `tell` which are `held`.
+   * Renews a batch of holders and waiters, and resolves to their statuses in order. It never
+   * creates an entry. The engine may report each status early through `onStatus`, and may also use
+   * it to report `held` from a reply that arrives after the call timed out.
    */
   renew(
-    places: readonly QueueEntry[],
-    tell?: StatusListener,
+    entries: readonly QueueEntry[],
+    onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]>
   /**
-   * Leaves, as holder or waiter; resolves to whether the place was there, or with `force` to
-   * whether anything of it was. A foreign holder of the plain recipe goes only by `force`.
+   * Removes a holder or waiter and resolves to whether it existed. With `force`, a remaining
+   * minimum hold or lock delay counts too. Only `force` removes a key set by another program.
    */
-  release(place: QueueEntry, options?: ReleaseOptions): Promise<boolean>
-  /** What the lock looks like, or `null` when nobody holds it or waits for it. */
+  release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean>
+  /** Returns a snapshot of the lock, or `null` if it has no holders or waiters. */
   inspect(name: string): Promise<LockState | null>
-  /** One page of the names that are held or waited for. */
+  /** Returns one page of the names of locks that have holders or waiters. */
   list(query: ListQuery): Promise<LockPage>
   /**
-   * About what a fence would be drawn from now, in microseconds, rather late than early;
-   * `undefined` while that is not known. Answers from memory. An engine made of engines proposes
-   * fences by it.
+   * Estimates, without I/O and erring high, the microsecond clock from which fencing tokens are
+   * issued. Returns `undefined` if unknown. A composite engine uses it to propose tokens.
    */
   fenceMicros?(): number | undefined
   /**
-   * What the locks stand on, such as the run of a server: the same text for two engines that share
-   * it, `undefined` where it cannot be told. An engine made of engines refuses to count one twice.
+   * Identifies the underlying store, for example by a server's run ID, or resolves to `undefined`
+   * if unknown. A composite engine uses it to avoid counting the same store twice.
    */
   origin?(): Promise<string | undefined>
   /**
-   * Notes which nodes an engine made of engines counts this one among, and tells which other lists
-   * are in use, so that processes whose lists differ find out. Touches no lock.
+   * Registers a composite engine's node list and returns the other lists in use, so that processes
+   * can detect mismatched configurations. It does not affect any lock.
    */
-  enlist?(entry: NodeList): Promise<NodeRegistration>
+  enlist?(nodeList: NodeList): Promise<NodeRegistration>
   /**
-   * Calls `listener` whenever all that was granted until then is gone at once, such as with a file
-   * that was deleted: holders are told then, and not at a renewal. Nothing is granted between the
-   * loss and the call. Stops when the returned function is called.
+   * Calls `listener` when all leases are lost at once, as when a database file is deleted, so that
+   * holders are notified before their next renewal. The engine must grant nothing between the loss
+   * and this call. Returns a function that unsubscribes.
    */
   onLoss?(listener: (cause: EngineError) => void): () => void
   /**
-   * What in this engine's surroundings endangers its promises; nothing when all is well. Takes no
-   * lock. Rejects with `EngineError` when there is no answer; what it may not ask is a finding.
+   * Checks the environment for risks to the guarantees, without acquiring a lock. A check that is
+   * not permitted becomes a finding. Rejects with `EngineError` if there is no reply.
    */
   diagnose?(expected: Expectations): Promise<readonly Finding[]>
   /**
-   * Ends the engine's own connections and timers. It does not release anything. What it has to say
-   * to others before it must be said within `withinMs`.
+   * Closes the engine's own connections and timers without releasing any lock. Pending messages to
+   * other processes must be sent within `withinMs`.
    */
   close(withinMs?: number): Promise<void>
 }

@@ -14,11 +14,11 @@ export type ErrorCode =
   | 'HOLDFAST_UNSUPPORTED'
   | 'HOLDFAST_CLOSED'
 
-/** Base of every error that Holdfast makes for something other than a programming mistake. */
+/** The base class of Holdfast's errors. Invalid arguments throw `TypeError` or `RangeError`. */
 export class HoldfastError extends Error {
   override readonly name: string = 'HoldfastError'
   readonly code: ErrorCode
-  /** Name of the lock concerned, where there is one. */
+  /** The name of the affected lock, if any. */
   readonly lock: string | undefined
 
   constructor(code: ErrorCode, message: string, details: { lock?: string; cause?: unknown } = {}) {
@@ -28,22 +28,19 @@ export class HoldfastError extends Error {
   }
 }
 
-/**
- * An error as the call that rejects with it has to throw it. Made by a timer or an answer, one of
- * ours would name nobody in its stack whom the program knows.
- */
-export function thrownHere(error: unknown): unknown {
-  if (error instanceof HoldfastError) Error.captureStackTrace(error, thrownHere)
+/** Points the stack trace at the user's call. Errors from timers and replies lack its frames. */
+export function withCallerStack(error: unknown): unknown {
+  if (error instanceof HoldfastError) Error.captureStackTrace(error, withCallerStack)
   return error
 }
 
-/** `acquire` or `run` waited `timeoutMs` and was not granted. Nothing was left in the line. */
+/** The lock was not granted within `timeoutMs`. The call's queue entry is removed. */
 export class AcquireTimeoutError extends HoldfastError {
   override readonly name = 'AcquireTimeoutError'
   readonly timeoutMs: number
-  /** Who held the lock when it was last seen, where the engine could tell. */
+  /** The last known holder, if the engine reported one. */
   readonly occupant: Occupant | undefined
-  /** Places in front when last seen; `undefined` when the call never stood in the line. */
+  /** The last known number of waiters ahead, or `undefined` if the call was never queued. */
   readonly ahead: number | undefined
   /** How long the event loop was blocked, if that used up much of the timeout; otherwise 0. */
   readonly blockedMs: number
@@ -51,16 +48,16 @@ export class AcquireTimeoutError extends HoldfastError {
   constructor(
     lock: string,
     timeoutMs: number,
-    seen: {
+    details: {
       occupant?: Occupant | undefined
       ahead?: number | undefined
       blockedMs?: number | undefined
     },
   ) {
-    const blockedMs = Math.round(seen.blockedMs ?? 0)
-    const holder = seen.occupant ? `; held by ${describeOccupant(seen.occupant)}` : ''
-    const line = seen.ahead === undefined ? '' : `; ${seen.ahead} ahead in the line`
-    const blocked = blockedMs > 0 ? `; ${blockedText(blockedMs)}` : ''
+    const blockedMs = Math.round(details.blockedMs ?? 0)
+    const holder = details.occupant ? `; held by ${describeOccupant(details.occupant)}` : ''
+    const position = details.ahead === undefined ? '' : `; ${details.ahead} ahead in the line`
+    const blocked = blockedMs > 0 ? `; ${describeBlock(blockedMs)}` : ''
     const advice =
       blockedMs > 0
         ? 'Move blocking work to a worker thread, or raise timeoutMs'
@@ -69,28 +66,28 @@ export class AcquireTimeoutError extends HoldfastError {
           : 'Raise timeoutMs, or inspect the lock to see who keeps it'
     super(
       'HOLDFAST_ACQUIRE_TIMEOUT',
-      `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${holder}${line}${blocked}. ${advice}.`,
+      `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${holder}${position}${blocked}. ${advice}.`,
       { lock },
     )
     this.timeoutMs = timeoutMs
-    this.occupant = seen.occupant
-    this.ahead = seen.ahead
+    this.occupant = details.occupant
+    this.ahead = details.ahead
     this.blockedMs = blockedMs
   }
 }
 
-function blockedText(blockedMs: number): string {
+function describeBlock(blockedMs: number): string {
   return `the event loop was blocked (or the process suspended) for at least ${blockedMs} ms`
 }
 
 /**
- * Why a lease is gone: `expired` without a confirmed renewal, `overdue` when it was held for all of
- * its `maxHoldMs`, `refused` because the engine no longer knows it, `released` by its own holder,
- * or `short` when less time is left than `assertHeld` asked for.
+ * Why a lease is unusable: it `expired` before a renewal was confirmed, is `overdue` after
+ * `maxHoldMs`, was `refused` by an engine that no longer has it, was `released` by its holder, or
+ * is `short` of the time that `assertHeld` required.
  */
 export type LossReason = 'expired' | 'overdue' | 'refused' | 'short' | 'released'
 
-/** Work ran, or was about to run, without its lease. It is also the reason of `lease.signal`. */
+/** Work ran, or was about to run, without its lease. Also the abort reason of `lease.signal`. */
 export class LeaseLostError extends HoldfastError {
   override readonly name = 'LeaseLostError'
   readonly reason: LossReason
@@ -108,10 +105,10 @@ export class LeaseLostError extends HoldfastError {
   constructor(lock: string, fence: number, reason: LossReason, cause?: unknown, blockedMs = 0) {
     const blocked =
       blockedMs > 0
-        ? `: ${blockedText(Math.round(blockedMs))}. Call lease.renew({ ttlMs }) before blocking ` +
+        ? `: ${describeBlock(Math.round(blockedMs))}. Call lease.renew({ ttlMs }) before blocking ` +
           'work, raise ttlMs, or move that work to a worker thread'
         : ''
-    const ending = {
+    const explanation = {
       expired: 'ended before a renewal was confirmed',
       overdue: 'was held for all of its maxHoldMs',
       refused:
@@ -123,7 +120,7 @@ export class LeaseLostError extends HoldfastError {
     }[reason]
     super(
       'HOLDFAST_LEASE_LOST',
-      `The lease of lock ${quote(lock)} (fence ${fence}) ${ending}${blocked}. ` +
+      `The lease of lock ${quote(lock)} (fence ${fence}) ${explanation}${blocked}. ` +
         'Stop writing; a resource that checks the fence refuses late writes.',
       cause === undefined ? { lock } : { lock, cause },
     )
@@ -133,17 +130,14 @@ export class LeaseLostError extends HoldfastError {
   }
 }
 
-/**
- * A resource refused a write, because it has seen a larger fence: the writer lost its lease,
- * and somebody else was granted the lock since. Nothing was written.
- */
+/** A resource rejected a write because it has seen a larger fencing token. Nothing was written. */
 export class StaleFenceError extends HoldfastError {
   override readonly name = 'StaleFenceError'
-  /** What was to be written, such as a key. */
+  /** The target of the write, such as a key. */
   readonly resource: string
-  /** The fence of the write. */
+  /** The fencing token of the rejected write. */
   readonly fence: number
-  /** The larger one that the resource has seen. */
+  /** The larger token that the resource has seen. */
   readonly later: number
 
   constructor(resource: string, fence: number, later: number) {
@@ -158,10 +152,10 @@ export class StaleFenceError extends HoldfastError {
   }
 }
 
-/** What is known of a failed engine call: `none` did not run, `unknown` may have run. */
+/** The effect of a failed engine call: `none` if it did not run, `unknown` if it may have. */
 export type Outcome = 'none' | 'unknown'
 
-/** What an `EngineError` tells. */
+/** The details of an `EngineError`. */
 export interface EngineFailure {
   readonly engine: string
   readonly operation: string
@@ -173,22 +167,22 @@ export interface EngineFailure {
   readonly cause?: unknown
 }
 
-/** The engine gave no answer or refused the operation. Says nothing about who holds the lock. */
+/** The engine was unreachable or rejected the call. This does not mean that the lock is taken. */
 export class EngineError extends HoldfastError {
   override readonly name: string = 'EngineError'
   readonly engine: string
   readonly operation: string
   readonly outcome: Outcome
-  /** Whether the same call may succeed when it is repeated in a moment. */
+  /** Whether a retry may succeed. */
   readonly transient: boolean
 
   constructor(details: EngineFailure, code: ErrorCode = 'HOLDFAST_ENGINE_FAILED') {
-    const on = details.lock === undefined ? '' : ` of lock ${quote(details.lock)}`
-    const doubt =
+    const target = details.lock === undefined ? '' : ` of lock ${quote(details.lock)}`
+    const caveat =
       details.outcome === 'unknown' ? ' It is unknown whether the call took effect.' : ''
     super(
       code,
-      `${details.operation}${on} failed on ${details.engine}: ${details.problem}.${doubt}`,
+      `${details.operation}${target} failed on ${details.engine}: ${details.problem}.${caveat}`,
       {
         ...(details.lock === undefined ? {} : { lock: details.lock }),
         ...(details.cause === undefined ? {} : { cause: details.cause }),
@@ -202,15 +196,14 @@ export class EngineError extends HoldfastError {
 }
 
 /**
- * The server granted or prolonged a lease, but too few replicas confirmed it in time. An `acquire`
- * has given the lock back, or gives it back in the background when `outcome` is `unknown`. For a
- * renewal it is one that failed: the lease stands until its deadline, and is tried again.
+ * Too few replicas acknowledged a grant or renewal in time. A grant is released again, in the
+ * background if `outcome` is `unknown`. A renewal is retried, and the lease keeps its deadline.
  */
 export class ReplicaError extends EngineError {
   override readonly name = 'ReplicaError'
-  /** How many replicas were asked for. */
+  /** The number of replicas required. */
   readonly min: number
-  /** How many confirmed. */
+  /** The number of replicas that acknowledged the write. */
   readonly confirmed: number
   readonly timeoutMs: number
 
@@ -234,26 +227,23 @@ export class ReplicaError extends EngineError {
   }
 }
 
-/** What one node of a quorum said: plain data, for logs. */
+/** The reply of one quorum node, as plain data for logging. */
 export interface NodeVote {
-  /** Name of the node, without user and password. */
+  /** The node's name, without credentials. */
   readonly node: string
   /**
-   * `granted` and `absent` answer the question, `taken` says that somebody else is there, `failed`
-   * that the node answered with an error or could not be reached, `late` that no answer came in
-   * time.
+   * `granted`: the entry holds the lock. `taken`: another entry does. `absent`: the node has no
+   * such entry. `failed`: the node returned an error or was unreachable. `late`: it timed out.
    */
   readonly vote: 'granted' | 'taken' | 'absent' | 'failed' | 'late'
-  /** What the node failed with. */
+  /** The error message, if the node failed. */
   readonly error?: string
 }
 
-/**
- * Fewer than a majority of the configured nodes answered. Says nothing about who holds the lock.
- */
+/** Fewer than a majority of the nodes replied. This does not mean that the lock is taken. */
 export class QuorumError extends EngineError {
   override readonly name = 'QuorumError'
-  /** One for each configured node, in their order. */
+  /** One vote per node, in the configured order. */
   readonly votes: readonly NodeVote[]
 
   constructor(
@@ -261,14 +251,14 @@ export class QuorumError extends EngineError {
     votes: readonly NodeVote[],
     majority: number,
   ) {
-    const answered = votes.filter(({ vote }) => vote !== 'failed' && vote !== 'late')
+    const replied = votes.filter(({ vote }) => vote !== 'failed' && vote !== 'late')
     const listed = votes.map(({ node, vote }) => `${node} ${vote}`).join(', ')
     super(
       {
         ...details,
         transient: true,
         problem:
-          `${answered.length} of ${votes.length} nodes answered and ${majority} are needed ` +
+          `${replied.length} of ${votes.length} nodes answered and ${majority} are needed ` +
           `(${listed}); bring the others back`,
       },
       'HOLDFAST_NO_QUORUM',
@@ -277,19 +267,19 @@ export class QuorumError extends EngineError {
   }
 }
 
-/** The name is already used by something else. Nothing was changed. */
+/** The name belongs to another kind of lock or to unrelated data. Nothing was changed. */
 export class ShapeError extends HoldfastError {
   override readonly name = 'ShapeError'
   readonly wanted: Shape
-  /** The shape that was found, or `null` when the engine's key holds no lock at all. */
+  /** The existing lock's shape, or `null` if the stored value is not a lock. */
   readonly found: Shape | null
 
   constructor(lock: string, wanted: Shape, found: Shape | null, detail = '') {
-    const is = found === null ? `something that is no lock${detail}` : shapeText(found)
+    const existing = found === null ? `something that is no lock${detail}` : describeShape(found)
     super(
       'HOLDFAST_SHAPE_MISMATCH',
-      `Lock ${quote(lock)} was asked for as ${shapeText(wanted)}, ` +
-        `but the name is in use by ${is}. ` +
+      `Lock ${quote(lock)} was asked for as ${describeShape(wanted)}, ` +
+        `but the name is in use by ${existing}. ` +
         'Use another name, or the same shape everywhere.',
       { lock },
     )
@@ -299,28 +289,28 @@ export class ShapeError extends HoldfastError {
 }
 
 /**
- * A reentrant `run` asked for more of a lock than the work around holds, such as to write inside a
- * read. It would wait for the end of work that waits for it. Nothing was changed.
+ * A reentrant `run` needs more permits than the enclosing `run` holds, such as a write lock inside
+ * a read lock, and would wait for itself. Nothing was changed.
  */
 export class DeadlockError extends HoldfastError {
   override readonly name = 'DeadlockError'
 
   constructor(lock: string, shape: Shape, wanted: number, held: number) {
-    const [asks, has] =
+    const [wantedText, heldText] =
       shape.kind === 'read-write'
         ? ['write', 'reads']
         : [`take ${wanted} permits`, `holds ${held} of them`]
     super(
       'HOLDFAST_DEADLOCK',
-      `A reentrant run wants to ${asks} under lock ${quote(lock)}, but the work around it ` +
-        `only ${has}, and would wait for itself. Take the larger right first, or end the ` +
+      `A reentrant run wants to ${wantedText} under lock ${quote(lock)}, but the work around it ` +
+        `only ${heldText}, and would wait for itself. Take the larger right first, or end the ` +
         'smaller one before.',
       { lock },
     )
   }
 }
 
-/** The engine or URL cannot do what was asked. */
+/** The engine or URL does not support the requested feature. */
 export class UnsupportedError extends HoldfastError {
   override readonly name = 'UnsupportedError'
 
@@ -329,18 +319,17 @@ export class UnsupportedError extends HoldfastError {
   }
 }
 
-/** The error of every call on a closed Holdfast. */
 export function closedError(lock?: string): HoldfastError {
-  const what = lock === undefined ? 'This Holdfast' : `The Holdfast of lock ${quote(lock)}`
+  const subject = lock === undefined ? 'This Holdfast' : `The Holdfast of lock ${quote(lock)}`
   return new HoldfastError(
     'HOLDFAST_CLOSED',
-    `${what} was closed. Make a new one with connect() or createHoldfast().`,
+    `${subject} was closed. Make a new one with connect() or createHoldfast().`,
     lock === undefined ? {} : { lock },
   )
 }
 
-/** The error of a call that comes while `close` lets work under way end. */
-export function finishingError(lock: string): HoldfastError {
+/** The error for a new call while `close({ finishMs })` waits for running work. */
+export function drainingError(lock: string): HoldfastError {
   return new HoldfastError(
     'HOLDFAST_CLOSED',
     `The Holdfast of lock ${quote(lock)} is being closed: work under way may end, and nothing new ` +
@@ -349,13 +338,13 @@ export function finishingError(lock: string): HoldfastError {
   )
 }
 
-/** A name for messages: quoted, control characters escaped, cut when long. */
+/** Quotes, escapes and truncates a name for use in a message. */
 export function quote(name: string): string {
   const shown = name.length > 100 ? `${name.slice(0, 99)}…` : name
   return JSON.stringify(shown)
 }
 
-function shapeText(shape: Shape): string {
+function describeShape(shape: Shape): string {
   return {
     mutex: 'a mutex',
     semaphore: `a semaphore of ${shape.capacity}`,

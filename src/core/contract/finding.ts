@@ -1,39 +1,36 @@
 /**
- * `danger`: as things are, a promise does not hold or locks do not work. `warning`: it depends on
- * circumstances that do come. `note`: worth knowing, or it could not be checked.
+ * `danger`: a guarantee is broken or locks do not work. `warning`: that can happen under realistic
+ * conditions. `note`: for information, or a check that could not run.
  */
 export type Severity = 'danger' | 'warning' | 'note'
 
-/** Something that endangers a promise, as plain data. */
+/** A risk to the guarantees, as plain data. */
 export interface Finding {
-  /** Stable within a major version, as in `docs/diagnose.md`; the texts are not. */
+  /** Listed in `docs/diagnose.md`. Codes are stable within a major version; texts are not. */
   readonly code: string
   readonly severity: Severity
-  /** What was seen. */
+  /** What was observed. */
   readonly seen: string
-  /** Which promise it endangers, and when. */
+  /** Which guarantee is at risk, and when. */
   readonly endangers: string
-  /** What to do about it. */
+  /** How to fix it. */
   readonly advice: string
 }
 
-/** What an engine's surroundings must be good enough for. */
+/** The settings against which `Engine.diagnose` checks its environment. */
 export interface Expectations {
-  /** Life of a lease. */
+  /** The default lease TTL. */
   readonly ttlMs: number
   /** How long a call keeps trying to reach the engine. */
   readonly requestTimeoutMs: number
-  /**
-   * Only what one request that changes nothing tells. It is asked in the background of a start, and
-   * must not disturb it.
-   */
+  /** Limits the checks to one read-only request, for use in the background at startup. */
   readonly quick: boolean
 }
 
 const ORDER: readonly Severity[] = ['danger', 'warning', 'note']
 
-/** The worst first. */
-export function bySeverity(findings: readonly Finding[]): Finding[] {
+/** Returns a sorted copy, most severe first. */
+export function sortBySeverity(findings: readonly Finding[]): Finding[] {
   const rank = ({ severity }: Finding): number => ORDER.indexOf(severity)
   return findings.toSorted((a, b) => rank(a) - rank(b))
 }

@@ -1,21 +1,20 @@
 import type { Occupant } from './engine.ts'
 
-/** Who stands at a place, in words a person can follow up. */
+/** Identifies the process behind a holder or waiter, for troubleshooting. */
 export interface OwnerInfo {
   readonly host?: string
   readonly pid?: number
   /** The `label` option of the lease. */
   readonly label?: string
-  /** What a candidate said of itself in `campaign`. */
+  /** The `note` option of `campaign`. */
   readonly note?: string
 }
 
-/** The text that goes with a place. */
 export function serializeOwnerInfo(about: OwnerInfo): string {
   return JSON.stringify(about)
 }
 
-/** Reads a place's text; anything that is not ours becomes an empty object. */
+/** Parses `QueueEntry.about`. Text in any other format yields an empty object. */
 export function parseOwnerInfo(text: string): OwnerInfo {
   try {
     const value: unknown = JSON.parse(text)
@@ -28,37 +27,36 @@ export function parseOwnerInfo(text: string): OwnerInfo {
       ...(typeof note === 'string' ? { note } : {}),
     }
   } catch {
-    // A foreign value or an older format: an unknown holder is no reason to fail.
+    // Written by another program or an older version. An unknown owner is not an error.
     return {}
   }
 }
 
-const CAPACITY_MARK = /^\{"of":(\d+)([,}]) ?/
+const CAPACITY_PREFIX = /^\{"of":(\d+)([,}]) ?/
 
 /**
- * A place's text, and in front of it the capacity that the place came with: for engines that have
- * no other room for it which earlier versions leave alone. Text of ours stays JSON.
+ * Embeds an entry's capacity in its owner info, for engines that have no other field that older
+ * versions preserve. Serialized `OwnerInfo` remains valid JSON.
  */
 export function withCapacity(about: string, capacity: number): string {
-  const mark = `{"of":${capacity}`
-  return about.startsWith('{"') ? `${mark},${about.slice(1)}` : `${mark}} ${about}`
+  const prefix = `{"of":${capacity}`
+  return about.startsWith('{"') ? `${prefix},${about.slice(1)}` : `${prefix}} ${about}`
 }
 
-/** Takes the capacity off again; `undefined` where an earlier version wrote none. */
+/** Reverses `withCapacity`. Entries written by older versions have no capacity. */
 export function splitCapacity(text: string): { about: string; capacity: number | undefined } {
-  const found = CAPACITY_MARK.exec(text)
-  if (found === null) return { about: text, capacity: undefined }
-  const [mark, capacity, next] = found
-  const rest = text.slice(mark.length)
-  return { about: next === ',' ? `{${rest}` : rest, capacity: Number(capacity) }
+  const match = CAPACITY_PREFIX.exec(text)
+  if (match === null) return { about: text, capacity: undefined }
+  const [prefix, capacity, separator] = match
+  const rest = text.slice(prefix.length)
+  return { about: separator === ',' ? `{${rest}` : rest, capacity: Number(capacity) }
 }
 
-/** An occupant for an error message. */
 export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
   const { host, pid, label } = parseOwnerInfo(occupant.about)
   if (occupant.identity === '') {
-    // Of those who held it before, a server that lost its locks knows nothing.
+    // A cooldown keeps the last holder's owner info. A recovery pause has none.
     return pid === undefined
       ? 'nobody, but its server lost its locks, and older leases may still stand'
       : 'nobody, but kept for a minimum hold, a lock delay or a guarded transaction'

@@ -1,194 +1,195 @@
-import { Acquisition, type AcquisitionListener, LEAST_WHOLE } from '../acquire/acquire.ts'
+import {
+  Acquisition,
+  type AcquisitionListener,
+  MIN_UNRENEWED_TTL_SHARE,
+} from '../acquire/acquire.ts'
 import type { Caller } from '../acquire/caller.ts'
 import type { Absent, Occupant, QueueEntry } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
-import type { Grant, Succession } from '../lease/grant.ts'
-import { trustedUntil } from '../lease/keep-alive.ts'
+import type { Grant, HandoverHooks } from '../lease/grant.ts'
+import { safeDeadline } from '../lease/keep-alive.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits } from '../options/options.ts'
-import { blameFor } from '../timing/timeout.ts'
+import { significantBlockMs } from '../timing/timeout.ts'
 import { LinkedList } from '../util/linked-list.ts'
-import { Heir } from './local-waiter.ts'
+import { LocalWaiter } from './local-waiter.ts'
 
-/**
- * A lease is passed on only while more than this share of its ttl is left. The next renewal makes
- * up for what is missing; a caller that does not renew gets `LEAST_WHOLE`.
- */
-const LEAST_LEFT = 1 / 2
+/** The share of its TTL that a self-renewing lease must have left to be handed over. */
+const MIN_TTL_SHARE = 1 / 2
 
-/** What this process holds of the lock, from the engine's grant to the release to the engine. */
-interface ProcessTurn {
-  place: QueueEntry
-  until: number
-  /** The last fence that was handed out. */
+/** The period from the engine's grant until this process releases the lock to the engine. */
+interface Turn {
+  entry: QueueEntry
+  validUntil: number
+  /** The last fencing token handed out. */
   fence: number
-  /** The last fence that may be: no other grant of this lock gets one up to it. */
-  top: number
-  /** No pass after this moment. */
+  /** The last token reserved for this turn. The engine's next grant gets a larger one. */
+  maxFence: number
+  /** Handovers stop at this time. */
   endsAt: number
-  /** The engine was asked for more fences and has not answered. */
+  /** The token reservation in flight. */
   reserving?: Promise<void> | undefined
-  asked: boolean
+  mayReserve: boolean
 }
 
 /**
- * Callers of one process that pass a mutex among themselves under one lease of the process. The
- * first of them takes it from the engine; while it works, fences for the others are reserved: the
- * holder raises the lock's fence counter, and each pass hands out one of the numbers in between.
- * After a number of passes or some time the lock goes back to the engine, so that other processes
- * have their turn. The idea is known as lock cohorting (Dice, Marathe, Shavit: "Lock Cohorting",
- * PPoPP 2012).
+ * Passes a mutex among the callers of one process under a single queue entry. While the first
+ * caller works, a renewal reserves a range of fencing tokens, and each pass uses one of them. The
+ * number and duration of passes are limited so that other processes do not starve. This is lock
+ * cohorting (Dice, Marathe, Shavit: "Lock Cohorting", PPoPP 2012).
  */
-export class Handover implements AcquisitionListener, Succession {
+export class Handover implements AcquisitionListener, HandoverHooks {
   readonly trace = undefined
-  /** Its heirs leave by themselves, and the last one gives up what was asked for them. */
-  readonly working = true
-  readonly #core: Runtime
+  /** `close` drains the local waiters one by one, and the last cancels the acquisition. */
+  readonly inCriticalSection = true
+  readonly #runtime: Runtime
   readonly #limits: HandoverLimits
-  /** Forgets this handover: nobody holds and nobody waits. */
-  readonly #over: () => void
-  readonly #heirs = new LinkedList<Heir>()
-  /** The place of all heirs in the engine's line. */
+  /** Called when there is no holder or waiter left. */
+  readonly #onIdle: () => void
+  readonly #waiters = new LinkedList<LocalWaiter>()
+  /** Represents all local waiters in the engine's queue. */
   #acquisition: Acquisition | undefined
-  #turn: ProcessTurn | undefined
+  #turn: Turn | undefined
   #lastHolder: Caller | undefined
 
-  constructor(core: Runtime, limits: HandoverLimits, over: () => void) {
-    this.#core = core
+  constructor(runtime: Runtime, limits: HandoverLimits, onIdle: () => void) {
+    this.#runtime = runtime
     this.#limits = limits
-    this.#over = over
+    this.#onIdle = onIdle
   }
 
   get renews(): boolean {
-    return this.#heirs.first?.caller.renews === true
+    return this.#waiters.first?.caller.renews === true
   }
 
   get releasing(): Promise<unknown> | undefined {
     return this.#lastHolder?.releasing
   }
 
-  hasReturned({ identity }: QueueEntry): boolean {
-    return this.#turn?.place.identity !== identity
+  isRelinquished({ identity }: QueueEntry): boolean {
+    return this.#turn?.entry.identity !== identity
   }
 
   join(caller: Caller): void {
-    const ahead = this.#heirs.size
-    const heir = new Heir(this.#core, caller, this)
-    this.#heirs.add(heir)
-    if (this.#turn === undefined) this.#ask()
-    else this.#reserve(this.#turn)
-    if (ahead > 0 || this.#turn !== undefined) heir.waits(ahead, this.#occupant)
+    const ahead = this.#waiters.size
+    const waiter = new LocalWaiter(this.#runtime, caller, this)
+    this.#waiters.add(waiter)
+    if (this.#turn === undefined) this.#acquireFromEngine()
+    else this.#reserveFences(this.#turn)
+    if (ahead > 0 || this.#turn !== undefined) waiter.waits(ahead, this.#occupant)
   }
 
-  left(heir: Heir, reason: Error): void {
-    this.#heirs.delete(heir)
-    if (this.#heirs.size > 0) return
-    this.#acquisition?.giveUp(reason)
+  remove(waiter: LocalWaiter, reason: Error): void {
+    this.#waiters.delete(waiter)
+    if (this.#waiters.size > 0) return
+    this.#acquisition?.cancel(reason)
   }
 
-  overdue(heir: Heir, timeoutMs: number): Error {
-    const { blockedAtStart } = heir
-    if (this.#acquisition !== undefined) return this.#acquisition.overdue(timeoutMs, blockedAtStart)
-    const blockedMs = blameFor(this.#core.clock, blockedAtStart, timeoutMs)
-    const { name } = heir.place
-    const ahead = this.#heirs.toArray().indexOf(heir)
+  timeoutError(waiter: LocalWaiter, timeoutMs: number): Error {
+    const { blockedAtStart } = waiter
+    if (this.#acquisition !== undefined) {
+      return this.#acquisition.timeoutError(timeoutMs, blockedAtStart)
+    }
+    const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
+    const { name } = waiter.entry
+    const ahead = this.#waiters.toArray().indexOf(waiter)
     return new AcquireTimeoutError(name, timeoutMs, { occupant: this.#occupant, ahead, blockedMs })
   }
 
-  granted({ place, fence, until, blockedMs }: Grant): void {
+  onGranted({ entry, fence, validUntil, blockedMs }: Grant): void {
     this.#acquisition = undefined
-    const endsAt = this.#core.clock.now() + this.#limits.withinMs
-    const turn: ProcessTurn = { place, until, fence, top: fence, endsAt, asked: false }
+    const endsAt = this.#runtime.clock.now() + this.#limits.withinMs
+    const turn: Turn = { entry, validUntil, fence, maxFence: fence, endsAt, mayReserve: true }
     this.#turn = turn
-    this.#handOn(turn, blockedMs)
-    if (this.#heirs.size > 0) this.#reserve(turn)
+    this.#grantToNext(turn, blockedMs)
+    if (this.#waiters.size > 0) this.#reserveFences(turn)
   }
 
-  /** Never called: this acquisition waits without a limit. */
-  absent(_standing: Absent): void {}
+  /** Never called, because the acquisition has no timeout. */
+  onUnavailable(_status: Absent): void {}
 
   fail(reason: Error): void {
     this.#acquisition = undefined
-    const heirs = this.#heirs.toArray()
-    for (const heir of heirs) this.#heirs.delete(heir)
-    this.#over()
-    for (const heir of heirs) heir.fail(reason)
+    const waiters = this.#waiters.toArray()
+    for (const waiter of waiters) this.#waiters.delete(waiter)
+    this.#onIdle()
+    for (const waiter of waiters) waiter.fail(reason)
   }
 
-  async pass(until: number): Promise<boolean> {
-    // The lease that calls was made of this turn, so there is one.
-    const turn = this.#turn as ProcessTurn
+  async pass(validUntil: number): Promise<boolean> {
+    // Only a lease of the current turn calls this.
+    const turn = this.#turn as Turn
     await turn.reserving
-    turn.until = Math.max(turn.until, until)
-    const now = this.#core.clock.now()
-    const { ttlMs } = turn.place
-    const leastMs = ttlMs * (this.renews ? LEAST_LEFT : LEAST_WHOLE)
-    const certain = turn.until > trustedUntil({ deadline: now + leastMs }, ttlMs)
-    const may = certain && turn.fence < turn.top && now < turn.endsAt && !this.#core.closed
-    if (!may || this.#heirs.size === 0) return false
+    turn.validUntil = Math.max(turn.validUntil, validUntil)
+    const now = this.#runtime.clock.now()
+    const { ttlMs } = turn.entry
+    const minRemainingMs = ttlMs * (this.renews ? MIN_TTL_SHARE : MIN_UNRENEWED_TTL_SHARE)
+    const hasEnoughTtl = turn.validUntil > safeDeadline({ deadline: now + minRemainingMs }, ttlMs)
+    const mayPass =
+      hasEnoughTtl && turn.fence < turn.maxFence && now < turn.endsAt && !this.#runtime.closed
+    if (!mayPass || this.#waiters.size === 0) return false
     turn.fence += 1
-    this.#handOn(turn)
+    this.#grantToNext(turn)
     return true
   }
 
   preventHandover(): void {
     // Only a held lease calls this, so the turn is its own.
-    const turn = this.#turn as ProcessTurn
+    const turn = this.#turn as Turn
     turn.endsAt = Number.NEGATIVE_INFINITY
   }
 
-  ended(): void {
+  endTurn(): void {
     this.#turn = undefined
-    if (this.#heirs.size > 0) this.#ask()
-    else this.#over()
+    if (this.#waiters.size > 0) this.#acquireFromEngine()
+    else this.#onIdle()
   }
 
   get #occupant(): Occupant | undefined {
-    const place = this.#turn?.place
-    return place && { identity: place.identity, ours: true, about: place.about }
+    const entry = this.#turn?.entry
+    return entry && { identity: entry.identity, ours: true, about: entry.about }
   }
 
-  /** Asks the engine for the lock, for the heir that is first when it comes. There is one. */
-  #ask(): void {
+  /** Queues at the engine on behalf of all local waiters. There must be at least one. */
+  #acquireFromEngine(): void {
     if (this.#acquisition !== undefined) return
-    const { request } = (this.#heirs.first as Heir).caller
-    const asked = { ...request, timeoutMs: Number.POSITIVE_INFINITY, signal: undefined }
-    this.#acquisition = new Acquisition(this.#core, asked, this)
+    const { request } = (this.#waiters.first as LocalWaiter).caller
+    const shared = { ...request, timeoutMs: Number.POSITIVE_INFINITY, signal: undefined }
+    this.#acquisition = new Acquisition(this.#runtime, shared, this)
     this.#acquisition.start()
   }
 
-  /** Somebody waits: when the last heir leaves, `left` gives up the acquisition that ends here. */
-  #handOn(turn: ProcessTurn, blockedMs = 0): void {
-    const first = this.#heirs.first as Heir
-    this.#heirs.delete(first)
-    const { place, fence, until } = turn
+  /** There is always a waiter here, because `remove` cancels the acquisition with the last one. */
+  #grantToNext(turn: Turn, blockedMs = 0): void {
+    const first = this.#waiters.first as LocalWaiter
+    this.#waiters.delete(first)
+    const { entry, fence, validUntil } = turn
     this.#lastHolder = first.caller
-    first.granted({ place, fence, until, blockedMs, succession: this })
+    first.onGranted({ entry, fence, validUntil, blockedMs, handover: this })
   }
 
-  /** Once a turn, and only when somebody waits: a lone caller costs no further command. */
-  #reserve(turn: ProcessTurn): void {
-    if (turn.asked || this.#core.clock.now() >= turn.endsAt) return
-    turn.asked = true
-    const reserving = this.#raise(turn).then(() => {
+  /** Runs once per turn and only under contention, so a lone caller pays no extra round trip. */
+  #reserveFences(turn: Turn): void {
+    if (!turn.mayReserve || this.#runtime.clock.now() >= turn.endsAt) return
+    turn.mayReserve = false
+    turn.reserving = this.#raiseFence(turn).then(() => {
       turn.reserving = undefined
     })
-    turn.reserving = reserving
   }
 
-  /** Never rejects: without fences nothing is passed on. */
-  async #raise(turn: ProcessTurn): Promise<void> {
-    const top = turn.fence + this.#limits.passes
-    const place = { ...turn.place, fence: top }
+  /** Never rejects. If the reservation fails, this turn has no handovers. */
+  async #raiseFence(turn: Turn): Promise<void> {
+    const maxFence = turn.fence + this.#limits.passes
+    const entry = { ...turn.entry, fence: maxFence }
     try {
-      const [standing] = await this.#core.engine.renew([place])
-      if (standing?.state !== 'held' || standing.fence < top) return
-      turn.top = top
-      // Renewals of the leases to come keep the counter where it is.
-      turn.place = place
-      turn.until = Math.max(turn.until, trustedUntil(standing, place.ttlMs))
+      const [status] = await this.#runtime.engine.renew([entry])
+      if (status?.state !== 'held' || status.fence < maxFence) return
+      turn.maxFence = maxFence
+      // Later renewals carry the reserved token, which keeps the counter raised.
+      turn.entry = entry
+      turn.validUntil = Math.max(turn.validUntil, safeDeadline(status, entry.ttlMs))
     } catch (error) {
-      this.#core.events.emit('error', { name: place.name, error })
+      this.#runtime.events.emit('error', { name: entry.name, error })
     }
   }
 }

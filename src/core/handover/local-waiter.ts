@@ -3,72 +3,68 @@ import type { Occupant, QueueEntry } from '../contract/engine.ts'
 import { closedError } from '../contract/errors.ts'
 import type { Grant } from '../lease/grant.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import type { Schedule, Tended } from '../lease/scheduler.ts'
+import type { Participant, Schedule } from '../lease/scheduler.ts'
 import { blockedTotal } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import type { ListNode } from '../util/linked-list.ts'
 
-/** What an heir needs of the handover that it waits at. */
-interface Handing {
-  /** The heir wants the lock no more. */
-  left(heir: Heir, reason: Error): void
-  /** Why an heir that waited this long has no lease. */
-  overdue(heir: Heir, timeoutMs: number): Error
+interface LocalQueue {
+  remove(waiter: LocalWaiter, reason: Error): void
+  timeoutError(waiter: LocalWaiter, timeoutMs: number): Error
 }
 
-/** A call that waits for its turn inside this process. It has no place in the engine's line. */
-export class Heir implements Tended, ListNode<Heir> {
+/** A call that waits for a handover. It has no entry of its own in the engine's queue. */
+export class LocalWaiter implements Participant, ListNode<LocalWaiter> {
   readonly caller: Caller
   readonly leased = false
   /** The clock's total of blocked time when the call began. */
   readonly blockedAtStart: number
   schedule: Schedule | undefined
   list: object | undefined
-  previous: Heir | undefined
-  next: Heir | undefined
-  readonly #core: Runtime
-  readonly #handing: Handing
-  /** Stops listening to the caller's signal. */
-  readonly #stopListening: (() => void) | undefined
+  previous: LocalWaiter | undefined
+  next: LocalWaiter | undefined
+  readonly #runtime: Runtime
+  readonly #queue: LocalQueue
+  readonly #removeAbortListener: (() => void) | undefined
 
-  constructor(core: Runtime, caller: Caller, handing: Handing) {
+  constructor(runtime: Runtime, caller: Caller, queue: LocalQueue) {
     const { signal } = caller.request
-    this.#core = core
+    this.#runtime = runtime
     this.caller = caller
-    this.blockedAtStart = blockedTotal(core.clock, caller.startedAt)
-    this.#handing = handing
-    this.#stopListening = signal && onAbort(signal, () => this.#leave(signal.reason as Error))
-    core.scheduler.tend(this)
+    this.blockedAtStart = blockedTotal(runtime.clock, caller.startedAt)
+    this.#queue = queue
+    this.#removeAbortListener =
+      signal && onAbort(signal, () => this.#cancel(signal.reason as Error))
+    runtime.scheduler.add(this)
   }
 
-  get place(): QueueEntry {
+  get entry(): QueueEntry {
     return this.caller.request.place
   }
 
-  get working(): boolean {
-    return this.caller.working
+  get inCriticalSection(): boolean {
+    return this.caller.inCriticalSection
   }
 
   get deadline(): number {
     return this.caller.deadline
   }
 
-  /** Tells listeners how many callers of this process stand in front. */
   waits(ahead: number, occupant: Occupant | undefined): void {
-    const { name, identity, shape, permits } = this.place
+    const { name, identity, shape, permits } = this.entry
     const { trace } = this.caller
     if (trace !== undefined) {
       trace.joinedAhead = ahead
       trace.ahead = ahead
-      this.#core.traces.waiting(trace)
+      this.#runtime.traces.waiting(trace)
     }
     const { kind } = shape
-    this.#core.events.emit('waiting', { name, identity, kind, permits, ahead, occupant })
+    this.#runtime.events.emit('waiting', { name, identity, kind, permits, ahead, occupant })
   }
 
-  granted(grant: Grant): void {
+  onGranted(grant: Grant): void {
     this.#stop()
-    this.caller.granted(grant)
+    this.caller.onGranted(grant)
   }
 
   fail(reason: Error): void {
@@ -76,24 +72,24 @@ export class Heir implements Tended, ListNode<Heir> {
     this.caller.fail(reason)
   }
 
-  /** Never told: the engine does not know the place. */
-  stands(): void {}
+  /** Never called, because a local waiter is never polled. */
+  onStatus(): void {}
 
   expire(): void {
-    this.#leave(this.#handing.overdue(this, this.caller.request.timeoutMs))
+    this.#cancel(this.#queue.timeoutError(this, this.caller.request.timeoutMs))
   }
 
   async shutdown(): Promise<void> {
-    this.#leave(closedError(this.place.name))
+    this.#cancel(closedError(this.entry.name))
   }
 
-  #leave(reason: Error): void {
+  #cancel(reason: Error): void {
     this.fail(reason)
-    this.#handing.left(this, reason)
+    this.#queue.remove(this, reason)
   }
 
   #stop(): void {
-    this.#core.scheduler.stop(this)
-    this.#stopListening?.()
+    this.#runtime.scheduler.remove(this)
+    this.#removeAbortListener?.()
   }
 }

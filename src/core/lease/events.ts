@@ -2,28 +2,28 @@ import type { Kind, Occupant } from '../contract/engine.ts'
 import type { HoldfastError, LeaseLostError } from '../contract/errors.ts'
 import type { Lease } from './lease.ts'
 
-/** What a Holdfast tells, each event with one object. */
+/** The events of `holdfast.on` and their payloads. */
 export interface HoldfastEvents {
-  /** A call joined a line, or moved up in it. */
+  /** A call joined a queue, or its position changed. */
   readonly waiting: {
     readonly name: string
     readonly identity: string
     readonly kind: Kind
     readonly permits: number
-    /** Places in front. */
+    /** The number of waiters ahead. */
     readonly ahead: number
     readonly occupant: Occupant | undefined
   }
-  /** A call that waits gets no answer from the engine; it is asked again. Told once per spell. */
+  /** A waiting call cannot reach the engine and is retrying. Emitted once per outage. */
   readonly stalled: {
     readonly name: string
     readonly identity: string
     readonly error: HoldfastError
   }
-  /** The engine answered the call again after `stalled`. */
+  /** The engine replied again after `stalled`. */
   readonly resumed: { readonly name: string; readonly identity: string }
   readonly granted: { readonly lease: Lease; readonly waitedMs: number }
-  /** A renewal was not confirmed; it is retried until the lease ends. Told once per spell. */
+  /** A renewal failed and is retried until the lease expires. Emitted once per outage. */
   readonly jeopardy: {
     readonly lease: Lease
     readonly remainingMs: number
@@ -33,31 +33,30 @@ export interface HoldfastEvents {
   readonly secured: { readonly lease: Lease }
   readonly lost: { readonly lease: Lease; readonly error: LeaseLostError }
   readonly released: { readonly lease: Lease; readonly heldMs: number }
-  /** Something failed that no caller waits for: a clean-up, or a listener of yours that threw. */
+  /** A background operation failed, or an event listener threw. */
   readonly error: { readonly name: string | undefined; readonly error: unknown }
 }
 
-/** What `Holdfast.on` calls with each event of this kind. */
+/** A listener for `holdfast.on`. */
 export type Listener<K extends keyof HoldfastEvents> = (event: HoldfastEvents[K]) => void
 
-/** Listeners by event. A listener that throws is reported as `error` and stops nobody. */
+/** An event emitter that reports a listener's exception as an `error` event and continues. */
 export class Events {
   readonly #listeners = new Map<keyof HoldfastEvents, Set<Listener<never>>>()
 
-  /** Calls `listener` on each `event` until the returned function is called. */
   on<K extends keyof HoldfastEvents>(event: K, listener: Listener<K>): () => void {
     const listeners = this.#listeners.get(event) ?? new Set()
     this.#listeners.set(event, listeners)
-    // Wrapped, so that one function added twice is called twice and removed one at a time.
-    const entry: Listener<K> = (payload) => listener(payload)
-    listeners.add(entry)
+    // The wrapper makes each registration of the same function independent.
+    const wrapper: Listener<K> = (payload) => listener(payload)
+    listeners.add(wrapper)
     return () => {
-      listeners.delete(entry)
+      listeners.delete(wrapper)
     }
   }
 
-  /** Whether anybody listens: what takes time to tell need not be told to nobody. */
-  heard(event: keyof HoldfastEvents): boolean {
+  /** Lets hot paths skip building a payload. */
+  hasListeners(event: keyof HoldfastEvents): boolean {
     return (this.#listeners.get(event)?.size ?? 0) > 0
   }
 
@@ -68,7 +67,7 @@ export class Events {
       try {
         listener(payload)
       } catch (error) {
-        // Events come from timers and replies, where a throw would end the user's process.
+        // Events are emitted from timers and I/O callbacks, where a throw would crash the process.
         if (event !== 'error') this.emit('error', { name: undefined, error })
       }
     }

@@ -1,25 +1,24 @@
 import type { QueueEntry } from '../contract/engine.ts'
 
-/** The right to a lock, before a lease is made of it. */
+/** A successful acquisition, from which a `Lease` is created. */
 export interface Grant {
-  readonly place: QueueEntry
+  readonly entry: QueueEntry
   readonly fence: number
-  /** Until when the holder may trust it. */
-  readonly until: number
+  /** The deadline, less the margin for clock drift. */
+  readonly validUntil: number
   /** The current time, if the clock was just read. */
   readonly now?: number
-  /** How long the event loop was blocked while the grant was on its way. */
+  /** How long the event loop was blocked while the grant was in transit. */
   readonly blockedMs?: number
-  /** What passes the lease on inside this process when its holder releases it. */
-  readonly succession?: Succession
+  readonly handover?: HandoverHooks
 }
 
-/** What may follow a lease inside this process. */
-export interface Succession {
-  /** Its holder is done. Resolves to whether somebody else has it now. Never rejects. */
-  pass(until: number): Promise<boolean>
+/** How a lease interacts with the `Handover` that granted it. */
+export interface HandoverHooks {
+  /** Offers the lock to the next local waiter; resolves to whether it took over. Never rejects. */
+  pass(validUntil: number): Promise<boolean>
   /** The current lease must be released to the engine, not passed on. */
   preventHandover(): void
-  /** The process has it no more: released, or lost. */
-  ended(): void
+  /** The lock was lost, or is being released to the engine. */
+  endTurn(): void
 }

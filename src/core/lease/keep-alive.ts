@@ -7,27 +7,27 @@ import {
   type LossReason,
 } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
-import { OF } from '../options/option-names.ts'
+import { OPTIONS } from '../options/option-names.ts'
 import { DEFAULT_LEASE, leaseSettings, type RenewOptions } from '../options/options.ts'
 import { retryDelayMs } from '../timing/retry.ts'
-import { blameFor, blockedTotal } from '../timing/timeout.ts'
+import { blockedTotal, significantBlockMs } from '../timing/timeout.ts'
 import { liveController } from '../util/live-signal.ts'
-import type { Grant, Succession } from './grant.ts'
+import type { Grant, HandoverHooks } from './grant.ts'
 import type { Lease, LeaseState } from './lease.ts'
 import type { Runtime } from './runtime.ts'
-import type { Schedule, Tended } from './scheduler.ts'
+import type { Participant, Schedule } from './scheduler.ts'
 import { WRAPPED_TICKS } from './start-gate.ts'
 import type { AcquireTrace, HoldTrace } from './traces.ts'
 
-/** Share of the ttl by which two clocks may drift apart during one lease, plus rounding. */
-const DRIFT = 0.01
+/** The safety margin of a lease: a share of its TTL for clock drift, plus rounding. */
+const DRIFT_SHARE = 0.01
 const ROUNDING_MS = 2
 
-/** A renewal is due when less than this share of the ttl is left. */
-const RENEW_BELOW = 2 / 3
+/** A renewal is due when less than this share of the TTL is left. */
+const RENEW_BELOW_SHARE = 2 / 3
 
-/** Share of the ttl by which a renewal may travel early, with others. */
-const SLACK = 1 / 6
+/** A renewal may be sent early by this share of the TTL to join a batch. */
+const SLACK_SHARE = 1 / 6
 
 const BARE_DURATION: Finding = {
   code: 'unknown-option',
@@ -37,103 +37,97 @@ const BARE_DURATION: Finding = {
   advice: 'To extend the lease, call renew({ ttlMs }).',
 }
 
-/** How long a lease is kept. */
-export interface Keeping {
+export interface HoldPolicy {
   readonly renew: boolean
   readonly maxHoldMs: number
 }
 
-/**
- * The latest moment up to which a holder may trust a lease that the engine granted or confirmed for
- * `lifeMs`.
- */
-export function trustedUntil(held: Pick<Held, 'deadline'>, lifeMs: number): number {
-  return held.deadline - (lifeMs * DRIFT + ROUNDING_MS)
+/** The engine's deadline for a lease of `ttlMs`, less the safety margin. */
+export function safeDeadline(held: Pick<Held, 'deadline'>, ttlMs: number): number {
+  return held.deadline - (ttlMs * DRIFT_SHARE + ROUNDING_MS)
 }
 
 /**
- * Keeps one lease alive. Apart from `Lease`, so that users see the lease and nothing else. A table in
- * ARCHITECTURE.md says by which function a lease ends, and who is told.
+ * The state machine behind a `Lease`, kept separate to stay out of the public API. It renews,
+ * releases and detects loss. See "How a lease ends" in docs/internals/core.md.
  */
-export class KeepAlive implements Tended {
+export class KeepAlive implements Participant {
   readonly leased = true
-  readonly working = true
+  readonly inCriticalSection = true
   schedule: Schedule | undefined
-  readonly #core: Runtime
-  readonly #place: QueueEntry
+  readonly #runtime: Runtime
+  readonly #entry: QueueEntry
   readonly #lease: Lease
-  readonly #succession: Succession | undefined
+  readonly #handover: HandoverHooks | undefined
   #renews: boolean
   readonly #grantedAt: number
-  #overdueAt: number
+  #maxHoldAt: number
   #maxHoldMs: number
-  #until: number
+  #validUntil: number
   /** The end of the longest extension requested with `renew({ ttlMs })`. */
   #extendedUntil: number | undefined
   /** An extension whose caller has not resumed yet. Each renewal restarts it. */
   #awaitedExtensionMs: number | undefined
   /** The clock's total of blocked time when the lease last had most of its TTL. */
   #blockedBefore: number
-  /** When the last renewal left that the clock called for. */
+  /** When the last scheduled renewal was sent. */
   #sentAt = Number.NEGATIVE_INFINITY
-  /** When the latest of those that were confirmed had left. */
+  /** When the latest confirmed renewal was sent. */
   #confirmedAt = Number.NEGATIVE_INFINITY
   #state: LeaseState = 'held'
   #failures = 0
   #lastFailure: EngineError | undefined
   #loss: LeaseLostError | undefined
-  /** Why the signal is aborted, where it is. */
-  #ended: HoldfastError | undefined
+  #abortReason: HoldfastError | undefined
   /** The lease has not been handed to user code yet. */
   #isUnused = false
-  /** Made on first use: most leases end before anybody asks for their signal. */
+  /** Created lazily, because most holders never read the signal. */
   #controller: AbortController | undefined
   #releasing: Promise<boolean> | undefined
-  /** What watchers outside see of the hold, until they are told of its end. */
   #trace: HoldTrace | undefined
 
-  constructor(core: Runtime, grant: Grant, keeping: Keeping, lease: Lease) {
-    const { place, until, succession, now = core.clock.now(), blockedMs = 0 } = grant
-    this.#core = core
-    this.#place = place
+  constructor(runtime: Runtime, grant: Grant, policy: HoldPolicy, lease: Lease) {
+    const { entry, validUntil, handover, now = runtime.clock.now(), blockedMs = 0 } = grant
+    this.#runtime = runtime
+    this.#entry = entry
     this.#lease = lease
-    this.#succession = succession
-    this.#renews = keeping.renew
+    this.#handover = handover
+    this.#renews = policy.renew
     this.#grantedAt = now
-    this.#overdueAt = this.#grantedAt + keeping.maxHoldMs
-    this.#maxHoldMs = keeping.maxHoldMs
-    this.#until = until
-    this.#blockedBefore = blockedTotal(core.clock, now) - blockedMs
-    core.holds()
-    core.scheduler.tend(this)
+    this.#maxHoldAt = this.#grantedAt + policy.maxHoldMs
+    this.#maxHoldMs = policy.maxHoldMs
+    this.#validUntil = validUntil
+    this.#blockedBefore = blockedTotal(runtime.clock, now) - blockedMs
+    runtime.onLeaseStart()
+    runtime.scheduler.add(this)
     this.#scheduleNext(now)
   }
 
-  begin(acquire: AcquireTrace | undefined): void {
-    const { engine, traces } = this.#core
+  beginTrace(acquire: AcquireTrace | undefined): void {
+    const { engine, traces } = this.#runtime
     if (!traces.hold.watched) return
     this.#trace = { engine: engine.name, lease: this.#lease, acquire }
     traces.hold.begin(this.#trace, () => undefined)
   }
 
   /** Every renewal repeats an extension, so a server that lost the lease restores all of it. */
-  get place(): QueueEntry {
-    if (this.#extendedUntil === undefined) return this.#place
-    const ttlMs = Math.round(this.#extendedUntil - this.#core.clock.now())
-    return { ...this.#place, ttlMs: Math.max(ttlMs, this.#place.ttlMs) }
+  get entry(): QueueEntry {
+    if (this.#extendedUntil === undefined) return this.#entry
+    const ttlMs = Math.round(this.#extendedUntil - this.#runtime.clock.now())
+    return { ...this.#entry, ttlMs: Math.max(ttlMs, this.#entry.ttlMs) }
   }
 
   get deadline(): number {
-    return Math.min(this.#until, this.#overdueAt)
+    return Math.min(this.#validUntil, this.#maxHoldAt)
   }
 
   get state(): LeaseState {
-    this.#noticeDeadline()
+    this.#checkDeadline()
     return this.#state
   }
 
-  /** One that only ran out, or that somebody else keeps, is not: nobody may end it from here. */
-  get returned(): boolean {
+  /** Whether the entry was released or removed. An expired or detached one may still be in use. */
+  get isRelinquished(): boolean {
     if (this.#releasing !== undefined) return true
     return this.#loss !== undefined && this.#loss.reason !== 'expired'
   }
@@ -143,17 +137,17 @@ export class KeepAlive implements Tended {
   }
 
   get remainingMs(): number {
-    const now = this.#core.clock.now()
-    this.#noticeDeadline(now)
+    const now = this.#runtime.clock.now()
+    this.#checkDeadline(now)
     const alive = this.#state === 'held' || this.#state === 'jeopardy'
     return alive ? this.deadline - now : 0
   }
 
   get signal(): AbortSignal {
-    this.#noticeDeadline()
+    this.#checkDeadline()
     if (this.#controller === undefined) {
-      this.#controller = liveController(() => this.#noticeDeadline())
-      if (this.#ended !== undefined) this.#controller.abort(this.#ended)
+      this.#controller = liveController(() => this.#checkDeadline())
+      if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason)
     }
     return this.#controller.signal
   }
@@ -163,120 +157,121 @@ export class KeepAlive implements Tended {
     return this.#state === 'released' && this.#loss?.reason === 'expired' ? undefined : this.#loss
   }
 
-  /** The loss, if the lease is lost at `now`. */
   lossAt(now: number): LeaseLostError | undefined {
-    this.#noticeDeadline(now)
+    this.#checkDeadline(now)
     return this.#loss
   }
 
-  /** Whether to renew before the work starts. `renew: false` only gets back what a block took. */
+  /** Whether to renew before work starts. With `renew: false`, only after a blocked event loop. */
   needsRenewal(now: number): boolean {
-    if (!this.#isShort(now)) return false
-    return this.#renews || blameFor(this.#core.clock, this.#blockedBefore, this.#place.ttlMs) > 0
+    if (!this.#isPastHalfTtl(now)) return false
+    return (
+      this.#renews ||
+      significantBlockMs(this.#runtime.clock, this.#blockedBefore, this.#entry.ttlMs) > 0
+    )
   }
 
-  #isShort(now: number): boolean {
-    return this.#until - now < this.#place.ttlMs / 2
+  #isPastHalfTtl(now: number): boolean {
+    return this.#validUntil - now < this.#entry.ttlMs / 2
   }
 
   assertHeld(minMs: number): void {
-    const left = this.remainingMs
-    if (left > 0 && left >= minMs) return
+    const remainingMs = this.remainingMs
+    if (remainingMs > 0 && remainingMs >= minMs) return
     const ended = this.#state === 'released' ? 'released' : 'expired'
-    throw this.#loss ?? this.#lossError(left > 0 ? 'short' : ended)
+    throw this.#loss ?? this.#lossError(remainingMs > 0 ? 'short' : ended)
   }
 
-  /**
-   * A reply that is delayed by half the ttl must not put off the next renewal: that one would be
-   * answered when the lease is over.
-   */
-  sent(now: number): void {
+  /** Schedules the next renewal now. After a slow reply, it would be confirmed too late. */
+  onSent(now: number): void {
     this.#sentAt = now
     if (this.#awaitedExtensionMs !== undefined) this.#planExtension(this.#awaitedExtensionMs, now)
     this.#scheduleNext(now)
   }
 
-  stands(standing: EntryStatus | Unknown, sentAt: number): void {
+  onStatus(status: EntryStatus | Unknown, sentAt: number): void {
     if (this.#state === 'released' || this.#state === 'lost') return
-    switch (standing.state) {
+    switch (status.state) {
       case 'held':
         this.#confirmedAt = Math.max(this.#confirmedAt, sentAt)
-        return this.#confirm(standing, sentAt)
+        return this.#onRenewed(status, sentAt)
       case 'unknown':
-        // What failed before the last success puts nothing in jeopardy.
-        return sentAt < this.#confirmedAt ? undefined : this.#doubt(standing.error)
+        // Ignore a failure if a later renewal has already succeeded.
+        return sentAt < this.#confirmedAt ? undefined : this.#onRenewalFailure(status.error)
       case 'waiting':
-        // It stands in the line for nobody.
-        this.#core.releaseInBackground(this.place)
+        // The engine has the entry as a waiter again, but no call is waiting for it.
+        this.#runtime.releaseInBackground(this.entry)
         return this.#lose('refused')
       case 'absent':
         // After a block, this reply may be read before the timer reports the expiry.
-        if (this.#core.clock.now() >= this.#until) return this.#lose('expired', standing.cause)
-        return this.#lose('refused', standing.cause)
+        if (this.#runtime.clock.now() >= this.#validUntil) {
+          return this.#lose('expired', status.cause)
+        }
+        return this.#lose('refused', status.cause)
       default:
-        standing satisfies never
+        status satisfies never
     }
   }
 
   expire(): void {
-    const overdue = this.#overdueAt < this.#until
+    const overdue = this.#maxHoldAt < this.#validUntil
     this.#lose(overdue ? 'overdue' : 'expired')
-    // The engine would keep it until its ttl is over. The holder has been told.
-    if (overdue) this.#core.releaseInBackground(this.place)
+    // Otherwise the engine would keep the lock for the rest of the TTL.
+    if (overdue) this.#runtime.releaseInBackground(this.entry)
   }
 
   async shutdown(): Promise<void> {
     const released = this.#isUnused ? this.discard() : this.dispose()
-    // Work that still runs must hear that its lock is being given back.
-    this.#end(closedError(this.#place.name))
+    // Unlike a normal release, this one has to interrupt running work.
+    this.#abortSignal(closedError(this.#entry.name))
     await released
   }
 
   async renew(options?: RenewOptions): Promise<void> {
-    const { name, lockDelayMs } = this.#place
-    const core = this.#core
+    const { name, lockDelayMs } = this.#entry
+    const runtime = this.#runtime
     // Not an error: `renew` has always accepted any argument, and may be passed as a callback.
-    if (typeof options === 'number') core.warn(BARE_DURATION)
-    core.warnUnknownOptions(options, OF.renew)
+    if (typeof options === 'number') runtime.warn(BARE_DURATION)
+    runtime.warnUnknownOptions(options, OPTIONS.renew)
     const ttlMs = options?.ttlMs
     if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
-    core.assertOpen(name)
+    runtime.assertOpen(name)
     this.assertHeld(0)
     await (ttlMs === undefined ? this.#renewOnce() : this.#extend(ttlMs))
     this.assertHeld(0)
   }
 
   async #renewOnce(ttlMs?: number): Promise<void> {
-    const core = this.#core
+    const runtime = this.#runtime
     let sentAt = 0
-    const [standing] = await core.withRetry(async () => {
-      sentAt = core.clock.now()
+    const [status] = await runtime.withRetry(async () => {
+      sentAt = runtime.clock.now()
       if (ttlMs !== undefined) this.#planExtension(ttlMs, sentAt)
-      const standings = await core.scheduler.ask([this])
-      if (standings[0]?.state === 'unknown') throw standings[0].error
-      return standings
-    }, this.#until)
-    if (standing !== undefined) this.stands(standing, sentAt)
+      const statuses = await runtime.scheduler.renewBatch([this])
+      if (statuses[0]?.state === 'unknown') throw statuses[0].error
+      return statuses
+    }, this.#validUntil)
+    if (status !== undefined) this.onStatus(status, sentAt)
   }
 
   /** Blocking work follows an extension, so its caller resumes through the gate, like new work. */
   async #extend(ttlMs: number): Promise<void> {
-    const { clock, gate, scheduler: renewal } = this.#core
+    const { clock, gate, scheduler } = this.#runtime
     // The next caller did not ask for this holder's extension.
     this.preventHandover()
     const blockedBefore = blockedTotal(clock)
     const extending = this.#renewOnce(ttlMs)
-    renewal.trackExtension(extending)
+    scheduler.trackExtension(extending)
     this.#awaitedExtensionMs = ttlMs
     try {
       await extending
       await gate.enter(undefined)
       await gate.catchUp()
-      // If this caller blocked now, those leases would expire with their replies unread.
-      await renewal.awaitExtensions()
+      // If this caller blocked now, other leases would expire with their extension replies unread.
+      await scheduler.awaitExtensions()
       // Other callbacks have used up part of the extension.
-      if (blockedTotal(clock) - blockedBefore > ttlMs * DRIFT) {
-        await renewal.renewNow([this], clock.now())
+      if (blockedTotal(clock) - blockedBefore > ttlMs * DRIFT_SHARE) {
+        await scheduler.renewNow([this], clock.now())
       }
       gate.leave(WRAPPED_TICKS)
     } finally {
@@ -285,35 +280,36 @@ export class KeepAlive implements Tended {
   }
 
   #planExtension(ttlMs: number, now: number): void {
-    // Just past `maxHoldMs`: a holder that hangs must not keep the lock for the whole extension.
-    const limitMs = (this.#overdueAt - now) * (1 + 2 * DRIFT) + 2 * ROUNDING_MS
+    // Cap it just past `maxHoldMs`, so a hung holder cannot keep the lock for the whole extension.
+    const limitMs = (this.#maxHoldAt - now) * (1 + 2 * DRIFT_SHARE) + 2 * ROUNDING_MS
     this.#extendedUntil = Math.max(this.#extendedUntil ?? now, now + Math.min(ttlMs, limitMs))
   }
 
-  lapse(): void {
+  stopRenewing(): void {
     this.#renews = false
-    this.#core.scheduler.schedule(this, Number.POSITIVE_INFINITY)
+    this.#runtime.scheduler.schedule(this, Number.POSITIVE_INFINITY)
   }
 
   preventHandover(): void {
-    this.#succession?.preventHandover()
+    this.#handover?.preventHandover()
   }
 
-  limit(maxHoldMs: number): void {
+  /** Sets `maxHoldMs`, counted from now. */
+  setMaxHold(maxHoldMs: number): void {
     this.#maxHoldMs = maxHoldMs
-    this.start(this.#core.clock.now())
+    this.start(this.#runtime.clock.now())
   }
 
-  /** The lease waits behind other callbacks, which does not count towards `maxHoldMs`. */
-  awaitStart(): void {
+  /** Suspends `maxHoldMs` until `start`: waiting behind other callbacks does not count. */
+  markUnused(): void {
     this.#isUnused = true
-    this.#overdueAt = Number.POSITIVE_INFINITY
+    this.#maxHoldAt = Number.POSITIVE_INFINITY
   }
 
   start(now: number): void {
     this.#isUnused = false
-    this.#overdueAt = now + this.#maxHoldMs
-    this.#core.scheduler.watch(this)
+    this.#maxHoldAt = now + this.#maxHoldMs
+    this.#runtime.scheduler.watchDeadline(this)
   }
 
   /** Releases a lease that was never used, without minimum hold or lock delay. Never rejects. */
@@ -322,9 +318,9 @@ export class KeepAlive implements Tended {
   }
 
   detach(): void {
-    if (this.#state === 'held' || this.#state === 'jeopardy') this.#core.rests()
+    if (this.#state === 'held' || this.#state === 'jeopardy') this.#runtime.onLeaseEnd()
     this.#state = 'released'
-    this.#core.scheduler.stop(this)
+    this.#runtime.scheduler.remove(this)
   }
 
   release(options?: ReleaseOptions): Promise<boolean> {
@@ -332,85 +328,87 @@ export class KeepAlive implements Tended {
     return this.#releasing
   }
 
+  /** Releases and resolves to the loss, if any. A failure is reported as an `error` event. */
   async dispose(options?: ReleaseOptions): Promise<LeaseLostError | undefined> {
     try {
       return (await this.release(options)) ? undefined : this.#lossBeforeRelease
     } catch (error) {
-      this.#core.events.emit('error', { name: this.#place.name, error })
+      this.#runtime.events.emit('error', { name: this.#entry.name, error })
       return undefined
     }
   }
 
-  /** Gives the lock to the next caller of this process, or back to the engine. */
+  /** Hands the lock over to a local waiter, or releases it to the engine. */
   async #release(options: ReleaseOptions | undefined): Promise<boolean> {
-    const { place } = this
-    const core = this.#core
-    const now = core.clock.now()
-    this.#noticeDeadline(now)
+    const { entry } = this
+    const runtime = this.#runtime
+    const now = runtime.clock.now()
+    this.#checkDeadline(now)
     if (this.#state === 'lost' || this.#state === 'released') {
-      // Unconfirmed is not gone: an unanswered renewal may have kept the lock on the engine.
+      // An unconfirmed renewal may have kept the lease alive on the engine.
       const isUnused = this.#loss !== undefined && options?.force === true
-      if (isUnused || this.#loss?.reason === 'expired') core.releaseInBackground(place, options)
+      if (isUnused || this.#loss?.reason === 'expired') runtime.releaseInBackground(entry, options)
       return false
     }
     this.#state = 'released'
-    core.scheduler.stop(this)
-    const succession = options?.force === true ? undefined : this.#succession
+    runtime.scheduler.remove(this)
+    const handover = options?.force === true ? undefined : this.#handover
     try {
-      if (succession !== undefined && (await succession.pass(this.#until))) return this.#gone()
-      const leaving = core.releaseWithRetry(
-        () => core.engine.release(place, options),
-        this.#until,
+      if (handover !== undefined && (await handover.pass(this.#validUntil))) {
+        return this.#onReleased()
+      }
+      const releasing = runtime.releaseWithRetry(
+        () => runtime.engine.release(entry, options),
+        this.#validUntil,
         now,
       )
-      // The next caller of this process asks the engine after this release.
-      this.#succession?.ended()
-      if (await leaving) return this.#gone()
-      // Work that ends before a renewal is due learns only here that somebody broke its lease.
-      // A release that was delayed past the deadline is no evidence of that.
-      this.#loss = this.#lossError(core.clock.now() < this.#until ? 'refused' : 'expired')
-      this.#over(this.#loss)
-      core.events.emit('lost', { lease: this.#lease, error: this.#loss })
+      // Called after the release has started, so that the next local claim follows it.
+      this.#handover?.endTurn()
+      if (await releasing) return this.#onReleased()
+      // Work that ends before its next renewal learns of a forced release only here. Past the
+      // deadline, though, a missing entry is explained by expiry.
+      this.#loss = this.#lossError(runtime.clock.now() < this.#validUntil ? 'refused' : 'expired')
+      this.#endTrace(this.#loss)
+      runtime.events.emit('lost', { lease: this.#lease, error: this.#loss })
       return false
     } catch (error) {
-      core.releaseInBackground(place, options)
-      this.#over(error)
+      runtime.releaseInBackground(entry, options)
+      this.#endTrace(error)
       throw error
     } finally {
-      core.rests()
+      runtime.onLeaseEnd()
     }
   }
 
-  /** It was given back, or passed on. */
-  #gone(): true {
-    const { clock, events } = this.#core
-    if (events.heard('released')) {
+  #onReleased(): true {
+    const { clock, events } = this.#runtime
+    if (events.hasListeners('released')) {
       events.emit('released', { lease: this.#lease, heldMs: clock.now() - this.#grantedAt })
     }
-    this.#over()
+    this.#endTrace()
     return true
   }
 
-  #confirm(held: Held, sentAt: number): void {
-    const lifeMs = Math.max(this.#place.ttlMs, (this.#extendedUntil ?? sentAt) - sentAt)
-    // Replies may come out of order; each is true of its own moment, so the latest moment counts.
-    this.#until = Math.max(this.#until, trustedUntil(held, lifeMs))
-    const now = this.#core.clock.now()
-    if (this.#until <= now) return this.#lose('expired')
-    if (!this.#isShort(now)) this.#blockedBefore = blockedTotal(this.#core.clock, now)
+  #onRenewed(held: Held, sentAt: number): void {
+    const ttlMs = Math.max(this.#entry.ttlMs, (this.#extendedUntil ?? sentAt) - sentAt)
+    // Replies can arrive out of order, so never move the deadline back.
+    this.#validUntil = Math.max(this.#validUntil, safeDeadline(held, ttlMs))
+    const now = this.#runtime.clock.now()
+    if (this.#validUntil <= now) return this.#lose('expired')
+    if (!this.#isPastHalfTtl(now)) this.#blockedBefore = blockedTotal(this.#runtime.clock, now)
     this.#failures = 0
     this.#lastFailure = undefined
     if (this.#state === 'jeopardy') {
       this.#state = 'held'
-      this.#core.events.emit('secured', { lease: this.#lease })
+      this.#runtime.events.emit('secured', { lease: this.#lease })
     }
     this.#scheduleNext(now)
   }
 
-  #doubt(error: EngineError): void {
+  #onRenewalFailure(error: EngineError): void {
     this.#lastFailure = error
     this.#failures++
-    const { clock, events, random, scheduler: renewal } = this.#core
+    const { clock, events, random, scheduler } = this.#runtime
     const remainingMs = this.remainingMs
     if (remainingMs === 0) return
     if (this.#state === 'held') {
@@ -418,59 +416,57 @@ export class KeepAlive implements Tended {
       events.emit('jeopardy', { lease: this.#lease, remainingMs, error })
     }
     if (!this.#renews) return
-    const pauseMs = Math.min(retryDelayMs(this.#failures, random), this.#place.ttlMs / 10)
-    renewal.schedule(this, Math.min(pauseMs, this.#until - clock.now()))
+    const delayMs = Math.min(retryDelayMs(this.#failures, random), this.#entry.ttlMs / 10)
+    scheduler.schedule(this, Math.min(delayMs, this.#validUntil - clock.now()))
   }
 
   #scheduleNext(now: number): void {
     if (!this.#renews) return
-    const { ttlMs } = this.#place
-    // Renewals under way count as confirmed: the next one goes when it would go then.
-    const untilThen = Math.max(this.#until, this.#sentAt + ttlMs)
+    const { ttlMs } = this.#entry
+    // Assume that renewals in flight succeed, which keeps the interval steady.
+    const expectedUntil = Math.max(this.#validUntil, this.#sentAt + ttlMs)
     // An extended lease keeps its interval, so that a forced release is noticed just as soon.
-    const inMs = Math.max(0, Math.min(untilThen - now, ttlMs) - ttlMs * RENEW_BELOW)
-    this.#core.scheduler.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK), now)
+    const inMs = Math.max(0, Math.min(expectedUntil - now, ttlMs) - ttlMs * RENEW_BELOW_SHARE)
+    this.#runtime.scheduler.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK_SHARE), now)
   }
 
-  /** A blocked event loop or a suspended machine may ask before the timer could fire. */
-  #noticeDeadline(now: number = this.#core.clock.now()): void {
+  /** The expiry timer is late after a blocked event loop or a suspend, so reads check too. */
+  #checkDeadline(now: number = this.#runtime.clock.now()): void {
     const open = this.#state === 'held' || this.#state === 'jeopardy'
     if (open && now >= this.deadline) this.expire()
   }
 
   #lose(reason: LossReason, cause?: EngineError): void {
     this.#state = 'lost'
-    this.#core.scheduler.stop(this)
+    this.#runtime.scheduler.remove(this)
     this.#loss = this.#lossError(reason, cause)
-    this.#end(this.#loss)
-    this.#over(this.#loss)
-    this.#core.events.emit('lost', { lease: this.#lease, error: this.#loss })
-    this.#succession?.ended()
-    this.#core.rests()
+    this.#abortSignal(this.#loss)
+    this.#endTrace(this.#loss)
+    this.#runtime.events.emit('lost', { lease: this.#lease, error: this.#loss })
+    this.#handover?.endTurn()
+    this.#runtime.onLeaseEnd()
   }
 
-  /** Tells the work that its right is gone, now or when it asks for the signal. */
-  #end(reason: HoldfastError): void {
-    this.#ended ??= reason
-    this.#controller?.abort(this.#ended)
+  #abortSignal(reason: HoldfastError): void {
+    this.#abortReason ??= reason
+    this.#controller?.abort(this.#abortReason)
   }
 
-  /** Tells watchers outside that nothing is held any more, and why that is an error. */
-  #over(error?: unknown): void {
+  #endTrace(error?: unknown): void {
     const trace = this.#trace
     if (trace === undefined) return
     this.#trace = undefined
-    trace.heldMs = this.#core.clock.now() - this.#grantedAt
+    trace.heldMs = this.#runtime.clock.now() - this.#grantedAt
     if (error !== undefined) trace.error = error
-    this.#core.traces.hold.end(trace)
+    this.#runtime.traces.hold.end(trace)
   }
 
   #lossError(reason: LossReason, cause?: EngineError): LeaseLostError {
-    // An earlier failure explains a lease that ran out, and not one that was refused.
-    const known = cause ?? (reason === 'refused' ? undefined : this.#lastFailure)
-    const { name, ttlMs } = this.#place
+    // An earlier renewal failure can explain an expiry, but not a refusal.
+    const rootCause = cause ?? (reason === 'refused' ? undefined : this.#lastFailure)
+    const { name, ttlMs } = this.#entry
     const blockedMs =
-      reason === 'expired' ? blameFor(this.#core.clock, this.#blockedBefore, ttlMs) : 0
-    return new LeaseLostError(name, this.#lease.fence, reason, known, blockedMs)
+      reason === 'expired' ? significantBlockMs(this.#runtime.clock, this.#blockedBefore, ttlMs) : 0
+    return new LeaseLostError(name, this.#lease.fence, reason, rootCause, blockedMs)
   }
 }

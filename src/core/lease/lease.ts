@@ -2,162 +2,148 @@
 
 import type { Kind, Shape } from '../contract/engine.ts'
 import type { LeaseLostError } from '../contract/errors.ts'
-import { OF } from '../options/option-names.ts'
+import { OPTIONS } from '../options/option-names.ts'
 import { checkInteger, MAX_MS, type RenewOptions } from '../options/options.ts'
 import type { Grant } from './grant.ts'
-import { KeepAlive, type Keeping } from './keep-alive.ts'
+import { type HoldPolicy, KeepAlive } from './keep-alive.ts'
 import type { Runtime } from './runtime.ts'
-import type { AcquireTrace } from './traces.ts'
 
-/**
- * `held`; `jeopardy` while renewals fail but the lease still stands; `lost`; `released` once
- * `release` was called.
- */
+/** `jeopardy` means that renewals are failing but the lease has not expired yet. */
 export type LeaseState = 'held' | 'jeopardy' | 'lost' | 'released'
 
 /**
- * The right to hold a lock for a time. It renews itself unless told otherwise, and tells when it is
- * lost no later than the lock could be granted to another: through `signal`, `held`, `assertHeld`.
+ * A time-limited hold on a lock, renewed automatically by default. `signal`, `held` and
+ * `assertHeld` report expiry before the lock can be granted again. A forced release or data loss
+ * may go unnoticed until the next renewal; use `fence` to protect against that.
  */
 export class Lease implements AsyncDisposable {
   /** Name of the lock. */
   readonly name: string
   readonly kind: Kind
-  /** How much of the lock's capacity it takes: 1 of 1 for a mutex. */
+  /** The number of permits held; 1 for a mutex. */
   readonly permits: number
   /** @internal */
   readonly shape: Shape
   /**
-   * Fencing token: larger than that of every earlier grant of this lock. Hand it to the resource
-   * and let the resource refuse a smaller one than the largest it saw.
+   * The fencing token, larger than that of every earlier grant of this lock. Send it with each
+   * write, and have the resource reject tokens below the largest it has seen.
    */
   readonly fence: number
-  /**
-   * Unique value of this lease, 32 hex digits. Leases that were passed on by handover share it, and
-   * differ in their fences.
-   */
+  /** A unique ID of 32 hex digits. Leases passed by handover share it but differ in `fence`. */
   readonly identity: string
-  readonly #core: Runtime
-  readonly #tending: KeepAlive
+  readonly #runtime: Runtime
+  readonly #keepAlive: KeepAlive
 
   /** @internal */
-  constructor(core: Runtime, grant: Grant, keeping: Keeping) {
-    const { place, fence } = grant
-    this.name = place.name
-    this.kind = place.shape.kind
-    this.permits = place.permits
-    this.shape = place.shape
+  constructor(runtime: Runtime, grant: Grant, policy: HoldPolicy) {
+    const { entry, fence } = grant
+    this.name = entry.name
+    this.kind = entry.shape.kind
+    this.permits = entry.permits
+    this.shape = entry.shape
     this.fence = fence
-    this.identity = place.identity
-    this.#core = core
-    this.#tending = new KeepAlive(core, grant, keeping, this)
+    this.identity = entry.identity
+    this.#runtime = runtime
+    this.#keepAlive = new KeepAlive(runtime, grant, policy, this)
   }
 
   /**
-   * Aborts when the lease is lost, with a `LeaseLostError` as its reason, and when the Holdfast is
-   * closed meanwhile. A release does not abort it. `aborted`, `reason` and `throwIfAborted()` check
-   * the clock, so they are correct right after blocking work.
+   * Aborts with a `LeaseLostError` if the lease is lost, or with `HOLDFAST_CLOSED` on `close`. A
+   * release does not abort it. `aborted`, `reason` and `throwIfAborted()` check the clock, so they
+   * are correct right after blocking work.
    */
   get signal(): AbortSignal {
-    return this.#tending.signal
+    return this.#keepAlive.signal
   }
 
-  /** Whether the lock is still this lease's, computed from the clock at this moment. */
+  /** Whether the lease is still valid. Checks the clock, without contacting the engine. */
   get held(): boolean {
-    return this.#tending.remainingMs > 0
+    return this.#keepAlive.remainingMs > 0
   }
 
   get state(): LeaseState {
-    return this.#tending.state
+    return this.#keepAlive.state
   }
 
-  /** Milliseconds that the lease is certain to last without another renewal; 0 once it is gone. */
+  /** Milliseconds until the lease expires unless it is renewed; 0 once it has ended. */
   get remainingMs(): number {
-    return this.#tending.remainingMs
+    return this.#keepAlive.remainingMs
   }
 
   /**
-   * Throws `LeaseLostError` unless the lease is held for at least `minMs` more (0 to 2147483647).
-   * Call it right before a write that takes about that long.
+   * Throws `LeaseLostError` unless the lease has at least `minMs` left (0 to 2147483647). Call it
+   * just before a write, with the time that the write may take.
    */
   assertHeld(minMs = 0): void {
     checkInteger('minMs', minMs, 0, MAX_MS)
-    this.#tending.assertHeld(minMs)
+    this.#keepAlive.assertHeld(minMs)
   }
 
   /**
-   * Renews now and resolves when the engine confirmed it. Rejects with `LeaseLostError` when the
-   * lease is gone, and with `EngineError` when the engine gave no answer, which loses nothing yet.
-   * Pass `ttlMs` before work that blocks the event loop for longer than the lease would last.
+   * Renews immediately. Rejects with `LeaseLostError` if the lease has ended, or with `EngineError`
+   * if the engine is unreachable, in which case the current deadline still applies. Pass `ttlMs`
+   * before work that would block the event loop past that deadline.
+   * @example
+   * ```ts
+   * await lease.renew({ ttlMs: 60_000 })
+   * renderPdfSync()
+   * ```
    */
   renew(options?: RenewOptions): Promise<void> {
-    return this.#tending.renew(options)
+    return this.#keepAlive.renew(options)
   }
 
   /**
-   * Gives the lock back; the next waiter is granted in the same step. Resolves to `false` when the
-   * lease was already gone. Rejects with `EngineError` when the engine cannot be reached: the
-   * release is then retried in the background, and the lock ends with its ttl at the latest.
-   * Calling it again returns the same promise.
+   * Releases the lock and grants it to the next waiter. Repeated calls return the same promise.
+   *
+   * Resolves to `false` if the lease had already ended. After a lost reply, the retry cannot
+   * distinguish that from a successful first attempt and resolves to `true`. Rejects with
+   * `EngineError` if the engine is unreachable; retries then continue in the background, and the
+   * lease expires after its TTL at the latest.
    */
   release(): Promise<boolean>
   release(...unused: readonly unknown[]): Promise<boolean> {
-    this.warnOfOptions(unused[0])
-    return this.#tending.release()
+    this.warnReleaseOptions(unused[0])
+    return this.#keepAlive.release()
   }
 
-  /** Releases like `release`, but never rejects: a failure is told as an `error` event. */
+  /** Like `release`, but reports a failure as an `error` event instead of rejecting. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#tending.dispose()
+    await this.#keepAlive.dispose()
   }
 
   /** @internal */
   get keepAlive(): KeepAlive {
-    return this.#tending
+    return this.#keepAlive
   }
 
   /** @internal Releasing takes no options, but JavaScript callers may pass some. */
-  warnOfOptions(options: unknown): void {
-    this.#core.warnUnknownOptions(options, OF.release)
+  warnReleaseOptions(options: unknown): void {
+    this.#runtime.warnUnknownOptions(options, OPTIONS.release)
   }
 
-  /** @internal Whether the engine gave it up, or was asked to. */
-  get returned(): boolean {
-    return this.#tending.returned
-  }
-
-  /** @internal The grant is known to the caller: from here on it is told to watchers outside. */
-  begin(acquire: AcquireTrace | undefined): void {
-    this.#tending.begin(acquire)
-  }
-
-  /** @internal Gives back what was never used: no minimum hold applies. Never rejects. */
+  /** @internal Releases an unused lease without a cooldown. Never rejects. */
   async giveBack(): Promise<void> {
-    await this.#tending.discard()
+    await this.#keepAlive.discard()
   }
 
-  /** @internal Renews no more, so that it ends with its ttl at the latest. */
+  /** @internal Turns off automatic renewal. */
   lapse(): void {
-    this.#tending.lapse()
+    this.#keepAlive.stopRenewing()
   }
 
   /** @internal Makes the release go to the engine. Call it only while the lease is held. */
   preventHandover(): void {
-    this.#tending.preventHandover()
+    this.#keepAlive.preventHandover()
   }
 
-  /** @internal Ends `maxHoldMs` from now, however well it is renewed. */
-  limit(maxHoldMs: number): void {
-    this.#tending.limit(maxHoldMs)
-  }
-
-  /** @internal Ends here without a release: the lock stays taken until its ttl is over. */
+  /** @internal Stops tracking the lease without releasing it. The lock expires after its TTL. */
   detach(): void {
-    this.#tending.detach()
+    this.#keepAlive.detach()
   }
 
-  /** @internal Releases after work that ended well; resolves to the loss, if there was one. */
+  /** @internal Releases after the work and resolves to the loss, if any. Never rejects. */
   finish(): Promise<LeaseLostError | undefined> {
-    return this.#tending.dispose()
+    return this.#keepAlive.dispose()
   }
 }

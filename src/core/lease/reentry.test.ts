@@ -289,7 +289,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     const start = (left: number): void => {
       const holds = reentry.open([{} as Lease])
       runs.push(
-        reentry.within(holds, async () => {
+        reentry.runWithin(holds, async () => {
           let length = 0
           for (let hold = storage.getStore(); hold !== undefined; hold = hold.outer) length++
           most = Math.max(most, length)

@@ -3,34 +3,32 @@ import type { Shape } from '../contract/engine.ts'
 import { DeadlockError, ShapeError } from '../contract/errors.ts'
 import type { Lease } from './lease.ts'
 
-/** One lock that `run` holds around the work that runs now. */
+/** A lease held by an enclosing `run`. Holds form a chain in the async context. */
 export interface Hold {
-  /** Of which Holdfast it is: all of a process share one context. */
+  /** Identifies the Holdfast, because all instances in a process share one context. */
   readonly owner: Reentry
   readonly lease: Lease
-  /** The `run` has ended. What it started may live on, without a right to the lock. */
-  over: boolean
-  /** What the work around holds. */
+  /** The `run` has ended. Tasks that it started may continue, but cannot reenter the lock. */
+  ended: boolean
   outer: Hold | undefined
 }
 
 /**
- * The innermost hold whose `run` goes on, without those around it that have ended. Work that starts
- * the next `run` from inside the one before, as a timer that is set there, would else carry along
- * all that ever ran.
+ * Unlinks ended holds and returns the innermost active one. Otherwise the chain would grow forever
+ * when each `run` schedules the next, for example with a timer.
  */
-function live(innermost: Hold | undefined): Hold | undefined {
-  let found = innermost
-  while (found?.over === true) found = found.outer
-  for (let hold = found; hold !== undefined; hold = hold.outer) {
-    while (hold.outer?.over === true) hold.outer = hold.outer.outer
+function pruneEnded(innermost: Hold | undefined): Hold | undefined {
+  let active = innermost
+  while (active?.ended === true) active = active.outer
+  for (let hold = active; hold !== undefined; hold = hold.outer) {
+    while (hold.outer?.ended === true) hold.outer = hold.outer.outer
   }
-  return found
+  return active
 }
 
 /**
- * Which locks the work that runs now stands inside. The right to enter again belongs to that work
- * and what it starts, and ends with the `run` that gave it: nobody else of the process has it.
+ * Tracks the locks held in the current async context. Only a `run` callback and the tasks that it
+ * starts may reenter its lock, and only until that `run` ends.
  */
 export class Reentry {
   readonly #context: Context<Hold | undefined>
@@ -39,53 +37,52 @@ export class Reentry {
     this.#context = context
   }
 
-  /** Whether the caller is work that `run` gave a lock to, and that goes on. */
-  get working(): boolean {
+  /** Whether the current code runs inside an active `run` callback of this Holdfast. */
+  get inCriticalSection(): boolean {
     for (let hold = this.#context.getStore(); hold !== undefined; hold = hold.outer) {
-      if (hold.owner === this && !hold.over) return true
+      if (hold.owner === this && !hold.ended) return true
     }
     return false
   }
 
-  /** Runs `work` inside no lease, also when the caller stands inside one. */
-  outside(work: () => void): void {
+  /** Runs `work` in a context that holds no locks. */
+  runOutside(work: () => void): void {
     this.#context.run(undefined, work)
   }
 
-  /** Makes the holds of a `run`, innermost last. It must `close` them at its end. */
+  /** Creates the holds of a `run`, innermost last. The caller must `close` them. */
   open(leases: readonly Lease[]): readonly Hold[] {
     const holds: Hold[] = []
-    let outer = live(this.#context.getStore())
+    let outer = pruneEnded(this.#context.getStore())
     for (const lease of leases) {
-      outer = { owner: this, lease, over: false, outer }
+      outer = { owner: this, lease, ended: false, outer }
       holds.push(outer)
     }
     return holds
   }
 
   close(holds: readonly Hold[]): void {
-    for (const hold of holds) hold.over = true
+    for (const hold of holds) hold.ended = true
   }
 
-  /** Runs `work` inside these holds. */
-  within<T>(holds: readonly Hold[], work: () => T): T {
+  runWithin<T>(holds: readonly Hold[], work: () => T): T {
     return this.#context.run(holds.at(-1), work)
   }
 
   /**
-   * The lease of a lock that the work around holds; `undefined` when it holds none. Throws
-   * `DeadlockError` when it holds too few permits, and `ShapeError` when it is another lock.
+   * Returns the lease that an enclosing `run` holds on this lock, if any. Throws `DeadlockError` if
+   * it has too few permits, or `ShapeError` if its kind differs.
    */
   find(name: string, shape: Shape, permits: number): Lease | undefined {
-    let most: Lease | undefined
+    let largest: Lease | undefined
     for (let hold = this.#context.getStore(); hold !== undefined; hold = hold.outer) {
-      if (hold.owner !== this || hold.over || hold.lease.name !== name) continue
+      if (hold.owner !== this || hold.ended || hold.lease.name !== name) continue
       const held = hold.lease.shape
       if (held.kind !== shape.kind) throw new ShapeError(name, shape, held)
       if (hold.lease.permits >= permits) return hold.lease
-      if (most === undefined || hold.lease.permits > most.permits) most = hold.lease
+      if (largest === undefined || hold.lease.permits > largest.permits) largest = hold.lease
     }
-    if (most !== undefined) throw new DeadlockError(name, shape, permits, most.permits)
+    if (largest !== undefined) throw new DeadlockError(name, shape, permits, largest.permits)
     return undefined
   }
 }

@@ -12,8 +12,8 @@ import { LinkedList, type ListNode } from '../util/linked-list.ts'
 import type { Reentry } from './reentry.ts'
 import type { RenewTrace, Trace } from './traces.ts'
 
-/** Most places in one renewal: bounds how long one call keeps a server busy. */
-const BATCH = 250
+/** Bounds how long one renewal call can keep a server busy. */
+const MAX_BATCH_SIZE = 250
 
 /** A timer that is later than this was held up by a blocked event loop. */
 const LATE_MS = 20
@@ -24,68 +24,60 @@ const RENEWAL_WAIT_MS = 250
 /** How long a call whose timeout passed during a block may still read its reply. */
 const GRACE_MS = 100
 
-/** Somebody whose place is kept alive: a lease, or a call that waits for one. */
-export interface Tended {
-  readonly place: QueueEntry
-  /** Whether it is a lease; if not, it waits. */
+/** A lease or a waiting call, whose renewals and deadline the scheduler manages. */
+export interface Participant {
+  readonly entry: QueueEntry
+  /** `true` for a lease, `false` for a waiter. */
   readonly leased: boolean
-  /** Whether it belongs to work that holds a lock, which `close` may let end. */
-  readonly working: boolean
-  /** When `expire` is due on the clock; `Infinity` for never. Read anew at every round. */
+  /** Whether it belongs to work that holds a lock, which a graceful `close` lets finish. */
+  readonly inCriticalSection: boolean
+  /** When to call `expire`, or `Infinity`. Read again on every tick. */
   readonly deadline: number
-  /**
-   * Told where the place stands, by the answer to what was sent at `sentAt`. Answers may come out
-   * of order. Schedules the next look, or none.
-   */
-  stands(standing: EntryStatus | Unknown, sentAt: number): void
-  /**
-   * A lease is told that a renewal leaves at `now`, and plans the next one: that goes whether or
-   * not this one was answered.
-   */
-  sent?(now: number): void
-  /** The deadline is over. The place is no longer tended. */
+  /** Handles a renewal reply, possibly out of order, and schedules the next renewal if needed. */
+  onStatus(status: EntryStatus | Unknown, sentAt: number): void
+  /** Called when a renewal is sent, so a lease can schedule the next without awaiting a reply. */
+  onSent?(now: number): void
+  /** Called at the deadline, after the participant has been removed from the scheduler. */
   expire(): void
-  /** The Holdfast closes. Leaves, and settles the call that waits. Never rejects. */
+  /** Called by `close`. Releases the entry and rejects any waiting call. Never rejects. */
   shutdown(): Promise<void>
-  /** Kept here by the renewal, which alone reads and writes it. */
+  /** Owned by the scheduler. Stored here to avoid a map. */
   schedule?: Schedule | undefined
 }
 
-/** When the place of a lease or of a waiter is renewed next. */
+/** The scheduler's state for one participant. */
 export class Schedule implements ListNode<Schedule> {
-  readonly tended: Tended
+  readonly participant: Participant
   dueAt: number = Number.POSITIVE_INFINITY
-  /** When something was heard of that makes it due, whatever was planned. */
-  hurriedAt: number = Number.POSITIVE_INFINITY
-  /** How much earlier than due it may travel with others. */
+  /** When `pollNow` was called. Separate from `dueAt`, so that `schedule` cannot postpone it. */
+  pollRequestedAt: number = Number.POSITIVE_INFINITY
+  /** How much earlier the renewal may be sent to join a batch. */
   slackMs = 0
-  /** Renewals that were sent and not answered yet. */
-  unanswered = 0
+  inFlight = 0
   /** Replaces the deadline of a waiter that timed out while the event loop was blocked. */
   grace: Timer | undefined
   list: object | undefined
   previous: Schedule | undefined
   next: Schedule | undefined
 
-  constructor(tended: Tended) {
-    this.tended = tended
+  constructor(participant: Participant) {
+    this.participant = participant
   }
 
   get deadline(): number {
-    return this.grace === undefined ? this.tended.deadline : Number.POSITIVE_INFINITY
+    return this.grace === undefined ? this.participant.deadline : Number.POSITIVE_INFINITY
   }
 
-  /** A lease is renewed by the clock; a place that waits looks again when it has its answer. */
+  /** Renewals of a lease may overlap, but a waiter has at most one poll in flight. */
   get plannedAt(): number {
-    if (!this.tended.leased && this.unanswered > 0) return Number.POSITIVE_INFINITY
-    return Math.min(this.dueAt, this.hurriedAt)
+    if (!this.participant.leased && this.inFlight > 0) return Number.POSITIVE_INFINITY
+    return Math.min(this.dueAt, this.pollRequestedAt)
   }
 }
 
 /**
- * Keeps every place of this process alive with one timer and as few calls as possible: whatever is
- * due travels together with what is nearly due, so that leases taken at different times fall into
- * step. The same timer tells deadlines, so that no lease needs one of its own.
+ * Runs all renewals, polls and deadlines of a Holdfast from one timer. Renewals that are nearly due
+ * join those that are due, so leases acquired at different times converge into shared batches.
  */
 export class Scheduler {
   readonly #engine: Engine
@@ -108,60 +100,58 @@ export class Scheduler {
     this.#tracing = tracing
   }
 
-  /** Everybody tended now. */
-  get tended(): readonly Tended[] {
-    return this.#schedules.toArray().map(({ tended }) => tended)
+  get tended(): readonly Participant[] {
+    return this.#schedules.toArray().map(({ participant }) => participant)
   }
 
-  /** Starts to watch the deadline; looks come with `schedule`. */
-  tend(tended: Tended): void {
-    const schedule = new Schedule(tended)
-    tended.schedule = schedule
+  /** Starts watching the deadline. Renewals need a call to `schedule`. */
+  add(participant: Participant): void {
+    const schedule = new Schedule(participant)
+    participant.schedule = schedule
     this.#schedules.add(schedule)
-    this.watch(tended)
+    this.watchDeadline(participant)
   }
 
-  /** Its deadline has come nearer: no timer is set for it. */
-  watch(tended: Tended): void {
-    this.#armFor(tended.deadline)
+  /** Must be called whenever a participant's deadline moves earlier. */
+  watchDeadline(participant: Participant): void {
+    this.#armFor(participant.deadline)
   }
 
-  /**
-   * Renews in `inMs` from `now`, or up to `slackMs` earlier when others go then. `Infinity`: not at
-   * all.
-   */
-  schedule(tended: Tended, inMs: number, slackMs = 0, now: number = this.#clock.now()): void {
-    const { schedule } = tended
+  /** Renews after `inMs`, or up to `slackMs` earlier as part of a batch. `Infinity` cancels. */
+  schedule(
+    participant: Participant,
+    inMs: number,
+    slackMs = 0,
+    now: number = this.#clock.now(),
+  ): void {
+    const { schedule } = participant
     if (schedule === undefined) return
     schedule.dueAt = now + inMs
     schedule.slackMs = slackMs
     this.#armFor(Math.min(schedule.dueAt, schedule.deadline))
   }
 
-  /**
-   * Looks at once; where a look is under way, once more behind it, since that one may have been
-   * answered before the change. No plan of `schedule` puts it off.
-   */
-  hurry(tended: Tended): void {
-    const { schedule } = tended
+  /** Polls immediately, or right after a poll in flight, whose reply may already be stale. */
+  pollNow(participant: Participant): void {
+    const { schedule } = participant
     if (schedule === undefined) return
-    schedule.hurriedAt = this.#clock.now()
+    schedule.pollRequestedAt = this.#clock.now()
     this.#armFor(schedule.plannedAt)
   }
 
-  stop(tended: Tended): void {
-    const { schedule } = tended
+  remove(participant: Participant): void {
+    const { schedule } = participant
     if (schedule === undefined) return
-    tended.schedule = undefined
+    participant.schedule = undefined
     schedule.grace?.cancel()
     this.#schedules.delete(schedule)
   }
 
   /** Drops planned polls and ignores the replies to those in flight. The deadline still applies. */
-  reset(tended: Tended): void {
-    if (tended.schedule === undefined) return
-    this.stop(tended)
-    this.tend(tended)
+  reset(participant: Participant): void {
+    if (participant.schedule === undefined) return
+    this.remove(participant)
+    this.add(participant)
   }
 
   /** Whether a blocked event loop has delayed renewals that are not confirmed yet. */
@@ -171,13 +161,15 @@ export class Scheduler {
 
   /** Sends overdue renewals and waits briefly for their replies. */
   async catchUp(): Promise<void> {
-    if (this.#clock.now() > this.#lateAt) this.#runRound()
+    if (this.#clock.now() > this.#lateAt) this.#runTick()
     await this.#catchingUp
   }
 
   /** Renews valid leases ahead of their schedule and waits briefly for the reply. */
-  renewNow(leases: readonly Tended[], now: number): Promise<void> {
-    const schedules = leases.map(({ schedule }) => schedule).filter((each) => each !== undefined)
+  renewNow(leases: readonly Participant[], now: number): Promise<void> {
+    const schedules = leases
+      .map(({ schedule }) => schedule)
+      .filter((schedule) => schedule !== undefined)
     return waitAtMost(this.#clock, this.#dispatch(schedules, now), RENEWAL_WAIT_MS)
   }
 
@@ -192,19 +184,18 @@ export class Scheduler {
     return waitAtMost(this.#clock, pending, RENEWAL_WAIT_MS)
   }
 
-  /** Renews them in one engine call, and says where each stands. Rejects as the engine does. */
-  ask(
-    batch: readonly Tended[],
-    tell?: StatusListener,
+  /** Makes one traced `Engine.renew` call, without retries or changes to the schedule. */
+  renewBatch(
+    batch: readonly Participant[],
+    onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
-    const places = batch.map(({ place }) => place)
-    const renewed = () => this.#engine.renew(places, tell)
-    return this.#tracing.watched ? this.#traced(batch, renewed) : renewed()
+    const entries = batch.map(({ entry }) => entry)
+    const renew = () => this.#engine.renew(entries, onStatus)
+    return this.#tracing.watched ? this.#traceRenewal(batch, renew) : renew()
   }
 
-  /** Ends the timer. Nothing is told any more. */
   close(): void {
-    for (const tended of this.tended) this.stop(tended)
+    for (const participant of this.tended) this.remove(participant)
     this.#disarm()
   }
 
@@ -215,35 +206,35 @@ export class Scheduler {
     this.#lateAt = Number.POSITIVE_INFINITY
   }
 
-  #armFor(moment: number): void {
-    if (moment >= this.#timerAt) return
+  #armFor(time: number): void {
+    if (time >= this.#timerAt) return
     const now = this.#clock.now()
     const replaced = this.#timer
-    this.#timerAt = moment
-    this.#lateAt = Math.min(this.#lateAt, Math.max(moment, now) + LATE_MS)
-    this.#timer = this.#clock.setTimer(this.#runRound, moment - now)
+    this.#timerAt = time
+    this.#lateAt = Math.min(this.#lateAt, Math.max(time, now) + LATE_MS)
+    this.#timer = this.#clock.setTimer(this.#runTick, time - now)
     replaced?.cancel()
   }
 
-  /** Any work may set the shared timer. Listeners must not inherit its right to reenter locks. */
-  readonly #runRound = (): void => this.#reentry.outside(() => this.#round())
+  /** The timer inherits the context of any work that sets it. Listeners must not reenter locks. */
+  readonly #runTick = (): void => this.#reentry.runOutside(() => this.#tick())
 
-  #round(): void {
+  #tick(): void {
     const now = this.#clock.now()
     const isLate = now > this.#lateAt
     this.#disarm()
-    // Deadlines first: after a blocked event loop nothing else may happen before they are told.
+    // After a blocked event loop, expiry must be reported before anything else happens.
     for (const schedule of this.#schedules.toArray()) {
-      const { tended } = schedule
-      if (tended.schedule === undefined || schedule.deadline > now) continue
+      const { participant } = schedule
+      if (participant.schedule === undefined || schedule.deadline > now) continue
       const expire = (): void => {
-        this.stop(tended)
-        tended.expire()
+        this.remove(participant)
+        participant.expire()
       }
-      if (tended.leased || !isLate) expire()
+      if (participant.leased || !isLate) expire()
       else schedule.grace = startTimeout(this.#clock, expire, GRACE_MS)
     }
-    this.#send(now, isLate)
+    this.#sendDue(now, isLate)
     let next = Number.POSITIVE_INFINITY
     for (let schedule = this.#schedules.first; schedule !== undefined; schedule = schedule.next) {
       next = Math.min(next, schedule.deadline, schedule.plannedAt)
@@ -251,80 +242,80 @@ export class Scheduler {
     if (next < Number.POSITIVE_INFINITY) this.#armFor(next)
   }
 
-  /** Sends nothing unless something is due; then also what is nearly due. */
-  #send(now: number, isLate: boolean): void {
+  /** If any renewal is due, sends it together with those that are nearly due. */
+  #sendDue(now: number, isLate: boolean): void {
     const schedules = this.#schedules.toArray()
     if (!schedules.some(({ plannedAt }) => plannedAt <= now)) return
     const due = schedules.filter(({ plannedAt, slackMs }) => plannedAt - slackMs <= now)
     const replies = this.#dispatch(due, now)
-    if (!isLate || !due.some(({ tended }) => tended.leased)) return
+    if (!isLate || !due.some(({ participant }) => participant.leased)) return
     const catchingUp = waitAtMost(this.#clock, replies, RENEWAL_WAIT_MS).then(() => {
       if (this.#catchingUp === catchingUp) this.#catchingUp = undefined
     })
     this.#catchingUp = catchingUp
   }
 
-  /** Resolves when every renewal has been answered or has failed. */
+  /** Resolves when every renewal has succeeded or failed. */
   #dispatch(schedules: readonly Schedule[], now: number): Promise<unknown> {
-    const batch: Tended[] = []
+    const batch: Participant[] = []
     const replies: Promise<void>[] = []
     for (const schedule of schedules) {
-      schedule.unanswered += 1
-      schedule.hurriedAt = Number.POSITIVE_INFINITY
+      schedule.inFlight += 1
+      schedule.pollRequestedAt = Number.POSITIVE_INFINITY
       schedule.dueAt = Number.POSITIVE_INFINITY
-      batch.push(schedule.tended)
-      schedule.tended.sent?.(now)
+      batch.push(schedule.participant)
+      schedule.participant.onSent?.(now)
     }
-    for (let at = 0; at < batch.length; at += BATCH) {
-      replies.push(this.#renew(batch.slice(at, at + BATCH), now))
+    for (let offset = 0; offset < batch.length; offset += MAX_BATCH_SIZE) {
+      replies.push(this.#renew(batch.slice(offset, offset + MAX_BATCH_SIZE), now))
     }
     return Promise.all(replies)
   }
 
-  /** Never rejects: an error becomes the unknown standing of everybody who was told nothing. */
-  async #renew(batch: readonly Tended[], sentAt: number): Promise<void> {
-    const open = batch.map(({ schedule }) => schedule)
+  /** Never rejects: on failure, each participant without a status receives `unknown`. */
+  async #renew(batch: readonly Participant[], sentAt: number): Promise<void> {
+    const pending = batch.map(({ schedule }) => schedule)
     const failed = new Set<number>()
-    const tell: StatusListener = (index, standing) => {
-      const schedule = open[index]
-      open[index] = undefined
-      if (schedule !== undefined) this.#answered(schedule, standing, sentAt)
+    const onStatus: StatusListener = (index, status) => {
+      const schedule = pending[index]
+      pending[index] = undefined
+      if (schedule !== undefined) this.#handleReply(schedule, status, sentAt)
       // A confirmation that arrives after its timeout still extends the lease.
-      else if (standing.state === 'held' && failed.delete(index)) {
-        batch[index]?.stands(standing, sentAt)
+      else if (status.state === 'held' && failed.delete(index)) {
+        batch[index]?.onStatus(status, sentAt)
       }
-      if (standing.state === 'unknown' && schedule?.tended.leased) failed.add(index)
+      if (status.state === 'unknown' && schedule?.participant.leased) failed.add(index)
     }
     try {
-      const standings = await this.ask(batch, tell)
-      standings.forEach((standing, index) => tell(index, standing))
+      const statuses = await this.renewBatch(batch, onStatus)
+      statuses.forEach((status, index) => onStatus(index, status))
     } catch (cause) {
-      const unknown: Unknown = { state: 'unknown', error: this.#failure(cause) }
-      for (const index of batch.keys()) tell(index, unknown)
+      const unknown: Unknown = { state: 'unknown', error: this.#toEngineError(cause) }
+      for (const index of batch.keys()) onStatus(index, unknown)
     }
   }
 
-  #answered(schedule: Schedule, standing: EntryStatus | Unknown, sentAt: number): void {
-    const { tended } = schedule
-    // It is tended no more, or anew.
-    if (tended.schedule !== schedule) return
-    schedule.unanswered -= 1
-    // A look asked for while this one was under way keeps its time, unless a new one is set.
+  #handleReply(schedule: Schedule, status: EntryStatus | Unknown, sentAt: number): void {
+    const { participant } = schedule
+    // The participant was removed or reset while the request was in flight.
+    if (participant.schedule !== schedule) return
+    schedule.inFlight -= 1
+    // A poll requested in the meantime was held back until this reply.
     if (schedule.plannedAt < Number.POSITIVE_INFINITY) this.#armFor(schedule.plannedAt)
-    tended.stands(standing, sentAt)
+    participant.onStatus(status, sentAt)
   }
 
-  async #traced(
-    batch: readonly Tended[],
-    renewed: () => Promise<readonly (EntryStatus | Unknown)[]>,
+  async #traceRenewal(
+    batch: readonly Participant[],
+    renew: () => Promise<readonly (EntryStatus | Unknown)[]>,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
-    const places = batch.map(({ place, leased }) => ({ place, leased }))
-    const trace: RenewTrace = { engine: this.#engine.name, places }
+    const entries = batch.map(({ entry, leased }) => ({ place: entry, leased }))
+    const trace: RenewTrace = { engine: this.#engine.name, places: entries }
     const startedAt = this.#clock.now()
     try {
-      const standings = await this.#tracing.begin(trace, renewed)
-      places.forEach((place, index) => Object.assign(place, { standing: standings[index] }))
-      return standings
+      const statuses = await this.#tracing.begin(trace, renew)
+      entries.forEach((entry, index) => Object.assign(entry, { standing: statuses[index] }))
+      return statuses
     } catch (error) {
       trace.error = error
       throw error
@@ -334,7 +325,7 @@ export class Scheduler {
     }
   }
 
-  #failure(cause: unknown): EngineError {
+  #toEngineError(cause: unknown): EngineError {
     if (cause instanceof EngineError) return cause
     return new EngineError({
       engine: this.#engine.name,

@@ -29,22 +29,22 @@ export class StartGate {
   /** How many calls have started their work. */
   started = 0
   readonly #clock: Clock
-  readonly #renewal: Scheduler
+  readonly #scheduler: Scheduler
   readonly #queue = new LinkedList<QueuedStart>()
   #isOccupied = false
   #ticksLeft = 0
   #mayLinger = false
   #blockedAtYield: number
 
-  constructor(clock: Clock, renewal: Scheduler) {
+  constructor(clock: Clock, scheduler: Scheduler) {
     this.#clock = clock
-    this.#renewal = renewal
+    this.#scheduler = scheduler
     this.#blockedAtYield = blockedTotal(clock)
   }
 
   /** Whether timers or renewals have to run before more work starts. */
   isBehind(now: number): boolean {
-    return this.#renewal.isBehind(now) || this.#mustYield(now)
+    return this.#scheduler.isBehind(now) || this.#mustYield(now)
   }
 
   /**
@@ -61,11 +61,11 @@ export class StartGate {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       const wake = (): void => {
-        stop?.()
+        unsubscribe?.()
         resolve()
       }
       const entry: QueuedStart = { wake, list: undefined, previous: undefined, next: undefined }
-      const stop =
+      const unsubscribe =
         signal &&
         onAbort(signal, () => {
           this.#queue.delete(entry)
@@ -98,10 +98,10 @@ export class StartGate {
     else this.#wakeFirst()
   }
 
-  /** Lets timers and renewals run. Call it once per entry, or a busy process never starts work. */
+  /** Lets timers and renewals run. Call it once per `enter`, or a busy process would starve. */
   async catchUp(): Promise<void> {
     if (this.#mustYield(this.#clock.now())) await sleep(this.#clock, 0)
-    await this.#renewal.catchUp()
+    await this.#scheduler.catchUp()
     this.#blockedAtYield = blockedTotal(this.#clock)
   }
 

@@ -1,7 +1,7 @@
 import type { EntryStatus, Kind, QueueEntry, Unknown } from '../contract/engine.ts'
 import type { Lease } from './lease.ts'
 
-/** A call that wants a lease. One object from its start to its end, filled in as it goes on. */
+/** The trace of an acquisition. The same object is updated from start to end. */
 export interface AcquireTrace {
   /** Name of the engine, such as `redis`. */
   readonly engine: string
@@ -9,71 +9,68 @@ export interface AcquireTrace {
   readonly name: string
   readonly kind: Kind
   readonly permits: number
-  /** The lease's, when there is one. */
+  /** The identity under which the call first claims the lock. */
   readonly identity: string
-  /** `Infinity` waits for ever, 0 tries once. */
+  /** `Infinity` waits forever; 0 tries once. */
   readonly timeoutMs: number
-  /** Places in front when the call joined the line; absent while it has not. */
+  /** The number of waiters ahead on joining the queue. Absent until then. */
   joinedAhead?: number
-  /** Places in front when last seen. */
+  /** The last known number of waiters ahead. */
   ahead?: number
-  /** From the call to its end. */
+  /** Set at the end: the duration of the call. */
   waitedMs?: number
-  /** At the end: the lease, or `null` when the lock was taken and the call was not to wait. */
+  /** Set at the end: the lease, or `null` if the lock was taken and the call did not wait. */
   result?: Lease | null
-  /** At the end: what the call rejects with. */
+  /** Set at the end if the call failed. */
   error?: unknown
 }
 
-/** A lease from its grant to its end. */
+/** The trace of a lease, from its grant to its end. */
 export interface HoldTrace {
   readonly engine: string
   readonly lease: Lease
-  /** The call that got it, where that was watched. */
+  /** The acquisition of this lease, if it was traced. */
   readonly acquire: AcquireTrace | undefined
-  /** From the grant to the end. */
+  /** Set at the end: the time since the grant. */
   heldMs?: number
-  /**
-   * At the end: the `LeaseLostError` of a lost lease, or the `EngineError` of a release that was
-   * not confirmed. Absent when the lock was given back.
-   */
+  /** Set at the end if the lease was lost (`LeaseLostError`) or release failed (`EngineError`). */
   error?: unknown
 }
 
-/** One engine call that renews. */
+/** The trace of one `Engine.renew` call. */
 export interface RenewTrace {
   readonly engine: string
   readonly places: readonly RenewedEntry[]
-  /** From the request to its answer. */
+  /** Set at the end: the duration of the call. */
   tookMs?: number
-  /** At the end: why there was no answer for any of them. */
+  /** Set at the end if the whole call failed. */
   error?: unknown
 }
 
-/** One place in a renewal. */
+/** One entry in a renewal batch. */
 export interface RenewedEntry {
   readonly place: QueueEntry
-  /** Whether a lease stands on it; if not, it waits. */
+  /** `true` for a holder, `false` for a waiter. */
   readonly leased: boolean
-  /** At the end, unless the call failed: where it stands. */
+  /** Set at the end, unless the call failed: the entry's status. */
   standing?: EntryStatus | Unknown
 }
 
-/** Tells watchers outside of one thing that takes time. `trace` is one object from begin to end. */
+/** A tracing channel for one kind of operation. `begin` and `end` receive the same object. */
 export interface Trace<T extends object> {
-  /** Whether anybody watches. While nobody does, nothing is made to be told. */
+  /** Whether there are subscribers. Without any, core creates no trace objects. */
   readonly watched: boolean
-  /** It begins. Runs `work` in the context that watchers bind, and returns what that returns. */
+  /** Publishes the start and runs `work` in the context that subscribers bind. */
   begin<R>(trace: T, work: () => R): R
-  /** It ended, and what it ended with is written down in `trace`. */
+  /** Publishes the end. The outcome must already be recorded in `trace`. */
   end(trace: T): void
 }
 
-/** All that is told to watchers outside. Watchers never make a call fail. */
+/** The tracing channels of core. A subscriber can never make a call fail. */
 export interface Traces {
   readonly acquire: Trace<AcquireTrace>
   readonly hold: Trace<HoldTrace>
   readonly renew: Trace<RenewTrace>
-  /** A call joined the line or moved up in it; told between its begin and its end. */
+  /** Publishes a change of queue position, between the start and end of an acquisition. */
   waiting(trace: AcquireTrace): void
 }

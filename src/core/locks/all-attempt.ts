@@ -7,7 +7,7 @@ import { onAbort } from '../util/abort.ts'
 import { AllLease } from './all-lease.ts'
 import type { LockRequest } from './lock.ts'
 
-/** A lock that was not to be had in the time there was. */
+/** The lock that could not be acquired in time. */
 export interface Unavailable {
   readonly name: string
   readonly occupant: Occupant | undefined
@@ -15,98 +15,102 @@ export interface Unavailable {
 
 interface AttemptLimits {
   readonly timeoutMs: number
-  /** When the time to wait is over. */
+  /** The deadline shared by all the locks. */
   readonly until: number
   readonly signal: AbortSignal | undefined
-  /** Whether to go on waiting while the engine is away. */
   readonly throughOutages?: boolean
 }
 
 /**
- * Takes one lock after the other. Resolves to the loss if one was lost before all were acquired.
- * Whatever the outcome but a lease, what was taken is given back.
+ * Acquires the locks in order. Resolves to a `LeaseLostError` if one is lost before the last is
+ * acquired. Unless it returns a lease, it releases everything that it acquired.
  */
 export async function acquireAll(
-  core: Runtime,
+  runtime: Runtime,
   requests: readonly LockRequest[],
   limits: AttemptLimits,
 ): Promise<AllLease | Unavailable | LeaseLostError> {
-  const taken: Lease[] = []
-  const stop = new AbortController()
-  const listening: (() => void)[] = []
-  const stopWith = (signal: AbortSignal) => {
-    if (signal.aborted) stop.abort(signal.reason)
-    else listening.push(onAbort(signal, () => stop.abort(signal.reason)))
+  const acquired: Lease[] = []
+  const cancel = new AbortController()
+  const subscriptions: (() => void)[] = []
+  const cancelOn = (signal: AbortSignal) => {
+    if (signal.aborted) cancel.abort(signal.reason)
+    else subscriptions.push(onAbort(signal, () => cancel.abort(signal.reason)))
   }
-  let whole = false
+  let succeeded = false
   try {
-    if (limits.signal !== undefined) stopWith(limits.signal)
+    if (limits.signal !== undefined) cancelOn(limits.signal)
     for (const request of requests) {
-      const answer = await takeOne(core, request, limits, {
-        stop: stop.signal,
-        first: !taken.length,
+      const result = await acquireOne(runtime, request, limits, {
+        cancel: cancel.signal,
+        isFirst: !acquired.length,
       })
-      if (!(answer instanceof Lease)) return { name: request.name, occupant: answer.occupant }
-      taken.push(answer)
-      stopWith(answer.signal)
+      if (!(result instanceof Lease)) return { name: request.name, occupant: result.occupant }
+      acquired.push(result)
+      cancelOn(result.signal)
     }
-    await settle(taken, requests)
-    for (const lease of taken) lease.assertHeld()
-    stop.signal.throwIfAborted()
-    whole = true
-    for (const [index, lease] of taken.entries()) {
-      lease.limit((requests[index] as LockRequest).settings.maxHoldMs)
+    await applyRenewSetting(acquired, requests)
+    for (const lease of acquired) lease.assertHeld()
+    cancel.signal.throwIfAborted()
+    succeeded = true
+    for (const [index, lease] of acquired.entries()) {
+      lease.keepAlive.setMaxHold((requests[index] as LockRequest).settings.maxHoldMs)
     }
-    return new AllLease(taken)
+    return new AllLease(acquired)
   } catch (error) {
-    const lost = taken.find(({ signal }) => signal.aborted && signal.reason === error)
-    if (lost === undefined || core.closed) throw error
+    const lost = acquired.find(({ signal }) => signal.aborted && signal.reason === error)
+    if (lost === undefined || runtime.closed) throw error
     const loss = error as LeaseLostError
     // A blocked event loop must not be reported as a lock that is taken.
-    if (loss.blockedMs > 0 || core.clock.now() < limits.until) return loss
+    if (loss.blockedMs > 0 || runtime.clock.now() < limits.until) return loss
     return { name: lost.name, occupant: undefined }
   } finally {
-    for (const end of listening) end()
-    // In the background: who waits for the answer shall have it in time.
-    if (!whole) for (const lease of taken) core.trackBackground(lease.giveBack())
+    for (const unsubscribe of subscriptions) unsubscribe()
+    // Release in the background, so that the call settles within its timeout.
+    if (!succeeded) for (const lease of acquired) runtime.trackBackground(lease.giveBack())
   }
 }
 
-async function takeOne(
-  core: Runtime,
+async function acquireOne(
+  runtime: Runtime,
   { settings, ...request }: LockRequest,
   { timeoutMs, until, throughOutages = false }: AttemptLimits,
-  { stop, first }: { stop: AbortSignal; first: boolean },
+  { cancel, isFirst }: { cancel: AbortSignal; isFirst: boolean },
 ): Promise<Lease | Absent> {
-  // Kept alive until all are had, also where the lease is not to renew itself afterwards. Its limit
-  // starts when all are had: before, it would end the hold while the next lock is waited for.
-  const keeping = { ...settings, renew: true, maxHoldMs: Number.POSITIVE_INFINITY }
-  const place = core.createEntry({ ...request, settings: keeping })
-  const { name } = place
-  const leftMs = Math.max(0, until - core.clock.now())
+  // `renew: false` and `maxHoldMs` apply only once all locks are held. Otherwise this lease could
+  // end during the wait for the next lock.
+  const policy = { ...settings, renew: true, maxHoldMs: Number.POSITIVE_INFINITY }
+  const entry = runtime.createEntry({ ...request, settings: policy })
+  const { name } = entry
+  const remainingMs = Math.max(0, until - runtime.clock.now())
   try {
-    const limits = { timeoutMs: leftMs, signal: stop, throughOutages }
-    return await acquire(core, { place, keeping, ...limits })
+    const limits = { timeoutMs: remainingMs, signal: cancel, throughOutages }
+    return await acquire(runtime, { place: entry, keeping: policy, ...limits })
   } catch (error) {
     if (error instanceof AcquireTimeoutError) {
       throw new AcquireTimeoutError(name, timeoutMs, error)
     }
-    // The time was over before the engine could answer, and earlier locks had used it up.
-    const late = !first && error instanceof EngineError && error.cause === undefined
-    if (late && core.clock.now() >= until) throw new AcquireTimeoutError(name, timeoutMs, {})
+    // Earlier locks left too little time for a reply. That is a timeout, not an engine failure.
+    const hadNoReply = !isFirst && error instanceof EngineError && error.cause === undefined
+    if (hadNoReply && runtime.clock.now() >= until) {
+      throw new AcquireTimeoutError(name, timeoutMs, {})
+    }
     throw error
   }
 }
 
-/** Those that are not to renew themselves get one whole life from here on. */
-async function settle(taken: readonly Lease[], requests: readonly LockRequest[]): Promise<void> {
-  const renewed = taken.filter((_, index) => requests[index]?.settings.renew === false)
+/** Gives each lease with `renew: false` one full TTL from now, then stops renewing it. */
+async function applyRenewSetting(
+  acquired: readonly Lease[],
+  requests: readonly LockRequest[],
+): Promise<void> {
+  const nonRenewing = acquired.filter((_, index) => requests[index]?.settings.renew === false)
   await Promise.all(
-    renewed.map(async (lease) => {
+    nonRenewing.map(async (lease) => {
       try {
         await lease.renew()
       } catch (error) {
-        // Unconfirmed is not lost: what is left of the lease stands.
+        // A failed renewal leaves the lease valid until its current deadline.
         if (!(error instanceof EngineError)) throw error
       }
       lease.lapse()

@@ -7,22 +7,22 @@ import { onAbort } from '../util/abort.ts'
 import { liveController } from '../util/live-signal.ts'
 
 /**
- * The leases of several locks as one. It is held while all of them are. When one is lost, `signal`
- * aborts and the others are renewed no more: they end with their ttl unless released before.
+ * A combined lease on several locks, valid while all of them are held. If one is lost, `signal`
+ * aborts and the others stop renewing, so they expire unless they are released first.
  */
 export class AllLease implements AsyncDisposable {
-  /** The fence of each lock, by its name. See `Lease.fence`. */
+  /** The fencing tokens by lock name. See `Lease.fence`. */
   readonly fences: ReadonlyMap<string, number>
   readonly #leases: readonly Lease[]
   readonly #controller: AbortController = liveController(() => this.held)
-  #hasEnded = false
+  #isAborted = false
 
   /** @internal */
   constructor(leases: readonly Lease[]) {
     this.#leases = Object.freeze([...leases])
     this.fences = new Map(leases.map((lease) => [lease.name, lease.fence]))
-    for (const { signal } of leases) onAbort(signal, () => this.#end(signal))
-    this.#notice()
+    for (const { signal } of leases) onAbort(signal, () => this.#abort(signal))
+    this.#checkLeases()
   }
 
   /** The lease of each lock, in the order of `names`. */
@@ -30,84 +30,78 @@ export class AllLease implements AsyncDisposable {
     return this.#leases
   }
 
-  /** Names of the locks, in the order in which they were taken. */
+  /** The lock names, in acquisition order. */
   get names(): readonly string[] {
     return [...this.fences.keys()]
   }
 
-  /**
-   * Aborts when one of the leases is lost, with its `LeaseLostError` as the reason, and when the
-   * Holdfast is closed meanwhile. A release does not abort it.
-   */
+  /** Aborts with the reason of the first lease whose signal aborts. See `Lease.signal`. */
   get signal(): AbortSignal {
-    this.#notice()
+    this.#checkLeases()
     return this.#controller.signal
   }
 
-  /** Whether all locks are still held, computed from the clock at this moment. */
+  /** Whether all leases are still valid. See `Lease.held`. */
   get held(): boolean {
     return this.#leases.every((lease) => lease.held)
   }
 
-  /** The worst of them: lost, released, in jeopardy, held. */
+  /** The worst state of any lease: `lost`, then `released`, `jeopardy` and `held`. */
   get state(): LeaseState {
     const states = new Set(this.#leases.map((lease) => lease.state))
     return WORST_FIRST.find((state) => states.has(state)) ?? 'held'
   }
 
-  /** Milliseconds that all of them are certain to last: the earliest deadline counts. */
+  /** Milliseconds until the first lease expires unless it is renewed. */
   get remainingMs(): number {
     return Math.min(...this.#leases.map((lease) => lease.remainingMs))
   }
 
-  /**
-   * Throws the `LeaseLostError` of the first lock that is not held for at least `minMs` more (0 to
-   * 2147483647).
-   */
+  /** Throws `LeaseLostError` unless every lease has at least `minMs` left (0 to 2147483647). */
   assertHeld(minMs = 0): void {
     for (const lease of this.#leases) lease.assertHeld(minMs)
   }
 
-  /** Renews all of them now. Rejects like `Lease.renew` when one was not confirmed. */
+  /** Renews all leases immediately. Rejects like `Lease.renew` if any renewal fails. */
   async renew(options?: RenewOptions): Promise<void> {
     await Promise.all(this.#leases.map((lease) => lease.renew(options)))
   }
 
   /**
-   * Gives all locks back. Resolves to `false` when one of them was already gone. Rejects with the
-   * first `EngineError` after all were tried; see `Lease.release`.
+   * Releases all locks. Resolves to `false` if any lease had already ended. Rejects with the first
+   * `EngineError`, after attempting every release. See `Lease.release`.
    */
   release(): Promise<boolean>
   async release(...unused: readonly unknown[]): Promise<boolean> {
-    this.#leases[0]?.warnOfOptions(unused[0])
+    this.#leases[0]?.warnReleaseOptions(unused[0])
     const outcomes = await Promise.allSettled(this.#leases.map((lease) => lease.release()))
-    let all = true
+    let allReleased = true
     for (const outcome of outcomes) {
       if (outcome.status === 'rejected') throw outcome.reason as Error
-      all &&= outcome.value
+      allReleased &&= outcome.value
     }
-    return all
+    return allReleased
   }
 
-  /** Releases like `release`, but never rejects: a failure is told as an `error` event. */
+  /** Like `release`, but reports a failure as an `error` event instead of rejecting. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.finish()
   }
 
-  /** @internal Releases after work that ended well; resolves to the first loss, if any. */
+  /** @internal Releases after the work and resolves to the first loss, if any. */
   async finish(): Promise<LeaseLostError | undefined> {
     const losses = await Promise.all(this.#leases.map((lease) => lease.finish()))
     return losses.find((loss) => loss !== undefined)
   }
 
-  /** A blocked event loop fires no timer: the getters look for themselves. */
-  #notice(): void {
-    for (const { signal } of this.#leases) if (signal.aborted) this.#end(signal)
+  /** Reading a signal checks the clock, which catches an expiry during a blocked event loop. */
+  #checkLeases(): void {
+    for (const { signal } of this.#leases) if (signal.aborted) this.#abort(signal)
   }
 
-  #end({ reason }: AbortSignal): void {
-    if (this.#hasEnded) return
-    this.#hasEnded = true
+  #abort({ reason }: AbortSignal): void {
+    if (this.#isAborted) return
+    this.#isAborted = true
     for (const lease of this.#leases) lease.lapse()
     this.#controller.abort(reason)
   }

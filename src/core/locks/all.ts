@@ -1,26 +1,26 @@
-import { runWith } from '../acquire/run.ts'
+import { runAndRelease } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
-import { OF } from '../options/option-names.ts'
+import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   checkFunction,
   formatValue,
   type LeaseOptions,
   leaseSettings,
-  runsReentrant,
-  waitLimit,
-  waitSignal,
-  waitsThrough,
+  parseReentrant,
+  parseSignal,
+  parseThroughOutages,
+  parseTimeout,
 } from '../options/options.ts'
 import { acquireAll, type Unavailable } from './all-attempt.ts'
 import { AllLease } from './all-lease.ts'
 import { Lock, type LockRequest } from './lock.ts'
 import { Semaphore } from './semaphore.ts'
 
-/** One of several locks: a lock, a semaphore with permits, or several locks again. */
+/** What `holdfast.all` accepts: a lock, a semaphore with a permit count, or a nested `all`. */
 export type AllMember =
   | Lock
   | Semaphore
@@ -28,22 +28,21 @@ export type AllMember =
   | AllLocks
 
 /**
- * Several locks as one: all or nothing. They are taken one after the other in the order of their
- * names, which is the same for everybody, so that no two callers wait for each other. Those already
- * taken are kept alive, and keep others out, while the next is waited for.
+ * Several locks, acquired all or nothing. Every caller acquires them in name order, which prevents
+ * deadlock. Locks already acquired stay held and renewed during the wait for the next.
  */
 export class AllLocks {
-  readonly #core: Runtime
+  readonly #runtime: Runtime
   readonly #requests: readonly LockRequest[]
 
   /** @internal */
-  constructor(core: Runtime, members: readonly AllMember[], options: LeaseOptions | undefined) {
+  constructor(runtime: Runtime, members: readonly AllMember[], options: LeaseOptions | undefined) {
     if (!Array.isArray(members)) {
       throw new TypeError(`locks must be an array, got ${formatValue(members)}.`)
     }
-    const requests = members.flatMap((member, index) => requestsOf(core, member, index))
+    const requests = members.flatMap((member, index) => requestsOf(runtime, member, index))
     if (requests.length === 0) throw new RangeError('locks must hold at least one lock.')
-    requests.sort((one, other) => (one.name < other.name ? -1 : 1))
+    requests.sort((a, b) => (a.name < b.name ? -1 : 1))
     for (const [index, { name }] of requests.entries()) {
       if (requests[index + 1]?.name !== name) continue
       throw new RangeError(
@@ -51,94 +50,96 @@ export class AllLocks {
           'semaphore write { lock, permits }; a write lock includes the read lock.',
       )
     }
-    core.warnUnknownOptions(options, OF.lock)
-    this.#core = core
+    runtime.warnUnknownOptions(options, OPTIONS.lock)
+    this.#runtime = runtime
     this.#requests = requests.map((request) => ({
       ...request,
       settings: leaseSettings(options, request.settings),
     }))
   }
 
-  /** Names of the locks, in the order in which they are taken. */
+  /** The lock names, in acquisition order. */
   get names(): readonly string[] {
     return this.#requests.map(({ name }) => name)
   }
 
   /**
-   * Waits until all locks are had and resolves to one lease for them. Rejects like `Lock.acquire`,
-   * for the lock at which it failed; `timeoutMs` counts for all together. Whatever was taken until
-   * then is given back. A lock that is lost while the next is waited for starts it all over.
+   * Waits for all locks and resolves to a combined lease. `timeoutMs` covers the whole call. On
+   * failure it releases the locks acquired so far and rejects like `Lock.acquire`. If a lease is
+   * lost during the wait, it starts over.
    */
   async acquire(options?: AcquireOptions): Promise<AllLease> {
-    this.#core.warnUnknownOptions(options, OF.acquire)
-    const timeoutMs = waitLimit(options)
-    return await this.#start(options, timeoutMs, (answer) => granted(answer, timeoutMs))
+    this.#runtime.warnUnknownOptions(options, OPTIONS.acquire)
+    const timeoutMs = parseTimeout(options)
+    return await this.#start(options, timeoutMs, (result) => requireLease(result, timeoutMs))
   }
 
-  /** Resolves to a lease, or to `null` when one of the locks is taken or waited for. */
+  /** Resolves to a lease, or to `null` if any of the locks is not available immediately. */
   async tryAcquire(options?: LeaseOptions): Promise<AllLease | null> {
-    this.#core.warnUnknownOptions(options, OF.tryAcquire)
-    return await this.#start(options, 0, (answer) => (answer instanceof AllLease ? answer : null))
+    this.#runtime.warnUnknownOptions(options, OPTIONS.tryAcquire)
+    return await this.#start(options, 0, (result) => (result instanceof AllLease ? result : null))
   }
 
-  /** Acquires, runs `work` with the lease, releases. See `Lock.run`. */
+  /** Acquires all locks, runs `work`, then releases them. See `Lock.run`. */
   async run<T>(
     work: (lease: AllLease) => T | PromiseLike<T>,
     options?: AcquireOptions,
   ): Promise<T> {
     checkFunction('work', work)
-    if (runsReentrant(options)) {
+    if (parseReentrant(options)) {
       throw new TypeError('reentrant is for single locks: all() cannot share their leases.')
     }
-    this.#core.warnUnknownOptions(options, OF.run)
-    const timeoutMs = waitLimit(options)
-    return await this.#start(options, timeoutMs, (answer) => {
-      const lease = granted(answer, timeoutMs)
-      return runWith(this.#core, { lease, leases: lease.leases }, work)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.run)
+    const timeoutMs = parseTimeout(options)
+    return await this.#start(options, timeoutMs, (result) => {
+      const lease = requireLease(result, timeoutMs)
+      return runAndRelease(this.#runtime, { lease, leases: lease.leases }, work)
     })
   }
 
   /** @internal */
-  requests(core: Runtime): readonly LockRequest[] {
-    if (core !== this.#core) throw new RangeError('The locks of all() belong to another Holdfast.')
+  requests(runtime: Runtime): readonly LockRequest[] {
+    if (runtime !== this.#runtime) {
+      throw new RangeError('The locks of all() belong to another Holdfast.')
+    }
     return this.#requests
   }
 
   #start<T>(
     options: AcquireOptions | undefined,
     timeoutMs: number,
-    start: (answer: AllLease | Unavailable) => T | PromiseLike<T>,
+    start: (result: AllLease | Unavailable) => T | PromiseLike<T>,
   ): Promise<T> {
-    const core = this.#core
-    const signal = waitSignal(options)
+    const runtime = this.#runtime
+    const signal = parseSignal(options)
     const requests = this.#requests.map((request) => ({
       ...request,
       settings: leaseSettings(options, request.settings),
     }))
-    const throughOutages = waitsThrough(options)
-    const limits = { timeoutMs, until: core.clock.now() + timeoutMs, signal, throughOutages }
-    return acquireAndStart(core, {
+    const throughOutages = parseThroughOutages(options)
+    const limits = { timeoutMs, until: runtime.clock.now() + timeoutMs, signal, throughOutages }
+    return acquireAndStart(runtime, {
       ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
-      acquire: () => acquireAll(core, requests, limits),
+      acquire: () => acquireAll(runtime, requests, limits),
       start,
     })
   }
 }
 
-function granted(answer: AllLease | Unavailable, timeoutMs: number): AllLease {
-  if (answer instanceof AllLease) return answer
-  throw new AcquireTimeoutError(answer.name, timeoutMs, { occupant: answer.occupant })
+function requireLease(result: AllLease | Unavailable, timeoutMs: number): AllLease {
+  if (result instanceof AllLease) return result
+  throw new AcquireTimeoutError(result.name, timeoutMs, { occupant: result.occupant })
 }
 
-function requestsOf(core: Runtime, member: unknown, index: number): readonly LockRequest[] {
-  if (member instanceof AllLocks) return member.requests(core)
-  if (member instanceof Lock) return [member.request(core, undefined)]
+function requestsOf(runtime: Runtime, member: unknown, index: number): readonly LockRequest[] {
+  if (member instanceof AllLocks) return member.requests(runtime)
+  if (member instanceof Lock) return [member.request(runtime, undefined)]
   const { lock } = (member ?? {}) as { lock?: unknown }
   if (lock instanceof Semaphore) {
-    core.warnUnknownOptions(member, OF.member)
-    return [lock.request(core, member)]
+    runtime.warnUnknownOptions(member, OPTIONS.member)
+    return [lock.request(runtime, member)]
   }
   throw new TypeError(
     `locks[${index}] must be a mutex, a semaphore, { lock, permits } of a semaphore, the read or ` +

@@ -6,7 +6,7 @@ import { AcquireTimeoutError, ShapeError } from '../contract/errors.ts'
 import type { OwnerInfo } from '../contract/owner-info.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
-import { OF } from '../options/option-names.ts'
+import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   checkInteger,
@@ -15,125 +15,133 @@ import {
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
-  waitLimit,
-  waitSignal,
-  waitsThrough,
+  parseSignal,
+  parseThroughOutages,
+  parseTimeout,
 } from '../options/options.ts'
 import { Leadership } from './leadership.ts'
 import { observe } from './observation.ts'
 
 const SHAPE: Shape = { kind: 'election', capacity: 1 }
 
-/** How a candidate runs. */
+/** Options of `election.campaign`. */
 export interface CampaignOptions extends AcquireOptions {
-  /** Told to everybody who asks who leads, such as an address: up to 1 KiB of UTF-8. */
+  /** Text to publish as `Leader.note`, such as an address. At most 1 KiB of UTF-8. */
   readonly note?: string | undefined
 }
 
-/** The candidate that leads. */
+/** The current leader of an election. */
 export interface Leader {
-  /** The identity of the leadership, fresh for every campaign that was won. */
+  /** The identity of the leader's lease, new for each term. */
   readonly identity: string
-  /** Larger than that of every earlier leader. */
+  /** The fencing token, larger than that of every earlier leader. */
   readonly fence: number
-  /** What the candidate said of itself. */
+  /** The `note` that the leader passed to `campaign`. */
   readonly note: string | undefined
   readonly about: OwnerInfo
 }
 
-/** How a leader is observed. */
+/** Options of `election.observe`. */
 export interface ObserveOptions {
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal | undefined
-  /** Longest time between two looks: 20 to 2147483647, 1000 by default. */
+  /** The maximum time between polls, 20 to 2147483647. Default: 1000. */
   readonly intervalMs?: number | undefined
 }
 
-/** One of many leads. When it resigns or vanishes, the candidate that waited longest follows. */
+/** A leader election. When the leader resigns or dies, the longest-waiting candidate succeeds. */
 export class Election {
   readonly name: string
-  readonly #core: Runtime
+  readonly #runtime: Runtime
   readonly #settings: LeaseSettings
 
   /** @internal */
-  constructor(core: Runtime, name: string, settings: LeaseSettings) {
-    core.assertSupports(SHAPE.kind, name)
+  constructor(runtime: Runtime, name: string, settings: LeaseSettings) {
+    runtime.assertSupports(SHAPE.kind, name)
     this.name = name
-    this.#core = core
+    this.#runtime = runtime
     this.#settings = settings
   }
 
   /**
-   * Waits to lead and resolves to the leadership: a lease that renews itself, whose `signal` aborts
-   * when it is lost and which ends with `resign`. Rejects like `Lock.acquire`.
+   * Waits to become the leader. Resolves to a lease whose `signal` aborts if leadership is lost.
+   * Rejects like `Lock.acquire`.
+   * @example
+   * ```ts
+   * const leadership = await election.campaign({ note: 'worker-1:8080' })
+   * await runScheduler(leadership.signal).finally(() => leadership.resign())
+   * ```
    */
   async campaign(options?: CampaignOptions): Promise<Leadership> {
-    this.#core.warnUnknownOptions(options, OF.campaign)
-    const timeoutMs = waitLimit(options)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.campaign)
+    const timeoutMs = parseTimeout(options)
     const settings = leaseSettings(options, this.#settings)
-    const signal = waitSignal(options)
+    const signal = parseSignal(options)
     const note = options?.note
     if (note !== undefined) checkString('note', note)
-    const core = this.#core
-    const wanted = { name: this.name, shape: SHAPE, permits: 1, settings, note }
+    const runtime = this.#runtime
+    const lock = { name: this.name, shape: SHAPE, permits: 1, settings, note }
     const request = {
       keeping: settings,
       signal,
-      throughOutages: waitsThrough(options),
-      make: Leadership,
+      throughOutages: parseThroughOutages(options),
+      leaseClass: Leadership,
     }
-    return await acquireAndStart(core, {
+    return await acquireAndStart(runtime, {
       ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
-      acquire: (leftMs) =>
-        acquire(core, { ...request, place: core.createEntry(wanted), timeoutMs: leftMs }),
-      start: (answer) => {
-        if (answer instanceof Leadership) return answer
-        const { occupant } = answer as { occupant?: never }
+      acquire: (remainingMs) =>
+        acquire(runtime, { ...request, place: runtime.createEntry(lock), timeoutMs: remainingMs }),
+      start: (result) => {
+        if (result instanceof Leadership) return result
+        const { occupant } = result as { occupant?: never }
         throw new AcquireTimeoutError(this.name, timeoutMs, { occupant })
       },
     })
   }
 
   /**
-   * Who leads at this moment, or `null` when nobody does. Rejects with `ShapeError` when the name
-   * is a lock of another kind, and with `EngineError` when the engine cannot be reached.
+   * Returns the current leader, or `null` if there is none. Rejects with `ShapeError` if the name
+   * belongs to another kind of lock, or with `EngineError` if the engine is unreachable.
    */
   leader(): Promise<Leader | null>
   async leader(...unused: readonly unknown[]): Promise<Leader | null> {
-    this.#core.warnUnknownOptions(unused[0], OF.leader)
-    return (await this.#look()).leader
+    this.#runtime.warnUnknownOptions(unused[0], OPTIONS.leader)
+    return (await this.#poll()).leader
   }
 
   /**
-   * Who leads, now and after every change; `null` while nobody does. It may skip leaders that came
-   * and went between two looks, and always arrives at the one who stays. It looks every
-   * `intervalMs`, when the leader's time is over, and at once when a candidate of this Holdfast
-   * wins, resigns or loses. An engine that cannot be reached is told as an `error` event and asked
-   * again. The iteration ends when `signal` aborts, when the Holdfast is closed and with `break`.
+   * Yields the current leader, or `null`, and then each change, until `signal` aborts or the
+   * Holdfast closes. It polls every `intervalMs`, when the leader's lease is due to expire, and
+   * when a candidate of this Holdfast gains or loses leadership, so it can miss a short term. If
+   * the engine is unreachable, it emits an `error` event and keeps polling.
+   * @example
+   * ```ts
+   * for await (const leader of election.observe()) console.log(leader?.note ?? 'no leader')
+   * ```
    */
   observe(options: ObserveOptions = {}): AsyncIterableIterator<Leader | null> {
     checkObject('options', options)
-    this.#core.warnUnknownOptions(options, OF.observe)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.observe)
     const { intervalMs = 1000 } = options
-    const signal = waitSignal(options)
+    const signal = parseSignal(options)
     checkInteger('intervalMs', intervalMs, 20, MAX_MS)
-    this.#core.assertOpen(this.name)
-    return observe(this.#core, { name: this.name, look: () => this.#look(), intervalMs, signal })
+    this.#runtime.assertOpen(this.name)
+    return observe(this.#runtime, { name: this.name, poll: () => this.#poll(), intervalMs, signal })
   }
 
-  async #look(): Promise<{ leader: Leader | null; leftMs: number }> {
-    const report = await inspect(this.#core, this.name)
+  async #poll(): Promise<{ leader: Leader | null; remainingMs: number }> {
+    const report = await inspect(this.#runtime, this.name)
     if (report !== null && report.kind !== SHAPE.kind) {
       const { kind, capacity } = report
       throw new ShapeError(this.name, SHAPE, { kind, capacity })
     }
     const holder = report?.holders[0]
-    const leftMs = holder?.ttlMs ?? Number.POSITIVE_INFINITY
-    // Without an identity nobody leads: a minimum hold or a lock delay keeps the others out.
-    if (holder === undefined || holder.identity === '') return { leader: null, leftMs }
+    const remainingMs = holder?.ttlMs ?? Number.POSITIVE_INFINITY
+    // An empty identity is not a leader: the lock is in a cooldown or a recovery pause.
+    if (holder === undefined || holder.identity === '') return { leader: null, remainingMs }
     const { identity, fence, about } = holder
-    return { leader: { identity, fence, note: about.note, about }, leftMs }
+    return { leader: { identity, fence, note: about.note, about }, remainingMs }
   }
 }

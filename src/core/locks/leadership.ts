@@ -1,11 +1,11 @@
 import { Lease } from '../lease/lease.ts'
 
-/** The lease of the candidate that leads. */
+/** The lease of an elected leader. */
 export class Leadership extends Lease {
-  /** Ends the leadership; the next candidate leads at once. See `Lease.release`. */
+  /** Steps down, so that the next candidate can lead. See `Lease.release`. */
   resign(): Promise<boolean>
   resign(...unused: readonly unknown[]): Promise<boolean> {
-    this.warnOfOptions(unused[0])
+    this.warnReleaseOptions(unused[0])
     return this.release()
   }
 }

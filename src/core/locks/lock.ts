@@ -1,5 +1,5 @@
 import { acquire } from '../acquire/acquire.ts'
-import { runInside, runWith } from '../acquire/run.ts'
+import { runAndRelease, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import type { Absent, Shape } from '../contract/engine.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
@@ -7,7 +7,7 @@ import { acquireByHandover } from '../handover/handovers.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { DIRECT_TICKS } from '../lease/start-gate.ts'
-import { OF, type OptionNames } from '../options/option-names.ts'
+import { OPTIONS, type OptionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   checkFunction,
@@ -15,31 +15,30 @@ import {
   type LeaseOptions,
   type LeaseSettings,
   leaseSettings,
+  parseReentrant,
+  parseSignal,
+  parseThroughOutages,
+  parseTimeout,
   type RunOptions,
-  runsReentrant,
-  waitLimit,
-  waitSignal,
-  waitsThrough,
 } from '../options/options.ts'
 
-/** A lock that is to be taken, and how. */
+/** The input for a new queue entry. */
 export interface LockRequest {
   readonly name: string
   readonly shape: Shape
   readonly permits: number
   readonly settings: LeaseSettings
-  /** Fresh when absent. The same one must not be given twice. */
+  /** Generated if omitted. Never reuse an identity for another acquisition. */
   readonly identity?: string
 }
 
 /**
- * The verbs that every lock has. A lock object is a name and its defaults: it holds no state, costs
- * nothing on the engine and may be shared by any number of callers. `Extra` are the options that
- * only some locks take.
+ * The methods common to all locks. A lock object is only a name with default options: it has no
+ * state, locally or on the engine, and callers may share it. `Extra` adds kind-specific options.
  */
 export class Lock<Extra = unknown> {
   readonly name: string
-  readonly #core: Runtime
+  readonly #runtime: Runtime
   readonly #shape: Shape
   readonly #permits: (options: unknown) => number
   readonly #settings: LeaseSettings
@@ -47,7 +46,7 @@ export class Lock<Extra = unknown> {
 
   /** @internal */
   constructor(
-    core: Runtime,
+    runtime: Runtime,
     lock: {
       name: string
       shape: Shape
@@ -56,9 +55,9 @@ export class Lock<Extra = unknown> {
     },
     settings: LeaseSettings,
   ) {
-    core.assertSupports(lock.shape.kind, lock.name)
+    runtime.assertSupports(lock.shape.kind, lock.name)
     this.name = lock.name
-    this.#core = core
+    this.#runtime = runtime
     this.#shape = lock.shape
     this.#permits = lock.permits
     this.#settings = settings
@@ -66,75 +65,91 @@ export class Lock<Extra = unknown> {
   }
 
   /**
-   * Waits in the line for the lock and resolves to its lease. Rejects with `AcquireTimeoutError`
-   * after `timeoutMs`, with the reason of `signal` when that aborts, with `EngineError` when the
-   * engine cannot be reached, with `ShapeError` when the name is in use by something else.
+   * Waits for the lock and resolves to a lease, which the caller must release. Rejects with
+   * `AcquireTimeoutError` after `timeoutMs`, the abort reason of `signal`, `EngineError` if the
+   * engine is unreachable, or `ShapeError` if the name belongs to something else.
+   * @example
+   * ```ts
+   * await using lease = await mutex.acquire({ timeoutMs: 5000 })
+   * await save(data, lease.fence)
+   * ```
    */
   acquire(options?: AcquireOptions & Extra): Promise<Lease> {
-    return this.#start(options, this.#isShared ? OF.acquirePermits : OF.acquire, (answer) =>
-      this.#granted(answer),
+    return this.#start(
+      options,
+      this.#isSemaphore ? OPTIONS.acquirePermits : OPTIONS.acquire,
+      (result) => this.#requireLease(result),
     )
   }
 
-  /** Resolves to a lease, or to `null` when the lock is taken or waited for. Never waits. */
+  /**
+   * Resolves to a lease, or to `null` if too few permits are free or other callers are waiting.
+   * @example
+   * ```ts
+   * await using lease = await mutex.tryAcquire()
+   * if (lease !== null) await refreshCache()
+   * ```
+   */
   tryAcquire(options?: LeaseOptions & Extra): Promise<Lease | null> {
-    const names = this.#isShared ? OF.tryPermits : OF.tryAcquire
-    return this.#start(options, names, (answer) => (answer instanceof Lease ? answer : null), 0)
+    const names = this.#isSemaphore ? OPTIONS.tryPermits : OPTIONS.tryAcquire
+    return this.#start(options, names, (result) => (result instanceof Lease ? result : null), 0)
   }
 
   /**
-   * Acquires, runs `work` with the lease, releases. Resolves to what `work` returned and rejects
-   * with what it threw; with `LeaseLostError` when `work` ended well but the lease was lost before
-   * (see its `completed` and `result`); and like `acquire` when the lock was not granted. A failing
-   * release changes neither. `work` starts only under a valid lease.
+   * Acquires the lock, starts `work` under a valid lease, then releases. Settles with the outcome
+   * of `work`, even if the release fails. If `work` succeeds but the lease was lost, it rejects
+   * with `LeaseLostError` (see `completed` and `result`). It can also reject like `acquire`.
    *
-   * Inside work that holds the lock already it waits for that work, which waits for it, unless
-   * `reentrant` says that it may share the lease.
+   * A nested `run` on the same mutex waits for itself unless it sets `reentrant`.
+   * @example
+   * ```ts
+   * const report = await mutex.run(({ signal }) => buildReport(signal), { timeoutMs: 5000 })
+   * ```
    */
   async run<T>(
     work: (lease: Lease) => T | PromiseLike<T>,
     options?: RunOptions & Extra,
   ): Promise<T> {
     checkFunction('work', work)
-    const core = this.#core
-    const names = this.#isShared ? OF.runPermits : OF.run
-    if (runsReentrant(options)) {
-      core.warnUnknownOptions(options, names)
-      // What would be refused outside is refused inside too.
-      waitLimit(options)
+    const runtime = this.#runtime
+    const names = this.#isSemaphore ? OPTIONS.runPermits : OPTIONS.run
+    if (parseReentrant(options)) {
+      runtime.warnUnknownOptions(options, names)
+      // Validate the options even if the enclosing lease makes them irrelevant.
+      parseTimeout(options)
       leaseSettings(options, this.#settings)
-      waitsThrough(options)
-      waitSignal(options)?.throwIfAborted()
-      if (core.reentry.working && core.gate.isBehind(core.clock.now())) {
-        await core.gate.enter(waitSignal(options))
-        await core.gate.catchUp()
-        core.gate.leave(DIRECT_TICKS)
-        waitSignal(options)?.throwIfAborted()
+      parseThroughOutages(options)
+      parseSignal(options)?.throwIfAborted()
+      if (runtime.reentry.inCriticalSection && runtime.gate.isBehind(runtime.clock.now())) {
+        await runtime.gate.enter(parseSignal(options))
+        await runtime.gate.catchUp()
+        runtime.gate.leave(DIRECT_TICKS)
+        parseSignal(options)?.throwIfAborted()
       }
-      const held = core.reentry.find(this.name, this.#shape, this.#permits(options))
-      if (held !== undefined) return await runInside(core, held, work)
+      const held = runtime.reentry.find(this.name, this.#shape, this.#permits(options))
+      if (held !== undefined) return await runReentrant(runtime, held, work)
     }
-    return await this.#start(options, names, (answer) => {
-      const lease = this.#granted(answer)
-      return runWith(core, { lease, leases: [lease] }, work)
+    return await this.#start(options, names, (result) => {
+      const lease = this.#requireLease(result)
+      return runAndRelease(runtime, { lease, leases: [lease] }, work)
     })
   }
 
-  /** @internal What is asked for with these options, of the same Holdfast only. */
-  request(core: Runtime, options: unknown): LockRequest {
-    if (core !== this.#core) {
+  /** @internal Describes this lock as a request. Throws if it belongs to another Holdfast. */
+  request(runtime: Runtime, options: unknown): LockRequest {
+    if (runtime !== this.#runtime) {
       throw new RangeError(`The lock ${quote(this.name)} belongs to another Holdfast.`)
     }
     const permits = this.#permits(options)
     return { name: this.name, shape: this.#shape, permits, settings: this.#settings }
   }
 
-  /** @internal Warns of options that a helper built on this lock does not know. */
-  readOptions(options: unknown, names: OptionNames): void {
-    this.#core.warnUnknownOptions(options, names)
+  /** @internal For helpers built on this lock, such as `oncePer`. */
+  warnUnknownOptions(options: unknown, names: OptionNames): void {
+    this.#runtime.warnUnknownOptions(options, names)
   }
 
-  get #isShared(): boolean {
+  get #isSemaphore(): boolean {
     return this.#shape.kind === 'semaphore'
   }
 
@@ -142,15 +157,15 @@ export class Lock<Extra = unknown> {
   #start<T>(
     options: (AcquireOptions & Extra) | undefined,
     names: OptionNames,
-    start: (answer: Lease | Absent) => T | PromiseLike<T>,
+    start: (result: Lease | Absent) => T | PromiseLike<T>,
     timeoutMs?: number,
   ): Promise<T> {
     try {
-      this.#core.warnUnknownOptions(options, names)
-      return acquireAndStart(this.#core, {
-        timeoutMs: timeoutMs ?? waitLimit(options),
-        signal: waitSignal(options),
-        acquire: (leftMs) => this.#take(options, leftMs),
+      this.#runtime.warnUnknownOptions(options, names)
+      return acquireAndStart(this.#runtime, {
+        timeoutMs: timeoutMs ?? parseTimeout(options),
+        signal: parseSignal(options),
+        acquire: (remainingMs) => this.#attempt(options, remainingMs),
         start,
       })
     } catch (error) {
@@ -158,23 +173,31 @@ export class Lock<Extra = unknown> {
     }
   }
 
-  /** Only a call that does not wait is answered with `absent`. */
-  #granted(answer: Lease | Absent): Lease {
-    if (answer instanceof Lease) return answer
-    throw new AcquireTimeoutError(this.name, 0, { occupant: answer.occupant })
+  /** The result is `absent` only if the timeout was 0. */
+  #requireLease(result: Lease | Absent): Lease {
+    if (result instanceof Lease) return result
+    throw new AcquireTimeoutError(this.name, 0, { occupant: result.occupant })
   }
 
-  #take(options: (AcquireOptions & Extra) | undefined, timeoutMs: number): Promise<Lease | Absent> {
+  #attempt(
+    options: (AcquireOptions & Extra) | undefined,
+    timeoutMs: number,
+  ): Promise<Lease | Absent> {
     const settings = leaseSettings(options, this.#settings)
     const permits = this.#permits(options)
-    const signal = waitSignal(options)
-    const place = this.#core.createEntry({ name: this.name, shape: this.#shape, permits, settings })
-    const throughOutages = waitsThrough(options)
-    const request = { place, keeping: settings, timeoutMs, signal, throughOutages }
-    // Who does not wait cannot be passed anything, and a minimum hold keeps it from everybody.
-    const passes = this.#handover !== undefined && timeoutMs > 0 && settings.minHoldMs === 0
-    return passes
-      ? acquireByHandover(this.#core, request, this.#handover)
-      : acquire(this.#core, request)
+    const signal = parseSignal(options)
+    const entry = this.#runtime.createEntry({
+      name: this.name,
+      shape: this.#shape,
+      permits,
+      settings,
+    })
+    const throughOutages = parseThroughOutages(options)
+    const request = { place: entry, keeping: settings, timeoutMs, signal, throughOutages }
+    // Handover needs a waiting caller, and a minimum hold must exclude local callers too.
+    const useHandover = this.#handover !== undefined && timeoutMs > 0 && settings.minHoldMs === 0
+    return useHandover
+      ? acquireByHandover(this.#runtime, request, this.#handover)
+      : acquire(this.#runtime, request)
   }
 }

@@ -7,7 +7,7 @@ const SHAPE = { kind: 'mutex', capacity: 1 } as const
 /** An exclusive lock: at most one lease at a time. */
 export class Mutex extends Lock {
   /** @internal */
-  constructor(core: Runtime, name: string, settings: LeaseSettings, handover?: HandoverLimits) {
-    super(core, { name, shape: SHAPE, permits: () => 1, handover }, settings)
+  constructor(runtime: Runtime, name: string, settings: LeaseSettings, handover?: HandoverLimits) {
+    super(runtime, { name, shape: SHAPE, permits: () => 1, handover }, settings)
   }
 }

@@ -17,7 +17,7 @@ it('ends without the failure that comes together with the end', async () => {
     })
   }
   const { signal } = controller
-  const looked = observe(core, { name: 'e', look, intervalMs: 1000, signal }).next()
+  const looked = observe(core, { name: 'e', poll: look, intervalMs: 1000, signal }).next()
   await beginning
   fail(new Error('the engine broke'))
   // The failure has won over the signal, and nobody was told of it yet.

@@ -4,24 +4,26 @@ import type { Runtime } from '../lease/runtime.ts'
 import { onAbort } from '../util/abort.ts'
 import type { Leader } from './election.ts'
 
-/** What is observed, and how. */
-interface Observed {
+interface Observation {
   readonly name: string
-  readonly look: () => Promise<{ readonly leader: Leader | null; readonly leftMs: number }>
+  readonly poll: () => Promise<{ readonly leader: Leader | null; readonly remainingMs: number }>
   readonly intervalMs: number
   readonly signal: AbortSignal | undefined
 }
 
-/** A leader whose lease is short does not make observers busy. */
-const LEAST_PAUSE_MS = 20
+/** Keeps a leader with a short TTL from causing a busy polling loop. */
+const MIN_POLL_MS = 20
 
-/** What the leases of this Holdfast tell of the election. */
-const HINTS = ['granted', 'released', 'lost'] as const
+/** Local events that suggest a change of leader and trigger a poll. */
+const CHANGE_EVENTS = ['granted', 'released', 'lost'] as const
 
-/** An iterator of leaders. Nothing happens before the first `next`, and `return` ends a wait. */
-export function observe(core: Runtime, observed: Observed): AsyncIterableIterator<Leader | null> {
+/** Wraps the generator so that `return` interrupts a pending `next` instead of waiting for it. */
+export function observe(
+  runtime: Runtime,
+  observation: Observation,
+): AsyncIterableIterator<Leader | null> {
   const end = new AbortController()
-  const leaders = looks(core, observed, end)
+  const leaders = pollLeaders(runtime, observation, end)
   return {
     next: () => leaders.next(),
     return: () => {
@@ -34,46 +36,50 @@ export function observe(core: Runtime, observed: Observed): AsyncIterableIterato
   }
 }
 
-async function* looks(
-  core: Runtime,
-  { name, look, intervalMs, signal }: Observed,
+async function* pollLeaders(
+  runtime: Runtime,
+  { name, poll, intervalMs, signal }: Observation,
   end: AbortController,
 ): AsyncGenerator<Leader | null, undefined, undefined> {
-  const { clock, events } = core
-  let lookAt = clock.now()
+  const { clock, events } = runtime
+  let pollAt = clock.now()
   let wake = new AbortController()
-  const lookNow = () => {
-    lookAt = clock.now()
+  const pollNow = () => {
+    pollAt = clock.now()
     wake.abort()
   }
   const stop = () => end.abort()
-  const listening = [signal, core.closing].flatMap((each) => (each ? [onAbort(each, stop)] : []))
-  listening.push(onAbort(end.signal, lookNow))
-  for (const hint of HINTS) {
-    listening.push(events.on(hint, ({ lease }) => (lease.name === name ? lookNow() : undefined)))
+  const subscriptions = [signal, runtime.closing].flatMap((source) =>
+    source ? [onAbort(source, stop)] : [],
+  )
+  subscriptions.push(onAbort(end.signal, pollNow))
+  for (const event of CHANGE_EVENTS) {
+    subscriptions.push(
+      events.on(event, ({ lease }) => (lease.name === name ? pollNow() : undefined)),
+    )
   }
-  if (signal?.aborted || core.closed) stop()
+  if (signal?.aborted || runtime.closed) stop()
   let last: Leader | null | undefined
   let failing = false
   try {
     while (!end.signal.aborted) {
       wake = new AbortController()
-      const pauseMs = lookAt - clock.now()
-      // A program that has nothing else to do ends, though it observes on the side.
-      if (pauseMs > 0) await sleep(clock, pauseMs, wake.signal, false).catch(() => undefined)
+      const delayMs = pollAt - clock.now()
+      // An observer alone does not keep the process alive.
+      if (delayMs > 0) await sleep(clock, delayMs, wake.signal, false).catch(() => undefined)
       if (end.signal.aborted) return undefined
-      lookAt = clock.now() + intervalMs
+      pollAt = clock.now() + intervalMs
       try {
-        const seen = await unless(end.signal, look())
-        if (seen === undefined) return undefined
-        const { leader, leftMs } = seen
+        const result = await untilAborted(end.signal, poll())
+        if (result === undefined) return undefined
+        const { leader, remainingMs } = result
         failing = false
-        lookAt = Math.min(lookAt, clock.now() + Math.max(LEAST_PAUSE_MS, leftMs + 1))
+        pollAt = Math.min(pollAt, clock.now() + Math.max(MIN_POLL_MS, remainingMs + 1))
         if (last !== undefined && leader?.identity === last?.identity) continue
         last = leader
         yield leader
       } catch (error) {
-        // A failure that comes together with the end is nobody's any more.
+        // Ignore a failure that races with the end of the iteration.
         if (end.signal.aborted) return undefined
         if (!(error instanceof EngineError && error.transient)) throw error
         if (!failing) events.emit('error', { name, error })
@@ -82,12 +88,12 @@ async function* looks(
     }
     return undefined
   } finally {
-    for (const each of listening) each()
+    for (const unsubscribe of subscriptions) unsubscribe()
   }
 }
 
-/** What `work` resolves to, or `undefined` as soon as the signal aborts. */
-function unless<T>(signal: AbortSignal, work: Promise<T>): Promise<T | undefined> {
+/** Settles like `work`, or resolves to `undefined` as soon as the signal aborts. */
+function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const stop = onAbort(signal, () => resolve(undefined))
     void work.then(resolve, reject).finally(stop)

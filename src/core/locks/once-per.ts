@@ -1,6 +1,6 @@
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import { asChecked, OF } from '../options/option-names.ts'
+import { asChecked, OPTIONS } from '../options/option-names.ts'
 import {
   checkFunction,
   checkInteger,
@@ -12,22 +12,23 @@ import {
 import { Lock } from './lock.ts'
 import type { Mutex } from './mutex.ts'
 
-/** What came of one tick on one machine. */
+/** The result of one `oncePer` call. */
 export type OncePerOutcome<T> =
   | { readonly ran: true; readonly value: T }
-  /** Another machine has it this time, or is still at it from a time before. */
+  /** The mutex was unavailable: the job already ran in this period, or is still running. */
   | { readonly ran: false; readonly value?: undefined }
 
 /**
- * Runs `job` once per period on one of many machines: each calls this at every tick of its own
- * timer or cron, all with the same period, and one of them runs the job. `periodMs` is the time
- * between two ticks, 2 to 2147483647.
+ * Runs `job` on only one machine per period. Call it from a timer or cron on every machine, with
+ * the same `periodMs`: the time between ticks, 2 to 2147483647.
  *
- * The machine that comes first holds the mutex at least half a period (`minHoldMs`, which `options`
- * may set otherwise), also when the job ends sooner. So the machines' ticks may lie up to half a
- * period apart. A job that takes longer keeps the mutex: ticks that come meanwhile run nothing.
- * Rejects with what `job` threw and like `Lock.run`; a job that failed is not run again in its
- * period.
+ * The first caller keeps the mutex for at least `minHoldMs`, half a period by default, so the
+ * machines' ticks may be that far apart. Ticks are skipped while the job is running. Rejects like
+ * `Lock.run`. A failed job keeps its minimum hold and is not retried.
+ * @example
+ * ```ts
+ * const { ran } = await oncePer(holdfast.mutex('digest'), 3_600_000, () => sendDigest())
+ * ```
  */
 export async function oncePer<T>(
   mutex: Mutex,
@@ -43,7 +44,7 @@ export async function oncePer<T>(
   checkInteger('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
-  if (mutex instanceof Lock) mutex.readOptions(options, OF.oncePer)
+  if (mutex instanceof Lock) mutex.warnUnknownOptions(options, OPTIONS.oncePer)
   let started = false
   const work = (lease: Lease) => {
     started = true

@@ -6,20 +6,20 @@ import { Lock } from './lock.ts'
 const SHAPE: Shape = { kind: 'read-write', capacity: ALL }
 
 /**
- * Any number of readers or one writer. Served in order: a writer that waits keeps later readers
- * behind it, and readers who wait come in together, up to the next writer.
+ * Admits any number of readers or one writer, in arrival order. A waiting writer blocks later
+ * readers, and consecutive readers in the queue are granted together.
  */
 export class ReadWriteLock {
   readonly name: string
-  /** Shared with other readers. */
+  /** The shared lock. */
   readonly read: Lock
-  /** Alone. */
+  /** The exclusive lock. */
   readonly write: Lock
 
   /** @internal */
-  constructor(core: Runtime, name: string, settings: LeaseSettings) {
+  constructor(runtime: Runtime, name: string, settings: LeaseSettings) {
     this.name = name
-    this.read = new Lock(core, { name, shape: SHAPE, permits: () => 1 }, settings)
-    this.write = new Lock(core, { name, shape: SHAPE, permits: () => ALL }, settings)
+    this.read = new Lock(runtime, { name, shape: SHAPE, permits: () => 1 }, settings)
+    this.write = new Lock(runtime, { name, shape: SHAPE, permits: () => ALL }, settings)
   }
 }

@@ -9,36 +9,36 @@ import {
 } from '../options/options.ts'
 import { Lock } from './lock.ts'
 
-/** What a semaphore is made with. */
+/** Options of `holdfast.semaphore`. */
 export interface SemaphoreOptions extends LeaseOptions {
-  /** Permits in all: 1 to 2147483647. It may change while the semaphore is in use. */
+  /** Total permits, 1 to 2147483647. It may change while the semaphore is in use. */
   readonly capacity: number
 }
 
-/** How much of a semaphore one lease takes. */
+/** Options for acquiring a semaphore. */
 export interface PermitOptions {
-  /** 1 to the capacity, 1 by default. */
+  /** The number of permits to acquire, 1 to the capacity. Default: 1. */
   readonly permits?: number | undefined
 }
 
 /**
- * A lock that several leases share: together they hold at most `capacity` permits. Served in order:
- * a waiter that asks for many is not overtaken by those behind it that ask for few.
+ * A lock whose holders share at most `capacity` permits. Waiters are granted in arrival order, so
+ * small requests cannot starve a large one.
  */
 export class Semaphore extends Lock<PermitOptions> {
-  /** Permits in all. */
+  /** The total number of permits. */
   readonly capacity: number
 
   /** @internal */
-  constructor(core: Runtime, name: string, capacity: number, settings: LeaseSettings) {
+  constructor(runtime: Runtime, name: string, capacity: number, settings: LeaseSettings) {
     checkInteger('capacity', capacity, 1, MAX_MS)
-    const permits = (options: unknown) => permitsOf(name, capacity, options)
-    super(core, { name, shape: { kind: 'semaphore', capacity }, permits }, settings)
+    const permits = (options: unknown) => parsePermits(name, capacity, options)
+    super(runtime, { name, shape: { kind: 'semaphore', capacity }, permits }, settings)
     this.capacity = capacity
   }
 }
 
-function permitsOf(name: string, capacity: number, options: unknown): number {
+function parsePermits(name: string, capacity: number, options: unknown): number {
   const permits: unknown = (options as PermitOptions | undefined)?.permits ?? 1
   const semaphore = `the capacity of semaphore ${quote(name)} (${capacity})`
   if (typeof permits !== 'number') {

@@ -6,7 +6,7 @@ import { sqlite } from 'holdfast/sqlite'
 import { webLocks } from 'holdfast/web-locks'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import type { Finding } from '../contract/finding.ts'
-import { OF, type OptionNames, warnUnknownOptions } from './option-names.ts'
+import { OPTIONS, type OptionNames, warnUnknownOptions } from './option-names.ts'
 
 let warned: string[] = []
 beforeEach(() => {
@@ -19,29 +19,30 @@ beforeEach(() => {
 afterEach(() => vi.restoreAllMocks())
 
 it.each<[string, OptionNames, string]>([
-  ['ttl', OF.acquire, 'Did you mean ttlMs, in milliseconds?'],
-  ['ttlMS', OF.acquire, 'Did you mean ttlMs, in milliseconds?'],
-  ['timeout', OF.acquire, 'Did you mean timeoutMs, in milliseconds?'],
-  ['retries', OF.acquire, 'Did you mean timeoutMs, in milliseconds?'],
-  ['timoutMs', OF.acquire, 'Did you mean timeoutMs, in milliseconds?'],
-  ['singal', OF.acquire, 'Did you mean signal?'],
-  ['time_out', OF.mutex, 'Did you mean timeoutMs of acquire and run, in milliseconds?'],
-  ['timeoutMs', OF.mutex, 'It belongs to acquire and run.'],
-  ['limit', OF.semaphore, 'Did you mean capacity?'],
-  ['concurrency', OF.semaphore, 'Did you mean capacity?'],
-  ['colour', OF.close, 'Known are finishMs.'],
+  ['ttl', OPTIONS.acquire, 'Did you mean ttlMs, in milliseconds?'],
+  ['ttlMS', OPTIONS.acquire, 'Did you mean ttlMs, in milliseconds?'],
+  ['timeout', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
+  ['retries', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
+  ['timoutMs', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
+  ['singal', OPTIONS.acquire, 'Did you mean signal?'],
+  ['time_out', OPTIONS.mutex, 'Did you mean timeoutMs of acquire and run, in milliseconds?'],
+  ['timeoutMs', OPTIONS.mutex, 'It belongs to acquire and run.'],
+  ['limit', OPTIONS.semaphore, 'Did you mean capacity?'],
+  ['concurrency', OPTIONS.semaphore, 'Did you mean capacity?'],
+  ['colour', OPTIONS.close, 'Known are finishMs.'],
 ])('tells %s', (name, names, advice) => {
   const told: Finding[] = []
   // Reported once per process and kind of call.
   warnUnknownOptions({ [name]: 1 }, names, (finding) => told.push(finding))
   warnUnknownOptions({ [name]: 1 }, names, (finding) => told.push(finding))
   expect(told).toMatchObject([{ code: 'unknown-option', advice }])
-  expect(told[0]?.seen).toBe(`Unknown option "${name}" for ${names.of}.`)
+  expect(told[0]?.seen).toBe(`Unknown option "${name}" for ${names.call}.`)
 })
 
 it('warns again if another call gets the same unknown option', () => {
   const warn = vi.fn()
-  for (const names of [OF.tryAcquire, OF.close]) warnUnknownOptions({ shade: 1 }, names, warn)
+  for (const names of [OPTIONS.tryAcquire, OPTIONS.close])
+    warnUnknownOptions({ shade: 1 }, names, warn)
   expect(warn).toHaveBeenCalledTimes(2)
 })
 
@@ -117,7 +118,7 @@ it('tells nothing of known options, and of what is no options', async () => {
 it('tells of so many names only, since a program may make them up as it goes', () => {
   const told: Finding[] = []
   for (let number = 0; number < 300; number++) {
-    warnUnknownOptions({ [`made up ${number}`]: 1 }, OF.close, (finding) => told.push(finding))
+    warnUnknownOptions({ [`made up ${number}`]: 1 }, OPTIONS.close, (finding) => told.push(finding))
   }
   expect(told.length).toBeGreaterThan(0)
   expect(told.length).toBeLessThanOrEqual(100)

@@ -12,25 +12,24 @@ import type {
   RunOptions,
 } from './options.ts'
 
-/** The options that a call knows. */
+/** The options that a call accepts. */
 export interface OptionNames {
-  /** The call, for messages. */
-  readonly of: string
+  /** The name of the call, for warnings. */
+  readonly call: string
   readonly all: ReadonlySet<string>
 }
 
-/** Takes what is told once about an option that has no effect. */
 export type Warn = (finding: Finding) => void
 
 type Names<T> = Readonly<Record<keyof T, true>>
 
 const calls: OptionNames[] = []
 
-/** Names every option of a call: the types tell where one is missing or too many. */
-export function optionNames<T>(of: string, names: Names<T>): OptionNames {
-  const made = { of, all: new Set(Object.keys(names)) }
-  calls.push(made)
-  return made
+/** Registers the options of a call. The compiler checks that `names` matches `T` exactly. */
+export function optionNames<T>(call: string, names: Names<T>): OptionNames {
+  const accepted = { call, all: new Set(Object.keys(names)) }
+  calls.push(accepted)
+  return accepted
 }
 
 export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
@@ -42,7 +41,7 @@ export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
   label: true,
 }
 
-const WAIT: Names<AcquireOptions> = {
+const ACQUIRE_OPTION_NAMES: Names<AcquireOptions> = {
   ...LEASE_OPTION_NAMES,
   timeoutMs: true,
   signal: true,
@@ -73,16 +72,16 @@ type CallName =
   | 'diagnose'
   | 'leader'
 
-/** The calls of core. Where an option belongs to several, the first is named. */
-export const OF: Readonly<Record<CallName, OptionNames>> = {
-  acquire: optionNames<AcquireOptions>('acquire', WAIT),
+/** Order matters: a warning about a misplaced option names the first call that accepts it. */
+export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
+  acquire: optionNames<AcquireOptions>('acquire', ACQUIRE_OPTION_NAMES),
   acquirePermits: optionNames<AcquireOptions & PermitOptions>('acquire of a semaphore', {
-    ...WAIT,
+    ...ACQUIRE_OPTION_NAMES,
     permits: true,
   }),
-  run: optionNames<RunOptions>('run', { ...WAIT, reentrant: true }),
+  run: optionNames<RunOptions>('run', { ...ACQUIRE_OPTION_NAMES, reentrant: true }),
   runPermits: optionNames<RunOptions & PermitOptions>('run of a semaphore', {
-    ...WAIT,
+    ...ACQUIRE_OPTION_NAMES,
     reentrant: true,
     permits: true,
   }),
@@ -94,7 +93,7 @@ export const OF: Readonly<Record<CallName, OptionNames>> = {
     'tryAcquire of a semaphore',
     { ...LEASE_OPTION_NAMES, signal: true, permits: true },
   ),
-  campaign: optionNames<CampaignOptions>('campaign', { ...WAIT, note: true }),
+  campaign: optionNames<CampaignOptions>('campaign', { ...ACQUIRE_OPTION_NAMES, note: true }),
   observe: optionNames<ObserveOptions>('observe', { signal: true, intervalMs: true }),
   lock: optionNames<LeaseOptions>('a lock', LEASE_OPTION_NAMES),
   mutex: optionNames<MutexOptions>('mutex', { ...LEASE_OPTION_NAMES, handover: true }),
@@ -118,11 +117,8 @@ export const OF: Readonly<Record<CallName, OptionNames>> = {
   leader: optionNames<object>('leader', {}),
 }
 
-/**
- * What people write who know other libraries, without capitals, underscores and the unit, and what
- * it is called here. The first that the call knows is meant.
- */
-const MEANT: Readonly<Record<string, string>> = {
+/** What other libraries call each option, in normalized form. The first accepted match wins. */
+const ALIASES: Readonly<Record<string, string>> = {
   ttlMs:
     'ttl lease leasetime leaseduration duration expire expires expiry expiration expiresin px ex locktimeout lockttl',
   timeoutMs:
@@ -140,17 +136,17 @@ const MEANT: Readonly<Record<string, string>> = {
   finishMs: 'timeout grace graceperiod',
 }
 
-const MOST_WARNED = 100
+const MAX_WARNINGS = 100
 const warned = new Set<string>()
 
 /**
- * Warns of each unknown option, once per process and kind of call, so that a misspelt option does
- * not go unnoticed. The call goes on, since programs pass objects of their own.
+ * Warns about each unknown option, once per process and kind of call. It does not throw, because
+ * applications may pass objects with extra properties.
  */
 export function warnUnknownOptions(options: unknown, names: OptionNames, warn: Warn): void {
-  // Every take of a lock with options comes by here: nothing is made while all of them are known.
+  // Hot path: allocates nothing unless an option is unknown.
   for (const name in options as object) {
-    if (!names.all.has(name)) tell(name, options as object, names, warn)
+    if (!names.all.has(name)) warnOnce(name, options as object, names, warn)
   }
 }
 
@@ -159,17 +155,17 @@ function isPlain(options: object): boolean {
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** The same options, to pass on to another public call without a second round of warnings. */
+/** Copies options onto a non-plain object, so that another public call does not warn again. */
 export function asChecked<T extends object>(options: T): T {
   return isPlain(options) ? Object.assign(Object.create({}) as object, options) : options
 }
 
-function tell(name: string, options: object, names: OptionNames, warn: Warn): void {
-  // Handed over as a callback, a call gets what is no options: an event, or the name of a signal.
+function warnOnce(name: string, options: object, names: OptionNames, warn: Warn): void {
+  // A method used as a callback may receive an event or a signal name instead of options.
   if (!isPlain(options)) return
-  // Names that a program makes up as it goes are no misspelt options.
-  if (warned.size >= MOST_WARNED) return
-  const seen = `Unknown option ${JSON.stringify(name)} for ${names.of}.`
+  // Dynamically generated keys must not flood the log or grow the set forever.
+  if (warned.size >= MAX_WARNINGS) return
+  const seen = `Unknown option ${JSON.stringify(name)} for ${names.call}.`
   if (warned.has(seen)) return
   warned.add(seen)
   warn({
@@ -183,50 +179,54 @@ function tell(name: string, options: object, names: OptionNames, warn: Warn): vo
 
 function adviceFor(name: string, names: OptionNames): string {
   if (names.all.size === 0) return 'This call takes no options.'
-  const others = calls.filter((each) => each !== names)
-  const elsewhere = others.find((each) => each.all.has(name))
-  const own = meantBy(name, names.all)
-  if (own === undefined && elsewhere !== undefined) return `It belongs to ${ownerOf(elsewhere)}.`
-  for (const each of [names, ...others]) {
-    const meant = meantBy(name, each.all)
-    if (meant === undefined) continue
-    const unit = meant.endsWith('Ms') ? ', in milliseconds' : ''
-    return `Did you mean ${meant}${each === names ? '' : ` of ${ownerOf(each)}`}${unit}?`
+  const others = calls.filter((candidate) => candidate !== names)
+  const elsewhere = others.find((candidate) => candidate.all.has(name))
+  const ownSuggestion = suggestOption(name, names.all)
+  if (ownSuggestion === undefined && elsewhere !== undefined) {
+    return `It belongs to ${describeCall(elsewhere)}.`
+  }
+  for (const candidate of [names, ...others]) {
+    const suggestion = suggestOption(name, candidate.all)
+    if (suggestion === undefined) continue
+    const unit = suggestion.endsWith('Ms') ? ', in milliseconds' : ''
+    return `Did you mean ${suggestion}${candidate === names ? '' : ` of ${describeCall(candidate)}`}${unit}?`
   }
   return `Known are ${[...names.all].join(', ')}.`
 }
 
 /** `run` takes every option of `acquire`. */
-function ownerOf(names: OptionNames): string {
-  return names === OF.acquire ? 'acquire and run' : names.of
+function describeCall(names: OptionNames): string {
+  return names === OPTIONS.acquire ? 'acquire and run' : names.call
 }
 
-function meantBy(name: string, all: ReadonlySet<string>): string | undefined {
-  const plain = plainName(name)
+function suggestOption(name: string, all: ReadonlySet<string>): string | undefined {
+  const normalized = normalize(name)
   return (
-    [...all].find((each) => plainName(each) === plain) ??
-    Object.keys(MEANT).find((each) => all.has(each) && MEANT[each]?.split(' ').includes(plain)) ??
-    [...all].find((each) => isNearly(plainName(each), plain))
+    [...all].find((candidate) => normalize(candidate) === normalized) ??
+    Object.keys(ALIASES).find(
+      (candidate) => all.has(candidate) && ALIASES[candidate]?.split(' ').includes(normalized),
+    ) ??
+    [...all].find((candidate) => isTypo(normalize(candidate), normalized))
   )
 }
 
-/** `ttl_ms` and `TTL` are one name, whatever unit stands behind it. */
-function plainName(name: string): string {
+/** Drops case, separators and the unit, so that `ttl_ms` matches `TTL`. */
+function normalize(name: string): string {
   return name
     .toLowerCase()
     .replaceAll(/[^a-z\d]/g, '')
     .replace(/(ms|millis|milliseconds|secs?|seconds)$/, '')
 }
 
-/** Whether one letter is wrong, missing or too many, or two have changed places. */
-function isNearly(one: string, other: string): boolean {
-  if (Math.min(one.length, other.length) < 4) return false
+/** Whether the names differ by at most one insertion, deletion, substitution or transposition. */
+function isTypo(a: string, b: string): boolean {
+  if (Math.min(a.length, b.length) < 4) return false
   let start = 0
-  while (start < one.length && one[start] === other[start]) start++
+  while (start < a.length && a[start] === b[start]) start++
   let end = 0
-  const most = Math.min(one.length, other.length) - start
-  while (end < most && one.at(-1 - end) === other.at(-1 - end)) end++
-  const here = one.slice(start, one.length - end)
-  const there = other.slice(start, other.length - end)
-  return Math.max(here.length, there.length) <= 1 || here === `${there[1]}${there[0]}`
+  const maxSuffix = Math.min(a.length, b.length) - start
+  while (end < maxSuffix && a.at(-1 - end) === b.at(-1 - end)) end++
+  const diffA = a.slice(start, a.length - end)
+  const diffB = b.slice(start, b.length - end)
+  return Math.max(diffA.length, diffB.length) <= 1 || diffA === `${diffB[1]}${diffB[0]}`
 }

@@ -9,8 +9,8 @@ import {
   formatValue,
   leaseSettings,
   MAX_MS,
-  waitLimit,
-  waitSignal,
+  parseSignal,
+  parseTimeout,
 } from './options.ts'
 
 describe('lease settings', () => {
@@ -56,26 +56,26 @@ describe('lease settings', () => {
 
 describe('how long to wait', () => {
   it('is for ever unless told', () => {
-    expect(waitLimit(undefined)).toBe(Number.POSITIVE_INFINITY)
-    expect(waitLimit({})).toBe(Number.POSITIVE_INFINITY)
-    expect(waitLimit({ timeoutMs: 0 })).toBe(0)
-    expect(waitLimit({ timeoutMs: 0.2 })).toBe(1)
-    expect(waitLimit({ timeoutMs: 1499.5 })).toBe(1500)
+    expect(parseTimeout(undefined)).toBe(Number.POSITIVE_INFINITY)
+    expect(parseTimeout({})).toBe(Number.POSITIVE_INFINITY)
+    expect(parseTimeout({ timeoutMs: 0 })).toBe(0)
+    expect(parseTimeout({ timeoutMs: 0.2 })).toBe(1)
+    expect(parseTimeout({ timeoutMs: 1499.5 })).toBe(1500)
     // What is left of a deadline that has just passed.
-    expect([-0.5, -3].map((timeoutMs) => waitLimit({ timeoutMs }))).toEqual([0, 0])
-    expect(waitLimit({ timeoutMs: Number.POSITIVE_INFINITY })).toBe(Number.POSITIVE_INFINITY)
+    expect([-0.5, -3].map((timeoutMs) => parseTimeout({ timeoutMs }))).toEqual([0, 0])
+    expect(parseTimeout({ timeoutMs: Number.POSITIVE_INFINITY })).toBe(Number.POSITIVE_INFINITY)
     for (const wrong of [Number.NaN, '5', null, 10n]) {
-      expect(() => waitLimit({ timeoutMs: wrong as never })).toThrow('timeoutMs')
+      expect(() => parseTimeout({ timeoutMs: wrong as never })).toThrow('timeoutMs')
     }
-    expect(waitLimit({ timeoutMs: MAX_MS })).toBe(MAX_MS)
-    expect(() => waitLimit({ timeoutMs: MAX_MS + 1 })).toThrow('timeoutMs')
+    expect(parseTimeout({ timeoutMs: MAX_MS })).toBe(MAX_MS)
+    expect(() => parseTimeout({ timeoutMs: MAX_MS + 1 })).toThrow('timeoutMs')
   })
 
   it('can be cut short by a signal and nothing else', () => {
     const { signal } = new AbortController()
-    expect(waitSignal({ signal })).toBe(signal)
-    expect(waitSignal(undefined)).toBeUndefined()
-    expect(() => waitSignal({ signal: { aborted: false } as never })).toThrow(
+    expect(parseSignal({ signal })).toBe(signal)
+    expect(parseSignal(undefined)).toBeUndefined()
+    expect(() => parseSignal({ signal: { aborted: false } as never })).toThrow(
       'signal must be an AbortSignal, got an object.',
     )
   })

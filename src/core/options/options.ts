@@ -1,88 +1,79 @@
-/**
- * The longest time a platform timer, a server's TTL and this library all agree on: about 24.8 days.
- */
+/** The longest duration that platform timers and all engines support: about 24.8 days. */
 export const MAX_MS = 2_147_483_647
 
-/** A lease shorter than this would spend its life renewing. */
+/** A shorter lease would do little but renew. */
 export const MIN_TTL_MS = 20
 
-/** Longest name of a lock, in bytes of UTF-8. */
+/** The maximum length of a lock name in UTF-8. */
 export const MAX_NAME_BYTES = 1024
 
-/** What one lease is like. Each option may stand at the Holdfast, at the lock or at the call. */
+/** Options of a lease. Set them on the Holdfast, the lock or the call; the most specific wins. */
 export interface LeaseOptions {
-  /** Life of the lease, renewed while it is held. 20 to 2147483647; 10000 by default. */
+  /** How long the lease lasts without a renewal, 20 to 2147483647. Default: 10000. */
   readonly ttlMs?: number | undefined
-  /** Whether the lease renews itself. `true` by default. */
+  /** Whether to renew the lease automatically. Default: `true`. */
   readonly renew?: boolean | undefined
-  /**
-   * Keeps the lock taken at least this long after the grant, even when released earlier. 0 by
-   * default.
-   */
+  /** Keeps the lock taken this long after the grant, even if released earlier. Default: 0. */
   readonly minHoldMs?: number | undefined
   /**
-   * Ends a lease that is held this long, however well it is renewed, so that work that hangs does
-   * not keep the lock for ever: the lease is lost and the lock given back. With `all` it counts
-   * from when all locks are had. 1 to 2147483647; no limit by default.
+   * Ends the lease and releases the lock after this long, so that hung work cannot hold it forever.
+   * With `all`, it counts from when every lock is held. 1 to 2147483647. Default: no limit.
    */
   readonly maxHoldMs?: number | undefined
-  /** Keeps others out this long after a holder vanished without releasing. 0 by default. */
+  /** Keeps the lock taken this long after a lease expires without a release. Default: 0. */
   readonly lockDelayMs?: number | undefined
-  /** Shown to everybody who inspects the lock. At most 200 characters. */
+  /** A description of the holder, shown by `inspect`. At most 200 characters. */
   readonly label?: string | undefined
 }
 
-/** How often and how long a process may keep a mutex among its own callers. */
+/** Limits how long a process may pass a mutex among its own callers. */
 export interface HandoverOptions {
-  /** Most passes before the lock goes back to the line. 1 to 1000; 200 by default. */
+  /** The maximum number of handovers per grant from the engine, 1 to 1000. Default: 200. */
   readonly passes?: number | undefined
-  /** No pass later than this after the grant. 1 to 2147483647; 100 by default. */
+  /** Handovers stop this long after the engine's grant, 1 to 2147483647. Default: 100. */
   readonly withinMs?: number | undefined
 }
 
-/** What the leases of one mutex are like. */
+/** Options of `holdfast.mutex`. */
 export interface MutexOptions extends LeaseOptions {
   /**
-   * Callers of this process that wait for the same mutex pass it among themselves, under one lease
-   * and without a command to the engine, each with a larger fence than the one before. They go
-   * before callers of other processes that came earlier, within the bounds of `HandoverOptions`. A
-   * lease with `minHoldMs` is not passed on. `false` by default: first come, first served.
+   * Passes the mutex directly between waiting callers of this Holdfast, without a round trip. Each
+   * gets a larger fencing token. They overtake earlier waiters of other processes, within the
+   * limits of `HandoverOptions`. It does not apply to leases with `minHoldMs`. Default: `false`.
    */
   readonly handover?: boolean | HandoverOptions | undefined
 }
 
-/** Handover options with every gap filled. */
+/** `HandoverOptions` with defaults applied. */
 export interface HandoverLimits {
   readonly passes: number
   readonly withinMs: number
 }
 
-/** How long to wait for a lease. */
+/** Options of `lock.acquire`. */
 export interface AcquireOptions extends LeaseOptions {
   /**
-   * Give up after this long: 0 to 2147483647, 0 tries once. Absent, or `Infinity`: wait as long as
-   * it takes. What is left of a deadline can be given as it is: a fraction is rounded up, and less
-   * than 0 counts as 0.
+   * How long to wait for the lock: 0 (try once) to 2147483647, or `Infinity`, the default.
+   * Fractions are rounded up and negative values count as 0, so `deadline - now` is valid.
    */
   readonly timeoutMs?: number | undefined
   /** Cancels the wait; the call rejects with the signal's reason. It does not end a lease. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Goes on waiting while the engine cannot be reached, until `timeoutMs` is over, and takes up its
-   * place in the line again afterwards. Without it the call rejects with `EngineError` when the
-   * engine is away for longer than `requestTimeoutMs` and the life of a waiting place. An error
-   * that does not pass by itself, such as a wrong password, ends the wait either way. `false` by
-   * default.
+   * Keeps waiting while the engine is unreachable, up to `timeoutMs`, then resumes at the same
+   * queue position. Otherwise the call rejects with `EngineError` once an outage outlasts
+   * `requestTimeoutMs` plus, if already queued, the waiter's TTL (`ttlMs`, at most 10 s). A
+   * permanent error, such as a wrong password, ends the wait either way. Default: `false`.
    */
   readonly throughOutages?: boolean | undefined
 }
 
-/** How to wait for a lease, and whether the work around may share its own. */
+/** Options of `lock.run`. */
 export interface RunOptions extends AcquireOptions {
   /**
-   * Inside work that `run` of this Holdfast gave the lock to, with enough permits, run at once and
-   * share that lease. The right goes with the asynchronous context: whatever the work starts has
-   * it, until the `run` around it ends. `false` by default.
+   * If an enclosing `run` of this Holdfast holds enough permits of the lock, shares its lease
+   * instead of waiting. This follows the async context, so it covers tasks started by the enclosing
+   * callback until that `run` ends. Default: `false`.
    */
   readonly reentrant?: boolean | undefined
 }
@@ -96,7 +87,7 @@ export interface RenewOptions {
   readonly ttlMs?: number | undefined
 }
 
-/** Lease options with every gap filled. */
+/** `LeaseOptions` with defaults applied. */
 export interface LeaseSettings {
   readonly ttlMs: number
   readonly renew: boolean
@@ -115,7 +106,7 @@ export const DEFAULT_LEASE: LeaseSettings = {
   label: undefined,
 }
 
-/** Fills `options` over `defaults`, or throws the error that names the first wrong one. */
+/** Validates `options` and merges them over `defaults`. */
 export function leaseSettings(
   options: LeaseOptions | undefined,
   defaults: LeaseSettings,
@@ -139,15 +130,15 @@ export function leaseSettings(
     lockDelayMs: lockDelayMs ?? defaults.lockDelayMs,
     label: label ?? defaults.label,
   }
-  // The engine stores their sum as one TTL, which must not pass the limit either.
+  // Engines store the sum as a single TTL.
   if (settings.ttlMs + settings.lockDelayMs > MAX_MS) {
     throw new RangeError(`ttlMs + lockDelayMs must be at most ${MAX_MS}.`)
   }
   return settings
 }
 
-/** The bounds of a handover, `undefined` when there is to be none. */
-export function handoverLimits(options: MutexOptions | undefined): HandoverLimits | undefined {
+/** Returns `undefined` if handover is off. */
+export function parseHandover(options: MutexOptions | undefined): HandoverLimits | undefined {
   const handover: unknown = options?.handover
   if (handover === undefined || handover === false) return undefined
   if (handover !== true) checkObject('handover', handover)
@@ -157,19 +148,17 @@ export function handoverLimits(options: MutexOptions | undefined): HandoverLimit
   return { passes, withinMs }
 }
 
-/** The wait limit in milliseconds, `Infinity` when there is none. */
-export function waitLimit(options: AcquireOptions | undefined): number {
+export function parseTimeout(options: AcquireOptions | undefined): number {
   if (options?.timeoutMs === undefined) return Number.POSITIVE_INFINITY
   const timeoutMs: unknown = options.timeoutMs
   if (timeoutMs === Number.POSITIVE_INFINITY) return timeoutMs
-  // What is left of a deadline that several calls share is seldom a whole number, and below 0 once
-  // it has passed: that must not throw what no test of the program saw.
-  const wholeMs = typeof timeoutMs === 'number' ? Math.max(0, Math.ceil(timeoutMs)) : timeoutMs
-  checkInteger('timeoutMs', wholeMs, 0, MAX_MS)
-  return wholeMs
+  // `deadline - now` is often fractional and occasionally negative, which must not throw.
+  const roundedMs = typeof timeoutMs === 'number' ? Math.max(0, Math.ceil(timeoutMs)) : timeoutMs
+  checkInteger('timeoutMs', roundedMs, 0, MAX_MS)
+  return roundedMs
 }
 
-export function runsReentrant(options: RunOptions | undefined): boolean {
+export function parseReentrant(options: RunOptions | undefined): boolean {
   if (options === undefined) return false
   checkObject('options', options)
   const { reentrant } = options
@@ -177,15 +166,14 @@ export function runsReentrant(options: RunOptions | undefined): boolean {
   throw new TypeError(`reentrant must be true or false, got ${formatValue(reentrant)}.`)
 }
 
-/** Whether a wait outlasts an engine that is away. */
-export function waitsThrough(options: AcquireOptions | undefined): boolean {
+export function parseThroughOutages(options: AcquireOptions | undefined): boolean {
   const through: unknown = options?.throughOutages
   if (through === undefined || typeof through === 'boolean') return through === true
   throw new TypeError(`throughOutages must be true or false, got ${formatValue(through)}.`)
 }
 
-export function waitSignal(options: AcquireOptions | undefined): AbortSignal | undefined {
-  // Other libraries take the signal itself. Ignored, it would never end the wait.
+export function parseSignal(options: AcquireOptions | undefined): AbortSignal | undefined {
+  // Other libraries accept a bare signal. Ignoring it would make the wait impossible to cancel.
   if (options instanceof AbortSignal) return options
   const signal: unknown = options?.signal
   if (signal === undefined || signal instanceof AbortSignal) return signal
@@ -198,40 +186,40 @@ export function checkName(name: unknown): asserts name is string {
   if (name === '') throw new RangeError('name must not be empty.')
 }
 
-/** Throws unless `text` is a string that survives UTF-8, and no longer than a name by default. */
+/** Throws unless `text` is well-formed Unicode of at most `maxBytes` in UTF-8. */
 export function checkString(
   option: string,
   text: unknown,
-  mostBytes: number = MAX_NAME_BYTES,
+  maxBytes: number = MAX_NAME_BYTES,
 ): asserts text is string {
-  if (typeof text !== 'string')
+  if (typeof text !== 'string') {
     throw new TypeError(`${option} must be a string, got ${formatValue(text)}.`)
-  // Every UTF-16 unit takes at most 3 bytes, so short texts need no encoding to be measured.
-  if (text.length * 3 > mostBytes) {
+  }
+  // A UTF-16 code unit takes at most 3 bytes, so short strings need not be encoded.
+  if (text.length * 3 > maxBytes) {
     const bytes = new TextEncoder().encode(text).length
-    if (bytes > mostBytes) {
-      throw new RangeError(`${option} must be at most ${mostBytes} bytes of UTF-8, got ${bytes}.`)
+    if (bytes > maxBytes) {
+      throw new RangeError(`${option} must be at most ${maxBytes} bytes of UTF-8, got ${bytes}.`)
     }
   }
-  // A lone surrogate turns into U+FFFD on the wire, so that two names would become one lock.
+  // Lone surrogates are encoded as U+FFFD, which would map different names to the same lock.
   if (/\p{Surrogate}/u.test(text)) {
     throw new RangeError(`${option} must be well-formed Unicode, got a lone surrogate.`)
   }
 }
 
-/** Throws unless `value` is a whole number from `least` to `most`. */
 export function checkInteger(
   option: string,
   value: unknown,
-  least: number,
-  most: number,
+  min: number,
+  max: number,
 ): asserts value is number {
   if (typeof value !== 'number') {
     throw new TypeError(`${option} must be a number, got ${formatValue(value)}.`)
   }
-  if (!Number.isInteger(value) || value < least || value > most) {
+  if (!Number.isInteger(value) || value < min || value > max) {
     throw new RangeError(
-      `${option} must be a whole number from ${least} to ${most}, got ${formatValue(value)}.`,
+      `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.`,
     )
   }
 }
@@ -255,10 +243,10 @@ function checkLabel(label: unknown): void {
   }
 }
 
-/** A wrong value for a message: short, and with its type visible. */
+/** Formats an invalid value for an error message, briefly and with its type recognizable. */
 export function formatValue(value: unknown): string {
   if (typeof value === 'string') {
-    // What stands in front of the host may be a password.
+    // The URL may contain a password.
     const scheme = /^\s*([a-z][a-z0-9+.-]*:\/\/).*@/is.exec(value)?.[1]
     if (scheme !== undefined) return `"${scheme}…"`
     return JSON.stringify(value.length > 50 ? `${value.slice(0, 49)}…` : value)

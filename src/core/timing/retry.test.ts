@@ -65,7 +65,7 @@ it('a pause ends with the reason of its signal', async () => {
   await clock.advance(1)
   expect(aborted.error).toBe(reason)
   const over = watch(queue.pause({ ...limits, signal }, 500))
-  queue.next()
+  queue.wakeNext()
   await clock.advance(1)
   expect([over.error, later.settled]).toEqual([reason, true])
 })

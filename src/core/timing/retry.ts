@@ -3,15 +3,15 @@ import { EngineError } from '../contract/errors.ts'
 import { onAbort } from '../util/abort.ts'
 import { backoffMs, withJitter } from './backoff.ts'
 
-/** First pause and longest pause between two tries, before jitter. */
-const FIRST_PAUSE_MS = 20
-const LONGEST_PAUSE_MS = 500
+/** Backoff limits, before jitter. */
+const INITIAL_DELAY_MS = 20
+const MAX_DELAY_MS = 500
 
-/** All that pause try together no more often than once in this time. */
-const EACH_MS = 1
+/** The target spacing between retries across all queued calls. */
+const SPACING_MS = 1
 
-/** No turn is further away: what keeps the others may be no trouble of this call. */
-const LONGEST_TURN_MS = 2000
+/** Caps the delay from queueing, because the other calls may be failing for unrelated reasons. */
+const MAX_QUEUE_DELAY_MS = 2000
 
 interface RetryLimits {
   readonly clock: Clock
@@ -22,62 +22,56 @@ interface RetryLimits {
 }
 
 /**
- * Calls of one process that pause before they try again. An engine that is away for some seconds
- * leaves thousands of them to a busy process: if each tried for itself, the failures would keep it
- * from renewing its leases in time. So the more there are, the longer each pauses, and the first
- * that gets through is followed by the others.
+ * Throttles retries. During an outage, thousands of calls retrying independently would starve lease
+ * renewals. So the delay grows with the queue, and each call that succeeds wakes the next.
  */
 export class RetryQueue {
-  /** Each goes on by being called; the oldest comes first. */
-  readonly #pausing = new Set<() => void>()
+  /** The wake-up functions of paused calls, oldest first. */
+  readonly #paused = new Set<() => void>()
 
   /** Rejects with the signal's reason as soon as that aborts. */
-  pause({ clock, random, until, signal }: RetryLimits, leastMs: number): Promise<void> {
-    const longestMs = Math.min(LONGEST_TURN_MS, until() - clock.now())
+  pause({ clock, random, until, signal }: RetryLimits, minMs: number): Promise<void> {
+    const maxMs = Math.min(MAX_QUEUE_DELAY_MS, until() - clock.now())
     const share = 0.5 + random.fraction() / 2
-    const turnMs = share * Math.min(longestMs, 2 * this.#pausing.size * EACH_MS)
-    const pauseMs = Math.max(leastMs, turnMs)
+    const queueDelayMs = share * Math.min(maxMs, 2 * this.#paused.size * SPACING_MS)
+    const delayMs = Math.max(minMs, queueDelayMs)
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason as Error)
-      const end = (): void => {
-        this.#pausing.delete(goOn)
+      const cleanUp = (): void => {
+        this.#paused.delete(wake)
         timer.cancel()
-        stop?.()
+        unsubscribe?.()
       }
-      const goOn = (): void => {
-        end()
+      const wake = (): void => {
+        cleanUp()
         resolve()
       }
-      const timer = clock.setTimer(goOn, pauseMs, true)
-      const stop =
+      const timer = clock.setTimer(wake, delayMs, true)
+      const unsubscribe =
         signal &&
         onAbort(signal, () => {
-          end()
+          cleanUp()
           reject(signal.reason as Error)
         })
-      this.#pausing.add(goOn)
+      this.#paused.add(wake)
     })
   }
 
-  /**
-   * A call that had failed will try no more, mostly since it was answered. The oldest goes on, and
-   * after it the next: all at once would stop the process.
-   */
-  next(): void {
-    const [goOn] = this.#pausing
-    goOn?.()
+  /** Wakes only the oldest call, because waking them all would block the event loop. */
+  wakeNext(): void {
+    const [wake] = this.#paused
+    wake?.()
   }
 }
 
-/** The pause before try number `failures + 1`: doubling, capped, between half and all of it. */
+/** The delay after `failures` consecutive failures: capped exponential backoff with jitter. */
 export function retryDelayMs(failures: number, random: Random): number {
-  return withJitter(backoffMs(failures - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), random)
+  return withJitter(backoffMs(failures - 1, INITIAL_DELAY_MS, MAX_DELAY_MS), random)
 }
 
 /**
- * Repeats an engine call, which is harmless by contract, until it is answered, fails for a reason
- * that will not pass, the clock passes `until()`, or `signal` aborts. Rejects with the last error
- * of the call, or with the signal's reason.
+ * Retries an idempotent engine call until it succeeds, fails permanently, reaches `until()` or is
+ * aborted. Rejects with the last error or the signal's reason.
  */
 export async function retry<T>(
   call: () => Promise<T>,
@@ -91,29 +85,29 @@ export async function retry<T>(
   }
 }
 
-/** Like `persist`, for a call that was tried once and failed with `first`. */
+/** Like `retry`, for a call whose first attempt has already failed. */
 export async function retryAfterFailure<T>(
-  first: unknown,
+  firstError: unknown,
   call: () => Promise<T>,
   limits: RetryLimits,
   onFailure?: (error: EngineError) => void,
 ): Promise<T> {
-  let error = first
+  let error = firstError
   for (let failures = 1; ; failures++) {
     if (!(error instanceof EngineError)) throw error
     onFailure?.(error)
-    const pauseMs = retryDelayMs(failures, limits.random)
-    if (!error.transient || limits.clock.now() + pauseMs >= limits.until()) throw error
-    // The first try again is quick: what failed may be this call alone.
-    if (failures === 1) await sleep(limits.clock, pauseMs, limits.signal)
-    else await limits.queue.pause(limits, pauseMs)
+    const delayMs = retryDelayMs(failures, limits.random)
+    if (!error.transient || limits.clock.now() + delayMs >= limits.until()) throw error
+    // The first retry skips the queue, because the failure may be an isolated one.
+    if (failures === 1) await sleep(limits.clock, delayMs, limits.signal)
+    else await limits.queue.pause(limits, delayMs)
     try {
-      const answer = await call()
-      limits.queue.next()
-      return answer
+      const result = await call()
+      limits.queue.wakeNext()
+      return result
     } catch (failure) {
       error = failure
-      if (!(error instanceof EngineError && error.transient)) limits.queue.next()
+      if (!(error instanceof EngineError && error.transient)) limits.queue.wakeNext()
     }
   }
 }

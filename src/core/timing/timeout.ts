@@ -3,18 +3,18 @@ import type { Clock, Timer } from '../contract/clock.ts'
 /** Enough for the event loop to poll its sockets once. */
 const POLL_MS = 2
 
-/** An error names a blocked event loop if that took this share of the TTL or timeout. */
-export const BLAME_SHARE = 0.25
+/** Errors blame a blocked event loop if it consumed this share of the TTL or timeout. */
+export const SIGNIFICANT_BLOCK_SHARE = 0.25
 
 /** Total time for which the event loop has been blocked; 0 if the clock does not measure it. */
 export function blockedTotal(clock: Clock, now: number = clock.now()): number {
   return clock.blockedMs?.(now) ?? 0
 }
 
-/** The time blocked since the total was `before`, if it explains missing `limitMs`; otherwise 0. */
-export function blameFor(clock: Clock, before: number, limitMs: number): number {
+/** Time blocked since `blockedTotal` was `before`, or 0 if too little to explain the failure. */
+export function significantBlockMs(clock: Clock, before: number, limitMs: number): number {
   const blockedMs = blockedTotal(clock) - before
-  return blockedMs >= limitMs * BLAME_SHARE ? blockedMs : 0
+  return blockedMs >= limitMs * SIGNIFICANT_BLOCK_SHARE ? blockedMs : 0
 }
 
 /** A time that stops while the event loop is blocked. Use it for timeouts, never for leases. */
@@ -30,9 +30,13 @@ export function startTimeout(clock: Clock, action: () => void, ms: number, await
     const now = clock.now()
     const blockedMs = blockedTotal(clock, now) - blockedBefore
     if (blockedMs === 0) return action()
-    const leftMs = startedAt + ms + blockedMs - now
+    const remainingMs = startedAt + ms + blockedMs - now
     // Timers run before I/O, so a reply that arrived during the block may still be unread.
-    timer = clock.setTimer(leftMs > 0 ? check : action, Math.max(leftMs, POLL_MS), awaited)
+    timer = clock.setTimer(
+      remainingMs > 0 ? check : action,
+      Math.max(remainingMs, POLL_MS),
+      awaited,
+    )
   }
   let timer = clock.setTimer(check, ms, awaited)
   return { cancel: () => timer.cancel() }

@@ -1,53 +1,50 @@
-interface Shared {
+interface Subscription {
   readonly callbacks: Set<() => void>
   readonly listener: () => void
 }
 
-const shared = new WeakMap<AbortSignal, Shared>()
+const subscriptions = new WeakMap<AbortSignal, Subscription>()
 
 /**
- * Calls `callback` once when `signal` aborts, until the returned function is called. However many
- * calls share a signal, it gets one listener: platforms warn of a leak at eleven.
+ * Calls `callback` when `signal` aborts, and returns a function that unsubscribes. All callbacks
+ * share one listener per signal, which avoids Node's leak warning above ten listeners.
  */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  const { callbacks, listener } = shared.get(signal) ?? share(signal)
-  // Wrapped, so that one function added twice is called twice and removed one at a time.
-  const entry = () => callback()
-  callbacks.add(entry)
+  const { callbacks, listener } = subscriptions.get(signal) ?? subscribe(signal)
+  // The wrapper makes each registration of the same function independent.
+  const wrapper = () => callback()
+  callbacks.add(wrapper)
   return () => {
-    callbacks.delete(entry)
-    if (callbacks.size > 0 || shared.get(signal)?.callbacks !== callbacks) return
-    shared.delete(signal)
+    callbacks.delete(wrapper)
+    if (callbacks.size > 0 || subscriptions.get(signal)?.callbacks !== callbacks) return
+    subscriptions.delete(signal)
     signal.removeEventListener('abort', listener)
   }
 }
 
-function share(signal: AbortSignal): Shared {
+function subscribe(signal: AbortSignal): Subscription {
   const callbacks = new Set<() => void>()
   const listener = () => {
-    shared.delete(signal)
+    subscriptions.delete(signal)
     for (const callback of callbacks) callback()
   }
   signal.addEventListener('abort', listener, { once: true })
-  const made = { callbacks, listener }
-  shared.set(signal, made)
-  return made
+  const subscription = { callbacks, listener }
+  subscriptions.set(signal, subscription)
+  return subscription
 }
 
-/**
- * A signal that aborts with the first of `signals`, until the returned function is called. Node 20
- * never frees what `AbortSignal.any` notes at a signal that lives on.
- */
+/** Like `AbortSignal.any`, which leaks on long-lived signals in Node 20, but with a disposer. */
 export function anyOf(signals: readonly AbortSignal[]): readonly [AbortSignal, () => void] {
   const controller = new AbortController()
-  const undo: (() => void)[] = []
+  const disposers: (() => void)[] = []
   for (const signal of signals) {
     const abort = () => controller.abort(signal.reason)
     if (signal.aborted) abort()
-    else undo.push(onAbort(signal, abort))
+    else disposers.push(onAbort(signal, abort))
   }
-  const letGo = () => {
-    for (const each of undo) each()
+  const dispose = () => {
+    for (const unsubscribe of disposers) unsubscribe()
   }
-  return [controller.signal, letGo]
+  return [controller.signal, dispose]
 }

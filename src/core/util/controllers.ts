@@ -1,17 +1,16 @@
-/** Most controllers that are kept for later. */
-const MOST_IDLE = 1000
+const MAX_IDLE = 1000
 
-/** Controllers that are used again and again: to make one costs as much as to make a request. */
-export class Controllers {
+/** Reuses abort controllers, because creating one costs about as much as a request. */
+export class AbortControllerPool {
   readonly #idle: AbortController[] = []
 
   take(): AbortController {
     return this.#idle.pop() ?? new AbortController()
   }
 
-  /** Nobody listens to its signal any more. One that has aborted is not used again. */
-  giveBack(controller: AbortController): void {
-    if (controller.signal.aborted || this.#idle.length >= MOST_IDLE) return
+  /** The signal must have no listeners left. Aborted controllers are dropped. */
+  recycle(controller: AbortController): void {
+    if (controller.signal.aborted || this.#idle.length >= MAX_IDLE) return
     this.#idle.push(controller)
   }
 }

@@ -1,16 +1,14 @@
-/** What a chain needs of its members, and alone reads and writes. */
+/** The link fields of a list member. Only `LinkedList` may write them. */
 export interface ListNode<T> {
-  /** The chain that it is in. */
   list: object | undefined
   previous: T | undefined
   next: T | undefined
 }
 
 /**
- * Members in the order in which they came. For those that come and go with every call: a Map or Set
- * makes a new table every few of them, and a table in the old generation of the heap keeps all
- * later ones alive until the next full collection. The row `steady` of the benchmark tells what
- * that costs.
+ * An intrusive doubly linked list for short-lived members. Under such churn a Map or Set keeps
+ * reallocating its table, and one table in the old generation retains all later ones until a full
+ * garbage collection. The `steady` benchmark scenario measures that cost.
  */
 export class LinkedList<T extends ListNode<T>> {
   #first: T | undefined
@@ -25,7 +23,7 @@ export class LinkedList<T extends ListNode<T>> {
     return this.#size
   }
 
-  /** Puts it behind all others. It is in no chain. */
+  /** Appends a member, which must not be in any list. */
   add(member: T): void {
     member.list = this
     member.previous = this.#last
@@ -35,7 +33,7 @@ export class LinkedList<T extends ListNode<T>> {
     this.#size += 1
   }
 
-  /** Says whether it was there. */
+  /** Returns whether the member was in this list. */
   delete(member: T): boolean {
     if (member.list !== this) return false
     const { previous, next } = member
@@ -50,10 +48,9 @@ export class LinkedList<T extends ListNode<T>> {
     return true
   }
 
-  /** All that are there now. */
   toArray(): T[] {
-    const all: T[] = []
-    for (let member = this.#first; member !== undefined; member = member.next) all.push(member)
-    return all
+    const members: T[] = []
+    for (let member = this.#first; member !== undefined; member = member.next) members.push(member)
+    return members
   }
 }

@@ -2,10 +2,10 @@ const CHECK: unique symbol = Symbol('check')
 
 type LiveSignal = AbortSignal & { [CHECK]: () => unknown }
 
-/** By original prototype: a polyfill or a test environment may replace `AbortController`. */
+/** Keyed by the original prototype, because polyfills and tests may replace `AbortController`. */
 const prototypes = new WeakMap<object, object>()
 
-function checked(original: object, key: 'aborted' | 'reason'): PropertyDescriptor {
+function checkedGetter(original: object, key: 'aborted' | 'reason'): PropertyDescriptor {
   return {
     configurable: true,
     get(this: LiveSignal): unknown {
@@ -16,10 +16,10 @@ function checked(original: object, key: 'aborted' | 'reason'): PropertyDescripto
 }
 
 /** Not a subclass: some HTTP clients accept a signal by the name of its constructor. */
-function extend(original: object): object {
+function createLivePrototype(original: object): object {
   const live = Object.create(original, {
-    aborted: checked(original, 'aborted'),
-    reason: checked(original, 'reason'),
+    aborted: checkedGetter(original, 'aborted'),
+    reason: checkedGetter(original, 'reason'),
     throwIfAborted: {
       configurable: true,
       writable: true,
@@ -40,7 +40,7 @@ export function liveController(check: () => unknown): AbortController {
   const controller = new AbortController()
   const signal = controller.signal as LiveSignal
   const original = Object.getPrototypeOf(signal) as object
-  Object.setPrototypeOf(signal, prototypes.get(original) ?? extend(original))
+  Object.setPrototypeOf(signal, prototypes.get(original) ?? createLivePrototype(original))
   signal[CHECK] = check
   return controller
 }
