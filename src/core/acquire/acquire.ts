@@ -29,7 +29,7 @@ import {
   significantBlockMs,
 } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
-import { type AcquireRequest, startCall } from './caller.ts'
+import { type AcquireRequest, reportWaiting, startCall } from './caller.ts'
 import { claimOf } from './claim.ts'
 
 /** A lease with `renew: false` must have this share of its TTL left when it is handed out. */
@@ -128,7 +128,7 @@ export class Acquisition implements Participant {
   start(): void {
     const { signal } = this.#request
     this.#runtime.scheduler.add(this)
-    this.#removeAbortListener = signal && onAbort(signal, () => this.#fail(signal.reason as Error))
+    this.#removeAbortListener = signal && onAbort(signal, () => this.fail(signal.reason as Error))
     this.#pendingClaim = this.#claim(this.#repliedAt)
   }
 
@@ -209,13 +209,13 @@ export class Acquisition implements Participant {
     } catch (error) {
       runtime.releaseInBackground(unused, { force: true })
       // A waiter is granted the lock when that release gets through.
-      if (!this.#wait) return this.#fail(error as Error)
+      if (!this.#wait) return this.fail(error as Error)
     }
     if (!this.#settled) await this.#claim()
   }
 
   expire(): void {
-    this.#fail(this.timeoutError(this.#request.timeoutMs))
+    this.fail(this.timeoutError(this.#request.timeoutMs))
   }
 
   /** Blames the engine if it never replied; otherwise contention or a blocked event loop. */
@@ -229,12 +229,8 @@ export class Acquisition implements Participant {
     return new AcquireTimeoutError(this.entry.name, timeoutMs, details)
   }
 
-  cancel(reason: Error): void {
-    this.#fail(reason)
-  }
-
   async shutdown(): Promise<void> {
-    this.#fail(closedError(this.entry.name))
+    this.fail(closedError(this.entry.name))
     await this.#pendingClaim
   }
 
@@ -268,7 +264,7 @@ export class Acquisition implements Participant {
     } catch (error) {
       this.#pendingClaim = undefined
       if (this.#settled && this.#mayBeStored) this.#cleanUp()
-      this.#fail(this.#overallError(error as Error))
+      this.fail(this.#overallError(error as Error))
     }
   }
 
@@ -352,14 +348,14 @@ export class Acquisition implements Participant {
     if (blockedMs > 0) {
       this.#expiredGrantsSince = undefined
       if (!this.#wait && ++this.#unusedGrants >= MAX_UNUSED_GRANTS) {
-        return this.#fail(
+        return this.fail(
           new LeaseLostError(this.entry.name, fence, 'expired', undefined, blockedMs),
         )
       }
     } else {
       this.#expiredGrantsSince ??= now
       if (now >= this.#expiredGrantsSince + requestTimeoutMs) {
-        return this.#fail(this.#engineError('answers take longer than the lease (ttlMs) lasts'))
+        return this.fail(this.#engineError('answers take longer than the lease (ttlMs) lasts'))
       }
     }
     if (this.#hasCooldown) this.#restart()
@@ -368,7 +364,7 @@ export class Acquisition implements Participant {
   }
 
   #onWaiting(waiting: Waiting, now: number): void {
-    const { events, scheduler, traces } = this.#runtime
+    const { scheduler } = this.#runtime
     this.#expiredGrantsSince = undefined
     const moved = this.#lastWaiting?.ahead !== waiting.ahead
     if (this.#lastWaiting === undefined) this.#request.joined?.()
@@ -376,22 +372,7 @@ export class Acquisition implements Participant {
     // Not every poll names the holder, and the last known one is stale once the queue advances.
     this.#occupant = waiting.occupant ?? (moved ? undefined : this.#occupant)
     if (moved) {
-      const { trace } = this.#listener
-      if (trace !== undefined) {
-        trace.joinedAhead ??= waiting.ahead
-        trace.ahead = waiting.ahead
-        traces.waiting(trace)
-      }
-      if (events.hasListeners('waiting')) {
-        events.emit('waiting', {
-          name: this.entry.name,
-          identity: this.entry.identity,
-          kind: this.entry.shape.kind,
-          permits: this.entry.permits,
-          ahead: waiting.ahead,
-          occupant: this.#occupant,
-        })
-      }
+      reportWaiting(this.#runtime, this.entry, this.#listener.trace, waiting.ahead, this.#occupant)
     }
     const keepAliveMs = this.entry.waitTtlMs / 3
     if (waiting.lookMs < keepAliveMs) scheduler.schedule(this, waiting.lookMs, 0, now)
@@ -446,18 +427,18 @@ export class Acquisition implements Participant {
     const { clock, random, scheduler, requestTimeoutMs } = this.#runtime
     this.#lastError = error
     // The grant reached too few replicas. Release it instead of holding it through retries.
-    if (error instanceof ReplicaError) return this.#fail(error)
+    if (error instanceof ReplicaError) return this.fail(error)
     this.#failures++
     this.#emitStalled(error)
     const maxOutageMs = this.entry.waitTtlMs + requestTimeoutMs
     const retriesForever = this.#request.throughOutages === true && error.transient
     const now = clock.now()
     const outageMs = now - this.#repliedAt - this.#blockedSinceReply(now)
-    if (!retriesForever && outageMs > maxOutageMs) return this.#fail(error)
+    if (!retriesForever && outageMs > maxOutageMs) return this.fail(error)
     scheduler.schedule(this, retryDelayMs(this.#failures, random))
   }
 
-  #fail(reason: Error): void {
+  fail(reason: Error): void {
     if (this.#settled) return
     this.#settle(() => this.#listener.fail(reason))
     // A claim in flight cleans up when its reply arrives.

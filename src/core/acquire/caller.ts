@@ -1,4 +1,4 @@
-import type { Absent, QueueEntry } from '../contract/engine.ts'
+import type { Absent, Occupant, QueueEntry } from '../contract/engine.ts'
 import type { Grant } from '../lease/grant.ts'
 import type { HoldPolicy } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
@@ -126,4 +126,21 @@ export function startCall(
 function createTrace(runtime: Runtime, { place, timeoutMs }: AcquireRequest): AcquireTrace {
   const { name, shape, permits, identity } = place
   return { engine: runtime.engine.name, name, kind: shape.kind, permits, identity, timeoutMs }
+}
+
+/** Reports a new queue position to tracing and to event listeners. */
+export function reportWaiting(
+  { events, traces }: Runtime,
+  { name, identity, shape, permits }: QueueEntry,
+  trace: AcquireTrace | undefined,
+  ahead: number,
+  occupant: Occupant | undefined,
+): void {
+  if (trace !== undefined) {
+    trace.joinedAhead ??= ahead
+    trace.ahead = ahead
+    traces.waiting(trace)
+  }
+  if (!events.hasListeners('waiting')) return
+  events.emit('waiting', { name, identity, kind: shape.kind, permits, ahead, occupant })
 }

@@ -8,16 +8,11 @@ interface Finishable {
   finish(): Promise<LeaseLostError | undefined>
 }
 
-/** The lease passed to the callback, and the single-lock leases that it consists of. */
-interface RunLeases<L extends Finishable> {
-  readonly lease: L
-  readonly leases: readonly Lease[]
-}
-
-/** Runs `work` under a lease, then releases it. See `Lock.run`. */
+/** Runs `work`, then releases `lease`. `leases` are the single-lock leases that it consists of. */
 export async function runAndRelease<L extends Finishable, T>(
   runtime: Runtime,
-  { lease, leases }: RunLeases<L>,
+  lease: L,
+  leases: readonly Lease[],
   work: (lease: L) => T | PromiseLike<T>,
 ): Promise<T> {
   const holds = runtime.reentry.open(leases)

@@ -1,5 +1,5 @@
 import { sleep } from '../contract/clock.ts'
-import type { Claim, QueueEntry } from '../contract/engine.ts'
+import type { EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { type Finding, sortBySeverity } from '../contract/finding.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
@@ -63,20 +63,16 @@ function unreachableFinding(error: unknown): Finding {
 async function runTrial(runtime: Runtime): Promise<Finding[]> {
   const name = `holdfast-diagnosis:${runtime.random.identity()}`
   const settings = { ...runtime.defaults, ttlMs: TRIAL_TTL_MS, minHoldMs: 0, lockDelayMs: 0 }
-  const shape = { kind: 'mutex', capacity: 1 } as const
+  const lock = { name, shape: { kind: 'mutex', capacity: 1 }, permits: 1, settings } as const
   // An engine may deliver a grant to a local waiter in the release reply. A lock delay forces it to
   // send a real notification, which is what other processes rely on.
-  const first = runtime.createEntry({
-    name,
-    shape,
-    permits: 1,
-    settings: { ...settings, lockDelayMs: 1 },
-  })
-  const second = runtime.createEntry({ name, shape, permits: 1, settings })
+  const first = runtime.createEntry({ ...lock, settings: { ...settings, lockDelayMs: 1 } })
+  const second = runtime.createEntry(lock)
   try {
     const fence = await checkAcquire(runtime, first)
     await checkExclusion(runtime, second)
-    const slowestMs = await timeRenewals(runtime, [first, second])
+    const entries = notifiesWaiters(runtime) ? [first, second] : [first]
+    const slowestMs = await timeRenewals(runtime, entries)
     await checkInspect(runtime, first)
     await checkRelease(runtime, first)
     const handoffFindings = await checkHandoff(runtime, second, fence)
@@ -100,13 +96,8 @@ function trialFailedFinding(error: unknown): Finding {
   }
 }
 
-async function claim(
-  runtime: Runtime,
-  entry: QueueEntry,
-  wait: boolean,
-): ReturnType<Runtime['engine']['acquire']> {
-  const asked: Claim = { ...entry, wait }
-  return await runtime.withRetry(() => runtime.engine.acquire(asked))
+function claim(runtime: Runtime, entry: QueueEntry, wait: boolean): Promise<EntryStatus> {
+  return runtime.withRetry(() => runtime.engine.acquire({ ...entry, wait }))
 }
 
 async function checkAcquire(runtime: Runtime, entry: QueueEntry): Promise<number> {
@@ -138,11 +129,7 @@ async function checkExclusion(runtime: Runtime, entry: QueueEntry): Promise<void
   )
 }
 
-async function timeRenewals(
-  runtime: Runtime,
-  [first, second]: readonly [QueueEntry, QueueEntry],
-): Promise<number> {
-  const entries = notifiesWaiters(runtime) ? [first, second] : [first]
+async function timeRenewals(runtime: Runtime, entries: readonly QueueEntry[]): Promise<number> {
   let slowestMs = 0
   for (let trip = 0; trip < ROUND_TRIPS; trip += 1) {
     const sentAt = responsiveNow(runtime.clock)

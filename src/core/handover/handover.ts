@@ -3,7 +3,7 @@ import {
   type AcquisitionListener,
   MIN_UNRENEWED_TTL_SHARE,
 } from '../acquire/acquire.ts'
-import type { Caller } from '../acquire/caller.ts'
+import { type Caller, reportWaiting } from '../acquire/caller.ts'
 import type { Absent, Occupant, QueueEntry } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Grant, HandoverHooks } from '../lease/grant.ts'
@@ -76,13 +76,15 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     this.#waiters.add(waiter)
     if (this.#turn === undefined) this.#acquireFromEngine()
     else this.#reserveFences(this.#turn)
-    if (ahead > 0 || this.#turn !== undefined) waiter.waits(ahead, this.#occupant)
+    if (ahead > 0 || this.#turn !== undefined) {
+      reportWaiting(this.#runtime, waiter.entry, caller.trace, ahead, this.#occupant)
+    }
   }
 
   remove(waiter: LocalWaiter, reason: Error): void {
     this.#waiters.delete(waiter)
     if (this.#waiters.size > 0) return
-    this.#acquisition?.cancel(reason)
+    this.#acquisition?.fail(reason)
   }
 
   timeoutError(waiter: LocalWaiter, timeoutMs: number): Error {

@@ -1,5 +1,5 @@
 import type { Caller } from '../acquire/caller.ts'
-import type { Occupant, QueueEntry } from '../contract/engine.ts'
+import type { QueueEntry } from '../contract/engine.ts'
 import { closedError } from '../contract/errors.ts'
 import type { Grant } from '../lease/grant.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -48,18 +48,6 @@ export class LocalWaiter implements Participant, ListNode<LocalWaiter> {
 
   get deadline(): number {
     return this.caller.deadline
-  }
-
-  waits(ahead: number, occupant: Occupant | undefined): void {
-    const { name, identity, shape, permits } = this.entry
-    const { trace } = this.caller
-    if (trace !== undefined) {
-      trace.joinedAhead = ahead
-      trace.ahead = ahead
-      this.#runtime.traces.waiting(trace)
-    }
-    const { kind } = shape
-    this.#runtime.events.emit('waiting', { name, identity, kind, permits, ahead, occupant })
   }
 
   onGranted(grant: Grant): void {

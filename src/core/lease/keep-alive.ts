@@ -132,6 +132,10 @@ export class KeepAlive implements Participant {
     return this.#loss !== undefined && this.#loss.reason !== 'expired'
   }
 
+  get #isActive(): boolean {
+    return this.#state === 'held' || this.#state === 'jeopardy'
+  }
+
   get releasing(): Promise<unknown> | undefined {
     return this.#releasing
   }
@@ -139,8 +143,7 @@ export class KeepAlive implements Participant {
   get remainingMs(): number {
     const now = this.#runtime.clock.now()
     this.#checkDeadline(now)
-    const alive = this.#state === 'held' || this.#state === 'jeopardy'
-    return alive ? this.deadline - now : 0
+    return this.#isActive ? this.deadline - now : 0
   }
 
   get signal(): AbortSignal {
@@ -190,7 +193,7 @@ export class KeepAlive implements Participant {
   }
 
   onStatus(status: EntryStatus | Unknown, sentAt: number): void {
-    if (this.#state === 'released' || this.#state === 'lost') return
+    if (!this.#isActive) return
     switch (status.state) {
       case 'held':
         this.#confirmedAt = Math.max(this.#confirmedAt, sentAt)
@@ -318,7 +321,7 @@ export class KeepAlive implements Participant {
   }
 
   detach(): void {
-    if (this.#state === 'held' || this.#state === 'jeopardy') this.#runtime.onLeaseEnd()
+    if (this.#isActive) this.#runtime.onLeaseEnd()
     this.#state = 'released'
     this.#runtime.scheduler.remove(this)
   }
@@ -344,7 +347,7 @@ export class KeepAlive implements Participant {
     const runtime = this.#runtime
     const now = runtime.clock.now()
     this.#checkDeadline(now)
-    if (this.#state === 'lost' || this.#state === 'released') {
+    if (!this.#isActive) {
       // An unconfirmed renewal may have kept the lease alive on the engine.
       const isUnused = this.#loss !== undefined && options?.force === true
       if (isUnused || this.#loss?.reason === 'expired') runtime.releaseInBackground(entry, options)
@@ -432,8 +435,7 @@ export class KeepAlive implements Participant {
 
   /** The expiry timer is late after a blocked event loop or a suspend, so reads check too. */
   #checkDeadline(now: number = this.#runtime.clock.now()): void {
-    const open = this.#state === 'held' || this.#state === 'jeopardy'
-    if (open && now >= this.deadline) this.expire()
+    if (this.#isActive && now >= this.deadline) this.expire()
   }
 
   #lose(reason: LossReason, cause?: EngineError): void {

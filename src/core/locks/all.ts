@@ -52,10 +52,7 @@ export class AllLocks {
     }
     runtime.warnUnknownOptions(options, OPTIONS.lock)
     this.#runtime = runtime
-    this.#requests = requests.map((request) => ({
-      ...request,
-      settings: leaseSettings(options, request.settings),
-    }))
+    this.#requests = applyOptions(requests, options)
   }
 
   /** The lock names, in acquisition order. */
@@ -93,7 +90,7 @@ export class AllLocks {
     const timeoutMs = parseTimeout(options)
     return await this.#start(options, timeoutMs, (result) => {
       const lease = requireLease(result, timeoutMs)
-      return runAndRelease(this.#runtime, { lease, leases: lease.leases }, work)
+      return runAndRelease(this.#runtime, lease, lease.leases, work)
     })
   }
 
@@ -112,10 +109,7 @@ export class AllLocks {
   ): Promise<T> {
     const runtime = this.#runtime
     const signal = parseSignal(options)
-    const requests = this.#requests.map((request) => ({
-      ...request,
-      settings: leaseSettings(options, request.settings),
-    }))
+    const requests = applyOptions(this.#requests, options)
     const throughOutages = parseThroughOutages(options)
     const limits = { timeoutMs, until: runtime.clock.now() + timeoutMs, signal, throughOutages }
     return acquireAndStart(runtime, {
@@ -126,6 +120,10 @@ export class AllLocks {
       start,
     })
   }
+}
+
+function applyOptions(requests: readonly LockRequest[], options?: LeaseOptions): LockRequest[] {
+  return requests.map((lock) => ({ ...lock, settings: leaseSettings(options, lock.settings) }))
 }
 
 function requireLease(result: AllLease | Unavailable, timeoutMs: number): AllLease {

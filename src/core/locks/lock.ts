@@ -131,7 +131,7 @@ export class Lock<Extra = unknown> {
     }
     return await this.#start(options, names, (result) => {
       const lease = this.#requireLease(result)
-      return runAndRelease(runtime, { lease, leases: [lease] }, work)
+      return runAndRelease(runtime, lease, [lease], work)
     })
   }
 

@@ -118,9 +118,7 @@ export function leaseSettings(
   if (minHoldMs !== undefined) checkInteger('minHoldMs', minHoldMs, 0, MAX_MS)
   if (maxHoldMs !== undefined) checkInteger('maxHoldMs', maxHoldMs, 1, MAX_MS)
   if (lockDelayMs !== undefined) checkInteger('lockDelayMs', lockDelayMs, 0, MAX_MS)
-  if (renew !== undefined && typeof renew !== 'boolean') {
-    throw new TypeError(`renew must be true or false, got ${formatValue(renew)}.`)
-  }
+  checkOptionalBoolean('renew', renew)
   if (label !== undefined) checkLabel(label)
   const settings = {
     ttlMs: ttlMs ?? defaults.ttlMs,
@@ -162,14 +160,14 @@ export function parseReentrant(options: RunOptions | undefined): boolean {
   if (options === undefined) return false
   checkObject('options', options)
   const { reentrant } = options
-  if (reentrant === undefined || typeof reentrant === 'boolean') return reentrant === true
-  throw new TypeError(`reentrant must be true or false, got ${formatValue(reentrant)}.`)
+  checkOptionalBoolean('reentrant', reentrant)
+  return reentrant === true
 }
 
 export function parseThroughOutages(options: AcquireOptions | undefined): boolean {
-  const through: unknown = options?.throughOutages
-  if (through === undefined || typeof through === 'boolean') return through === true
-  throw new TypeError(`throughOutages must be true or false, got ${formatValue(through)}.`)
+  const throughOutages = options?.throughOutages
+  checkOptionalBoolean('throughOutages', throughOutages)
+  return throughOutages === true
 }
 
 export function parseSignal(options: AcquireOptions | undefined): AbortSignal | undefined {
@@ -222,6 +220,11 @@ export function checkInteger(
       `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.`,
     )
   }
+}
+
+function checkOptionalBoolean(option: string, value: unknown): void {
+  if (value === undefined || typeof value === 'boolean') return
+  throw new TypeError(`${option} must be true or false, got ${formatValue(value)}.`)
 }
 
 export function checkObject(option: string, value: unknown): asserts value is object {

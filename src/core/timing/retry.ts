@@ -32,8 +32,7 @@ export class RetryQueue {
   /** Rejects with the signal's reason as soon as that aborts. */
   pause({ clock, random, until, signal }: RetryLimits, minMs: number): Promise<void> {
     const maxMs = Math.min(MAX_QUEUE_DELAY_MS, until() - clock.now())
-    const share = 0.5 + random.fraction() / 2
-    const queueDelayMs = share * Math.min(maxMs, 2 * this.#paused.size * SPACING_MS)
+    const queueDelayMs = withJitter(Math.min(maxMs, 2 * this.#paused.size * SPACING_MS), random)
     const delayMs = Math.max(minMs, queueDelayMs)
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason as Error)
