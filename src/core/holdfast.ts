@@ -3,13 +3,10 @@
 import { diagnose } from './admin/diagnosis.ts'
 import {
   type BreakReport,
-  type ForceReleaseOptions,
   forceRelease,
   inspect,
-  type ListOptions,
   type LockReport,
   list,
-  type NamesOptions,
   names,
 } from './admin/inspection.ts'
 import { sleep } from './contract/clock.ts'
@@ -21,21 +18,28 @@ import { AllLocks, type AllMember } from './locks/all.ts'
 import { Election } from './locks/election.ts'
 import { Mutex } from './locks/mutex.ts'
 import { ReadWriteLock } from './locks/read-write-lock.ts'
-import { Semaphore, type SemaphoreOptions } from './locks/semaphore.ts'
+import { Semaphore } from './locks/semaphore.ts'
 import { OPTIONS, type OptionNames } from './options/option-names.ts'
+import {
+  type CloseOptions,
+  type ForceReleaseOptions,
+  type LeaseOptions,
+  type LeaseSettings,
+  type ListOptions,
+  leaseSettings,
+  MAX_MS,
+  type MutexOptions,
+  type NamesOptions,
+  parseHandover,
+  type SemaphoreOptions,
+} from './options/options.ts'
 import {
   checkFunction,
   checkInteger,
   checkName,
   checkObject,
   formatValue,
-  type LeaseOptions,
-  type LeaseSettings,
-  leaseSettings,
-  MAX_MS,
-  type MutexOptions,
-  parseHandover,
-} from './options/options.ts'
+} from './options/validation.ts'
 import { onAbort } from './util/abort.ts'
 
 const EVENTS = [
@@ -49,12 +53,6 @@ const EVENTS = [
   'released',
   'error',
 ] as const
-
-/** Options of `holdfast.close`. */
-export interface CloseOptions {
-  /** How long to wait for running work before releasing its locks, 0 to 2147483647. Default: 0. */
-  readonly finishMs?: number | undefined
-}
 
 /** Provides locks on one engine. Create one per process with `connect` or `createHoldfast`. */
 export class Holdfast implements AsyncDisposable {
@@ -322,3 +320,5 @@ export class Holdfast implements AsyncDisposable {
     await runtime.drainBackground()
   }
 }
+
+export type { CloseOptions } from './options/options.ts'

@@ -8,29 +8,20 @@ import type {
 import { type OwnerInfo, parseOwnerInfo } from '../contract/owner-info.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import {
+  type ForceReleaseOptions,
+  type ListOptions,
+  type NamesOptions,
+} from '../options/options.ts'
+import {
   checkInteger,
   checkObject,
   checkString,
   formatValue,
   MAX_NAME_BYTES,
-} from '../options/options.ts'
+} from '../options/validation.ts'
 
 /** A cursor may hold a lock name encoded at twice its size, plus a prefix for each quorum. */
 const MAX_CURSOR_BYTES = 4 * MAX_NAME_BYTES
-
-/** Options of `holdfast.names`. */
-export interface NamesOptions {
-  /** Returns only names with this prefix. Default: all names. */
-  readonly prefix?: string | undefined
-  /** Approximate page size, 1 to 10000. Default: 100. */
-  readonly limit?: number | undefined
-}
-
-/** Options of `holdfast.list`. */
-export interface ListOptions extends NamesOptions {
-  /** The `cursor` of the previous page. */
-  readonly cursor?: string | undefined
-}
 
 /** A holder with its parsed owner info. */
 export interface HolderReport extends Omit<HolderState, 'about'> {
@@ -48,15 +39,6 @@ export interface LockReport extends Omit<LockState, 'holders' | 'waiters'> {
   readonly holders: readonly HolderReport[]
   /** The first 100 waiters, in queue order. */
   readonly waiters: readonly WaiterReport[]
-}
-
-/** Options of `holdfast.forceRelease`. */
-export interface ForceReleaseOptions {
-  /**
-   * Releases only the holders with these identities or fencing tokens, as reported by `inspect`. A
-   * minimum hold or lock delay can be selected only by its token. Default: all holders.
-   */
-  readonly only?: readonly (string | number)[] | undefined
 }
 
 /** The result of `holdfast.forceRelease`. */
@@ -170,3 +152,5 @@ function notifyLocalHolder(runtime: Runtime, { name, identity }: QueueEntry): vo
     }
   }
 }
+
+export type { ForceReleaseOptions, ListOptions, NamesOptions } from '../options/options.ts'

@@ -7,6 +7,7 @@ import { seed } from '../../../test/support/until.ts'
 import { faultyEngine } from '../../testing/faulty-engine.ts'
 import { seededRandom } from '../../testing/simulated-clock.ts'
 import { sleep } from '../contract/clock.ts'
+import { activeHandovers } from './handovers.ts'
 
 const HANDOVER = { handover: true } as const
 
@@ -51,7 +52,7 @@ describe('a handover', () => {
     expect(store.size.locks).toBe(0)
     const after = await holdfast.mutex('m').acquire()
     expect(after.fence).toBeGreaterThan(Math.max(...fences))
-    expect(holdfast.runtime.handovers.size).toBe(0)
+    expect(activeHandovers(holdfast.runtime).size).toBe(0)
   })
 
   it('releases to the engine if handover was prevented, then resumes passing', async () => {
@@ -304,11 +305,11 @@ describe('a handover', () => {
     stop.abort(new Error('enough'))
     await clock.advance(1)
     expect(aborted.error).toMatchObject({ message: 'enough' })
-    expect(holdfast.runtime.handovers.size).toBe(0)
+    expect(activeHandovers(holdfast.runtime).size).toBe(0)
     await holder.release()
     expect(store.size.locks).toBe(0)
     await expect(holdfast.mutex('m', HANDOVER).acquire({ signal })).rejects.toThrow('enough')
-    expect(holdfast.runtime.handovers.size).toBe(0)
+    expect(activeHandovers(holdfast.runtime).size).toBe(0)
   })
 
   it('tells all who wait when the engine cannot be reached', async () => {
@@ -317,7 +318,7 @@ describe('a handover', () => {
     const calls = [watch(mutex.acquire()), watch(mutex.acquire())]
     await clock.advance(60_000)
     for (const { error } of calls) expect(error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
-    expect(holdfast.runtime.handovers.size).toBe(0)
+    expect(activeHandovers(holdfast.runtime).size).toBe(0)
   })
 
   it('settles everybody when the Holdfast is closed', async () => {
@@ -430,7 +431,7 @@ async function storm(seed: number): Promise<void> {
   await clock.advance(10_000)
   await Promise.all(callers)
   expect(entered, `seed ${seed}: turns`).toBeGreaterThan(50)
-  for (const { holdfast } of processes) expect(holdfast.runtime.handovers.size).toBe(0)
+  for (const { holdfast } of processes) expect(activeHandovers(holdfast.runtime).size).toBe(0)
   await clock.advance(20_000)
   await process()
     .holdfast.mutex('m')

@@ -5,6 +5,18 @@ import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits } from '../options/options.ts'
 import { Handover } from './handover.ts'
 
+const registries = new WeakMap<Runtime, Map<string, Handover>>()
+
+/** The handovers of a Holdfast that have a holder or a waiter. */
+export function activeHandovers(runtime: Runtime): Map<string, Handover> {
+  let handovers = registries.get(runtime)
+  if (handovers === undefined) {
+    handovers = new Map()
+    registries.set(runtime, handovers)
+  }
+  return handovers
+}
+
 /**
  * Like `acquire`, but may receive the mutex directly from another caller in this process. Callers
  * share one queue entry, so they are grouped by every setting that affects it.
@@ -21,13 +33,13 @@ export function acquireByHandover(
   const through = request.throughOutages ? 'through ' : ''
   const key = `${through}${numbers} ${about}${name}`
   return startCall(runtime, request, (caller) => {
-    const handover = runtime.handovers.get(key) ?? open(runtime, key, limits)
+    const handover = activeHandovers(runtime).get(key) ?? createHandover(runtime, key, limits)
     handover.join(caller)
   })
 }
 
-function open(runtime: Runtime, key: string, limits: HandoverLimits): Handover {
-  const handover = new Handover(runtime, limits, () => runtime.handovers.delete(key))
-  runtime.handovers.set(key, handover)
+function createHandover(runtime: Runtime, key: string, limits: HandoverLimits): Handover {
+  const handover = new Handover(runtime, limits, () => activeHandovers(runtime).delete(key))
+  activeHandovers(runtime).set(key, handover)
   return handover
 }

@@ -9,7 +9,6 @@ import {
   UnsupportedError,
 } from '../contract/errors.ts'
 import { serializeOwnerInfo } from '../contract/owner-info.ts'
-import type { Handover } from '../handover/handover.ts'
 import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { RetryQueue, retry, retryAfterFailure } from '../timing/retry.ts'
@@ -56,7 +55,6 @@ export class Runtime {
   readonly warn: Warn
   /** Supplies the signals for `Engine.wait`. */
   readonly controllers: AbortControllerPool = new AbortControllerPool()
-  readonly handovers: Map<string, Handover> = new Map()
   /** Set by `close({ finishMs })`: running work may finish, but no new work starts. */
   draining = false
   /** The number of leases that are held or being released. */

@@ -6,8 +6,6 @@ import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
-  checkFunction,
-  formatValue,
   type LeaseOptions,
   leaseSettings,
   parseReentrant,
@@ -15,6 +13,7 @@ import {
   parseThroughOutages,
   parseTimeout,
 } from '../options/options.ts'
+import { checkFunction, formatValue } from '../options/validation.ts'
 import { acquireAll, type Unavailable } from './all-attempt.ts'
 import { AllLease } from './all-lease.ts'
 import { Lock, type LockRequest } from './lock.ts'

@@ -8,27 +8,20 @@ import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
-  type AcquireOptions,
-  checkInteger,
-  checkObject,
-  checkString,
+  type CampaignOptions,
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
+  type ObserveOptions,
   parseSignal,
   parseThroughOutages,
   parseTimeout,
 } from '../options/options.ts'
+import { checkInteger, checkObject, checkString } from '../options/validation.ts'
 import { Leadership } from './leadership.ts'
 import { observe } from './observation.ts'
 
 const SHAPE: Shape = { kind: 'election', capacity: 1 }
-
-/** Options of `election.campaign`. */
-export interface CampaignOptions extends AcquireOptions {
-  /** Text to publish as `Leader.note`, such as an address. At most 1 KiB of UTF-8. */
-  readonly note?: string | undefined
-}
 
 /** The current leader of an election. */
 export interface Leader {
@@ -39,14 +32,6 @@ export interface Leader {
   /** The `note` that the leader passed to `campaign`. */
   readonly note: string | undefined
   readonly about: OwnerInfo
-}
-
-/** Options of `election.observe`. */
-export interface ObserveOptions {
-  /** Ends the iteration, without an error. */
-  readonly signal?: AbortSignal | undefined
-  /** The maximum time between polls, 20 to 2147483647. Default: 1000. */
-  readonly intervalMs?: number | undefined
 }
 
 /** A leader election. When the leader resigns or dies, the longest-waiting candidate succeeds. */
@@ -145,3 +130,5 @@ export class Election {
     return { leader: { identity, fence, note: about.note, about }, remainingMs }
   }
 }
+
+export type { CampaignOptions, ObserveOptions } from '../options/options.ts'

@@ -10,7 +10,6 @@ import { DIRECT_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS, type OptionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
-  checkFunction,
   type HandoverLimits,
   type LeaseOptions,
   type LeaseSettings,
@@ -21,6 +20,7 @@ import {
   parseTimeout,
   type RunOptions,
 } from '../options/options.ts'
+import { checkFunction } from '../options/validation.ts'
 
 /** The input for a new queue entry. */
 export interface LockRequest {

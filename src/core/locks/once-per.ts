@@ -1,14 +1,8 @@
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
-import {
-  checkFunction,
-  checkInteger,
-  checkObject,
-  formatValue,
-  type LeaseOptions,
-  MAX_MS,
-} from '../options/options.ts'
+import { type LeaseOptions, MAX_MS } from '../options/options.ts'
+import { checkFunction, checkInteger, checkObject, formatValue } from '../options/validation.ts'
 import { Lock } from './lock.ts'
 import type { Mutex } from './mutex.ts'
 

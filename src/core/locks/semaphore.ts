@@ -1,25 +1,8 @@
 import { quote } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import {
-  checkInteger,
-  formatValue,
-  type LeaseOptions,
-  type LeaseSettings,
-  MAX_MS,
-} from '../options/options.ts'
+import { type LeaseSettings, MAX_MS, type PermitOptions } from '../options/options.ts'
+import { checkInteger, formatValue } from '../options/validation.ts'
 import { Lock } from './lock.ts'
-
-/** Options of `holdfast.semaphore`. */
-export interface SemaphoreOptions extends LeaseOptions {
-  /** Total permits, 1 to 2147483647. It may change while the semaphore is in use. */
-  readonly capacity: number
-}
-
-/** Options for acquiring a semaphore. */
-export interface PermitOptions {
-  /** The number of permits to acquire, 1 to the capacity. Default: 1. */
-  readonly permits?: number | undefined
-}
 
 /**
  * A lock whose holders share at most `capacity` permits. Waiters are granted in arrival order, so
@@ -53,3 +36,5 @@ function parsePermits(name: string, capacity: number, options: unknown): number 
   }
   return permits
 }
+
+export type { PermitOptions, SemaphoreOptions } from '../options/options.ts'

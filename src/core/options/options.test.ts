@@ -1,17 +1,13 @@
 import { describe, expect, it } from 'vitest'
+import { DEFAULT_LEASE, leaseSettings, MAX_MS, parseSignal, parseTimeout } from './options.ts'
 import {
   checkFunction,
   checkInteger,
   checkName,
   checkObject,
   checkString,
-  DEFAULT_LEASE,
   formatValue,
-  leaseSettings,
-  MAX_MS,
-  parseSignal,
-  parseTimeout,
-} from './options.ts'
+} from './validation.ts'
 
 describe('lease settings', () => {
   it('are the defaults where nothing is asked', () => {

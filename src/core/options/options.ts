@@ -1,11 +1,16 @@
+import {
+  checkInteger,
+  checkLabel,
+  checkObject,
+  checkOptionalBoolean,
+  formatValue,
+} from './validation.ts'
+
 /** The longest duration that platform timers and all engines support: about 24.8 days. */
 export const MAX_MS = 2_147_483_647
 
 /** A shorter lease would do little but renew. */
 export const MIN_TTL_MS = 20
-
-/** The maximum length of a lock name in UTF-8. */
-export const MAX_NAME_BYTES = 1024
 
 /** Options of a lease. Set them on the Holdfast, the lock or the call; the most specific wins. */
 export interface LeaseOptions {
@@ -85,6 +90,61 @@ export interface RenewOptions {
    * Afterwards the lease's own TTL applies again. It does not lift `maxHoldMs`.
    */
   readonly ttlMs?: number | undefined
+}
+
+/** Options of `holdfast.semaphore`. */
+export interface SemaphoreOptions extends LeaseOptions {
+  /** Total permits, 1 to 2147483647. It may change while the semaphore is in use. */
+  readonly capacity: number
+}
+
+/** Options for acquiring a semaphore. */
+export interface PermitOptions {
+  /** The number of permits to acquire, 1 to the capacity. Default: 1. */
+  readonly permits?: number | undefined
+}
+
+/** Options of `election.campaign`. */
+export interface CampaignOptions extends AcquireOptions {
+  /** Text to publish as `Leader.note`, such as an address. At most 1 KiB of UTF-8. */
+  readonly note?: string | undefined
+}
+
+/** Options of `election.observe`. */
+export interface ObserveOptions {
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined
+  /** The maximum time between polls, 20 to 2147483647. Default: 1000. */
+  readonly intervalMs?: number | undefined
+}
+
+/** Options of `holdfast.names`. */
+export interface NamesOptions {
+  /** Returns only names with this prefix. Default: all names. */
+  readonly prefix?: string | undefined
+  /** Approximate page size, 1 to 10000. Default: 100. */
+  readonly limit?: number | undefined
+}
+
+/** Options of `holdfast.list`. */
+export interface ListOptions extends NamesOptions {
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string | undefined
+}
+
+/** Options of `holdfast.forceRelease`. */
+export interface ForceReleaseOptions {
+  /**
+   * Releases only the holders with these identities or fencing tokens, as reported by `inspect`. A
+   * minimum hold or lock delay can be selected only by its token. Default: all holders.
+   */
+  readonly only?: readonly (string | number)[] | undefined
+}
+
+/** Options of `holdfast.close`. */
+export interface CloseOptions {
+  /** How long to wait for running work before releasing its locks, 0 to 2147483647. Default: 0. */
+  readonly finishMs?: number | undefined
 }
 
 /** `LeaseOptions` with defaults applied. */
@@ -178,86 +238,12 @@ export function parseSignal(options: AcquireOptions | undefined): AbortSignal | 
   throw new TypeError(`signal must be an AbortSignal, got ${formatValue(signal)}.`)
 }
 
-/** Throws unless `name` is a lock name: 1 byte to 1 KiB of UTF-8, any characters. */
-export function checkName(name: unknown): asserts name is string {
-  checkString('name', name)
-  if (name === '') throw new RangeError('name must not be empty.')
-}
-
-/** Throws unless `text` is well-formed Unicode of at most `maxBytes` in UTF-8. */
-export function checkString(
-  option: string,
-  text: unknown,
-  maxBytes: number = MAX_NAME_BYTES,
-): asserts text is string {
-  if (typeof text !== 'string') {
-    throw new TypeError(`${option} must be a string, got ${formatValue(text)}.`)
-  }
-  // A UTF-16 code unit takes at most 3 bytes, so short strings need not be encoded.
-  if (text.length * 3 > maxBytes) {
-    const bytes = new TextEncoder().encode(text).length
-    if (bytes > maxBytes) {
-      throw new RangeError(`${option} must be at most ${maxBytes} bytes of UTF-8, got ${bytes}.`)
-    }
-  }
-  // Lone surrogates are encoded as U+FFFD, which would map different names to the same lock.
-  if (/\p{Surrogate}/u.test(text)) {
-    throw new RangeError(`${option} must be well-formed Unicode, got a lone surrogate.`)
-  }
-}
-
-export function checkInteger(
-  option: string,
-  value: unknown,
-  min: number,
-  max: number,
-): asserts value is number {
-  if (typeof value !== 'number') {
-    throw new TypeError(`${option} must be a number, got ${formatValue(value)}.`)
-  }
-  if (!Number.isInteger(value) || value < min || value > max) {
-    throw new RangeError(
-      `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.`,
-    )
-  }
-}
-
-function checkOptionalBoolean(option: string, value: unknown): void {
-  if (value === undefined || typeof value === 'boolean') return
-  throw new TypeError(`${option} must be true or false, got ${formatValue(value)}.`)
-}
-
-export function checkObject(option: string, value: unknown): asserts value is object {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw new TypeError(`${option} must be an object, got ${formatValue(value)}.`)
-  }
-}
-
-export function checkFunction(option: string, value: unknown): void {
-  if (typeof value !== 'function') {
-    throw new TypeError(`${option} must be a function, got ${formatValue(value)}.`)
-  }
-}
-
-function checkLabel(label: unknown): void {
-  checkString('label', label)
-  if (label.length > 200) {
-    throw new RangeError(`label must be at most 200 characters, got ${label.length}.`)
-  }
-}
-
-/** Formats an invalid value for an error message, briefly and with its type recognizable. */
-export function formatValue(value: unknown): string {
-  if (typeof value === 'string') {
-    // The URL may contain a password.
-    const scheme = /^\s*([a-z][a-z0-9+.-]*:\/\/).*@/is.exec(value)?.[1]
-    if (scheme !== undefined) return `"${scheme}…"`
-    return JSON.stringify(value.length > 50 ? `${value.slice(0, 49)}…` : value)
-  }
-  if (typeof value === 'bigint') return `${value}n`
-  if (typeof value === 'object' && value !== null) {
-    return Array.isArray(value) ? 'an array' : 'an object'
-  }
-  if (typeof value === 'function') return 'a function'
-  return String(value)
-}
+export {
+  checkFunction,
+  checkInteger,
+  checkName,
+  checkObject,
+  checkString,
+  formatValue,
+  MAX_NAME_BYTES,
+} from './validation.ts'

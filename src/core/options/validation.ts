@@ -1,0 +1,86 @@
+/** The maximum length of a lock name in UTF-8. */
+export const MAX_NAME_BYTES = 1024
+
+/** Throws unless `name` is a lock name: 1 byte to 1 KiB of UTF-8, any characters. */
+export function checkName(name: unknown): asserts name is string {
+  checkString('name', name)
+  if (name === '') throw new RangeError('name must not be empty.')
+}
+
+/** Throws unless `text` is well-formed Unicode of at most `maxBytes` in UTF-8. */
+export function checkString(
+  option: string,
+  text: unknown,
+  maxBytes: number = MAX_NAME_BYTES,
+): asserts text is string {
+  if (typeof text !== 'string') {
+    throw new TypeError(`${option} must be a string, got ${formatValue(text)}.`)
+  }
+  // A UTF-16 code unit takes at most 3 bytes, so short strings need not be encoded.
+  if (text.length * 3 > maxBytes) {
+    const bytes = new TextEncoder().encode(text).length
+    if (bytes > maxBytes) {
+      throw new RangeError(`${option} must be at most ${maxBytes} bytes of UTF-8, got ${bytes}.`)
+    }
+  }
+  // Lone surrogates are encoded as U+FFFD, which would map different names to the same lock.
+  if (/\p{Surrogate}/u.test(text)) {
+    throw new RangeError(`${option} must be well-formed Unicode, got a lone surrogate.`)
+  }
+}
+
+export function checkInteger(
+  option: string,
+  value: unknown,
+  min: number,
+  max: number,
+): asserts value is number {
+  if (typeof value !== 'number') {
+    throw new TypeError(`${option} must be a number, got ${formatValue(value)}.`)
+  }
+  if (!Number.isInteger(value) || value < min || value > max) {
+    throw new RangeError(
+      `${option} must be a whole number from ${min} to ${max}, got ${formatValue(value)}.`,
+    )
+  }
+}
+
+export function checkOptionalBoolean(option: string, value: unknown): void {
+  if (value === undefined || typeof value === 'boolean') return
+  throw new TypeError(`${option} must be true or false, got ${formatValue(value)}.`)
+}
+
+export function checkObject(option: string, value: unknown): asserts value is object {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    throw new TypeError(`${option} must be an object, got ${formatValue(value)}.`)
+  }
+}
+
+export function checkFunction(option: string, value: unknown): void {
+  if (typeof value !== 'function') {
+    throw new TypeError(`${option} must be a function, got ${formatValue(value)}.`)
+  }
+}
+
+export function checkLabel(label: unknown): void {
+  checkString('label', label)
+  if (label.length > 200) {
+    throw new RangeError(`label must be at most 200 characters, got ${label.length}.`)
+  }
+}
+
+/** Formats an invalid value for an error message, briefly and with its type recognizable. */
+export function formatValue(value: unknown): string {
+  if (typeof value === 'string') {
+    // The URL may contain a password.
+    const scheme = /^\s*([a-z][a-z0-9+.-]*:\/\/).*@/is.exec(value)?.[1]
+    if (scheme !== undefined) return `"${scheme}…"`
+    return JSON.stringify(value.length > 50 ? `${value.slice(0, 49)}…` : value)
+  }
+  if (typeof value === 'bigint') return `${value}n`
+  if (typeof value === 'object' && value !== null) {
+    return Array.isArray(value) ? 'an array' : 'an object'
+  }
+  if (typeof value === 'function') return 'a function'
+  return String(value)
+}
