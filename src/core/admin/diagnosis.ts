@@ -210,6 +210,7 @@ function checkLatency(runtime: Runtime, slowestMs: number): Finding[] {
   const isSlow =
     slowestMs * SAFE_TRIPS_PER_TTL > ttlMs || slowestMs * MIN_TRIPS_PER_TTL > requestTimeoutMs
   if (!isSlow) return []
+  const safeTtlMs = Math.ceil(slowestMs * SAFE_TRIPS_PER_TTL)
   return [
     {
       code: 'latency',
@@ -218,7 +219,7 @@ function checkLatency(runtime: Runtime, slowestMs: number): Finding[] {
         `The slowest of ${ROUND_TRIPS} renewals took ${Math.ceil(slowestMs)} ms; ttlMs is ` +
         `${ttlMs}, requestTimeoutMs ${requestTimeoutMs}.`,
       endangers: 'Leases are lost because their renewal is not confirmed in time.',
-      advice: `Use a ttlMs of at least ${Math.ceil(slowestMs * SAFE_TRIPS_PER_TTL)}, or a nearer engine.`,
+      advice: `Use a ttlMs of at least ${safeTtlMs}, or a nearer engine.`,
     },
   ]
 }

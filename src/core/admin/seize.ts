@@ -28,15 +28,11 @@ export async function seize(
       cancel.abort(error),
     )
   }
-  const request = {
-    place: entry,
-    keeping: policy,
-    timeoutMs: Number.POSITIVE_INFINITY,
-    signal: cancel.signal,
-  }
+  const limits = { timeoutMs: Number.POSITIVE_INFINITY, signal: cancel.signal }
+  const request = { place: entry, keeping: policy, ticket: FRONT_TICKET, joined: onQueued }
   try {
     // Without a timeout the result is never `absent`.
-    return (await acquire(runtime, { ...request, ticket: FRONT_TICKET, joined: onQueued })) as Lease
+    return (await acquire(runtime, { ...request, ...limits })) as Lease
   } finally {
     done.abort()
     // The grant can arrive before the release reply, which is what notifies a local holder.

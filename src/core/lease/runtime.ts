@@ -242,15 +242,10 @@ export class Runtime {
       return await release()
     } catch (error) {
       let mayHaveRun = false
-      const existed = await this.retryAfterFailure(
-        error,
-        release,
-        endsAt,
-        deadline,
-        ({ outcome }) => {
-          mayHaveRun ||= outcome !== 'none'
-        },
-      )
+      const onFailure = ({ outcome }: EngineError): void => {
+        mayHaveRun ||= outcome !== 'none'
+      }
+      const existed = await this.retryAfterFailure(error, release, endsAt, deadline, onFailure)
       return existed || mayHaveRun
     }
   }

@@ -34,7 +34,7 @@ export interface Leader {
   readonly about: OwnerInfo
 }
 
-/** A leader election. When the leader resigns or dies, the longest-waiting candidate succeeds. */
+/** A leader election. When the leader resigns or dies, the longest-waiting candidate leads. */
 export class Election {
   readonly name: string
   readonly #runtime: Runtime

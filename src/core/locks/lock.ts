@@ -75,11 +75,8 @@ export class Lock<Extra = unknown> {
    * ```
    */
   acquire(options?: AcquireOptions & Extra): Promise<Lease> {
-    return this.#start(
-      options,
-      this.#isSemaphore ? OPTIONS.acquirePermits : OPTIONS.acquire,
-      (result) => this.#requireLease(result),
-    )
+    const names = this.#isSemaphore ? OPTIONS.acquirePermits : OPTIONS.acquire
+    return this.#start(options, names, (result) => this.#requireLease(result))
   }
 
   /**
@@ -155,7 +152,7 @@ export class Lock<Extra = unknown> {
 
   /** Not async: each await between the check of a lease and its user lets other code block. */
   #start<T>(
-    options: (AcquireOptions & Extra) | undefined,
+    options: AcquireOptions | undefined,
     names: OptionNames,
     start: (result: Lease | Absent) => T | PromiseLike<T>,
     timeoutMs?: number,
@@ -179,25 +176,18 @@ export class Lock<Extra = unknown> {
     throw new AcquireTimeoutError(this.name, 0, { occupant: result.occupant })
   }
 
-  #attempt(
-    options: (AcquireOptions & Extra) | undefined,
-    timeoutMs: number,
-  ): Promise<Lease | Absent> {
+  #attempt(options: AcquireOptions | undefined, timeoutMs: number): Promise<Lease | Absent> {
     const settings = leaseSettings(options, this.#settings)
     const permits = this.#permits(options)
     const signal = parseSignal(options)
-    const entry = this.#runtime.createEntry({
-      name: this.name,
-      shape: this.#shape,
-      permits,
-      settings,
-    })
+    const runtime = this.#runtime
+    const entry = runtime.createEntry({ name: this.name, shape: this.#shape, permits, settings })
     const throughOutages = parseThroughOutages(options)
     const request = { place: entry, keeping: settings, timeoutMs, signal, throughOutages }
     // Handover needs a waiting caller, and a minimum hold must exclude local callers too.
     const useHandover = this.#handover !== undefined && timeoutMs > 0 && settings.minHoldMs === 0
     return useHandover
-      ? acquireByHandover(this.#runtime, request, this.#handover)
-      : acquire(this.#runtime, request)
+      ? acquireByHandover(runtime, request, this.#handover)
+      : acquire(runtime, request)
   }
 }

@@ -9,7 +9,7 @@ import type { Mutex } from './mutex.ts'
 /** The result of one `oncePer` call. */
 export type OncePerOutcome<T> =
   | { readonly ran: true; readonly value: T }
-  /** The mutex was unavailable: the job already ran in this period, or is still running. */
+  /** The mutex was unavailable, usually because the job already ran or is still running. */
   | { readonly ran: false; readonly value?: undefined }
 
 /**

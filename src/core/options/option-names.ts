@@ -174,7 +174,8 @@ function adviceFor(name: string, names: OptionNames): string {
     const suggestion = suggestOption(name, candidate.all)
     if (suggestion === undefined) continue
     const unit = suggestion.endsWith('Ms') ? ', in milliseconds' : ''
-    return `Did you mean ${suggestion}${candidate === names ? '' : ` of ${describeCall(candidate)}`}${unit}?`
+    const owner = candidate === names ? '' : ` of ${describeCall(candidate)}`
+    return `Did you mean ${suggestion}${owner}${unit}?`
   }
   return `Known are ${[...names.all].join(', ')}.`
 }
