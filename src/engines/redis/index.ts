@@ -22,7 +22,7 @@ import {
   type ReplicaSettings,
   ReplicaWrites,
   replicaSettings,
-} from './replicas.ts'
+} from './replicas/writes.ts'
 import type { RedisSettings } from './settings.ts'
 
 export { StaleFenceError } from '../../core/contract/errors.ts'

@@ -1,10 +1,10 @@
 import { closedError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
+import { namingPermission } from './acl-errors.ts'
 import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
 import { engineError } from './errors.ts'
-import { namingPermission } from './permissions.ts'
-import type { ScriptCall } from './recipes.ts'
-import type { ReplicaSettings, ReplicaWrites } from './replicas.ts'
+import type { ReplicaSettings, ReplicaWrites } from './replicas/writes.ts'
+import type { ScriptCall } from './script-calls.ts'
 
 /** The answer of a script, and which server ran it. */
 export interface ScriptAnswer {

@@ -6,7 +6,7 @@ local now_us = time[1] * 1000000 + time[2]
 local now = math.floor(now_us / 1000)
 `
 
-const drawLua = `local function lives(about)
+const issueFenceLua = `local function lives(about)
 return string.match(about, '^{"ms":%[(%d+),(%d+)%]')
 end
 local function draw(key, identity, ttl, delay, min_hold, about, keep, least)
@@ -32,7 +32,7 @@ return fence, alive
 end
 `
 
-const historyLua = `local function read_history()
+const replicationLua = `local function read_history()
 local info = redis.pcall('INFO', 'replication')
 if type(info) ~= 'string' then return nil end
 local before = string.match(info, 'master_replid2:(%x+)')
@@ -42,7 +42,7 @@ tonumber(string.match(info, 'second_repl_offset:(%-?%d+)'))
 end
 `
 
-const pauseLua = `local paused_until = 0
+const recoveryLua = `local paused_until = 0
 local lost_fence = 0
 local function is_history_over(known)
 if not known then return false end
@@ -56,7 +56,7 @@ return paused_until > 0 and math.max(ms, paused_until - now + 1) or ms
 end
 `
 
-const lineLua = `local LINE_TTL = 60000
+const queueLua = `local LINE_TTL = 60000
 local FAR = 60000
 local SWEEP = 1000
 local function life(ttl, delay, min_hold)
@@ -505,7 +505,7 @@ return after_pause(ours and left + 1 or math.min(left + 1, FOREIGN_LOOK))
 end
 `
 
-const laterFenceLua = `local seen = redis.call('GET', KEYS[1])
+const checkFenceLua = `local seen = redis.call('GET', KEYS[1])
 local later = seen and tonumber(seen) > tonumber(ARGV[1]) and seen
 if not later then
 if ARGV[2] == '0' then
@@ -516,7 +516,7 @@ end
 end
 `
 
-const eachLua = `local function each(stride, arguments, renew)
+const renewAllLua = `local function each(stride, arguments, renew)
 local answer = { now_us }
 for i = 1, #KEYS / stride do
 local at = arguments * (i - 1) + 2
@@ -540,7 +540,7 @@ export const acquirePermits: Script = {
   sha1: '613ed2b10b2749f92570d58cd17e3185cd31bef3',
   keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'keep_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'about', 'least_fence', 'shape', 'permits', 'known'],
-  source: `${nowLua}${drawLua}${historyLua}${pauseLua}${lineLua}${permitsLua}local identity, about, shape = ARGV[1], ARGV[12], ARGV[14]
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local identity, about, shape = ARGV[1], ARGV[12], ARGV[14]
 local ttl, keep, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
 local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], about }
 if is_history_over(ARGV[16]) then return { 'history' } end
@@ -666,7 +666,7 @@ local left = redis.call('PTTL', KEYS[1])
 return { 'waiting', 0, left < 0 and 250 or left + 1, now_us, now_us, holder, 1, about }
 end
 end
-${drawLua}${historyLua}${pauseLua}${lineLua}${mutexLua}if is_history_over(ARGV[10]) then return { 'history' } end
+${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if is_history_over(ARGV[10]) then return { 'history' } end
 local identity, ttl, keep = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
 local least_fence, min_hold = tonumber(least) or 0, tonumber(ARGV[9] or 0)
 local delay, about = string.match(ARGV[6], '^(%d+) (.*)$')
@@ -772,7 +772,7 @@ export const fenceGuard: Script = {
   sha1: '39b9a5ba99f9f05e2b13b36bc442c8af055f228b',
   keys: ['mark', 'others...'],
   args: ['fence', 'remember_ms', 'others...'],
-  source: `${laterFenceLua}if later then
+  source: `${checkFenceLua}if later then
 return redis.error_reply('STALEFENCE ' .. ARGV[1] .. ' is older than ' .. later)
 end
 `,
@@ -784,7 +784,7 @@ export const fencedSet: Script = {
   sha1: '231482c4b0f63ef8553a783c3c585bb85192024e',
   keys: ['mark', 'value'],
   args: ['fence', 'remember_ms', 'value', 'expire_ms'],
-  source: `${laterFenceLua}if later then
+  source: `${checkFenceLua}if later then
 return later
 end
 if ARGV[4] == '0' then
@@ -797,12 +797,12 @@ return '0'
 }
 
 /** Tells the server's time, and whether leases may stand that it has lost: then it is paused, and nobody may be granted a lock until they are over. */
-export const greet: Script = {
-  name: 'greet',
+export const handshake: Script = {
+  name: 'handshake',
   sha1: '7cf9f38a25a8e21e9bb157b75ebce2db14ef0081',
   keys: ['record'],
   args: ['known', 'known_run', 'known_life_ms', 'left_ms', 'life_ms', 'ended', 'ended_at', 'keep_ms'],
-  source: `${nowLua}${historyLua}local known, known_run, known_life, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
+  source: `${nowLua}${replicationLua}local known, known_run, known_life, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local life, keep = tonumber(ARGV[5]), tonumber(ARGV[8])
 local history, before, taken_over_at = read_history()
 local server = history and redis.pcall('INFO', 'server')
@@ -864,7 +864,7 @@ export const inspect: Script = {
   sha1: 'dc86cd8723bbb53715c43776a054fcf4dd5f9b7b',
   keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
   args: ['most'],
-  source: `${nowLua}${drawLua}${historyLua}${pauseLua}${lineLua}${mutexLua}${permitsLua}local keys, most = keys_at(1, 7), tonumber(ARGV[1])
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, most = keys_at(1, 7), tonumber(ARGV[1])
 local value = redis.pcall('GET', keys.lock)
 if type(value) == 'table' then return { 'occupied', redis.call('TYPE', keys.lock).ok } end
 local function mutex_holder()
@@ -974,7 +974,7 @@ export const releasePermits: Script = {
   sha1: '41cc15bdecf18042142ee1df2ffb099b24213f58',
   keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
   args: ['identity', 'min_hold_ms', 'keep_ms', 'force', 'shape', 'fence', 'known'],
-  source: `${nowLua}${drawLua}${historyLua}${pauseLua}${lineLua}${permitsLua}if is_history_over(ARGV[7]) then return { 'history' } end
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}if is_history_over(ARGV[7]) then return { 'history' } end
 local identity, min_hold, keep = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local force = ARGV[4] == '1'
 local keys = keys_at(1, 7)
@@ -1089,7 +1089,7 @@ end
 local done, now_us, message = pcall(pass_on)
 if done and now_us then return { 1, now_us, message } end
 end
-${nowLua}${drawLua}${historyLua}${pauseLua}${lineLua}${mutexLua}if is_history_over(ARGV[7]) then return { 'history' } end
+${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if is_history_over(ARGV[7]) then return { 'history' } end
 local keys, keep = keys_at(1, 5), tonumber(ARGV[2])
 local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
 local plain = force or min_hold == 0 and (ARGV[5] or '0') == '0'
@@ -1148,7 +1148,7 @@ export const renewPermits: Script = {
   sha1: '095fa8200d6dc24268adf55ad39d2405e9c6b8de',
   keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases...'],
   args: ['keep_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
-  source: `${nowLua}${drawLua}${historyLua}${pauseLua}${lineLua}${permitsLua}local keep = tonumber(ARGV[1])
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local keep = tonumber(ARGV[1])
 local function standing(lock, identity, ttl, wait_ttl, fence)
 local keys = lock.keys
 local lease = find(lock, identity)
@@ -1181,7 +1181,7 @@ local answer = standing(lock, identity, ttl, wait_ttl, tonumber(ARGV[at + 3]))
 save(lock)
 return answer
 end
-${eachLua}if is_history_over(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
+${renewAllLua}if is_history_over(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
 return each(7, 5, renew)
 `,
 }
@@ -1192,7 +1192,7 @@ export const renew: Script = {
   sha1: 'cb32735c4b009df3ffadf077d4ee6a0122893119',
   keys: ['lock', 'fence', 'line', 'alive', 'places...'],
   args: ['keep_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
-  source: `${nowLua}${drawLua}${historyLua}${pauseLua}${lineLua}${mutexLua}local keep = tonumber(ARGV[1])
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local keep = tonumber(ARGV[1])
 local function raise(keys, grant, fence)
 if fence <= grant.fence then return grant.fence end
 local rest = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
@@ -1233,7 +1233,7 @@ look = look_ms(keys, present)
 end
 return { 'waiting', ahead, look, ticket }
 end
-${eachLua}if is_history_over(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
+${renewAllLua}if is_history_over(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
 return each(5, 6, renew)
 `,
 }

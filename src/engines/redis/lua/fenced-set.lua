@@ -2,7 +2,7 @@
 -- KEYS: mark, value
 -- ARGV: fence, remember_ms, value, expire_ms
 -- Returns 0 when it was written, else the later fence.
--- @include later-fence
+-- @include check-fence
 
 if later then
   return later

@@ -42,6 +42,6 @@ local function renew(at, keys)
   return answer
 end
 
--- @include each
+-- @include renew-all
 if is_history_over(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
 return each(7, 5, renew)

@@ -58,6 +58,6 @@ local function renew(at, keys)
   return { 'waiting', ahead, look, ticket }
 end
 
--- @include each
+-- @include renew-all
 if is_history_over(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
 return each(5, 6, renew)

@@ -7,7 +7,7 @@
 --           ms; until is 0 where the lock's TTL tells it. `about` begins with
 --           {"ms":[<lock's TTL>,<fence's TTL>] as they were set at each renewal; locks of earlier
 --           versions do not say that.
--- @include line
+-- @include queue
 
 local SHAPE = 'mutex 1'
 -- How soon to look again at a holder that does not tell when it leaves.

@@ -10,7 +10,7 @@
 --            which earlier versions did not write. Once the lease is over it keeps its permits, as nobody's, for the
 --            lock delay or the minimum hold; should its identity come back meanwhile, the old entry
 --            gets ~ in front of its name.
--- @include line
+-- @include queue
 
 -- Most waiters granted by one call, and at one go: a script must end soon.
 local MOST, BATCH = 200, 100

@@ -1,8 +1,8 @@
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { checkInteger, checkObject } from '../../core/options/options.ts'
-import { nextTick } from '../../system/timers.ts'
-import { warn } from '../../system/warnings.ts'
-import { RedisFailure, type RedisPort, type Reply, type Routing } from './clients/base/port.ts'
+import { optionNames, warnUnknownOptions } from '../../../core/options/option-names.ts'
+import { checkInteger, checkObject } from '../../../core/options/options.ts'
+import { nextTick } from '../../../system/timers.ts'
+import { warn } from '../../../system/warnings.ts'
+import { RedisFailure, type RedisPort, type Reply, type Routing } from '../clients/base/port.ts'
 
 /** How many replicas must have a grant before it is reported. */
 export interface ReplicaOptions {

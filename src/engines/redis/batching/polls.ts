@@ -1,5 +1,5 @@
-import type { EntryStatus, QueueEntry, Unknown } from '../../core/contract/engine.ts'
-import { EngineError } from '../../core/contract/errors.ts'
+import type { EntryStatus, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
+import { EngineError } from '../../../core/contract/errors.ts'
 
 type Renew = (places: readonly QueueEntry[]) => Promise<readonly (EntryStatus | Unknown)[]>
 

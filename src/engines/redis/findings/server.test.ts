@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { serverFindings } from './diagnosis-server.ts'
 import { readInfo } from './info.ts'
+import { serverFindings } from './server.ts'
 
 describe('the version of a server', () => {
   it.each([
@@ -20,7 +20,7 @@ describe('the version of a server', () => {
 
 describe('permissions.lua', () => {
   it('tries every command that a script calls', () => {
-    const folder = new URL('lua/', import.meta.url)
+    const folder = new URL('../lua/', import.meta.url)
     const commandsOf = (file: string): string[] => {
       const source = readFileSync(new URL(file, folder), 'utf8')
       return [...source.matchAll(/redis\.p?call\(\s*'([A-Za-z]+)'/g)].map(([, name]) =>

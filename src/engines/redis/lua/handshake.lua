@@ -10,7 +10,7 @@
 -- paused, in ms, or 0; for how long leases may live before the server has to be told; and for how
 -- long the longest lives that may stand, told since or not.
 -- @include now
--- @include history
+-- @include replication
 
 local known, known_run, known_life, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 local life, keep = tonumber(ARGV[5]), tonumber(ARGV[8])

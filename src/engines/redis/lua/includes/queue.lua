@@ -3,8 +3,8 @@
 --   alive   sorted set: waiting identities by the time, in ms, until which they count as alive;
 --   places  hash: identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay> <min hold>
 --           <channel> <about>".
--- @include draw
--- @include pause
+-- @include issue-fence
+-- @include recovery
 
 -- Line, alive and places vanish this long after the last waiter was heard of.
 local LINE_TTL = 60000

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Claim, Kind } from '../../core/contract/engine.ts'
 import { lockKeys } from './keys.ts'
-import { allOf, recipeOf, type ScriptCall } from './recipes.ts'
+import { allOf, recipeOf, type ScriptCall } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 
 /** Every value is another one, so that two that changed places are seen. */

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
-import { EngineError } from '../../core/contract/errors.ts'
-import { renewInGroups } from './groups.ts'
+import type { EntryStatus, QueueEntry } from '../../../core/contract/engine.ts'
+import { EngineError } from '../../../core/contract/errors.ts'
+import { renewInGroups } from './renewals.ts'
 
 const places = Array.from({ length: 1203 }, (_, at) => ({ identity: String(at) }) as QueueEntry)
 const even = ({ identity }: QueueEntry): boolean => Number(identity) % 2 === 0

@@ -1,4 +1,4 @@
-import type { Finding } from '../../core/contract/finding.ts'
+import type { Finding } from '../../../core/contract/finding.ts'
 import { count, type Info } from './info.ts'
 
 /** The oldest versions that are tested. */

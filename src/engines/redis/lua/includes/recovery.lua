@@ -1,7 +1,7 @@
 -- What the caller knows of this server, where that matters: "<history> <paused until, in ms, or 0>";
 -- and behind that the fence of the caller's lease, which it wants back or gives back, should the
 -- server have lost it.
--- @include history
+-- @include replication
 
 -- While it is not 0 nobody is granted anything: leases may stand that this server has lost. The
 -- caller asks whether that is over; the time only says when.

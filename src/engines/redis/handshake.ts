@@ -4,7 +4,7 @@ import type { RedisPort, Reply } from './clients/base/port.ts'
 import { historyKey } from './keys.ts'
 import { number, text } from './replies.ts'
 import type { Requests } from './requests.ts'
-import { greet } from './scripts.generated.ts'
+import { handshake } from './scripts.generated.ts'
 import type { RedisSettings } from './settings.ts'
 
 /** How long a server keeps its record after a greeting, besides the longest life of leases. */
@@ -216,7 +216,7 @@ export class Greetings {
     const sentAt = this.#clock.now()
     const answer = await this.#requests.send(operation, lock, (port, commandTimeoutMs) => {
       const timeoutMs = Math.max(commandTimeoutMs, patienceMs)
-      const words = [greet.source, 1, key, ...this.#memory(server, key, lifeMs)]
+      const words = [handshake.source, 1, key, ...this.#memory(server, key, lifeMs)]
       const told = (name: string) => {
         answered = name
       }

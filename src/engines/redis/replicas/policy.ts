@@ -1,6 +1,6 @@
-import type { QueueEntry } from '../../core/contract/engine.ts'
-import { type Outcome, ReplicaError } from '../../core/contract/errors.ts'
-import type { ReplicaSettings } from './replicas.ts'
+import type { QueueEntry } from '../../../core/contract/engine.ts'
+import { type Outcome, ReplicaError } from '../../../core/contract/errors.ts'
+import type { ReplicaSettings } from './writes.ts'
 
 /** What follows from how many replicas have a grant. Without settings none is asked. */
 export class ReplicaPolicy {

@@ -3,8 +3,8 @@ import type {
   QueueEntry,
   StatusListener,
   Unknown,
-} from '../../core/contract/engine.ts'
-import { EngineError } from '../../core/contract/errors.ts'
+} from '../../../core/contract/engine.ts'
+import { EngineError } from '../../../core/contract/errors.ts'
 
 type Standings = readonly (EntryStatus | Unknown)[]
 
