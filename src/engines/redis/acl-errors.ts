@@ -1,32 +1,24 @@
 import { RedisFailure } from './clients/base/port.ts'
 import type { Script } from './script.ts'
 
-/** Where inside a script the server stopped; its lines are counted from 1. */
-const LINE = /on @user_script:(\d+)/
-const COMMAND = /(?:run|execute) the '([^']+)' command|no permissions? to run the '([^']+)'/i
-const KEY = /access (?:a key|the '|one of the keys|at least one of the keys)/i
-const CALLED = /redis\.p?call\('([A-Z]+)'/g
+/** The 1-based line at which a script failed. */
+const SCRIPT_LINE = /on @user_script:(\d+)/
+const DENIED_COMMAND = /(?:run|execute) the '([^']+)' command|no permissions? to run the '([^']+)'/i
+const DENIED_KEY = /access (?:a key|the '|one of the keys|at least one of the keys)/i
+const REDIS_CALL = /redis\.p?call\('([A-Z]+)'/g
 
 /**
- * Says what the user must be given, in the words of an ACL rule. Not every server names what is
- * missing, so it is looked up in the script that was stopped. Other failures stay as they are.
+ * Adds the missing ACL rule to a permission failure, and returns other failures unchanged. If the
+ * server does not name the denied command, it is looked up in the script's source.
  */
-export function namingPermission(
-  failure: unknown,
-  script: Script,
-  keys: readonly string[],
-): unknown {
+export function withAclHint(failure: unknown, script: Script, keys: readonly string[]): unknown {
   if (!(failure instanceof RedisFailure) || failure.kind !== 'permission') return failure
   const { kind, mayHaveRun, message, cause } = failure
-  return new RedisFailure(kind, mayHaveRun, permissionProblem(message, script, keys), cause)
+  return new RedisFailure(kind, mayHaveRun, describeAclError(message, script, keys), cause)
 }
 
-/** The same for what a script itself tells. */
-export function permissionProblem(
-  message: string,
-  script: Script,
-  keys: readonly string[],
-): string {
+/** Prefixes an error message with the missing ACL rule, if that can be determined. */
+export function describeAclError(message: string, script: Script, keys: readonly string[]): string {
   const missing = missingRule(message, script, keys)
   return missing === undefined ? message : `missing is ${missing}, see docs/acl.md: ${message}`
 }
@@ -36,14 +28,14 @@ function missingRule(
   { source }: Script,
   keys: readonly string[],
 ): string | undefined {
-  if (KEY.test(message)) return `a key pattern for ${keys.map((key) => `~${key}`).join(' ')}`
-  const [, said, alsoSaid] = COMMAND.exec(message) ?? []
-  const named = said ?? alsoSaid
-  if (named !== undefined) return `+${named.toLowerCase()}`
+  if (DENIED_KEY.test(message)) return `a key pattern for ${keys.map((key) => `~${key}`).join(' ')}`
+  const [, firstForm, secondForm] = DENIED_COMMAND.exec(message) ?? []
+  const command = firstForm ?? secondForm
+  if (command !== undefined) return `+${command.toLowerCase()}`
   if (!/can't run this command/.test(message)) return undefined
-  const line = source.split('\n')[Number(LINE.exec(message)?.[1] ?? 0) - 1]
-  // What was tried with a pcall comes back without its line.
-  const names = namesIn(line ?? source, CALLED).map((name) => `+${name}`)
+  const line = source.split('\n')[Number(SCRIPT_LINE.exec(message)?.[1] ?? 0) - 1]
+  // Errors from pcall have no line number, so list every command in the script.
+  const names = namesIn(line ?? source, REDIS_CALL).map((name) => `+${name}`)
   return names.length > 1 ? `one of ${names.join(' ')}` : names[0]
 }
 

@@ -3,90 +3,84 @@ import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
-import { SETTINGS, settingFindings } from './findings/config.ts'
-import { type Info, readInfo } from './findings/info.ts'
+import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
+import { type Info, parseInfo } from './findings/info.ts'
 import { clusterFindings, serverFindings } from './findings/server.ts'
-import { isPartOfLock, lockKeys } from './keys.ts'
+import { isAuxiliaryKey, lockKeys } from './keys.ts'
 import type { ReplicaSettings } from './replicas/writes.ts'
-import { number, text } from './replies.ts'
-import { allOf } from './script-calls.ts'
+import { asNumber, asText } from './replies.ts'
+import { allKeys } from './script-calls.ts'
 import { permissions } from './scripts.generated.ts'
 
-/** What the engine lets the diagnosis use. */
-export interface DiagnosisParts {
+export interface DiagnosisContext {
   readonly port: RedisPort
   readonly prefix: string
   readonly channel: string
   readonly commandTimeoutMs: number
   readonly clock: Clock
-  /** What the engine asks replicas for, if anything. */
   readonly replicas: ReplicaSettings | undefined
-  /** Whether nobody is let in until leases that a server may have lost are over. */
   readonly waitsAfterFailover: boolean
 }
 
-/** One server among those that share the keys. */
-interface ServerDiagnosis extends DiagnosisParts {
-  /** As the port names it: empty where there is only one. */
+interface ServerContext extends DiagnosisContext {
+  /** See `RedisPort.serverOf`. */
   readonly server: string
 }
 
-/** More than this cannot be explained by the way there and back. */
-const CLOCKS_APART_MS = 30_000
+const MAX_CLOCK_SKEW_MS = 30_000
 
-/** A command must be able to take this many times as long as it did. */
-const COMFORTABLE = 3
+/** The command timeout should be at least this multiple of the observed latency. */
+const TIMEOUT_HEADROOM = 3
 
-/** Keys that are looked at where the whole database may be full of other things. */
-const SAMPLE = 50
+const KEY_SAMPLE_SIZE = 50
 
-/** Kinds of failure that say that the question was not answered, and not that nobody is there. */
+/** Failures which mean that the server is reachable but refused the command. */
 const REFUSALS: readonly RedisFailure['kind'][] = ['permission', 'other', 'noscript', 'unavailable']
 
-/** Names that are tried to find one whose lock a server serves, however few slots it has. */
-const MOST_NAMES = 20_000
+/** Random names to try when searching for one that hashes to a server, which may have few slots. */
+const MAX_NAME_ATTEMPTS = 20_000
 
-/** Looks at every server. Rejects with `RedisFailure` when none of them answers. */
+/** Checks every primary. Rejects with `RedisFailure` if none responds. */
 export async function diagnoseServers(
-  parts: DiagnosisParts,
+  context: DiagnosisContext,
   expected: Expectations,
 ): Promise<readonly Finding[]> {
-  const { port, commandTimeoutMs: timeoutMs } = parts
+  const { port, commandTimeoutMs: timeoutMs } = context
   const servers = await port.servers({ timeoutMs })
-  const looks = await Promise.allSettled(
-    servers.map((server) => diagnoseServer({ ...parts, server }, expected)),
+  const results = await Promise.allSettled(
+    servers.map((server) => diagnoseServer({ ...context, server }, expected)),
   )
-  const failed = looks.filter((look) => look.status === 'rejected')
-  if (failed.length === looks.length) throw failed[0]?.reason as Error
-  const found = looks.map((look) => {
-    if (look.status === 'fulfilled') return look.value
-    // Others answer, so it is not this process; but one that is closing hears nobody.
-    return expected.quick ? [] : [silent(look.reason)]
+  const failed = results.filter((result) => result.status === 'rejected')
+  if (failed.length === results.length) throw failed[0]?.reason as Error
+  const findings = results.map((result) => {
+    if (result.status === 'fulfilled') return result.value
+    // Other servers responded, so blame this one. A quick check may just have raced with close().
+    return expected.quick ? [] : [unreachableFinding(result.reason)]
   })
-  return servers.length === 1 ? found.flat() : byServer(servers, found)
+  return servers.length === 1 ? findings.flat() : mergeFindings(servers, findings)
 }
 
-/** Says whom each finding is about, and says once what is found on several. */
-function byServer(
+/** Merges identical findings and names the servers that they apply to. */
+function mergeFindings(
   servers: readonly string[],
-  findingsOf: readonly (readonly Finding[])[],
+  findingsByServer: readonly (readonly Finding[])[],
 ): readonly Finding[] {
-  const groups = new Map<string, { finding: Finding; found: string[] }>()
-  for (const [at, findings] of findingsOf.entries()) {
+  const groups = new Map<string, { finding: Finding; affected: string[] }>()
+  for (const [index, findings] of findingsByServer.entries()) {
     for (const finding of findings) {
-      const same = JSON.stringify(finding)
-      const group = groups.get(same) ?? { finding, found: [] }
-      group.found.push(servers[at] ?? '')
-      groups.set(same, group)
+      const key = JSON.stringify(finding)
+      const group = groups.get(key) ?? { finding, affected: [] }
+      group.affected.push(servers[index] ?? '')
+      groups.set(key, group)
     }
   }
-  return [...groups.values()].map(({ finding, found }) => ({
+  return [...groups.values()].map(({ finding, affected }) => ({
     ...finding,
-    seen: `On ${found.join(', ')}: ${finding.seen}`,
+    seen: `On ${affected.join(', ')}: ${finding.seen}`,
   }))
 }
 
-function silent(failure: unknown): Finding {
+function unreachableFinding(failure: unknown): Finding {
   if (!(failure instanceof RedisFailure)) throw failure
   return {
     code: 'unreachable',
@@ -97,38 +91,42 @@ function silent(failure: unknown): Finding {
   }
 }
 
-async function diagnoseServer(parts: ServerDiagnosis, { quick }: Expectations): Promise<Finding[]> {
-  const server = new Inquiry(parts)
-  const info = readInfo(text((await server.ask('INFO', 'info')) ?? ''))
-  const findings = serverFindings(info, parts.port.topology, {
-    replicas: parts.replicas?.min ?? 0,
-    waits: parts.waitsAfterFailover,
+async function diagnoseServer(context: ServerContext, { quick }: Expectations): Promise<Finding[]> {
+  const probe = new Probe(context)
+  const info = parseInfo(asText((await probe.trySend('INFO', 'info')) ?? ''))
+  const findings = serverFindings(info, context.port.topology, {
+    replicas: context.replicas?.min ?? 0,
+    waitsAfterFailover: context.waitsAfterFailover,
   })
   if (quick) return findings
   if (info.get('cluster_enabled') === '1') {
-    const reply = await server.ask('CLUSTER INFO', 'cluster', 'info')
-    findings.push(...clusterFindings(readInfo(text(reply ?? ''))))
+    const reply = await probe.trySend('CLUSTER INFO', 'cluster', 'info')
+    findings.push(...clusterFindings(parseInfo(asText(reply ?? ''))))
   }
-  const settings = await settingsOf(server)
-  if (settings !== undefined && info.size > 0) findings.push(...settingFindings(settings, info))
-  findings.push(...(await clockFindings(server)))
-  findings.push(...(await permissionFindings(server, parts)))
-  if (parts.prefix === '') findings.push(...(await keyspaceFindings(server, parts)))
-  return [...findings, ...latency(server.slowestMs, parts), ...server.unanswered()]
+  const config = await readConfig(probe)
+  if (config !== undefined && info.size > 0) findings.push(...configFindings(config, info))
+  findings.push(...(await clockFindings(probe)))
+  findings.push(...(await permissionFindings(probe, context)))
+  if (context.prefix === '') findings.push(...(await keyspaceFindings(probe, context)))
+  return [...findings, ...latencyFindings(probe.slowestMs, context), ...probe.refusalFindings()]
 }
 
-/** Asks, and remembers what the server refused to say. */
-class Inquiry {
-  readonly #parts: ServerDiagnosis
+/** Sends commands to one server, and records refusals and the highest latency. */
+class Probe {
+  readonly #context: ServerContext
   readonly #refused: string[] = []
   slowestMs = 0
 
-  constructor(parts: ServerDiagnosis) {
-    this.#parts = parts
+  constructor(context: ServerContext) {
+    this.#context = context
   }
 
-  /** The answer, or `null` when the server refuses to give one. */
-  async ask(title: string, command: string, ...args: readonly (string | number)[]): Promise<Reply> {
+  /** Resolves to `null` if the server refuses the command. */
+  async trySend(
+    title: string,
+    command: string,
+    ...args: readonly (string | number)[]
+  ): Promise<Reply> {
     try {
       return await this.send(command, args)
     } catch (error) {
@@ -138,9 +136,9 @@ class Inquiry {
     }
   }
 
-  /** `key` is the one that stands in the arguments, if any does. */
+  /** `key` is the key in `args`, if any. */
   async send(command: string, args: readonly (string | number)[], key?: string): Promise<Reply> {
-    const { port, clock, server, commandTimeoutMs: timeoutMs } = this.#parts
+    const { port, clock, server, commandTimeoutMs: timeoutMs } = this.#context
     const sentAt = clock.now()
     const routing = { timeoutMs, server, ...(key === undefined ? {} : { key }) }
     const reply = await port.command(command, args, routing)
@@ -148,7 +146,7 @@ class Inquiry {
     return reply
   }
 
-  unanswered(): Finding[] {
+  refusalFindings(): Finding[] {
     if (this.#refused.length === 0) return []
     return [
       {
@@ -162,32 +160,32 @@ class Inquiry {
   }
 }
 
-async function settingsOf(server: Inquiry): Promise<Info | undefined> {
-  const settings = new Map<string, string>()
-  for (const name of SETTINGS) {
-    const reply = await server.ask('CONFIG GET', 'config', 'get', name)
+async function readConfig(probe: Probe): Promise<Info | undefined> {
+  const config = new Map<string, string>()
+  for (const name of CONFIG_PARAMETERS) {
+    const reply = await probe.trySend('CONFIG GET', 'config', 'get', name)
     if (reply === null) return undefined
     const [, value] = reply as readonly Reply[]
-    if (value !== undefined) settings.set(name, text(value))
+    if (value !== undefined) config.set(name, asText(value))
   }
-  return settings
+  return config
 }
 
-async function clockFindings(server: Inquiry): Promise<Finding[]> {
+async function clockFindings(probe: Probe): Promise<Finding[]> {
   const before = wallMicros()
-  const reply = await server.ask('TIME', 'time')
+  const reply = await probe.trySend('TIME', 'time')
   const after = wallMicros()
   if (reply === null) return []
   const [seconds, micros] = reply as readonly Reply[]
-  const serverUs = number(seconds) * 1_000_000 + number(micros)
-  // Between the two readings nothing is known.
-  const apartMs = Math.max(before - serverUs, serverUs - after, 0) / 1000
-  if (apartMs < CLOCKS_APART_MS) return []
+  const serverUs = asNumber(seconds) * 1_000_000 + asNumber(micros)
+  // Any server time within the round trip counts as no skew.
+  const skewMs = Math.max(before - serverUs, serverUs - after, 0) / 1000
+  if (skewMs < MAX_CLOCK_SKEW_MS) return []
   return [
     {
       code: 'clock',
       severity: 'warning',
-      seen: `The clocks of the server and of this machine are ${Math.round(apartMs)} ms apart.`,
+      seen: `The clocks of the server and of this machine are ${Math.round(skewMs)} ms apart.`,
       endangers:
         'When the clock of the server is set right, leases end early or last longer, and a fence ' +
         'that was forgotten may be drawn again.',
@@ -196,53 +194,53 @@ async function clockFindings(server: Inquiry): Promise<Finding[]> {
   ]
 }
 
-/** Calls what the scripts call, on a lock of a name that nobody has. */
-async function permissionFindings(server: Inquiry, parts: ServerDiagnosis): Promise<Finding[]> {
-  const { prefix, channel, port } = parts
-  const name = nameServedBy(parts)
-  // It lost its slots a moment ago: there is no lock of it left to look at.
+/** Tries the commands that the scripts use, on an unused lock name. */
+async function permissionFindings(probe: Probe, context: ServerContext): Promise<Finding[]> {
+  const { prefix, channel, port } = context
+  const name = nameServedBy(context)
+  // The server has just lost its slots, so it serves no locks.
   if (name === undefined) return []
-  const keys = allOf(lockKeys(prefix, name, port.keyPrefix))
+  const keys = allKeys(lockKeys(prefix, name, port.keyPrefix))
   const [lock = ''] = keys
-  const heard = port.channelFor(`${channel}:diagnosis`, lock)
-  const args = [permissions.source, keys.length, ...keys, heard]
+  const probeChannel = port.channelFor(`${channel}:diagnosis`, lock)
+  const args = [permissions.source, keys.length, ...keys, probeChannel]
   try {
-    const reply = (await server.send('eval', args, lock)) as readonly Reply[]
-    return lacking(reply.map(text))
+    const reply = (await probe.send('eval', args, lock)) as readonly Reply[]
+    return commandFindings(reply.map(asText))
   } catch (error) {
     if (!(error instanceof RedisFailure) || !REFUSALS.includes(error.kind)) throw error
-    // Others are told by the trial, which every caller of this makes.
-    return error.kind === 'permission' ? lacking(['EVAL', error.message]) : []
+    // Other failures surface in the trial acquire that every full diagnosis includes.
+    return error.kind === 'permission' ? commandFindings(['EVAL', error.message]) : []
   }
 }
 
-/** A name that nobody has, of a lock that this server would serve. */
-function nameServedBy({ port, prefix, server }: ServerDiagnosis): string | undefined {
-  for (let tries = 0; tries < MOST_NAMES; tries += 1) {
+/** A random lock name that hashes to this server. */
+function nameServedBy({ port, prefix, server }: ServerContext): string | undefined {
+  for (let attempt = 0; attempt < MAX_NAME_ATTEMPTS; attempt += 1) {
     const name = `holdfast-diagnosis:${systemRandom.identity()}`
     if (port.serverOf(prefix + name) === server) return name
   }
   return undefined
 }
 
-/** From pairs of a command and what was said about it. */
-function lacking(replies: readonly string[]): Finding[] {
-  const pairs = replies.flatMap((each, at) =>
-    at % 2 === 0 ? [[each, replies[at + 1] ?? ''] as const] : [],
+/** `replies` alternates command names and error messages. */
+function commandFindings(replies: readonly string[]): Finding[] {
+  const pairs = replies.flatMap((command, index) =>
+    index % 2 === 0 ? [[command, replies[index + 1] ?? ''] as const] : [],
   )
-  const missing = pairs.filter(([, said]) => /unknown/i.test(said))
+  const missing = pairs.filter(([, message]) => /unknown/i.test(message))
   const denied = pairs.filter((pair) => !missing.includes(pair))
-  const names = (some: typeof pairs): string => some.map(([command]) => command).join(', ')
+  const names = (subset: typeof pairs): string => subset.map(([command]) => command).join(', ')
   const endangers = 'Locks cannot be taken, handed over or released.'
   return [
-    ...finding(denied, {
+    ...findingIfAny(denied, {
       code: 'permission',
       severity: 'danger',
       seen: `The user may not call ${names(denied)} (${denied[0]?.[1]}).`,
       endangers,
       advice: 'Add them to the ACL rules of the user, for all keys of locks and for its channel.',
     }),
-    ...finding(missing, {
+    ...findingIfAny(missing, {
       code: 'missing-command',
       severity: 'danger',
       seen: `The server does not know ${names(missing)}.`,
@@ -252,24 +250,24 @@ function lacking(replies: readonly string[]): Finding[] {
   ]
 }
 
-function finding(reasons: readonly unknown[], one: Finding): Finding[] {
-  return reasons.length > 0 ? [one] : []
+function findingIfAny(reasons: readonly unknown[], finding: Finding): Finding[] {
+  return reasons.length > 0 ? [finding] : []
 }
 
-/** Without a prefix, a lock may have the name of a key that is something else. */
-async function keyspaceFindings(server: Inquiry, { port }: ServerDiagnosis): Promise<Finding[]> {
+/** Without a prefix, lock names can collide with unrelated keys. */
+async function keyspaceFindings(probe: Probe, { port }: ServerContext): Promise<Finding[]> {
   const pattern = port.keyPrefix === '' ? [] : ['match', `${port.keyPrefix}*`]
-  const reply = await server.ask('SCAN', 'scan', '0', ...pattern, 'count', SAMPLE)
+  const reply = await probe.trySend('SCAN', 'scan', '0', ...pattern, 'count', KEY_SAMPLE_SIZE)
   if (reply === null) return []
   const [, keys] = reply as readonly [Reply, readonly Reply[]]
-  const own = keys.map((key) => text(key).slice(port.keyPrefix.length))
+  const unprefixed = keys.map((key) => asText(key).slice(port.keyPrefix.length))
   const foreign: string[] = []
-  for (const key of own.filter((each) => !isPartOfLock(each)).slice(0, SAMPLE)) {
-    const type = await server.send('type', [key], key)
-    // A string may be a lock that another program took with the plain recipe.
+  for (const key of unprefixed.filter((name) => !isAuxiliaryKey(name)).slice(0, KEY_SAMPLE_SIZE)) {
+    const type = await probe.send('type', [key], key)
+    // A string may be another program's `SET NX PX` lock.
     if (type !== 'string' && type !== 'none') foreign.push(key)
   }
-  return finding(foreign, {
+  return findingIfAny(foreign, {
     code: 'shared-keyspace',
     severity: 'note',
     seen: `prefix is empty, and the database holds keys that are no locks, such as ${JSON.stringify(foreign[0])}.`,
@@ -278,8 +276,8 @@ async function keyspaceFindings(server: Inquiry, { port }: ServerDiagnosis): Pro
   })
 }
 
-function latency(slowestMs: number, { commandTimeoutMs }: ServerDiagnosis): Finding[] {
-  if (slowestMs * COMFORTABLE <= commandTimeoutMs) return []
+function latencyFindings(slowestMs: number, { commandTimeoutMs }: ServerContext): Finding[] {
+  if (slowestMs * TIMEOUT_HEADROOM <= commandTimeoutMs) return []
   return [
     {
       code: 'command-latency',

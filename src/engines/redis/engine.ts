@@ -20,43 +20,49 @@ import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
 import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
-import { permissionProblem } from './acl-errors.ts'
-import { SharedLook } from './batching/polls.ts'
-import { renewInGroups } from './batching/renewals.ts'
+import { describeAclError } from './acl-errors.ts'
+import { PollBatcher } from './batching/polls.ts'
+import { renewInBatches } from './batching/renewals.ts'
 import type { RedisPort, Reply } from './clients/base/port.ts'
 import { slotOfKey } from './clients/base/slots.ts'
 import { diagnoseServers } from './diagnosis.ts'
-import { passing } from './errors.ts'
-import { Greetings } from './handshake.ts'
+import { transientError } from './errors.ts'
+import { Handshakes } from './handshake.ts'
 import { HeldLeases } from './held-leases.ts'
 import { listLocks } from './inspection.ts'
-import { keysOf, type LockKeys } from './keys.ts'
+import { createKeyCache, type LockKeys } from './keys.ts'
 import { deliver } from './news.ts'
-import { enlistAt } from './node-lists.ts'
+import { registerNodeList } from './node-lists.ts'
 import { GrantChannels } from './notifications.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
-import { claimed, clockIn, inFull, lockState, number, renewed, shapeOf, text } from './replies.ts'
-import { Requests, type ScriptAnswer } from './requests.ts'
-import { allOf, recipeOf, type ScriptCall } from './script-calls.ts'
+import {
+  asNumber,
+  asText,
+  expandAcquireReply,
+  parseAcquireReply,
+  parseLockState,
+  parseRenewReply,
+  parseShape,
+  serverTimeOf,
+} from './replies.ts'
+import { Requests, type ScriptResult } from './requests.ts'
+import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 import type { RedisSettings } from './settings.ts'
 
-/** Most waiters that `inspect` shows. */
-const SHOWN = 100
+const MAX_INSPECTED_WAITERS = 100
 
-/** How often one call greets servers anew. */
-const MOST_GREETINGS = 5
+/** Handshakes that one call may repeat because the replication ID changed. */
+const MAX_HANDSHAKES = 5
 
-/** How often a process looks for grants that it would not hear of. */
-const UNHEARD_LOOK_MS = 250
+const UNSUBSCRIBED_POLL_MS = 250
 
-/** What an identity looks like; the value of another program's key seldom does. */
 const IDENTITY = /^[0-9a-f]{32}$/
 
 /**
- * Locks on one Redis or Valkey primary. Every call is one script, so that a step and the grant
- * that follows from it cannot be torn apart.
+ * Locks on Redis or Valkey. Each operation is one Lua script, so a state change and the grants that
+ * it allows are atomic. See docs/internals/redis.md.
  */
 export class RedisEngine implements Engine {
   readonly name = 'redis'
@@ -71,91 +77,90 @@ export class RedisEngine implements Engine {
   readonly #requests: Requests
   readonly #replicas: ReplicaPolicy
   readonly #settings: RedisSettings
-  readonly #times: ServerClocks
-  /** Absent where leases that a server lost do not keep others out. */
-  readonly #greetings: Greetings | undefined
-  /** Absent together with the greetings. */
+  readonly #clocks: ServerClocks
+  /** Set only with `afterFailover: 'wait'`, like `#leases`. */
+  readonly #handshakes: Handshakes | undefined
   readonly #leases: HeldLeases | undefined
   readonly #mailboxes = new Mailboxes()
-  /** Whether a grant stands once a message tells of it. */
-  readonly #isFinal: boolean
+  /** False if replicas must confirm a grant, which a notification cannot prove. */
+  readonly #trustsGrants: boolean
   readonly #grantChannels: GrantChannels
-  readonly #sharedLook = new SharedLook((places) => this.renew(places))
+  readonly #polls = new PollBatcher((entries) => this.renew(entries))
   readonly #keys: (name: string) => LockKeys
   #closing: Promise<void> | undefined
 
   constructor(port: RedisPort, settings: RedisSettings, replicas?: ReplicaWrites) {
     this.#port = port
     this.#settings = settings
-    this.#keys = keysOf(settings.prefix, port.keyPrefix)
+    this.#keys = createKeyCache(settings.prefix, port.keyPrefix)
     this.#requests = new Requests(port, settings.commandTimeoutMs, replicas)
     this.#replicas = new ReplicaPolicy(replicas?.settings)
-    this.#times = new ServerClocks(settings.clock)
-    this.#isFinal = replicas === undefined
+    this.#clocks = new ServerClocks(settings.clock)
+    this.#trustsGrants = replicas === undefined
     this.#grantChannels = new GrantChannels(port, settings.clock, {
-      message: (text) => deliver(this.#mailboxes, text, this.#isFinal),
+      message: (text) => deliver(this.#mailboxes, text, this.#trustsGrants),
       ready: () => this.#mailboxes.wakeAll(),
     })
     if (settings.waitsAfterFailover) {
-      const { times, requests } = { times: this.#times, requests: this.#requests }
-      const resumed = () => this.#mailboxes.wakeAll()
+      const { clocks, requests } = { clocks: this.#clocks, requests: this.#requests }
+      const onResume = () => this.#mailboxes.wakeAll()
       this.#leases = new HeldLeases(settings.clock)
-      this.#greetings = new Greetings({ port, requests, times, settings, resumed })
+      this.#handshakes = new Handshakes({ port, requests, clocks, settings, onResume })
     }
-    for (const each of [port, replicas]) {
-      each?.onBreak((server) => {
-        this.#greetings?.forget(server)
-        this.#times.forget(server)
+    for (const source of [port, replicas]) {
+      source?.onBreak((server) => {
+        this.#handshakes?.forget(server)
+        this.#clocks.forget(server)
       })
     }
     port.onMove(() => {
-      this.#greetings?.moved()
-      this.#mailboxes.wakeMoved((place) => this.#channel(place))
+      this.#handshakes?.onSlotsMoved()
+      this.#mailboxes.wakeMoved((entry) => this.#channel(entry))
     })
   }
 
   /**
-   * Learns the server's time; rejects with `EngineError` when there is no server. The first
-   * connection may take longer than a command.
+   * Reads the server's clock, or rejects with `EngineError` if it is unreachable. `minTimeoutMs`
+   * extends the command timeout to allow for connecting.
    */
-  async ping(patienceMs = 0): Promise<void> {
-    await this.#learnTime('connect', undefined, patienceMs)
+  async ping(minTimeoutMs = 0): Promise<void> {
+    await this.#syncClock('connect', undefined, minTimeoutMs)
   }
 
-  async #learnTime(operation: string, lock?: string, patienceMs = 0): Promise<void> {
-    if (this.#greetings !== undefined) {
-      return await this.#greetings.greet('', operation, lock, patienceMs)
+  async #syncClock(operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {
+    if (this.#handshakes !== undefined) {
+      return await this.#handshakes.perform('', operation, lock, minTimeoutMs)
     }
     const { clock, prefix } = this.#settings
-    const exchange = await this.#requests.send(operation, lock, async (port, commandTimeoutMs) => {
-      const timeoutMs = Math.max(commandTimeoutMs, patienceMs)
+    const sample = await this.#requests.send(operation, lock, async (port, commandTimeoutMs) => {
+      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
       const [first = ''] = await port.servers({ timeoutMs })
       const server = lock === undefined ? first : port.serverOf(prefix + lock)
       const sentAt = clock.now()
-      const answer = (await port.command('time', [], { timeoutMs, server })) as Reply[]
-      return { server, sentAt, answer }
+      const reply = (await port.command('time', [], { timeoutMs, server })) as Reply[]
+      return { server, sentAt, reply }
     })
-    const [seconds, micros] = exchange.answer
-    const serverUs = number(seconds) * 1_000_000 + number(micros)
-    this.#times.of(exchange.server).record(exchange.sentAt, serverUs)
+    const [seconds, micros] = sample.reply
+    const serverUs = asNumber(seconds) * 1_000_000 + asNumber(micros)
+    this.#clocks.of(sample.server).record(sample.sentAt, serverUs)
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
     if (claim.wait) this.#mailboxes.expect(claim)
     try {
-      let standing = await this.#acquire(claim)
-      if (standing.state === 'waiting' && !this.#isHeard(claim)) {
-        claim.queued?.(standing)
+      let status = await this.#acquire(claim)
+      if (status.state === 'waiting' && !this.#isReachable(claim)) {
+        claim.queued?.(status)
         const channel = this.#mailboxes.channelOf(claim) ?? this.#channel(claim)
-        if (await this.#grantChannels.listen(channel))
-          standing = await this.#lookAgain(claim, standing)
-        standing = this.#withLooks(claim, standing)
+        if (await this.#grantChannels.waitUntilSubscribed(channel))
+          status = await this.#pollAfterSubscribe(claim, status)
+        status = this.#capPollDelay(claim, status)
       }
-      if (standing.state === 'held') this.#mailboxes.settled(claim, standing)
-      else if (standing.state === 'absent') this.#mailboxes.settled(claim)
-      return this.#leases?.note(claim, standing) ?? standing
+      if (status.state === 'held') this.#mailboxes.settled(claim, status)
+      else if (status.state === 'absent') this.#mailboxes.settled(claim)
+      return this.#leases?.track(claim, status) ?? status
     } catch (error) {
-      // After an unknown outcome a push may still come; the caller will repeat or release.
+      // If the outcome is unknown, a grant may still arrive before the caller retries or releases.
       if (!(error instanceof EngineError) || error.outcome === 'none') {
         this.#mailboxes.refused(claim)
       }
@@ -163,178 +168,189 @@ export class RedisEngine implements Engine {
     }
   }
 
-  /**
-   * A holder that released before the subscription was up reached no channel of this process, and
-   * passed this waiter over: it asks once more.
-   */
-  async #lookAgain(claim: Claim, joined: Waiting): Promise<EntryStatus> {
+  /** A release before the subscription was ready would have skipped this waiter, so check again. */
+  async #pollAfterSubscribe(claim: Claim, joined: Waiting): Promise<EntryStatus> {
     this.#mailboxes.polling(claim)
-    const standing =
-      (await this.#sharedLook.look(claim)) ??
+    const status =
+      (await this.#polls.poll(claim)) ??
       (await this.#acquire({ ...claim, ticket: joined.ticket }).catch((error: unknown) => {
         if (!(error instanceof EngineError && error.transient)) throw error
-        // It stands in the line all the same, and looks as soon as the server is back.
+        // The entry is still queued. Poll as soon as the server is reachable.
         return { ...joined, lookMs: 0 }
       }))
-    // Only an answer to a claim says who holds the lock.
-    return standing.state === 'waiting' ? { ...joined, ...standing } : standing
+    // Keep `occupant`, which renewal replies do not include.
+    return status.state === 'waiting' ? { ...joined, ...status } : status
   }
 
-  /** Without messages, as for a user with no right to channels, only looks serve a waiter. */
-  #withLooks<T extends EntryStatus>(place: QueueEntry, standing: T): T {
-    if (standing.state !== 'waiting') return standing
-    if (this.#grantChannels.hears(this.#channel(place))) return standing
-    return { ...standing, lookMs: Math.min(standing.lookMs, UNHEARD_LOOK_MS) }
+  /** Without a subscription, for example if the ACL denies channels, waiters rely on polling. */
+  #capPollDelay<T extends EntryStatus>(entry: QueueEntry, status: T): T {
+    if (status.state !== 'waiting') return status
+    if (this.#grantChannels.isSubscribed(this.#channel(entry))) return status
+    return { ...status, lookMs: Math.min(status.lookMs, UNSUBSCRIBED_POLL_MS) }
   }
 
-  /** Whether a message for the place would have come here ever since it stands in the line. */
-  #isHeard(claim: Claim): boolean {
-    return this.#grantChannels.hears(this.#channel(claim)) && !this.#hasMoved(claim)
+  /** Whether this process is subscribed to the channel that the entry was queued with. */
+  #isReachable(claim: Claim): boolean {
+    return this.#grantChannels.isSubscribed(this.#channel(claim)) && !this.#hasMoved(claim)
   }
 
-  /** Whether the line has a channel for the place on which its server reaches nobody any more. */
-  #hasMoved(place: QueueEntry): boolean {
-    const channel = this.#mailboxes.channelOf(place)
-    return channel !== undefined && channel !== this.#channel(place)
+  /** Whether the entry was queued with a channel that a Cluster slot move has made obsolete. */
+  #hasMoved(entry: QueueEntry): boolean {
+    const channel = this.#mailboxes.channelOf(entry)
+    return channel !== undefined && channel !== this.#channel(entry)
   }
 
-  /** `lostFence` is that of a lease which the server has lost, and is to give back. */
+  /** A nonzero `lostFence` restores the lease with that fencing token after data loss. */
   async #acquire(claim: Claim, lostFence = 0): Promise<EntryStatus> {
-    const { commandTimeoutMs, fenceTtlMs: keepMs, clock } = this.#settings
+    const { commandTimeoutMs, fenceTtlMs, clock } = this.#settings
     const keys = this.#keys(claim.name)
-    let time = this.#timeOf(claim.name)
-    for (let resynced = false, looked = false, greetings = 0; ; ) {
-      const due = this.#greetingDue('acquire', [claim])
-      if (due !== undefined) {
-        await due
-        time = this.#timeOf(claim.name)
+    let serverClock = this.#clockOf(claim.name)
+    for (let resynced = false, swept = false, handshakes = 0; ; ) {
+      const handshake = this.#ensureHandshake('acquire', [claim])
+      if (handshake !== undefined) {
+        await handshake
+        serverClock = this.#clockOf(claim.name)
       }
-      if (!time.known) {
-        await this.#learnTime('acquire', claim.name)
-        time = this.#timeOf(claim.name)
+      if (!serverClock.known) {
+        await this.#syncClock('acquire', claim.name)
+        serverClock = this.#clockOf(claim.name)
       }
       const sentAt = clock.now()
-      const notAfterMs = time.serverMs(commandTimeoutMs, sentAt)
+      const notAfterMs = serverClock.serverMs(commandTimeoutMs, sentAt)
       const channel = this.#channel(claim)
-      const asked = this.#replicas.asked(claim)
-      const make = (known?: string) =>
-        recipeOf(claim.shape).acquire(keys, asked, { keepMs, notAfterMs, channel, known })
-      const call = this.#telling(claim.name, sentAt, make, lostFence)
-      const answer = await this.#requests.grant('acquire', call, claim.name)
-      const { replicas, server } = answer
-      const reply = inFull(answer.reply, asked.ttlMs)
-      // After a redirection another server has answered: the times in its reply are by its clock.
-      time = this.#times.of(server)
-      if (this.#isHistoryOver(call, answer, { name: claim.name, sentAt })) {
-        await this.#greetAgain('acquire', claim.name, server, greetings)
-        greetings += 1
-        time = this.#timeOf(claim.name)
+      const request = this.#replicas.adjustTtl(claim)
+      const build = (recovery?: string) =>
+        scriptsFor(claim.shape).acquire(keys, request, {
+          fenceTtlMs,
+          notAfterMs,
+          channel,
+          recovery,
+        })
+      const call = this.#withRecovery(claim.name, sentAt, build, lostFence)
+      const result = await this.#requests.grant('acquire', call, claim.name)
+      const { replicas, server } = result
+      const reply = expandAcquireReply(result.reply, request.ttlMs)
+      // After a redirection, the times in the reply are from another server's clock.
+      serverClock = this.#clocks.of(server)
+      if (this.#replicationIdChanged(call, result, { name: claim.name, sentAt })) {
+        await this.#repeatHandshake('acquire', claim.name, server, handshakes)
+        handshakes += 1
+        serverClock = this.#clockOf(claim.name)
       } else if (reply[0] === 'shape') {
-        const found = shapeOf(reply[1])
-        if (looked) throw new ShapeError(claim.name, claim.shape, found)
-        // The name is in use by another kind of lock, and only the scripts of that kind can end its
-        // leases that are over: they are asked to, once.
-        await this.#leave({ ...claim, shape: found })
-        looked = true
+        const found = parseShape(reply[1])
+        if (swept) throw new ShapeError(claim.name, claim.shape, found)
+        // Another kind of lock uses the name, but its leases may have expired. Only that kind's
+        // scripts can remove them, so run its release once and retry.
+        await this.#release({ ...claim, shape: found })
+        swept = true
       } else if (reply[0] === 'late') {
-        // Either the request was late or the server's clock was set; its answer says which.
-        time.record(sentAt, number(reply[1]))
+        // The request was slow, or the server's clock jumped. Resynchronize and retry once.
+        serverClock.record(sentAt, asNumber(reply[1]))
         const problem = 'requests reach the server later than commandTimeoutMs'
-        if (resynced) throw passing('acquire', claim.name, 'none', problem)
+        if (resynced) throw transientError('acquire', claim.name, 'none', problem)
         resynced = true
       } else if (reply[0] === 'held' && this.#replicas.areTooFew(replicas)) {
-        // What was held before is held on, as after any renewal that too few have.
+        // Treat a restored lease like an unconfirmed renewal: do not roll it back.
         if (lostFence > 0) throw this.#replicas.error('renew', claim.name, replicas, 'unknown')
-        throw await this.#giveBack(claim, replicas)
+        throw await this.#rollBackGrant(claim, replicas)
       } else if (reply[0] !== 'again') {
-        if (reply[0] === 'waiting') this.#grantChannels.open(channel)
-        return this.#standing(claim, reply, { sentAt, time, channel })
+        if (reply[0] === 'waiting') this.#grantChannels.subscribe(channel)
+        return this.#recordStatus(claim, reply, { sentAt, serverClock, channel })
       }
     }
   }
 
-  /** What must be awaited before the server of these places is asked for anything. */
-  #greetingDue(operation: string, places: readonly QueueEntry[]): Promise<void> | undefined {
-    if (this.#greetings === undefined) return undefined
-    const { name = '' } = places[0] ?? {}
-    let lifeMs = 0
-    for (const { ttlMs, lockDelayMs } of places) lifeMs = Math.max(lifeMs, ttlMs + lockDelayMs)
-    return this.#greetings.due(this.#serverOf(name), lifeMs, operation, name)
+  /** Returns a promise if a handshake must complete before a request for these entries. */
+  #ensureHandshake(operation: string, entries: readonly QueueEntry[]): Promise<void> | undefined {
+    if (this.#handshakes === undefined) return undefined
+    const { name = '' } = entries[0] ?? {}
+    let maxTtlMs = 0
+    for (const { ttlMs, lockDelayMs } of entries) maxTtlMs = Math.max(maxTtlMs, ttlMs + lockDelayMs)
+    return this.#handshakes.ensure(this.#serverOf(name), maxTtlMs, operation, name)
   }
 
   /**
-   * A call of a script that may grant the lock, with what that is to be told of the server, and the
-   * fence of a lease that the server may have lost.
+   * Builds a script call with its `recovery` argument (see lua/includes/recovery.lua). `fence`
+   * identifies a lease that the server may have lost.
    */
-  #telling(name: string, now: number, make: (known?: string) => ScriptCall, fence = 0): ScriptCall {
-    const greetings = this.#greetings
-    if (greetings === undefined) return make()
-    const knownOf = (server: string) => {
-      const known = greetings.known(server, now)
-      return known !== undefined && fence > 0 ? `${known} ${fence}` : known
+  #withRecovery(
+    name: string,
+    now: number,
+    build: (recovery?: string) => ScriptCall,
+    fence = 0,
+  ): ScriptCall {
+    const handshakes = this.#handshakes
+    if (handshakes === undefined) return build()
+    const recoveryFor = (server: string) => {
+      const recovery = handshakes.recoveryArgument(server, now)
+      return recovery !== undefined && fence > 0 ? `${recovery} ${fence}` : recovery
     }
-    const known = knownOf(this.#serverOf(name))
-    const call = { ...make(known), known }
+    const recovery = recoveryFor(this.#serverOf(name))
+    const call = { ...build(recovery), recovery }
     if (this.#port.topology !== 'cluster') return call
-    return { ...call, argsFor: (server) => make(knownOf(server)).args }
+    return { ...call, argsFor: (server) => build(recoveryFor(server)).args }
   }
 
-  /** Whether the server has another history than it was greeted with: then it did nothing. */
-  #isHistoryOver(
-    { known }: ScriptCall,
-    { reply, server }: ScriptAnswer,
+  /** True if the script refused to run. Otherwise records that it verified the replication ID. */
+  #replicationIdChanged(
+    { recovery }: ScriptCall,
+    { reply, server }: ScriptResult,
     { name, sentAt }: { name: string; sentAt: number },
   ): boolean {
     if (reply[0] === 'history') return true
-    if (known !== undefined && server === this.#serverOf(name)) {
-      this.#greetings?.compared(server, sentAt)
+    if (recovery !== undefined && server === this.#serverOf(name)) {
+      this.#handshakes?.markVerified(server, sentAt)
     }
     return false
   }
 
-  /** A script has done nothing, since the server has another history than it was greeted with. */
-  async #greetAgain(operation: string, lock: string, server: string, times: number): Promise<void> {
-    if (times === MOST_GREETINGS) {
+  async #repeatHandshake(
+    operation: string,
+    lock: string,
+    server: string,
+    attempts: number,
+  ): Promise<void> {
+    if (attempts === MAX_HANDSHAKES) {
       const problem = 'commands reach one server after the other, each with other data'
-      throw passing(operation, lock, 'none', problem)
+      throw transientError(operation, lock, 'none', problem)
     }
-    await this.#greetings?.greet(server, operation, lock)
+    await this.#handshakes?.perform(server, operation, lock)
   }
 
-  #standing(
+  #recordStatus(
     claim: Claim,
     reply: readonly Reply[],
-    { sentAt, time, channel }: { sentAt: number; time: ServerClock; channel: string },
+    { sentAt, serverClock, channel }: { sentAt: number; serverClock: ServerClock; channel: string },
   ): EntryStatus {
-    if (reply[0] === 'occupied') throw this.#occupied(claim.name, claim.shape, reply[1])
-    const standing = claimed(claim.name, reply, sentAt)
-    const serverUs = clockIn(reply)
-    time.record(sentAt, serverUs)
-    if (standing.state === 'waiting') {
-      this.#mailboxes.joined(claim, exchange(claim, sentAt, serverUs), channel)
+    if (reply[0] === 'occupied') throw this.#wrongTypeError(claim.name, claim.shape, reply[1])
+    const status = parseAcquireReply(claim.name, reply, sentAt)
+    const serverUs = serverTimeOf(reply)
+    serverClock.record(sentAt, serverUs)
+    if (status.state === 'waiting') {
+      this.#mailboxes.joined(claim, toExchange(claim, sentAt, serverUs), channel)
     }
-    return standing
+    return status
   }
 
-  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    const news: Promise<EntryStatus> = this.#mailboxes.next(place, signal)
+  wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+    const notification: Promise<EntryStatus> = this.#mailboxes.next(entry, signal)
     const leases = this.#leases
-    if (leases === undefined) return news
-    return news.then((standing) =>
-      standing.state === 'held' ? leases.note(place, standing) : standing,
+    if (leases === undefined) return notification
+    return notification.then((status) =>
+      status.state === 'held' ? leases.track(entry, status) : status,
     )
   }
 
   renew(
-    places: readonly QueueEntry[],
-    tell?: StatusListener,
+    entries: readonly QueueEntry[],
+    onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
-    const patienceMs = renewalTimeoutMs(places)
-    const renew = (some: readonly QueueEntry[]) => this.#renew(some, patienceMs)
-    return renewInGroups(places, (place) => this.#groupOf(place), renew, tell)
+    const maxTimeoutMs = renewalTimeoutMs(entries)
+    const renew = (batch: readonly QueueEntry[]) => this.#renew(batch, maxTimeoutMs)
+    return renewInBatches(entries, (entry) => this.#groupOf(entry), renew, onStatus)
   }
 
-  /** Places can be renewed by one request when one script serves them and one slot holds them. */
+  /** Entries can share a renewal request if they use the same script and hash slot. */
   #groupOf({ name, shape }: QueueEntry): string {
     const { keyPrefix, topology } = this.#port
     const key = keyPrefix + this.#settings.prefix + name
@@ -343,75 +359,76 @@ export class RedisEngine implements Engine {
   }
 
   async #renew(
-    places: readonly QueueEntry[],
-    patienceMs: number,
-    greetings = 0,
+    entries: readonly QueueEntry[],
+    maxTimeoutMs: number,
+    handshakes = 0,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
-    const [first] = places
+    const [first] = entries
     if (first === undefined) return []
-    const due = this.#greetingDue('renew', places)
-    if (due !== undefined) await due
-    const named = places.map((place) => ({
-      keys: this.#keys(place.name),
-      place: this.#replicas.asked(place),
+    const handshake = this.#ensureHandshake('renew', entries)
+    if (handshake !== undefined) await handshake
+    const targets = entries.map((entry) => ({
+      keys: this.#keys(entry.name),
+      entry: this.#replicas.adjustTtl(entry),
     }))
-    const { clock, fenceTtlMs: keepMs } = this.#settings
+    const { clock, fenceTtlMs } = this.#settings
     const sentAt = clock.now()
-    const call = this.#telling(first.name, sentAt, (known) =>
-      recipeOf(first.shape).renew(named, { keepMs, known }),
+    const call = this.#withRecovery(first.name, sentAt, (recovery) =>
+      scriptsFor(first.shape).renew(targets, { fenceTtlMs, recovery }),
     )
-    // The failure of a request for many locks is not about the first of them.
-    const lock = places.length > 1 ? undefined : first.name
-    const answer = await this.#requests.grant('renew', call, lock, patienceMs)
-    if (this.#isHistoryOver(call, answer, { name: first.name, sentAt })) {
-      await this.#greetAgain('renew', first.name, answer.server, greetings)
-      return await this.#renew(places, patienceMs, greetings + 1)
+    // Name the lock in errors only if the request has a single entry.
+    const lock = entries.length > 1 ? undefined : first.name
+    const result = await this.#requests.grant('renew', call, lock, maxTimeoutMs)
+    if (this.#replicationIdChanged(call, result, { name: first.name, sentAt })) {
+      await this.#repeatHandshake('renew', first.name, result.server, handshakes)
+      return await this.#renew(entries, maxTimeoutMs, handshakes + 1)
     }
-    const [nowUs, ...replies] = answer.reply
-    this.#times.of(answer.server).record(sentAt, number(nowUs))
-    const standings = places.map((place, index): EntryStatus | Unknown => {
+    const [nowUs, ...replies] = result.reply
+    this.#clocks.of(result.server).record(sentAt, asNumber(nowUs))
+    const statuses = entries.map((entry, index): EntryStatus | Unknown => {
       const reply = (replies[index] ?? []) as readonly Reply[]
-      if (reply[0] === 'held' && this.#replicas.areTooFew(answer.replicas)) {
-        const error = this.#replicas.error('renew', place.name, answer.replicas, 'unknown')
+      if (reply[0] === 'held' && this.#replicas.areTooFew(result.replicas)) {
+        const error = this.#replicas.error('renew', entry.name, result.replicas, 'unknown')
         return { state: 'unknown', error }
       }
       if (reply[0] === 'unknown') {
-        const problem = permissionProblem(text(reply[1]), call.script, [
-          this.#keys(place.name).lock,
+        const problem = describeAclError(asText(reply[1]), call.script, [
+          this.#keys(entry.name).lock,
         ])
-        return { state: 'unknown', error: passing('renew', place.name, 'unknown', problem) }
+        return { state: 'unknown', error: transientError('renew', entry.name, 'unknown', problem) }
       }
       if (reply[0] === 'waiting')
-        this.#mailboxes.joined(place, exchange(place, sentAt, number(nowUs)))
-      const standing = renewed(place.name, reply, sentAt)
-      // A release would not reach this process: the waiter joins once more, where it stands.
-      if (standing.state === 'waiting' && this.#hasMoved(place)) return { state: 'absent' }
-      // A place that the line lost comes back, and goes on listening.
-      if (standing.state === 'held') this.#mailboxes.settled(place, standing)
-      return this.#withLooks(place, standing)
+        this.#mailboxes.joined(entry, toExchange(entry, sentAt, asNumber(nowUs)))
+      const status = parseRenewReply(entry.name, reply, sentAt)
+      // Notifications can no longer arrive. `absent` makes the waiter rejoin with its ticket.
+      if (status.state === 'waiting' && this.#hasMoved(entry)) return { state: 'absent' }
+      // An absent waiter keeps its mailbox, because it will rejoin.
+      if (status.state === 'held') this.#mailboxes.settled(entry, status)
+      return this.#capPollDelay(entry, status)
     })
-    return this.#leases === undefined ? standings : await this.#givenBack(places, standings)
+    return this.#leases === undefined ? statuses : await this.#restoreLostLeases(entries, statuses)
   }
 
-  /** Leases that a server has lost it gives back, as long as nobody else can have been let in. */
-  async #givenBack(
-    places: readonly QueueEntry[],
-    standings: readonly (EntryStatus | Unknown)[],
+  /** Restores leases that the server lost. This is safe only during the recovery pause. */
+  async #restoreLostLeases(
+    entries: readonly QueueEntry[],
+    statuses: readonly (EntryStatus | Unknown)[],
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     return await Promise.all(
-      standings.map(async (standing, index): Promise<EntryStatus | Unknown> => {
-        const place = places[index]
-        if (place === undefined || standing.state === 'unknown') return standing
-        const fence = this.#leases?.fenceOf(place) ?? 0
-        if (standing.state === 'held' || fence === 0 || !this.#isPaused(place)) {
-          return this.#leases?.note(place, standing) ?? standing
+      statuses.map(async (status, index): Promise<EntryStatus | Unknown> => {
+        const entry = entries[index]
+        if (entry === undefined || status.state === 'unknown') return status
+        const fence = this.#leases?.validFence(entry) ?? 0
+        if (status.state === 'held' || fence === 0 || !this.#isPaused(entry)) {
+          return this.#leases?.track(entry, status) ?? status
         }
         try {
-          const back = await this.#acquire({ ...place, wait: false }, fence)
-          if (back.state !== 'held') return standing
-          // A semaphore has drawn another fence, and asks for that one should it be lost again.
-          this.#leases?.note(place, back)
-          return { ...back, fence }
+          const restored = await this.#acquire({ ...entry, wait: false }, fence)
+          if (restored.state !== 'held') return status
+          // Restored permits get a new token, needed to restore them again. The holder keeps its
+          // own.
+          this.#leases?.track(entry, restored)
+          return { ...restored, fence }
         } catch (error) {
           if (error instanceof EngineError) return { state: 'unknown', error }
           throw error
@@ -421,66 +438,66 @@ export class RedisEngine implements Engine {
   }
 
   #isPaused({ name }: QueueEntry): boolean {
-    return this.#greetings?.isPaused(this.#serverOf(name)) === true
+    return this.#handshakes?.isPaused(this.#serverOf(name)) === true
   }
 
-  /** Ends a grant that never was a lease, its minimum hold too; says whether that succeeded. */
-  async #giveBack(place: QueueEntry, confirmed: number): Promise<ReplicaError> {
-    const outcome = await this.release(place, { force: true }).then(
+  /** Force-releases a grant that too few replicas confirmed, and returns the error to throw. */
+  async #rollBackGrant(entry: QueueEntry, confirmed: number): Promise<ReplicaError> {
+    const outcome = await this.release(entry, { force: true }).then(
       () => 'none' as const,
       () => 'unknown' as const,
     )
-    return this.#replicas.error('acquire', place.name, confirmed, outcome)
+    return this.#replicas.error('acquire', entry.name, confirmed, outcome)
   }
 
-  release(place: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
-    this.#mailboxes.left(place)
-    // Another program's key holds what it likes, and goes only by force.
-    if (!force && !IDENTITY.test(place.identity)) return Promise.resolve(false)
-    if (this.#leases === undefined) return this.#leave(place, force)
-    return this.#leases.giveBack(place, (fence) => this.#leave(place, force, fence))
+  release(entry: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
+    this.#mailboxes.left(entry)
+    // Any other value belongs to another program, whose key is deleted only by force.
+    if (!force && !IDENTITY.test(entry.identity)) return Promise.resolve(false)
+    if (this.#leases === undefined) return this.#release(entry, force)
+    return this.#leases.release(entry, (fence) => this.#release(entry, force, fence))
   }
 
-  /** `fence` is that of a lease which the server may have lost. */
-  async #leave(place: QueueEntry, force = false, fence = 0, greetings = 0): Promise<boolean> {
-    const due = this.#greetingDue('release', [place])
-    if (due !== undefined) await due
-    const channel = this.#mailboxes.expected === 0 ? undefined : this.#channel(place)
-    const { clock, fenceTtlMs: keepMs } = this.#settings
+  /** `fence` identifies a lease that the server may have lost. */
+  async #release(entry: QueueEntry, force = false, fence = 0, handshakes = 0): Promise<boolean> {
+    const handshake = this.#ensureHandshake('release', [entry])
+    if (handshake !== undefined) await handshake
+    const channel = this.#mailboxes.expected === 0 ? undefined : this.#channel(entry)
+    const { clock, fenceTtlMs } = this.#settings
     const sentAt = clock.now()
-    const make = (known?: string) =>
-      recipeOf(place.shape).release(this.#keys(place.name), place, {
-        keepMs,
+    const build = (recovery?: string) =>
+      scriptsFor(entry.shape).release(this.#keys(entry.name), entry, {
+        fenceTtlMs,
         force,
         channel,
-        known,
+        recovery,
       })
-    const call = this.#telling(place.name, sentAt, make, fence)
+    const call = this.#withRecovery(entry.name, sentAt, build, fence)
     try {
-      const answer = await this.#requests.run('release', call, place.name)
-      const { reply, server } = answer
-      if (this.#isHistoryOver(call, answer, { name: place.name, sentAt })) {
-        await this.#greetAgain('release', place.name, server, greetings)
-        return await this.#leave(place, force, fence, greetings + 1)
+      const result = await this.#requests.run('release', call, entry.name)
+      const { reply, server } = result
+      if (this.#replicationIdChanged(call, result, { name: entry.name, sentAt })) {
+        await this.#repeatHandshake('release', entry.name, server, handshakes)
+        return await this.#release(entry, force, fence, handshakes + 1)
       }
-      if (reply.length > 1) this.#times.of(server).record(sentAt, number(reply[1]))
-      if (reply.length > 2) deliver(this.#mailboxes, text(reply[2]), this.#isFinal)
+      if (reply.length > 1) this.#clocks.of(server).record(sentAt, asNumber(reply[1]))
+      if (reply.length > 2) deliver(this.#mailboxes, asText(reply[2]), this.#trustsGrants)
       return reply[0] === 1
     } catch (error) {
-      // The answer that is lost may have told of a grant.
-      if (channel !== undefined) this.#mailboxes.wakeLock(place.name)
+      // The lost reply may have carried a grant for a waiter in this process.
+      if (channel !== undefined) this.#mailboxes.wakeLock(entry.name)
       throw error
     }
   }
 
   async inspect(name: string): Promise<LockState | null> {
-    const call = { script: inspect, keys: allOf(this.#keys(name)), args: [SHOWN] }
+    const call = { script: inspect, keys: allKeys(this.#keys(name)), args: [MAX_INSPECTED_WAITERS] }
     const { reply } = await this.#requests.run('inspect', call, name)
     if (reply[0] === 'free') return null
     if (reply[0] === 'occupied') {
-      throw this.#occupied(name, { kind: 'mutex', capacity: 1 }, reply[1])
+      throw this.#wrongTypeError(name, { kind: 'mutex', capacity: 1 }, reply[1])
     }
-    return lockState(name, reply)
+    return parseLockState(name, reply)
   }
 
   async list(query: ListQuery): Promise<LockPage> {
@@ -491,25 +508,27 @@ export class RedisEngine implements Engine {
   }
 
   fenceMicros(): number | undefined {
-    return this.#times.latestUs
+    return this.#clocks.latestUs
   }
 
-  /** The run of the server: another database or prefix of it fails with it. */
+  /** The server's run ID: all databases and prefixes on one server fail together. */
   async origin(): Promise<string | undefined> {
     const info = await this.#requests.send('connect', undefined, (port, timeoutMs) =>
       port.command('info', ['server'], { timeoutMs }),
     )
-    if (this.#times.latestUs === undefined) await this.#learnTime('connect')
-    return /^run_id:(\w+)/m.exec(text(info))?.[1]
+    if (this.#clocks.latestUs === undefined) await this.#syncClock('connect')
+    return /^run_id:(\w+)/m.exec(asText(info))?.[1]
   }
 
   async enlist(entry: NodeList): Promise<NodeRegistration> {
-    return await enlistAt(this.#requests, this.#settings.prefix, entry)
+    return await registerNodeList(this.#requests, this.#settings.prefix, entry)
   }
 
   async diagnose(expected: Expectations): Promise<readonly Finding[]> {
-    const parts = { ...this.#settings, port: this.#port, replicas: this.#requests.replicas }
-    return await this.#requests.send('diagnose', undefined, () => diagnoseServers(parts, expected))
+    const context = { ...this.#settings, port: this.#port, replicas: this.#requests.replicas }
+    return await this.#requests.send('diagnose', undefined, () =>
+      diagnoseServers(context, expected),
+    )
   }
 
   close(): Promise<void> {
@@ -518,15 +537,14 @@ export class RedisEngine implements Engine {
   }
 
   async #close(): Promise<void> {
-    this.#greetings?.close()
+    this.#handshakes?.close()
     this.#mailboxes.close()
     await this.#grantChannels.close()
     await this.#requests.close()
   }
 
-  /** The clock of the server that serves the lock now. */
-  #timeOf(lock: string): ServerClock {
-    return this.#times.of(this.#serverOf(lock))
+  #clockOf(lock: string): ServerClock {
+    return this.#clocks.of(this.#serverOf(lock))
   }
 
   #serverOf(lock: string): string {
@@ -538,13 +556,13 @@ export class RedisEngine implements Engine {
     return this.#port.channelFor(channel, prefix + name)
   }
 
-  #occupied(name: string, wanted: Shape, type: Reply | undefined): ShapeError {
+  #wrongTypeError(name: string, wanted: Shape, type: Reply | undefined): ShapeError {
     const key = this.#port.keyPrefix + this.#settings.prefix + name
-    return new ShapeError(name, wanted, null, ` (key ${JSON.stringify(key)}, a ${text(type)})`)
+    return new ShapeError(name, wanted, null, ` (key ${JSON.stringify(key)}, a ${asText(type)})`)
   }
 }
 
-/** What the line heard of a place that waits, by a request that was answered at `serverUs`. */
-function exchange({ waitTtlMs }: QueueEntry, sentAt: number, serverUs: number): Exchange {
+/** Computes the waiter's expiry as the server stored it. Grant notifications must echo it. */
+function toExchange({ waitTtlMs }: QueueEntry, sentAt: number, serverUs: number): Exchange {
   return { sentAt, aliveUntil: Math.floor(serverUs / 1000) + waitTtlMs }
 }

@@ -13,11 +13,10 @@ const ADVICE: Record<FailureKind, string> = {
   other: 'the server refused the command',
 }
 
-/** Kinds that pass by themselves. */
 const TRANSIENT: readonly FailureKind[] = ['noscript', 'timeout', 'connection', 'unavailable']
 
-/** What the server says to somebody whom it does not let in. */
-const REFUSALS: readonly (readonly [RegExp, string])[] = [
+/** Advice for the errors with which a server rejects a new connection. */
+const CONNECT_ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^NOAUTH.*AUTH was refused/, 'the server asks for a password, and did not take the one it got'],
   [
     /^NOAUTH/,
@@ -31,21 +30,21 @@ const REFUSALS: readonly (readonly [RegExp, string])[] = [
   [/^ERR max number of clients/i, 'the server has no connection left; raise maxclients'],
 ]
 
-/** Node's words for a certificate that it does not accept. */
-const CERTIFICATE = /certificate|ERR_TLS_CERT|UNABLE_TO_(GET|VERIFY)/i
+/** Matches Node's certificate verification errors. */
+const CERTIFICATE_ERROR = /certificate|ERR_TLS_CERT|UNABLE_TO_(GET|VERIFY)/i
 
 function adviceFor(failure: RedisFailure): string {
   const { code = '', advice } = (failure.cause ?? {}) as { code?: string; advice?: string }
   if (advice !== undefined) return advice
-  const refusal = REFUSALS.find(([pattern]) => pattern.test(failure.message))
+  const refusal = CONNECT_ADVICE.find(([pattern]) => pattern.test(failure.message))
   if (refusal) return refusal[1]
-  if (failure.kind === 'connection' && CERTIFICATE.test(`${code} ${failure.message}`)) {
+  if (failure.kind === 'connection' && CERTIFICATE_ERROR.test(`${code} ${failure.message}`)) {
     return "the server's certificate was not accepted; check the CA (ca) and the name it is for"
   }
   return ADVICE[failure.kind]
 }
 
-/** What the core is told of a port's failure. */
+/** Converts a port's failure to the error that the engine contract requires. */
 export function engineError(operation: string, cause: unknown, lock?: string): EngineError {
   if (!(cause instanceof RedisFailure)) {
     const problem = cause instanceof Error ? cause.message : String(cause)
@@ -70,8 +69,8 @@ export function engineError(operation: string, cause: unknown, lock?: string): E
   })
 }
 
-/** A failure that the server did not tell of, and that may be gone the next time. */
-export function passing(
+/** A retryable failure that the engine detected itself. */
+export function transientError(
   operation: string,
   lock: string,
   outcome: Outcome,
@@ -80,7 +79,7 @@ export function passing(
   return new EngineError({ engine, operation, outcome, transient: true, problem, lock })
 }
 
-export function unreadable(operation: string, lock: string, reply: Reply): EngineError {
+export function unexpectedReplyError(operation: string, lock: string, reply: Reply): EngineError {
   const problem = `the answer ${JSON.stringify(reply)} is none of this version`
   const outcome = 'unknown'
   return new EngineError({ engine, operation, outcome, transient: false, problem, lock })

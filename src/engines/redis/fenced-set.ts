@@ -4,32 +4,36 @@ import { checkInteger, checkObject, formatValue, MAX_MS } from '../../core/optio
 import { warn } from '../../system/warnings.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { evaluatorFor } from './clients/evaluate.ts'
-import { markKey } from './keys.ts'
+import { fenceMarkerKey } from './keys.ts'
 import { fenceGuard as guard, fencedSet as script } from './scripts.generated.ts'
 
-const NAMES = optionNames<FencedWrite>('fencedSet', { fence: true, expireMs: true })
+const OPTION_NAMES = optionNames<FencedWrite>('fencedSet', { fence: true, expireMs: true })
 
-/**
- * How long a mark outlives a value that expires: no holder that was paused for longer is kept out.
- */
-const LEAST_MEMORY_MS = 86_400_000
+/** Minimum TTL of the stored token. A holder that stalls for longer may not be rejected. */
+const MIN_MARKER_TTL_MS = 86_400_000
 
-/** What a fenced write carries. A lease will do. */
+/** Options for `fencedSet`. A lease can be passed directly. */
 export interface FencedWrite {
-  /** The fence of the lease under which is written. */
+  /** The fencing token of the lease that protects the write. */
   readonly fence: number
-  /** Lets the value expire: 1 to 2147483647. By default it stays. */
+  /** TTL of the value: 1 to 2147483647. Default: no expiry. */
   readonly expireMs?: number | undefined
 }
 
 /**
- * Sets a string key of Redis, unless somebody with a larger fence has set it before: then nothing
- * is changed and it rejects with `StaleFenceError`. The same fence may write again. The largest
- * fence is kept in a key beside, `{<key>}~written`, in the same slot of a Cluster; it lives as long
- * as the value, or a day where that is longer. Others read the key with GET.
+ * Sets a Redis string key, or rejects with `StaleFenceError` if it was already written with a
+ * greater fencing token. The same token may write again. Read the value with a plain GET.
  *
- * It writes through your client as it is, with its key prefix, and rejects with the client's errors.
- * Rejects with TypeError or RangeError for wrong arguments.
+ * The highest token is stored in `{<key>}~written`, in the same hash slot, for as long as the value
+ * and at least one day. The write goes through your client, with its key prefix and its errors.
+ * Rejects with TypeError or RangeError for invalid arguments.
+ *
+ * @example
+ * ```ts
+ * await holdfast.mutex('report').run(async (lease) => {
+ *   await fencedSet(client, 'report:daily', await buildReport(), lease)
+ * })
+ * ```
  */
 export async function fencedSet(
   client: RedisClient,
@@ -45,25 +49,32 @@ export async function fencedSet(
     throw new TypeError(`value must be a string or a Uint8Array, got ${formatValue(value)}.`)
   }
   checkObject('write', write)
-  warnUnknownOptions(write, NAMES, warn)
+  warnUnknownOptions(write, OPTION_NAMES, warn)
   const { fence, expireMs } = write
   checkInteger('fence', fence, 1, Number.MAX_SAFE_INTEGER)
   if (expireMs !== undefined) checkInteger('expireMs', expireMs, 1, MAX_MS)
-  const rememberMs = expireMs === undefined ? 0 : Math.max(expireMs, LEAST_MEMORY_MS)
+  const markerTtlMs = expireMs === undefined ? 0 : Math.max(expireMs, MIN_MARKER_TTL_MS)
   const reply = await evaluator.evaluate(
     script.source,
-    [markKey(key, evaluator.keyPrefix), key],
-    [String(fence), String(rememberMs), value, String(expireMs ?? 0)],
+    [fenceMarkerKey(key, evaluator.keyPrefix), key],
+    [String(fence), String(markerTtlMs), value, String(expireMs ?? 0)],
   )
   const later = Number(String(reply))
   if (later !== 0) throw new StaleFenceError(key, fence, later)
 }
 
 /**
- * A guard to stand in front of a Lua script of your own, which then runs only for the largest fence
- * so far: `client.eval(fenceGuard + yours, ...)`. `KEYS[1]` is a key of its own that remembers the
- * largest fence, `ARGV[1]` the fence, `ARGV[2]` for how many milliseconds it is remembered after
- * the last write (`0`: for ever). Yours begin with `KEYS[2]` and `ARGV[3]`. For an older fence
- * nothing is changed, and the command fails with an error that begins with `STALEFENCE`.
+ * Lua code to prepend to your own script. If the fencing token is stale, the script changes nothing
+ * and fails with an error that starts with `STALEFENCE`.
+ *
+ * `KEYS[1]` is a dedicated key for the highest token, `ARGV[1]` is the token, and `ARGV[2]` is that
+ * key's TTL in milliseconds after each write (`0`: no expiry). Your own keys and arguments start at
+ * `KEYS[2]` and `ARGV[3]`.
+ *
+ * @example
+ * ```ts
+ * const script = `${fenceGuard} return redis.call('RPUSH', KEYS[2], ARGV[3])`
+ * await ioredis.eval(script, 2, '{log}:fence', '{log}', lease.fence, 0, 'done')
+ * ```
  */
 export const fenceGuard: string = guard.source

@@ -1,189 +1,189 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import type { ServerClocks } from '../shared/server-clock.ts'
 import type { RedisPort, Reply } from './clients/base/port.ts'
-import { historyKey } from './keys.ts'
-import { number, text } from './replies.ts'
+import { recoveryKey } from './keys.ts'
+import { asNumber, asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { handshake } from './scripts.generated.ts'
 import type { RedisSettings } from './settings.ts'
 
-/** How long a server keeps its record after a greeting, besides the longest life of leases. */
-const KEEP_MS = 300_000
-/** A greeting this old is repeated beside the next call, so that the record stays. */
-const REFRESH_MS = KEEP_MS / 3
-/** A greeting this old is repeated before the next call: the record may soon be gone. */
-const STALE_MS = (KEEP_MS * 2) / 3
+/** TTL of the server's recovery record, on top of the longest lease TTL. */
+const RECORD_TTL_MS = 300_000
+/** After this long, the next call refreshes the record in the background. */
+const REFRESH_MS = RECORD_TTL_MS / 3
+/** After this long, the next call waits for the refresh, because the record may expire soon. */
+const STALE_MS = (RECORD_TTL_MS * 2) / 3
 /**
- * How long a server that answers is taken for the one that was greeted, before a script compares
- * its history. Only a proxy leads a connection that stays open to another server.
+ * How often scripts verify the replication ID on an open connection. Only a proxy can switch
+ * servers without closing it.
  */
-const SURE_MS = 1000
-/** Whether a pause is over is asked at intervals that begin with the first and grow to the last. */
-const FIRST_ASK_MS = 25
-const LAST_ASK_MS = 1000
+const VERIFY_INTERVAL_MS = 1000
+/** Backoff range for polling paused and disconnected servers. */
+const MIN_POLL_MS = 25
+const MAX_POLL_MS = 1000
 
-/** What a greeting told of a server. */
-interface Greeted {
-  /** Where it keeps its record. */
+/** The result of a handshake. */
+interface ServerState {
+  /** Key of the recovery record. */
   readonly key: string
-  /** Empty where the server does not tell it: then nothing is known of lost leases. */
-  readonly history: string
-  readonly run: string
-  readonly at: number
-  /** By the server's clock; 0 where it is not paused. */
+  /** Empty if the server does not report it. Data loss cannot be detected then. */
+  readonly replicationId: string
+  readonly runId: string
+  readonly completedAt: number
+  /** End of the recovery pause on the server's clock, or 0. */
   readonly pausedUntilMs: number
-  /** Leases may live for so long before the server has to be told. */
-  readonly lifeMs: number
-  /** One that stands may live for longer: the server knew of it, and waits to be told again. */
-  readonly longestLifeMs: number
-  /** When a script was last told the history, to compare it. */
-  comparedAt: number
+  /** The longest lease that may be requested without another handshake. */
+  readonly ttlMs: number
+  /** The longest TTL that a valid lease may have, including TTLs announced in the last period. */
+  readonly maxTtlMs: number
+  /** When the last request that verified the replication ID was sent. */
+  verifiedAt: number
 }
 
-/** Where the history of a server that is a replica now ended. */
-interface End {
-  readonly history: string
+/** The final replication offset of a primary that has become a replica. */
+interface Demotion {
+  readonly replicationId: string
   readonly offset: number
 }
 
-/** What the engine has to know of its surroundings to greet. */
-interface GreetingParts {
+interface HandshakeOptions {
   readonly port: RedisPort
   readonly requests: Requests
-  readonly times: ServerClocks
+  readonly clocks: ServerClocks
   readonly settings: RedisSettings
-  /** A pause was over sooner than the places that wait could know. */
-  readonly resumed: () => void
+  /** Called when a recovery pause ends, which may be earlier than waiters expect. */
+  readonly onResume: () => void
 }
 
 /**
- * Asks each server, before anything else and after each break, whether it may have lost leases:
- * a promoted replica lacks the last writes, and so does a server that was restarted. Then it is
- * paused, and grants nobody until every lease that may have been lost is over.
+ * Implements `afterFailover: 'wait'`. A promoted or restarted server may lack recent writes, so a
+ * handshake checks each server before first use and after every disconnect. If leases may have been
+ * lost, a recovery pause blocks grants until they have all expired.
  */
-export class Greetings {
+export class Handshakes {
   readonly #port: RedisPort
   readonly #requests: Requests
-  readonly #times: ServerClocks
+  readonly #clocks: ServerClocks
   readonly #clock: Clock
   readonly #prefix: string
-  readonly #resumed: () => void
-  readonly #greeted = new Map<string, Greeted>()
-  readonly #greeting = new Map<string, Promise<void>>()
-  /** What was known last of the server that has this record, and when it was heard last. */
-  readonly #before = new Map<string, Greeted & { readonly heardAt: number }>()
-  /** Servers whose connection broke while leases there may stand. */
-  readonly #forgotten = new Set<string>()
-  #end: End | undefined
-  readonly #usualLifeMs: number
-  /** The longest life that was asked for since the last greeting. */
-  #lifeMs: number
+  readonly #onResume: () => void
+  readonly #states = new Map<string, ServerState>()
+  readonly #pending = new Map<string, Promise<void>>()
+  /** By record key. Survives disconnects, so that it can be sent to the server's successor. */
+  readonly #lastKnown = new Map<string, ServerState & { readonly lastReplyAt: number }>()
+  /** Servers that disconnected while their leases may still be valid. */
+  readonly #disconnected = new Set<string>()
+  #demotion: Demotion | undefined
+  readonly #defaultTtlMs: number
+  /** The longest TTL requested since the last handshake. */
+  #requestedTtlMs: number
   #timer: Timer | undefined
   #closed = false
 
-  constructor({ port, requests, times, settings, resumed }: GreetingParts) {
+  constructor({ port, requests, clocks, settings, onResume }: HandshakeOptions) {
     this.#port = port
     this.#requests = requests
-    this.#times = times
+    this.#clocks = clocks
     this.#clock = settings.clock
     this.#prefix = settings.prefix
-    this.#usualLifeMs = settings.usualLifeMs
-    this.#lifeMs = settings.usualLifeMs
-    this.#resumed = resumed
-    port.onEnd((server, info) => this.#ended(server, info))
+    this.#defaultTtlMs = settings.defaultTtlMs
+    this.#requestedTtlMs = settings.defaultTtlMs
+    this.#onResume = onResume
+    port.onEnd((server, info) => this.#onDemoted(server, info))
   }
 
-  /** What has to be awaited before a lease of this life is asked for; mostly nothing. */
-  due(server: string, lifeMs: number, operation: string, lock?: string): Promise<void> | undefined {
-    if (lifeMs > this.#lifeMs) this.#lifeMs = lifeMs
-    const greeted = this.#greeted.get(server)
-    const again = () => this.#greetFor(lifeMs, server, operation, lock)
-    if (greeted === undefined || lifeMs > greeted.lifeMs) return again()
-    const ageMs = this.#clock.now() - greeted.at
-    if (greeted.pausedUntilMs > 0) return ageMs >= FIRST_ASK_MS ? again() : undefined
+  /** Returns a promise only if a handshake must complete before a lease of `ttlMs` is requested. */
+  ensure(
+    server: string,
+    ttlMs: number,
+    operation: string,
+    lock?: string,
+  ): Promise<void> | undefined {
+    if (ttlMs > this.#requestedTtlMs) this.#requestedTtlMs = ttlMs
+    const state = this.#states.get(server)
+    const announce = () => this.#announceTtl(ttlMs, server, operation, lock)
+    if (state === undefined || ttlMs > state.ttlMs) return announce()
+    const ageMs = this.#clock.now() - state.completedAt
+    if (state.pausedUntilMs > 0) return ageMs >= MIN_POLL_MS ? announce() : undefined
     if (ageMs < REFRESH_MS) return undefined
-    const greeting = again()
-    if (ageMs >= STALE_MS) return greeting
-    // The next one says what is wrong.
-    greeting.catch(() => {})
+    const pending = announce()
+    if (ageMs >= STALE_MS) return pending
+    // A later call reports the failure if it persists.
+    pending.catch(() => {})
     return undefined
   }
 
-  /** A greeting that was under way for others may have told the server of shorter leases. */
-  async #greetFor(lifeMs: number, ...greeting: Parameters<Greetings['greet']>): Promise<void> {
-    const [server] = greeting
-    const told = () => this.#greeted.get(server)?.lifeMs ?? Number.POSITIVE_INFINITY
+  /** Loops because a handshake already in flight may have announced a shorter TTL. */
+  async #announceTtl(ttlMs: number, ...args: Parameters<Handshakes['perform']>): Promise<void> {
+    const [server] = args
+    const announcedTtlMs = () => this.#states.get(server)?.ttlMs ?? Number.POSITIVE_INFINITY
     do {
-      // Another server may have been told meanwhile.
-      this.#lifeMs = Math.max(this.#lifeMs, lifeMs)
-      await this.greet(...greeting)
-    } while (told() < lifeMs)
+      // A handshake with another server may have reset it.
+      this.#requestedTtlMs = Math.max(this.#requestedTtlMs, ttlMs)
+      await this.perform(...args)
+    } while (announcedTtlMs() < ttlMs)
   }
 
-  /**
-   * What a script has to be told of the server, see includes/pause.lua: nothing while it is certain
-   * that the history is still the one that was greeted.
-   */
-  known(server: string, now: number): string | undefined {
-    // Slots come to such a node from one that lives.
+  /** The argument for lua/includes/recovery.lua, or `undefined` if the script need not check. */
+  recoveryArgument(server: string, now: number): string | undefined {
+    // A node without slots is importing from a live node, so nothing was lost.
     if (this.#port.topology === 'cluster' && this.#port.firstSlotOf(server) === undefined) {
       return undefined
     }
-    const greeted = this.#greeted.get(server)
-    if (greeted === undefined) return '- 0'
-    if (greeted.history === '') return undefined
-    const isSure =
-      greeted.pausedUntilMs === 0 &&
+    const state = this.#states.get(server)
+    if (state === undefined) return '- 0'
+    if (state.replicationId === '') return undefined
+    const isVerified =
+      state.pausedUntilMs === 0 &&
       !this.#port.reconnectsInSilence &&
-      now - greeted.comparedAt < SURE_MS
-    return isSure ? undefined : `${greeted.history} ${greeted.pausedUntilMs}`
+      now - state.verifiedAt < VERIFY_INTERVAL_MS
+    return isVerified ? undefined : `${state.replicationId} ${state.pausedUntilMs}`
   }
 
-  /** A script that left at `sentAt` found the history that it was told. */
-  compared(server: string, sentAt: number): void {
-    const greeted = this.#greeted.get(server)
-    if (greeted !== undefined) greeted.comparedAt = Math.max(greeted.comparedAt, sentAt)
+  /** Records that a script sent at `sentAt` found the expected replication ID. */
+  markVerified(server: string, sentAt: number): void {
+    const state = this.#states.get(server)
+    if (state !== undefined) state.verifiedAt = Math.max(state.verifiedAt, sentAt)
   }
 
-  /** Whether the server grants nobody a lock for the time being. */
   isPaused(server: string): boolean {
-    return (this.#greeted.get(server)?.pausedUntilMs ?? 0) > 0
+    return (this.#states.get(server)?.pausedUntilMs ?? 0) > 0
   }
 
   /**
-   * Rejects with `EngineError` where the server does not answer. One greeting serves all. Its
-   * commands may take `patienceMs`, where that is longer than others.
+   * Performs a handshake, or joins the one in flight. Rejects with `EngineError` if the server does
+   * not respond. `minTimeoutMs` extends the command timeout.
    */
-  greet(server: string, operation: string, lock?: string, patienceMs = 0): Promise<void> {
-    const known = this.#greeting.get(server)
-    if (known !== undefined) return known
-    const greeting = this.#greet(server, operation, lock, patienceMs).finally(() => {
-      if (this.#greeting.get(server) === greeting) this.#greeting.delete(server)
+  perform(server: string, operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {
+    const existing = this.#pending.get(server)
+    if (existing !== undefined) return existing
+    const pending = this.#perform(server, operation, lock, minTimeoutMs).finally(() => {
+      if (this.#pending.get(server) === pending) this.#pending.delete(server)
     })
-    this.#greeting.set(server, greeting)
-    return greeting
+    this.#pending.set(server, pending)
+    return pending
   }
 
   /**
-   * A connection to it broke: there may be another server now. That one is told at once of leases
-   * which may stand, and not only with the next renewal, since others may come before that.
+   * Handles a disconnect, after which another server may take over. If leases may still be valid,
+   * schedules a handshake right away: other clients could acquire before the next renewal.
    */
   forget(server: string): void {
-    const greeted = this.#greeted.get(server)
-    this.#greeting.delete(server)
-    if (greeted === undefined) return
-    this.#greeted.delete(server)
-    const heardAt = Math.max(this.#times.of(server).sampledAt, greeted.at)
-    this.#before.set(this.#recordOf(server), { ...greeted, heardAt })
-    if (heardAt + greeted.longestLifeMs < this.#clock.now()) return
-    this.#forgotten.add(server)
-    this.#askLater(FIRST_ASK_MS)
+    const state = this.#states.get(server)
+    this.#pending.delete(server)
+    if (state === undefined) return
+    this.#states.delete(server)
+    const lastReplyAt = Math.max(this.#clocks.of(server).sampledAt, state.completedAt)
+    this.#lastKnown.set(this.#recordKey(server), { ...state, lastReplyAt })
+    if (lastReplyAt + state.maxTtlMs < this.#clock.now()) return
+    this.#disconnected.add(server)
+    this.#schedulePoll(MIN_POLL_MS)
   }
 
-  /** A record lies in a slot of its server, and another server may have that now. */
-  moved(): void {
-    for (const [server, { key }] of this.#greeted) {
-      if (key !== this.#recordOf(server)) this.forget(server)
+  /** A record is stored in its server's lowest slot, which may have changed. */
+  onSlotsMoved(): void {
+    for (const [server, { key }] of this.#states) {
+      if (key !== this.#recordKey(server)) this.forget(server)
     }
   }
 
@@ -192,116 +192,118 @@ export class Greetings {
     this.#timer?.cancel()
   }
 
-  /** On a Cluster, where the server serves the slot of the record. */
-  #recordOf(server: string): string {
-    return historyKey(this.#prefix, this.#port.keyPrefix, this.#port.firstSlotOf(server))
+  #recordKey(server: string): string {
+    return recoveryKey(this.#prefix, this.#port.keyPrefix, this.#port.firstSlotOf(server))
   }
 
-  async #greet(
-    named: string,
+  async #perform(
+    requested: string,
     operation: string,
     lock: string | undefined,
-    patienceMs: number,
+    minTimeoutMs: number,
   ): Promise<void> {
     const server = await this.#requests.send(operation, lock, async (port, commandTimeoutMs) => {
-      const timeoutMs = Math.max(commandTimeoutMs, patienceMs)
-      if (named !== '' || port.topology !== 'cluster') return named
+      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
+      if (requested !== '' || port.topology !== 'cluster') return requested
       const [first = ''] = await port.servers({ timeoutMs })
       return lock === undefined ? first : port.serverOf(this.#prefix + lock)
     })
-    const key = this.#recordOf(server)
-    const lifeMs = this.#lifeMs
-    this.#lifeMs = this.#usualLifeMs
-    let answered = server
+    const key = this.#recordKey(server)
+    const ttlMs = this.#requestedTtlMs
+    this.#requestedTtlMs = this.#defaultTtlMs
+    let responder = server
     const sentAt = this.#clock.now()
-    const answer = await this.#requests.send(operation, lock, (port, commandTimeoutMs) => {
-      const timeoutMs = Math.max(commandTimeoutMs, patienceMs)
-      const words = [handshake.source, 1, key, ...this.#memory(server, key, lifeMs)]
-      const told = (name: string) => {
-        answered = name
+    const reply = await this.#requests.send(operation, lock, (port, commandTimeoutMs) => {
+      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
+      const args = [handshake.source, 1, key, ...this.#scriptArguments(server, key, ttlMs)]
+      const onReply = (name: string) => {
+        responder = name
       }
-      return port.command('eval', words, { timeoutMs, key, server, answered: told })
+      return port.command('eval', args, { timeoutMs, key, server, answered: onReply })
     })
-    const [nowUs, history, run, pausedUntil, life, longestLife] = answer as readonly Reply[]
-    this.#times.of(answered).record(sentAt, number(nowUs))
-    const wasPaused = (this.#greeted.get(answered)?.pausedUntilMs ?? 0) > 0
-    const greeted = {
+    const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl] = reply as readonly Reply[]
+    this.#clocks.of(responder).record(sentAt, asNumber(nowUs))
+    const wasPaused = (this.#states.get(responder)?.pausedUntilMs ?? 0) > 0
+    const state = {
       key,
-      history: text(history),
-      run: text(run),
-      at: this.#clock.now(),
-      pausedUntilMs: number(pausedUntil),
-      lifeMs: number(life),
-      longestLifeMs: number(longestLife),
-      comparedAt: sentAt,
+      replicationId: asText(replicationId),
+      runId: asText(runId),
+      completedAt: this.#clock.now(),
+      pausedUntilMs: asNumber(pausedUntil),
+      ttlMs: asNumber(ttl),
+      maxTtlMs: asNumber(maxTtl),
+      verifiedAt: sentAt,
     }
-    this.#greeted.set(answered, greeted)
-    for (const name of [named, server, answered]) this.#forgotten.delete(name)
-    this.#before.set(key, { ...greeted, heardAt: greeted.at })
-    if (greeted.pausedUntilMs > 0) {
-      if (!wasPaused) this.#askLater(FIRST_ASK_MS)
-    } else if (wasPaused) this.#resumed()
+    this.#states.set(responder, state)
+    for (const name of [requested, server, responder]) this.#disconnected.delete(name)
+    this.#lastKnown.set(key, { ...state, lastReplyAt: state.completedAt })
+    if (state.pausedUntilMs > 0) {
+      if (!wasPaused) this.#schedulePoll(MIN_POLL_MS)
+    } else if (wasPaused) this.#onResume()
   }
 
-  /** What the server is told, as greet.lua names it. */
-  #memory(server: string, key: string, lifeMs: number): readonly (string | number)[] {
-    const { history: ended = '', offset = 0 } = this.#end ?? {}
-    const before = this.#before.get(key)
+  /** ARGV for lua/handshake.lua. */
+  #scriptArguments(server: string, key: string, ttlMs: number): readonly (string | number)[] {
+    const { replicationId: demotedId = '', offset = 0 } = this.#demotion ?? {}
+    const previous = this.#lastKnown.get(key)
     const now = this.#clock.now()
-    // By then the server would have forgotten it too.
-    if (before === undefined || now - before.at > KEEP_MS + before.longestLifeMs) {
-      return ['', '', 0, 0, lifeMs, ended, offset, KEEP_MS]
+    // Ignore state so old that the server's record would have expired too.
+    if (previous === undefined || now - previous.completedAt > RECORD_TTL_MS + previous.maxTtlMs) {
+      return ['', '', 0, 0, ttlMs, demotedId, offset, RECORD_TTL_MS]
     }
-    const heardAt = this.#greeted.has(server) ? this.#times.of(server).sampledAt : before.heardAt
-    const leftMs = Math.ceil(Math.max(0, heardAt + before.longestLifeMs - now))
-    const { history, run, longestLifeMs: knownLifeMs } = before
-    return [history, run, knownLifeMs, leftMs, lifeMs, ended, offset, KEEP_MS]
+    const lastReplyAt = this.#states.has(server)
+      ? this.#clocks.of(server).sampledAt
+      : previous.lastReplyAt
+    const remainingMs = Math.ceil(Math.max(0, lastReplyAt + previous.maxTtlMs - now))
+    const { replicationId, runId, maxTtlMs: knownTtlMs } = previous
+    return [replicationId, runId, knownTtlMs, remainingMs, ttlMs, demotedId, offset, RECORD_TTL_MS]
   }
 
   /**
-   * The server has become a replica, and told this over the connection on which it was greeted: so
-   * it has not been restarted since, and what it says of its history is true to the last write.
+   * Records the final offset of a demoted primary. `info` arrived on the connection used for the
+   * handshake, so the server has not restarted and the offset covers every write.
    */
-  #ended(server: string, info: string): void {
-    const history = this.#greeted.get(server)?.history
+  #onDemoted(server: string, info: string): void {
+    const replicationId = this.#states.get(server)?.replicationId
     const field = (name: string) => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]
-    if (history === undefined || history === '' || field('role') !== 'slave') return
-    if (field('master_replid') === history) {
-      this.#end = { history, offset: Number(field('master_repl_offset')) }
-    } else if (field('master_replid2') === history) {
-      // It follows the new primary by now.
-      this.#end = { history, offset: Number(field('second_repl_offset')) - 1 }
+    if (replicationId === undefined || replicationId === '' || field('role') !== 'slave') return
+    if (field('master_replid') === replicationId) {
+      this.#demotion = { replicationId, offset: Number(field('master_repl_offset')) }
+    } else if (field('master_replid2') === replicationId) {
+      // It already replicates from the new primary.
+      this.#demotion = { replicationId, offset: Number(field('second_repl_offset')) - 1 }
     } else return
-    this.#ask()
+    this.#poll()
   }
 
-  /** Another process may have proved meanwhile that nothing was lost. */
-  #askLater(inMs: number): void {
+  /** A pause can end early if another process proves that nothing was lost. */
+  #schedulePoll(inMs: number): void {
     if (this.#closed) return
     this.#timer?.cancel()
     this.#timer = this.#clock.setTimer(() => {
-      this.#ask()
-      const isDue = this.#paused.length + this.#forgotten.size > 0
-      if (isDue) this.#askLater(Math.min(inMs * 2, LAST_ASK_MS))
+      this.#poll()
+      const needsPoll = this.#pausedServers.length + this.#disconnected.size > 0
+      if (needsPoll) this.#schedulePoll(Math.min(inMs * 2, MAX_POLL_MS))
     }, inMs)
   }
 
-  #ask(): void {
-    // Who needs a lock hears of a failure from its own call.
-    for (const server of [...this.#paused, ...this.#forgotten]) {
-      this.greet(server, 'connect').catch(() => this.#giveUp(server))
+  #poll(): void {
+    // Errors are not reported here: callers get them from their own requests.
+    for (const server of [...this.#pausedServers, ...this.#disconnected]) {
+      this.perform(server, 'connect').catch(() => this.#dropIfExpired(server))
     }
   }
 
-  /** Nobody waits for a server that is gone for longer than its leases lived. */
-  #giveUp(server: string): void {
-    const before = this.#before.get(this.#recordOf(server))
-    const isOver = before === undefined || before.heardAt + before.longestLifeMs < this.#clock.now()
-    if (isOver) this.#forgotten.delete(server)
+  /** Stops polling an unreachable server once all its leases have expired. */
+  #dropIfExpired(server: string): void {
+    const previous = this.#lastKnown.get(this.#recordKey(server))
+    const hasExpired =
+      previous === undefined || previous.lastReplyAt + previous.maxTtlMs < this.#clock.now()
+    if (hasExpired) this.#disconnected.delete(server)
   }
 
-  get #paused(): readonly string[] {
-    return [...this.#greeted].flatMap(([server, { pausedUntilMs }]) =>
+  get #pausedServers(): readonly string[] {
+    return [...this.#states].flatMap(([server, { pausedUntilMs }]) =>
       pausedUntilMs > 0 ? [server] : [],
     )
   }

@@ -1,42 +1,35 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { EntryStatus, Held, QueueEntry } from '../../core/contract/engine.ts'
 
-/** Fewer than this are not worth a look whether they are over. */
-const FEW = 1000
+const MIN_SWEEP_SIZE = 1000
 
-/**
- * The leases that this process was told it has. A server that lost one can give it back only to a
- * holder that names its fence.
- */
+/** The leases that this engine holds. Restoring one after data loss requires its fencing token. */
 export class HeldLeases {
   readonly #clock: Clock
   readonly #held = new Map<string, Held>()
-  #sweepAt = FEW
+  #sweepAt = MIN_SWEEP_SIZE
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** Notes where a place stands, and returns that. */
-  note<T extends EntryStatus>({ identity }: QueueEntry, standing: T): T {
-    if (standing.state === 'held') {
-      this.#held.set(identity, standing)
+  /** Records the status and returns it. */
+  track<T extends EntryStatus>({ identity }: QueueEntry, status: T): T {
+    if (status.state === 'held') {
+      this.#held.set(identity, status)
       if (this.#held.size >= this.#sweepAt) this.#sweep()
     } else this.#held.delete(identity)
-    return standing
+    return status
   }
 
   /**
-   * Gives a lease back by `release`, which is told its fence. Meanwhile no renewal may ask for it;
-   * after a failure it is noted again, since the release is repeated.
+   * Calls `release` with the lease's fencing token. The lease is untracked first, so that a
+   * concurrent renewal cannot restore it, and tracked again on failure for the retry.
    */
-  async giveBack(
-    place: QueueEntry,
-    release: (fence: number) => Promise<boolean>,
-  ): Promise<boolean> {
-    const { identity } = place
+  async release(entry: QueueEntry, release: (fence: number) => Promise<boolean>): Promise<boolean> {
+    const { identity } = entry
     const held = this.#held.get(identity)
-    const fence = this.fenceOf(place)
+    const fence = this.validFence(entry)
     this.#held.delete(identity)
     try {
       return await release(fence)
@@ -46,18 +39,18 @@ export class HeldLeases {
     }
   }
 
-  /** The fence of a lease that is not over; else 0. */
-  fenceOf({ identity }: QueueEntry): number {
+  /** The lease's fencing token, or 0 if it is unknown or has expired. */
+  validFence({ identity }: QueueEntry): number {
     const held = this.#held.get(identity)
     return held !== undefined && held.deadline > this.#clock.now() ? held.fence : 0
   }
 
-  /** Who lets a lease run out tells nobody. */
+  /** Leases that expire without a release would otherwise accumulate. */
   #sweep(): void {
     const now = this.#clock.now()
     for (const [identity, { deadline }] of this.#held) {
       if (deadline <= now) this.#held.delete(identity)
     }
-    this.#sweepAt = Math.max(FEW, 2 * this.#held.size)
+    this.#sweepAt = Math.max(MIN_SWEEP_SIZE, 2 * this.#held.size)
   }
 }

@@ -21,7 +21,7 @@ import {
   type ReplicaOptions,
   type ReplicaSettings,
   ReplicaWrites,
-  replicaSettings,
+  resolveReplicaOptions,
 } from './replicas/writes.ts'
 import type { RedisSettings } from './settings.ts'
 
@@ -30,40 +30,41 @@ export { type FencedWrite, fencedSet, fenceGuard } from './fenced-set.ts'
 export type { AccessOptions, Address, RedisClient, ReplicaOptions, TlsOptions }
 export { maskUrl }
 
-/** How locks are kept on Redis. */
+/** Options for the Redis engine. */
 export interface RedisOptions extends AccessOptions {
   /**
-   * In front of every lock name, `holdfast:` by default, so that lock names never meet other keys.
-   * `''` makes the key the bare name, to share locks with programs that use `SET key value NX PX`.
+   * Prefix that separates lock keys from other keys. Default: `holdfast:`. Use `''` to share locks
+   * with programs that run `SET name value NX PX`.
    */
   readonly prefix?: string | undefined
-  /** How long one command may take: 1 to 2147483647, 1000 by default. */
+  /** Timeout for one command: 1 to 2147483647. Default: 1000. */
   readonly commandTimeoutMs?: number | undefined
-  /** How long making a connection may take: 1 to 2147483647, 5000 by default. */
+  /** Timeout for connecting: 1 to 2147483647. Default: 5000. */
   readonly connectTimeoutMs?: number | undefined
   /**
-   * How long the last fence of a lock is remembered after its last use: 1000 to 2147483647, one day
-   * by default. Later fences grow even without it, unless the server's clock was set back by more.
+   * How long a lock's last fencing token is stored after its last use: 1000 to 2147483647. Default:
+   * one day. Tokens still increase afterwards, unless the server's clock is set back by more than
+   * this.
    */
   readonly fenceTtlMs?: number | undefined
   /**
-   * Reports a lease, and counts a renewal, only when this many replicas have it. Too few reject
-   * with `ReplicaError`, and the lock is given back. By default no replica is asked.
+   * Requires replicas to confirm every grant and renewal. If too few confirm a grant, it is
+   * released and the call rejects with `ReplicaError`. Default: no confirmation.
    */
   readonly replicas?: ReplicaOptions | undefined
   /**
-   * What happens when a server may have lost leases: a replica that was promoted lacks the last
-   * writes, a server that was restarted may lack them all. With `wait` nobody is granted a lock
-   * there until the longest of these leases would be over, and who holds one keeps it; after a
-   * planned switch of roles nobody waits. With `grant`, the default, locks are granted at once, and
-   * two may hold one.
+   * What to do when a failover or restart may have lost leases.
+   *
+   * - `grant` (default): grant locks immediately. A lock may then have two holders.
+   * - `wait`: grant nothing until the longest such lease has expired. Existing holders keep
+   *   their locks. A planned switchover causes no wait.
    */
   readonly afterFailover?: 'wait' | 'grant' | undefined
-  /** For tests: another clock than the system's. */
+  /** Replaces the system clock, for tests. */
   readonly clock?: Clock | undefined
 }
 
-const SHARED = {
+const COMMON_OPTIONS = {
   prefix: true,
   commandTimeoutMs: true,
   connectTimeoutMs: true,
@@ -77,14 +78,17 @@ const SHARED = {
   address: true,
 } as const
 
-const NAMES = optionNames<RedisOptions>('redis', SHARED)
-const OF_CONNECT = optionNames<RedisUrlOptions & { ttlMs: true }>('connectRedis and openRedis', {
-  ...SHARED,
-  tls: true,
-  ttlMs: true,
-})
+const CLIENT_OPTIONS = optionNames<RedisOptions>('redis', COMMON_OPTIONS)
+const CONNECT_OPTIONS = optionNames<RedisUrlOptions & { ttlMs: true }>(
+  'connectRedis and openRedis',
+  {
+    ...COMMON_OPTIONS,
+    tls: true,
+    ttlMs: true,
+  },
+)
 
-const OF_TLS = optionNames<TlsOptions>('tls', {
+const TLS_OPTIONS = optionNames<TlsOptions>('tls', {
   ca: true,
   cert: true,
   key: true,
@@ -93,52 +97,64 @@ const OF_TLS = optionNames<TlsOptions>('tls', {
 })
 
 /**
- * Locks on Redis or Valkey through the client you have: ioredis 5 or 6, node-redis 5 or 6, Valkey
- * GLIDE 2.3 or newer, for one server, a Cluster or Sentinels. Holdfast makes connections of its own
- * after the client's pattern (address, credentials, TLS, database, key prefix) and leaves the
- * client itself alone. Throws TypeError or RangeError for wrong arguments.
+ * Creates a Redis or Valkey engine from your client: ioredis 5 or 6, node-redis 5 or 6, or Valkey
+ * GLIDE 2.3 or newer, for a single server, Cluster or Sentinel. Holdfast copies the client's
+ * settings (address, credentials, TLS, database, key prefix) and opens its own connections. Throws
+ * TypeError or RangeError for invalid arguments.
+ *
+ * @example
+ * ```ts
+ * const holdfast = createHoldfast({ engine: redis(client, { prefix: 'locks:' }) })
+ * ```
  */
 export function redis(client: RedisClient, options: RedisOptions = {}): Engine {
-  const engine = engineLike(client, options)
-  warnUnknownOptions(options, NAMES, warn)
+  const engine = engineFromClient(client, options)
+  warnUnknownOptions(options, CLIENT_OPTIONS, warn)
   return engine
 }
 
-function engineLike(client: RedisClient, options: RedisOptions): RedisEngine {
-  const { port, settings, replicas } = readOptions(options)
+function engineFromClient(client: RedisClient, options: RedisOptions): RedisEngine {
+  const { port, settings, replicas } = resolveOptions(options)
   const { commandTimeoutMs } = settings
-  // A command without an answer in its time costs the connection, which only those share who give
-  // them the same; and a WAIT for replicas holds up whatever follows on it.
-  const waiting = replicas && [commandTimeoutMs, replicas.min, replicas.timeoutMs]
+  // A timeout closes the connection and WAIT blocks it, so engines share connections only if these
+  // settings match.
+  const sharingKey = replicas && [commandTimeoutMs, replicas.min, replicas.timeoutMs]
   const writes =
-    replicas && waiting && new ReplicaWrites(new SharedPort(client, port, waiting), replicas)
+    replicas && sharingKey && new ReplicaWrites(new SharedPort(client, port, sharingKey), replicas)
   return new RedisEngine(new SharedPort(client, port, [commandTimeoutMs]), settings, writes)
 }
 
-const CONNECT_TIMEOUT_MS = 5000
+const DEFAULT_CONNECT_TIMEOUT_MS = 5000
 
-/** Options for a URL. */
+/** Options for `connectRedis` and `openRedis`. */
 export interface RedisUrlOptions extends RedisOptions {
   /**
-   * Certificates for `rediss:` and the like, where the URL does not name their files. Rejects with
-   * TypeError at a URL that does not speak TLS.
+   * TLS settings, such as certificates that the URL does not name. With a URL that does not use
+   * TLS, the call rejects with TypeError.
    */
   readonly tls?: TlsOptions | undefined
 }
 
 /**
- * Connects to a `redis:`, `rediss:`, `valkey:` or `valkeys:` URL, for one server, with `+sentinel`
- * or with `+cluster`, or where a client of yours does. Rejects with `EngineError` when there is no
- * answer, and with TypeError when the URL cannot be read. `ttlMs` is how long leases mostly live: a
- * server that may lose some is told.
+ * Creates an engine and waits until the server responds. Accepts a client, or a `redis:`,
+ * `rediss:`, `valkey:` or `valkeys:` URL, optionally with `+sentinel` or `+cluster`. Rejects with
+ * `EngineError` if the server is unreachable, and with TypeError for an invalid URL.
+ *
+ * `ttlMs` is the usual lease TTL, which `afterFailover: 'wait'` announces to the server.
+ *
+ * @example
+ * ```ts
+ * const engine = await connectRedis('redis://localhost:6379', { afterFailover: 'wait' })
+ * const holdfast = createHoldfast({ engine })
+ * ```
  */
 export async function connectRedis(
   to: string | RedisClient,
   options: RedisUrlOptions & { readonly ttlMs?: number | undefined } = {},
 ): Promise<Engine> {
-  const engine = typeof to === 'string' ? await openRedis(to, options) : openLike(to, options)
+  const engine = typeof to === 'string' ? await openRedis(to, options) : openFromClient(to, options)
   try {
-    await engine.ping(options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS)
+    await engine.ping(options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS)
   } catch (error) {
     await engine.close()
     throw error
@@ -146,50 +162,62 @@ export async function connectRedis(
   return engine
 }
 
-function openLike(client: RedisClient, options: RedisUrlOptions): RedisEngine {
-  warnUnknownOptions(options, OF_CONNECT, warn)
-  if (options.tls === undefined) return engineLike(client, options)
+function openFromClient(client: RedisClient, options: RedisUrlOptions): RedisEngine {
+  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
+  if (options.tls === undefined) return engineFromClient(client, options)
   throw new TypeError('The option tls is for URLs: give the certificates to the client.')
 }
 
-/** A program that gives certificates means to use TLS, and would not notice that nothing does. */
-function refuseVainTls(url: string, { tls }: ParsedRedisUrl, given: TlsOptions | undefined): void {
-  if (tls || given === undefined) return
+/** Ignoring the option would leave the user believing that the connection is encrypted. */
+function rejectUnusedTls(
+  url: string,
+  { tls }: ParsedRedisUrl,
+  tlsOptions: TlsOptions | undefined,
+): void {
+  if (tls || tlsOptions === undefined) return
   throw new TypeError(
     `The option tls is for URLs that begin with rediss or valkeys, but it came with ${maskUrl(url)}`,
   )
 }
 
 /**
- * Like `connectRedis`, for a server that may be away now: calls reject with `EngineError` until it
- * answers.
+ * Like `connectRedis`, but does not wait for the server. Calls reject with `EngineError` until it
+ * is reachable.
+ *
+ * @example
+ * ```ts
+ * const holdfast = createHoldfast({ engine: await openRedis('redis://localhost:6379') })
+ * ```
  */
 export async function openRedis(
   url: string,
   options: RedisUrlOptions = {},
 ): Promise<
   Engine & {
-    /** Rejects with `EngineError` where the server does not answer, or not as it must. */
+    /** Rejects with `EngineError` if the server is unreachable or replies with an error. */
     ping(patienceMs?: number): Promise<void>
   }
 > {
   const parsed = parseRedisUrl(url)
-  const asked = askedBy(parsed)
-  const { port, settings, replicas } = readOptions({
+  const fromUrl = optionsFromUrl(parsed)
+  const { port, settings, replicas } = resolveOptions({
     ...options,
-    replicas: options.replicas ?? asked.replicas,
-    afterFailover: options.afterFailover ?? asked.afterFailover,
+    replicas: options.replicas ?? fromUrl.replicas,
+    afterFailover: options.afterFailover ?? fromUrl.afterFailover,
   })
-  warnUnknownOptions(options, OF_CONNECT, warn)
+  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
   const { tls } = options
-  refuseVainTls(url, parsed, tls)
-  if (tls !== undefined) warnUnknownOptions(tls, OF_TLS, warn)
+  rejectUnusedTls(url, parsed, tls)
+  if (tls !== undefined) warnUnknownOptions(tls, TLS_OPTIONS, warn)
   const writes = replicas && new ReplicaWrites(await portFromUrl(parsed, port, tls), replicas)
   return new RedisEngine(await portFromUrl(parsed, port, tls), settings, writes)
 }
 
-/** The options that stand in the URL. */
-function askedBy({ replicas, replicasTimeoutMs, afterFailover }: ParsedRedisUrl): RedisOptions {
+function optionsFromUrl({
+  replicas,
+  replicasTimeoutMs,
+  afterFailover,
+}: ParsedRedisUrl): RedisOptions {
   const timeout = replicasTimeoutMs === undefined ? {} : { timeoutMs: replicasTimeoutMs }
   return {
     ...(replicas === undefined ? {} : { replicas: { min: replicas, ...timeout } }),
@@ -197,11 +225,11 @@ function askedBy({ replicas, replicasTimeoutMs, afterFailover }: ParsedRedisUrl)
   }
 }
 
-function accessOptions(options: RedisOptions): AccessOptions {
+function resolveAccessOptions(options: RedisOptions): AccessOptions {
   const { username, password, database, address } = options
   if (username !== undefined) checkString('username', username)
   if (password !== undefined && typeof password !== 'function') {
-    // A wrong one is not shown: it may be a part of the right one.
+    // Keep the value out of the message: it may contain the secret.
     if (typeof password !== 'string') {
       throw new TypeError(`password must be a string or a function, got a ${typeof password}`)
     }
@@ -219,7 +247,7 @@ function accessOptions(options: RedisOptions): AccessOptions {
   }
 }
 
-function readOptions(options: RedisOptions & { readonly ttlMs?: number | undefined }): {
+function resolveOptions(options: RedisOptions & { readonly ttlMs?: number | undefined }): {
   port: PortOptions
   settings: RedisSettings
   replicas: ReplicaSettings | undefined
@@ -228,11 +256,11 @@ function readOptions(options: RedisOptions & { readonly ttlMs?: number | undefin
   const {
     prefix = 'holdfast:',
     commandTimeoutMs = 1000,
-    connectTimeoutMs = CONNECT_TIMEOUT_MS,
+    connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS,
     fenceTtlMs = 86_400_000,
     replicas,
     afterFailover = 'grant',
-    ttlMs: usualLifeMs = 0,
+    ttlMs: defaultTtlMs = 0,
     clock = systemClock,
   } = options
   checkString('prefix', prefix)
@@ -247,16 +275,17 @@ function readOptions(options: RedisOptions & { readonly ttlMs?: number | undefin
   const waitsAfterFailover = afterFailover === 'wait'
   const channel = `holdfast:grants:${systemRandom.identity()}`
   return {
-    port: { clock, connectTimeoutMs, access: accessOptions(options) },
+    port: { clock, connectTimeoutMs, access: resolveAccessOptions(options) },
     settings: {
       clock,
       prefix,
       commandTimeoutMs,
       fenceTtlMs,
       waitsAfterFailover,
-      usualLifeMs,
+      defaultTtlMs,
       channel,
     },
-    replicas: replicas === undefined ? undefined : replicaSettings(replicas, commandTimeoutMs),
+    replicas:
+      replicas === undefined ? undefined : resolveReplicaOptions(replicas, commandTimeoutMs),
   }
 }

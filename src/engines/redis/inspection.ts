@@ -1,10 +1,10 @@
 import type { ListQuery, LockPage } from '../../core/contract/engine.ts'
 import type { RedisPort, Reply } from './clients/base/port.ts'
-import { isPartOfLock } from './keys.ts'
+import { isAuxiliaryKey } from './keys.ts'
 
 /**
- * One page of names by SCAN, which never keeps the server busy for long. Strings under the prefix
- * are locks, those of other programs too. The servers of a Cluster are scanned one after the other.
+ * Lists one page of lock names with SCAN, one Cluster primary at a time. Every string key under the
+ * prefix counts as a lock, including those of other programs.
  */
 export async function listLocks(
   port: RedisPort,
@@ -13,41 +13,42 @@ export async function listLocks(
 ): Promise<LockPage> {
   const { timeoutMs } = settings
   const servers = [...(await port.servers({ timeoutMs }))].sort()
-  const start = readCursor(query.cursor, servers)
+  const start = parseCursor(query.cursor, servers)
   if (!start) return { names: [] }
   const { server, scan } = start
-  // The client adds its prefix to keys, but neither to a pattern nor to what SCAN returns.
-  const before = port.keyPrefix + settings.prefix
-  const pattern = `${escapeGlob(before + query.prefix)}*`
+  // The client's prefix is not applied to SCAN patterns or stripped from the results.
+  const keyPrefix = port.keyPrefix + settings.prefix
+  const pattern = `${escapeGlob(keyPrefix + query.prefix)}*`
   const args = [scan, 'match', pattern, 'count', query.limit, 'type', 'string']
   const [next, keys] = (await port.command('scan', args, { timeoutMs, server })) as [
     Reply,
     string[],
   ]
-  // With a prefix that is empty or a hash tag the fence records match too.
-  const locks = keys.filter((key) => !isPartOfLock(key.slice(port.keyPrefix.length)))
-  const names = locks.map((key) => key.slice(before.length))
-  if (String(next) !== '0') return { names, cursor: cursorAt(String(next), server) }
-  const following = servers.find((each) => each > server)
-  return following === undefined ? { names } : { names, cursor: cursorAt('0', following) }
+  // Fence keys also match if the prefix is empty or a hash tag.
+  const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(port.keyPrefix.length)))
+  const names = locks.map((key) => key.slice(keyPrefix.length))
+  if (String(next) !== '0') return { names, cursor: formatCursor(String(next), server) }
+  const nextServer = servers.find((name) => name > server)
+  return nextServer === undefined ? { names } : { names, cursor: formatCursor('0', nextServer) }
 }
 
-/** A scan's own cursor, and behind it the server, where there are several. */
-function cursorAt(scan: string, server: string): string {
+/** The SCAN cursor, followed on a Cluster by the server. */
+function formatCursor(scan: string, server: string): string {
   return server === '' ? scan : `${scan}@${server}`
 }
 
-/** Where to go on; `undefined` when the last server has left meanwhile. */
-function readCursor(
+/** If the cursor's server has left, moves to the next one, or returns `undefined` at the end. */
+function parseCursor(
   cursor: string | undefined,
   servers: readonly string[],
 ): { server: string; scan: string } | undefined {
-  const at = cursor?.indexOf('@') ?? -1
-  if (cursor === undefined || at === -1) return { server: servers[0] ?? '', scan: cursor ?? '0' }
-  const server = cursor.slice(at + 1)
-  if (servers.includes(server)) return { server, scan: cursor.slice(0, at) }
-  const following = servers.find((each) => each > server)
-  return following === undefined ? undefined : { server: following, scan: '0' }
+  const separator = cursor?.indexOf('@') ?? -1
+  if (cursor === undefined || separator === -1)
+    return { server: servers[0] ?? '', scan: cursor ?? '0' }
+  const server = cursor.slice(separator + 1)
+  if (servers.includes(server)) return { server, scan: cursor.slice(0, separator) }
+  const nextServer = servers.find((name) => name > server)
+  return nextServer === undefined ? undefined : { server: nextServer, scan: '0' }
 }
 
 function escapeGlob(text: string): string {

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { slotOf } from './clients/base/slots.ts'
-import { keysOf, lockKeys } from './keys.ts'
+import { createKeyCache, isAuxiliaryKey, lockKeys } from './keys.ts'
 
 /** The slot of a key by the words of the specification, apart from the code under test. */
 function slotOfKey(key: string): number {
@@ -26,16 +26,16 @@ describe('the keys of a lock', () => {
     expect(lockKeys('holdfast:', 'a b', '')).toEqual({
       lock: 'holdfast:a b',
       fence: '{holdfast:a b}~fence',
-      line: '{holdfast:a b}~line',
+      queue: '{holdfast:a b}~line',
       alive: '{holdfast:a b}~alive',
-      places: '{holdfast:a b}~places',
+      entries: '{holdfast:a b}~places',
       holders: '{holdfast:a b}~holders',
       leases: '{holdfast:a b}~leases',
     })
   })
 
   it('are those of the name that is asked for, whichever came before', () => {
-    const keys = keysOf('p:', '{app}')
+    const keys = createKeyCache('p:', '{app}')
     for (const name of ['a', 'a', 'b', 'a', '']) {
       expect(keys(name)).toEqual(lockKeys('p:', name, '{app}'))
     }
@@ -43,14 +43,14 @@ describe('the keys of a lock', () => {
   })
 
   it('keep a hash tag that the name has', () => {
-    expect(lockKeys('', 'user:{7}:mail', '').line).toBe('{7}~line:user:{7}:mail')
-    expect(lockKeys('p:', 'm', '{app}').line).toBe('{app}~line:p:m')
+    expect(lockKeys('', 'user:{7}:mail', '').queue).toBe('{7}~line:user:{7}:mail')
+    expect(lockKeys('p:', 'm', '{app}').queue).toBe('{app}~line:p:m')
   })
 
   it('get a tag of the right slot where braces are no tag', () => {
-    const { lock, line } = lockKeys('', 'a}b', '')
-    expect(line).toMatch(/^\{[0-9a-z]+\}~line:a\}b$/)
-    expect(slotOfKey(line)).toBe(slotOfKey(lock))
+    const { lock, queue } = lockKeys('', 'a}b', '')
+    expect(queue).toMatch(/^\{[0-9a-z]+\}~line:a\}b$/)
+    expect(slotOfKey(queue)).toBe(slotOfKey(lock))
     expect(lockKeys('', 'a}b', '')).toEqual(lockKeys('', 'a}b', ''))
   })
 
@@ -75,4 +75,9 @@ describe('the keys of a lock', () => {
       { numRuns: 60 },
     )
   }, 30_000)
+})
+
+it('recognizes every auxiliary key of a lock', () => {
+  const keys = lockKeys('', 'name', '')
+  expect(Object.values(keys).filter((key) => !isAuxiliaryKey(key))).toEqual([keys.lock])
 })

@@ -1,109 +1,105 @@
 import { bucketOf } from '../shared/bucket.ts'
 import { crcOf, hashTag, SLOTS, slotOf, tagOfSlot } from './clients/base/slots.ts'
 
-/** The keys of one lock. All are in the slot of `lock` on a Redis Cluster. */
+/** The keys of one lock, all in the same Cluster hash slot. */
 export interface LockKeys {
-  /** The plain string key; other programs can take a mutex with `SET key value NX PX`. */
+  /** A string key, so that other programs can share a mutex with `SET key value NX PX`. */
   readonly lock: string
   readonly fence: string
-  readonly line: string
+  readonly queue: string
   readonly alive: string
-  readonly places: string
-  /** This and the next only where several can hold at once: every kind but the mutex. */
+  readonly entries: string
+  /** `holders` and `leases` are used by every kind except the mutex. */
   readonly holders: string
   readonly leases: string
 }
 
-/** The keys in which the processes of quorums note their lists of nodes, one slot for both. */
+/** The keys that store quorum node lists. They share a hash slot. */
 export function nodeListKeys(prefix: string): string[] {
   return ['lists', 'users'].map((part) => `{${prefix}quorum}~${part}`)
 }
 
-/**
- * The key in which a server keeps what is known of its history. On a Cluster it lies in the slot,
- * which one of the server's locks may lie in too.
- */
-export function historyKey(prefix: string, clientPrefix: string, slot?: number): string {
-  const key = (end: string) => `{${prefix}${end}}~history`
-  // With a hash tag of the client's own, all of its keys have one slot.
+/** The key of a server's recovery record. On a Cluster, it is chosen to hash to `slot`. */
+export function recoveryKey(prefix: string, clientPrefix: string, slot?: number): string {
+  const key = (suffix: string) => `{${prefix}${suffix}}~history`
+  // A hash tag in the client's prefix puts every key in the same slot.
   if (slot === undefined || hashTag(clientPrefix) !== undefined) return key('')
   if (hashTag(key('')) === undefined || prefix.includes('}'))
     return `{${tagOfSlot(slot)}}~history:${prefix}`
-  const known = crcOf(prefix)
-  let number = 0
-  while (crcOf(number.toString(36), known) % SLOTS !== slot) number += 1
-  return key(number.toString(36))
+  const prefixCrc = crcOf(prefix)
+  let counter = 0
+  while (crcOf(counter.toString(36), prefixCrc) % SLOTS !== slot) counter += 1
+  return key(counter.toString(36))
 }
 
 /**
- * Derives a lock's keys from its name. `clientPrefix` is what the client itself will put in front
- * of every key: the server hashes the key with it, so the hash tag must be found with it.
+ * Derives a lock's keys from its name. `clientPrefix` is added later by the client, but it affects
+ * the hash slot and therefore the choice of hash tag.
  */
 export function lockKeys(prefix: string, name: string, clientPrefix: string): LockKeys {
   const lock = prefix + name
-  if (isPartOfLock(lock)) {
+  if (isAuxiliaryKey(lock)) {
     throw new RangeError(
       `name must not make the key ${JSON.stringify(lock)}: Holdfast keeps a part of another lock ` +
         'in keys of this form. Use another name, or a prefix such as "holdfast:".',
     )
   }
   const tag = tagFor(clientPrefix, lock)
-  // A name without braces is its own tag; otherwise two names may share one and must be told apart.
-  const base = tag === clientPrefix + lock ? '' : `:${lock}`
-  const derived = (part: string) => `{${tag}}~${part}${base}`
+  // Unless the tag is the whole key, several locks may share it, so append the lock key.
+  const suffix = tag === clientPrefix + lock ? '' : `:${lock}`
+  const derived = (part: string) => `{${tag}}~${part}${suffix}`
   return {
     lock,
     fence: derived('fence'),
-    line: derived('line'),
+    queue: derived('line'),
     alive: derived('alive'),
-    places: derived('places'),
+    entries: derived('places'),
     holders: derived('holders'),
     leases: derived('leases'),
   }
 }
 
-/** How many locks have their keys kept, at most: a power of two. */
-const KEPT = 256
+/** Must be a power of two. */
+const CACHE_SIZE = 256
 
 /**
- * Finds the keys of locks by name, and keeps those of the last names. Who has a lock or waits for
- * it asks for the same keys again, and texts that were just put together are copied once more to
- * be sent.
+ * Returns `lockKeys` with a cache of recent names. Holders and waiters reuse the same keys, and a
+ * freshly concatenated string costs an extra copy when it is sent.
  */
-export function keysOf(prefix: string, clientPrefix: string): (name: string) => LockKeys {
-  const kept: ({ readonly name: string; readonly keys: LockKeys } | undefined)[] = Array.from({
-    length: KEPT,
+export function createKeyCache(prefix: string, clientPrefix: string): (name: string) => LockKeys {
+  const cache: ({ readonly name: string; readonly keys: LockKeys } | undefined)[] = Array.from({
+    length: CACHE_SIZE,
   })
   return (name) => {
-    const bucket = bucketOf(name, KEPT)
-    let found = kept[bucket]
-    if (found?.name !== name) {
-      found = { name, keys: lockKeys(prefix, name, clientPrefix) }
-      kept[bucket] = found
+    const bucket = bucketOf(name, CACHE_SIZE)
+    let cached = cache[bucket]
+    if (cached?.name !== name) {
+      cached = { name, keys: lockKeys(prefix, name, clientPrefix) }
+      cache[bucket] = cached
     }
-    return found.keys
+    return cached.keys
   }
 }
 
-/** A key in the slot of another one, named after it. It is no part of a lock. */
-export function markKey(key: string, clientPrefix: string): string {
+/** The key in which `fencedSet` stores the highest fencing token for `key`, in the same slot. */
+export function fenceMarkerKey(key: string, clientPrefix: string): string {
   const tag = tagFor(clientPrefix, key)
   return `{${tag}}~written${tag === clientPrefix + key ? '' : `:${key}`}`
 }
 
-/** Whether a key is one that Holdfast derives. A lock's own key is none, unless it has no prefix. */
-export function isPartOfLock(key: string): boolean {
+/** Whether a key has the form of Holdfast's auxiliary keys, as opposed to a lock key. */
+export function isAuxiliaryKey(key: string): boolean {
   return (
     key.startsWith('{') &&
     /^\{[^]*\}~(fence|line|alive|places|holders|leases|lists|users|history)(:|$)/.test(key)
   )
 }
 
-/** Text that, in braces after the client's prefix, hashes to the slot of the lock's key. */
+/** A hash tag that maps to the slot of the lock key. */
 function tagFor(clientPrefix: string, lock: string): string {
-  const whole = clientPrefix + lock
-  const tag = hashTag(whole)
+  const fullKey = clientPrefix + lock
+  const tag = hashTag(fullKey)
   if (tag !== undefined) return tag
-  // Without a hash tag the whole key is hashed, which braces around it keep unless it has its own.
-  return whole.includes('}') ? tagOfSlot(slotOf(whole)) : whole
+  // The whole key is hashed, so it can be its own tag unless it contains a closing brace.
+  return fullKey.includes('}') ? tagOfSlot(slotOf(fullKey)) : fullKey
 }

@@ -1,17 +1,18 @@
 import type { Mailboxes } from '../shared/mailboxes.ts'
 
 /**
- * Hands out a message of a server: lines of the form "identity fence granted-at-us ttl-ms
- * alive-until-ms", or "identity" alone: look. An empty one only asks the server whether anybody
- * listens. Grants by version 0.1.0 end before the last word: they are hints, as it publishes some
- * that it then takes back. `isFinal` is false where replicas must have a grant: a message does not
- * say that they do.
+ * Delivers a Pub/Sub message to its waiters. Each line is a grant, "identity fence granted-at-us
+ * ttl-ms alive-until-ms", or a bare identity, which requests a poll. An empty message is a probe
+ * for subscribers.
+ *
+ * A grant only triggers a poll if `trustsGrants` is false or the last field is missing. Version
+ * 0.1.0 omits that field, and may revoke a grant after publishing it.
  */
-export function deliver(mailboxes: Mailboxes, text: string, isFinal: boolean): void {
+export function deliver(mailboxes: Mailboxes, text: string, trustsGrants: boolean): void {
   if (text === '') return
   for (const line of text.split('\n')) {
     const [identity = '', fence, , ttlMs, aliveUntil] = line.split(' ')
-    if (isFinal && aliveUntil !== undefined) {
+    if (trustsGrants && aliveUntil !== undefined) {
       const grant = { fence: Number(fence), ttlMs: Number(ttlMs), aliveUntil: Number(aliveUntil) }
       mailboxes.push(identity, grant)
     } else mailboxes.notify({ name: '', identity })

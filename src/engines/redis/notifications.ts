@@ -2,32 +2,29 @@ import type { Clock } from '../../core/contract/clock.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import type { RedisPort } from './clients/base/port.ts'
 
-/** Is told what comes on the channels. Neither call may throw. */
+/** Neither callback may throw. */
 export interface ChannelListener {
   message(text: string): void
-  /** A subscription is up, the first time or again: messages may have been missed. */
+  /** A subscription was established or restored, so messages may have been missed. */
   ready(): void
 }
 
-interface GrantChannel {
+interface ChannelState {
   readonly subscription: { close(): Promise<void> }
   readonly awaitingReady: Set<() => void>
-  isUp: boolean
-  isLate: boolean
+  isReady: boolean
+  hasTimedOut: boolean
 }
 
-/** How long a waiter may go without looks until its subscription is up. */
-const PATIENCE_MS = 250
+/** How long a waiter waits for its subscription before it falls back to polling. */
+const SUBSCRIBE_TIMEOUT_MS = 250
 
-/**
- * The channels on which servers tell the waiters of this process of their grants: one, or on a
- * Cluster one for each server.
- */
+/** The subscriptions on which waiters receive grants: one, or one per primary on a Cluster. */
 export class GrantChannels {
   readonly #port: RedisPort
   readonly #clock: Clock
   readonly #listener: ChannelListener
-  readonly #channels = new Map<string, GrantChannel>()
+  readonly #channels = new Map<string, ChannelState>()
 
   constructor(port: RedisPort, clock: Clock, listener: ChannelListener) {
     this.#port = port
@@ -35,67 +32,66 @@ export class GrantChannels {
     this.#listener = listener
   }
 
-  /** Whether what is said on the channel comes here. */
-  hears(channel: string): boolean {
-    return this.#channels.get(channel)?.isUp === true
+  isSubscribed(channel: string): boolean {
+    return this.#channels.get(channel)?.isReady === true
   }
 
   /**
-   * A subscription is made when somebody waits for the first time, and kept. Waits a while until it
-   * is up, and says whether it is: looks do without it. Where it was late before, nobody waits: a
-   * user without the right to channels would pay for that at every lock.
+   * Subscribes if necessary, and resolves to whether the subscription became ready in time. After
+   * one timeout it returns immediately, or a user whose ACL denies channels would be delayed on
+   * every lock.
    */
-  async listen(channel: string): Promise<boolean> {
-    const opened = this.open(channel)
-    if (opened.isUp || opened.isLate) return opened.isUp
+  async waitUntilSubscribed(channel: string): Promise<boolean> {
+    const state = this.subscribe(channel)
+    if (state.isReady || state.hasTimedOut) return state.isReady
     await new Promise<void>((resolve) => {
       const wake = () => {
         timer.cancel()
-        opened.awaitingReady.delete(wake)
+        state.awaitingReady.delete(wake)
         resolve()
       }
-      const late = () => {
-        opened.isLate = true
+      const onTimeout = () => {
+        state.hasTimedOut = true
         wake()
       }
-      const timer = startTimeout(this.#clock, late, PATIENCE_MS)
-      opened.awaitingReady.add(wake)
+      const timer = startTimeout(this.#clock, onTimeout, SUBSCRIBE_TIMEOUT_MS)
+      state.awaitingReady.add(wake)
     })
-    return opened.isUp
+    return state.isReady
   }
 
   async close(): Promise<void> {
-    for (const each of this.#channels.values()) wakeAll(each)
+    for (const state of this.#channels.values()) wakeAll(state)
     await Promise.all([...this.#channels.values()].map(({ subscription }) => subscription.close()))
   }
 
-  /** Begins to listen, if nobody did yet. */
-  open(channel: string): GrantChannel {
-    const known = this.#channels.get(channel)
-    if (known !== undefined) return known
+  /** Subscribes on first use. The subscription lasts until `close`. */
+  subscribe(channel: string): ChannelState {
+    const existing = this.#channels.get(channel)
+    if (existing !== undefined) return existing
     const subscription = this.#port.subscribe(channel, {
       message: (text) => this.#listener.message(text),
       ready: () => {
-        opened.isUp = true
-        opened.isLate = false
+        state.isReady = true
+        state.hasTimedOut = false
         this.#listener.ready()
-        wakeAll(opened)
+        wakeAll(state)
       },
       broken: () => {
-        opened.isUp = false
+        state.isReady = false
       },
     })
-    const opened: GrantChannel = {
+    const state: ChannelState = {
       subscription,
       awaitingReady: new Set(),
-      isUp: false,
-      isLate: false,
+      isReady: false,
+      hasTimedOut: false,
     }
-    this.#channels.set(channel, opened)
-    return opened
+    this.#channels.set(channel, state)
+    return state
   }
 }
 
-function wakeAll({ awaitingReady }: GrantChannel): void {
+function wakeAll({ awaitingReady }: ChannelState): void {
   for (const wake of awaitingReady) wake()
 }

@@ -1,131 +1,143 @@
 import type { EntryStatus, Kind, LockState, Occupant, Shape } from '../../core/contract/engine.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
 import type { Reply } from './clients/base/port.ts'
-import { unreadable } from './errors.ts'
+import { unexpectedReplyError } from './errors.ts'
 
-/** What stands where a script promised a number; large ones may come as text. */
-export function number(reply: Reply | undefined): number {
+/** Large numbers may arrive as strings. */
+export function asNumber(reply: Reply | undefined): number {
   return Number(reply)
 }
 
-/** What stands where a script promised text. */
-export function text(reply: Reply | undefined): string {
+export function asText(reply: Reply | undefined): string {
   return String(reply ?? '')
 }
 
 /**
- * An answer of acquire.lua as all others of it. What it says of a free lock that it took is one
- * number, the fence, which is then also the server's time: that is the quickest to send and to read.
+ * Expands the fast-path reply of acquire.lua to the general form. That reply is a single number,
+ * both the fencing token and the server's time, which is cheapest to send and parse.
  */
-export function inFull(reply: readonly Reply[], ttlMs: number): readonly Reply[] {
+export function expandAcquireReply(reply: readonly Reply[], ttlMs: number): readonly Reply[] {
   const [fence = 0] = reply
-  // The other answer of one word refuses.
+  // `history` is the only other single-element reply.
   return reply.length === 1 && fence !== 'history' ? ['held', fence, ttlMs, fence] : reply
 }
 
-/** The text about a holder or a waiter, without what `recipes.ts` put in front of it. */
-function aboutOf(reply: Reply | undefined): string {
-  const { about } = splitCapacity(text(reply))
+/** Strips the fields that script-calls.ts adds to the owner info. */
+function parseOwnerInfo(reply: Reply | undefined): string {
+  const { about } = splitCapacity(asText(reply))
   if (!about.startsWith('{"ms":[')) return about
   const rest = about.slice(about.indexOf(']') + 1)
   return rest === '}' ? '' : `{${rest.slice(1)}`
 }
 
-/** Where a place stands by the answer of acquire.lua, in full, to what was sent at `sentAt`. */
-export function claimed(lock: string, reply: readonly Reply[], sentAt: number): EntryStatus {
+/** Parses an expanded acquire reply. The deadline counts from `sentAt`. */
+export function parseAcquireReply(
+  lock: string,
+  reply: readonly Reply[],
+  sentAt: number,
+): EntryStatus {
   switch (reply[0]) {
     case 'held':
-      return { state: 'held', fence: number(reply[1]), deadline: sentAt + number(reply[2]) }
+      return { state: 'held', fence: asNumber(reply[1]), deadline: sentAt + asNumber(reply[2]) }
     case 'waiting': {
-      const [, ahead, look, , ticket, holder, ours, about] = reply
+      const [, ahead, pollMs, , ticket, holder, ours, about] = reply
       return {
         state: 'waiting',
-        ahead: number(ahead),
-        ticket: number(ticket),
-        lookMs: number(look),
-        ...occupant(holder, ours, about),
+        ahead: asNumber(ahead),
+        ticket: asNumber(ticket),
+        lookMs: asNumber(pollMs),
+        ...parseOccupant(holder, ours, about),
       }
     }
     case 'absent':
-      return { state: 'absent', ...occupant(reply[2], reply[3], reply[4]) }
+      return { state: 'absent', ...parseOccupant(reply[2], reply[3], reply[4]) }
     default:
-      throw unreadable('acquire', lock, reply)
+      throw unexpectedReplyError('acquire', lock, reply)
   }
 }
 
-/** The server's clock in the same answer, in microseconds. */
-export function clockIn(reply: readonly Reply[]): number {
-  return number(reply[reply[0] === 'absent' ? 1 : 3])
+/** The server's time in an expanded acquire reply, in microseconds. */
+export function serverTimeOf(reply: readonly Reply[]): number {
+  return asNumber(reply[reply[0] === 'absent' ? 1 : 3])
 }
 
-/** Where a place stands by its part of the answer of renew.lua. */
-export function renewed(lock: string, reply: readonly Reply[], sentAt: number): EntryStatus {
+/** Parses one entry's part of a renew reply. */
+export function parseRenewReply(
+  lock: string,
+  reply: readonly Reply[],
+  sentAt: number,
+): EntryStatus {
   switch (reply[0]) {
     case 'held':
-      return { state: 'held', fence: number(reply[1]), deadline: sentAt + number(reply[2]) }
+      return { state: 'held', fence: asNumber(reply[1]), deadline: sentAt + asNumber(reply[2]) }
     case 'waiting': {
-      const [, ahead, look, ticket] = reply
+      const [, ahead, pollMs, ticket] = reply
       return {
         state: 'waiting',
-        ahead: number(ahead),
-        ticket: number(ticket),
-        lookMs: number(look),
+        ahead: asNumber(ahead),
+        ticket: asNumber(ticket),
+        lookMs: asNumber(pollMs),
       }
     }
     case 'absent':
       return { state: 'absent' }
     default:
-      throw unreadable('renew', lock, reply)
+      throw unexpectedReplyError('renew', lock, reply)
   }
 }
 
-/** The holder that a script told of, as a part of a standing. */
-function occupant(
+function parseOccupant(
   holder: Reply | undefined,
   ours: Reply | undefined,
   about: Reply | undefined,
 ): { occupant?: Occupant } {
   if (holder === '' || holder === undefined) return {}
-  const identity = text(holder)
-  // A mark in front says that the lock is kept after its lease, by nobody.
-  const kept = ours === 1 && identity.startsWith('~')
-  return { occupant: { identity: kept ? '' : identity, ours: ours === 1, about: aboutOf(about) } }
+  const identity = asText(holder)
+  // The prefix ~ marks a cooldown, which has no holder.
+  const isCooldown = ours === 1 && identity.startsWith('~')
+  return {
+    occupant: {
+      identity: isCooldown ? '' : identity,
+      ours: ours === 1,
+      about: parseOwnerInfo(about),
+    },
+  }
 }
 
-/** Kind and capacity as the scripts write them. */
-export function shapeOf(reply: Reply | undefined): Shape {
-  const [kind, capacity] = text(reply).split(' ')
+/** Parses "<kind> <capacity>". */
+export function parseShape(reply: Reply | undefined): Shape {
+  const [kind, capacity] = asText(reply).split(' ')
   return { kind: kind as Kind, capacity: Number(capacity) }
 }
 
-/** The answer "taken" of inspect.lua. */
-export function lockState(name: string, reply: readonly Reply[]): LockState {
+/** Parses the `taken` reply of inspect.lua. */
+export function parseLockState(name: string, reply: readonly Reply[]): LockState {
   const [, shape, waiting, holders, waiters] = reply
-  const { kind, capacity } = shapeOf(shape)
-  // As those see it who hold it: the lock's key has the capacity of somebody else, who may have left.
+  const { kind, capacity } = parseShape(shape)
+  // Prefer the holders' capacities: the one in the lock key may be from an entry that has left.
   const largest = rows(holders).reduce(
-    (most, row) => Math.max(most, splitCapacity(text(row[6])).capacity ?? capacity),
+    (max, row) => Math.max(max, splitCapacity(asText(row[6])).capacity ?? capacity),
     0,
   )
   return {
     name,
     kind,
     capacity: largest || capacity,
-    holders: rows(holders).map(([identity, ours, permits, leftMs, fence, heldMs, about]) => ({
-      identity: text(identity),
+    holders: rows(holders).map(([identity, ours, permits, remainingMs, fence, heldMs, about]) => ({
+      identity: asText(identity),
       ours: ours === 1,
-      permits: number(permits),
-      about: aboutOf(about),
-      fence: number(fence),
-      ttlMs: number(leftMs) < 0 ? Number.POSITIVE_INFINITY : number(leftMs),
-      heldMs: Math.max(0, number(heldMs)),
+      permits: asNumber(permits),
+      about: parseOwnerInfo(about),
+      fence: asNumber(fence),
+      ttlMs: asNumber(remainingMs) < 0 ? Number.POSITIVE_INFINITY : asNumber(remainingMs),
+      heldMs: Math.max(0, asNumber(heldMs)),
     })),
     waiters: rows(waiters).map(([identity, permits, about]) => ({
-      identity: text(identity),
-      permits: number(permits),
-      about: aboutOf(about),
+      identity: asText(identity),
+      permits: asNumber(permits),
+      about: parseOwnerInfo(about),
     })),
-    waiting: number(waiting),
+    waiting: asNumber(waiting),
   }
 }
 

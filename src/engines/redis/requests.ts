@@ -1,30 +1,29 @@
 import { closedError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
-import { namingPermission } from './acl-errors.ts'
+import { withAclHint } from './acl-errors.ts'
 import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
 import { engineError } from './errors.ts'
 import type { ReplicaSettings, ReplicaWrites } from './replicas/writes.ts'
 import type { ScriptCall } from './script-calls.ts'
 
-/** The answer of a script, and which server ran it. */
-export interface ScriptAnswer {
-  /** A number alone is the only entry. */
+/** A script's reply, and the server that ran it. */
+export interface ScriptResult {
+  /** A scalar reply is wrapped in an array. */
   readonly reply: readonly Reply[]
   readonly server: string
 }
 
-/** The answer of a script that may grant leases, and how many replicas have it. */
-export interface Granting extends ScriptAnswer {
-  /** `undefined` where no replica is asked. */
+export interface GrantResult extends ScriptResult {
+  /** How many replicas confirmed the write; `undefined` without the `replicas` option. */
   readonly replicas?: number
 }
 
-/** How often a call waits for others that send its script, before it does so itself. */
-const MOST_LESSONS = 3
+/** After this many NOSCRIPT replies, a call sends the source even if another call is doing so. */
+const MAX_EVALSHA_ATTEMPTS = 3
 
 type PortCommand = Parameters<RedisPort['command']>
 
-/** Sends what the engine asks for, and puts failures into the words of the core. */
+/** Sends the engine's scripts and commands, and converts failures to `EngineError`. */
 export class Requests {
   readonly #port: RedisPort
   readonly #replicas: ReplicaWrites | undefined
@@ -39,55 +38,51 @@ export class Requests {
     this.#command = (name, args, options) => port.command(name, args, options)
   }
 
-  /** What replicas are asked for; `undefined` when they are not. */
   get replicas(): ReplicaSettings | undefined {
     return this.#replicas?.settings
   }
 
-  /**
-   * Runs a script; `lock` names what it is about, for messages. `patienceMs` is how long it may
-   * take, where that is less than a command may.
-   */
+  /** Runs a script. `lock` is for error messages; `maxTimeoutMs` shortens the command timeout. */
   run(
     operation: string,
     call: ScriptCall,
     lock?: string,
-    patienceMs?: number,
-  ): Promise<ScriptAnswer> {
-    return this.#evaluate(operation, call, lock, this.#command, patienceMs)
+    maxTimeoutMs?: number,
+  ): Promise<ScriptResult> {
+    return this.#runLogged(operation, call, lock, this.#command, maxTimeoutMs)
   }
 
-  /** Runs a script that may grant or prolong leases, and asks the replicas where that is wanted. */
+  /** Runs a script that may grant or extend leases, and waits for replicas if configured. */
   grant(
     operation: string,
     call: ScriptCall,
     lock?: string,
-    patienceMs?: number,
-  ): Promise<Granting> {
+    maxTimeoutMs?: number,
+  ): Promise<GrantResult> {
     const writes = this.#replicas
     return writes === undefined
-      ? this.run(operation, call, lock, patienceMs)
-      : this.#confirmed(writes, operation, call, lock, patienceMs)
+      ? this.run(operation, call, lock, maxTimeoutMs)
+      : this.#runConfirmed(writes, operation, call, lock, maxTimeoutMs)
   }
 
-  async #confirmed(
+  async #runConfirmed(
     writes: ReplicaWrites,
     operation: string,
     call: ScriptCall,
     lock: string | undefined,
-    patienceMs: number | undefined,
-  ): Promise<Granting> {
+    maxTimeoutMs: number | undefined,
+  ): Promise<GrantResult> {
     let replicas = 0
-    const through = async (...command: PortCommand): Promise<Reply> => {
-      const confirmed = await writes.send(...command, grantsAny)
+    const sendWithWait = async (...command: PortCommand): Promise<Reply> => {
+      const confirmed = await writes.send(...command, containsGrant)
       replicas = confirmed.replicas
       return confirmed.reply
     }
-    const answer = await this.#evaluate(operation, call, lock, through, patienceMs)
-    return { ...answer, replicas }
+    const result = await this.#runLogged(operation, call, lock, sendWithWait, maxTimeoutMs)
+    return { ...result, replicas }
   }
 
-  /** Runs a command and turns its failure into what the core understands. */
+  /** Runs plain commands on the port. */
   async send<T>(
     operation: string,
     lock: string | undefined,
@@ -106,20 +101,20 @@ export class Requests {
     await Promise.all([this.#replicas?.close(), this.#port.close()])
   }
 
-  /** Every take and release comes by here: what only a failure needs is made when it comes. */
-  #evaluate(
+  /** Hot path of every acquire and release: allocate nothing that only a failure needs. */
+  #runLogged(
     operation: string,
     call: ScriptCall,
     lock: string | undefined,
     command: (...command: PortCommand) => Promise<Reply>,
-    patienceMs?: number,
-  ): Promise<ScriptAnswer> {
-    const answer = this.#run(operation, call, lock, command, patienceMs)
+    maxTimeoutMs?: number,
+  ): Promise<ScriptResult> {
+    const result = this.#run(operation, call, lock, command, maxTimeoutMs)
     if (isLogging) {
       const script = `${call.script.name}.lua`
-      void logCommand({ engine: 'redis', operation, lock, script }, answer)
+      void logCommand({ engine: 'redis', operation, lock, script }, result)
     }
-    return answer
+    return result
   }
 
   async #run(
@@ -127,90 +122,93 @@ export class Requests {
     { script, keys, args, argsFor }: ScriptCall,
     lock: string | undefined,
     command: (...command: PortCommand) => Promise<Reply>,
-    patienceMs = Number.POSITIVE_INFINITY,
-  ): Promise<ScriptAnswer> {
+    maxTimeoutMs = Number.POSITIVE_INFINITY,
+  ): Promise<ScriptResult> {
     if (this.#closed) throw closedError()
     let server = ''
     const [key = ''] = keys
     const options: PortCommand[2] = {
-      timeoutMs: Math.min(this.#commandTimeoutMs, patienceMs),
+      timeoutMs: Math.min(this.#commandTimeoutMs, maxTimeoutMs),
       key,
       answered: (name) => {
         server = name
       },
     }
     // Loops are faster here than spread or concat.
-    const words = (first: string, own = args): (string | number)[] => {
-      const all: (string | number)[] = [first, keys.length]
-      for (const word of keys) all.push(word)
-      for (const word of own) all.push(word)
+    const buildArgs = (shaOrSource: string, scriptArgs = args): (string | number)[] => {
+      const all: (string | number)[] = [shaOrSource, keys.length]
+      for (const value of keys) all.push(value)
+      for (const value of scriptArgs) all.push(value)
       return all
     }
-    const routing = (first: string): PortCommand[2] =>
-      argsFor ? { ...options, argsFor: (other) => words(first, argsFor(other)) } : options
+    const routing = (shaOrSource: string): PortCommand[2] =>
+      argsFor
+        ? { ...options, argsFor: (target) => buildArgs(shaOrSource, argsFor(target)) }
+        : options
     const { sha1, source } = script
-    for (let tries = 1; ; tries++) {
+    for (let attempt = 1; ; attempt++) {
       try {
-        return { reply: listOf(await command('evalsha', words(sha1), routing(sha1))), server }
+        return { reply: toArray(await command('evalsha', buildArgs(sha1), routing(sha1))), server }
       } catch (error) {
         try {
-          if (!isUnknownScript(error)) throw error
-          const known = lessonsOf(this.#port)
-          const lesson = `${sha1} ${this.#port.serverOf(key)}`
-          const other = known.get(lesson)
-          if (other === undefined || tries === MOST_LESSONS) {
-            const answer = command('eval', words(source), routing(source))
-            teach(known, lesson, answer)
-            return { reply: listOf(await answer), server }
+          if (!isNoScript(error)) throw error
+          const loads = scriptLoadsOf(this.#port)
+          const loadKey = `${sha1} ${this.#port.serverOf(key)}`
+          const loading = loads.get(loadKey)
+          if (loading === undefined || attempt === MAX_EVALSHA_ATTEMPTS) {
+            const reply = command('eval', buildArgs(source), routing(source))
+            trackLoad(loads, loadKey, reply)
+            return { reply: toArray(await reply), server }
           }
-          await other
+          await loading
         } catch (failure) {
-          throw engineError(operation, namingPermission(failure, script, keys), lock)
+          throw engineError(operation, withAclHint(failure, script, keys), lock)
         }
       }
     }
   }
 }
 
-/** Scripts that are being sent whole, by script and server, and when that is answered. */
-type Lessons = Map<string, Promise<void>>
+/** EVAL commands in flight, by script and server. */
+type ScriptLoads = Map<string, Promise<void>>
 
-const lessons = new WeakMap<object, Lessons>()
+const scriptLoads = new WeakMap<object, ScriptLoads>()
 
 /**
- * After a restart or a failover every call finds that its script is unknown: thousands at once
- * would send as many copies, and end by timeout. All who share connections share the lessons.
+ * After a restart or failover, every call gets NOSCRIPT, and thousands sending the source at once
+ * would time out. So one call sends it, and the others on the same connections wait.
  */
-function lessonsOf(port: RedisPort): Lessons {
+function scriptLoadsOf(port: RedisPort): ScriptLoads {
   const connections = port.connections ?? port
-  const known = lessons.get(connections)
-  if (known !== undefined) return known
-  const none: Lessons = new Map()
-  lessons.set(connections, none)
-  return none
+  const existing = scriptLoads.get(connections)
+  if (existing !== undefined) return existing
+  const created: ScriptLoads = new Map()
+  scriptLoads.set(connections, created)
+  return created
 }
 
-/** Others with the same script wait for this answer. */
-function teach(all: Lessons, lesson: string, answer: Promise<unknown>): void {
-  const ended = answer
+function trackLoad(loads: ScriptLoads, loadKey: string, reply: Promise<unknown>): void {
+  const settled = reply
     .catch(() => undefined)
     .then(() => {
-      if (all.get(lesson) === ended) all.delete(lesson)
+      if (loads.get(loadKey) === settled) loads.delete(loadKey)
     })
-  all.set(lesson, ended)
+  loads.set(loadKey, settled)
 }
 
-/** The server never saw the script, or forgot it: restarted, failed over, SCRIPT FLUSH. */
-function isUnknownScript(error: unknown): boolean {
+/** The script is not cached: first use, restart, failover or SCRIPT FLUSH. */
+function isNoScript(error: unknown): boolean {
   return error instanceof RedisFailure && error.kind === 'noscript'
 }
 
-function listOf(reply: Reply): readonly Reply[] {
+function toArray(reply: Reply): readonly Reply[] {
   return Array.isArray(reply) ? (reply as readonly Reply[]) : [reply]
 }
 
-/** Whether an answer of acquire.lua or renew.lua tells of a lease. */
-function grantsAny(reply: Reply): boolean {
+/** Whether an acquire or renew reply reports a held lease. */
+function containsGrant(reply: Reply): boolean {
   if (!Array.isArray(reply)) return typeof reply === 'number'
-  return reply[0] === 'held' || reply.some((each) => Array.isArray(each) && each[0] === 'held')
+  return (
+    reply[0] === 'held' || reply.some((status) => Array.isArray(status) && status[0] === 'held')
+  )
 }

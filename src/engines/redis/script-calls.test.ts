@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Claim, Kind } from '../../core/contract/engine.ts'
 import { lockKeys } from './keys.ts'
-import { allOf, recipeOf, type ScriptCall } from './script-calls.ts'
+import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 
 /** Every value is another one, so that two that changed places are seen. */
@@ -23,8 +23,8 @@ function claimFor(kind: Kind, name = 'name'): Claim {
   }
 }
 
-const terms = { keepMs: 201, notAfterMs: 202, channel: 'channel', force: true }
-const known = 'history 0'
+const context = { fenceTtlMs: 201, notAfterMs: 202, channel: 'channel', force: true }
+const recovery = 'history 0'
 
 /** What a script gets, by what its header in lua/ calls it. */
 function named(names: readonly string[], values: readonly (string | number)[]): object {
@@ -37,19 +37,19 @@ function argumentsOf({ script, args }: ScriptCall): object {
 }
 
 describe('a script gets what its header names', () => {
-  const mutex = recipeOf({ kind: 'mutex', capacity: 1 })
-  const permits = recipeOf({ kind: 'semaphore', capacity: 5 })
+  const mutex = scriptsFor({ kind: 'mutex', capacity: 1 })
+  const permits = scriptsFor({ kind: 'semaphore', capacity: 5 })
   const keys = lockKeys('prefix:', 'name', '')
 
   it('as keys', () => {
     const calls = [
-      mutex.acquire(keys, claimFor('mutex'), terms),
-      mutex.release(keys, claimFor('mutex'), terms),
-      mutex.renew([{ keys, place: claimFor('mutex') }], terms),
-      permits.acquire(keys, claimFor('semaphore'), terms),
-      permits.release(keys, claimFor('semaphore'), terms),
-      permits.renew([{ keys, place: claimFor('semaphore') }], terms),
-      { script: inspect, keys: allOf(keys), args: [] },
+      mutex.acquire(keys, claimFor('mutex'), context),
+      mutex.release(keys, claimFor('mutex'), context),
+      mutex.renew([{ keys, entry: claimFor('mutex') }], context),
+      permits.acquire(keys, claimFor('semaphore'), context),
+      permits.release(keys, claimFor('semaphore'), context),
+      permits.renew([{ keys, entry: claimFor('semaphore') }], context),
+      { script: inspect, keys: allKeys(keys), args: [] },
     ]
     for (const { script, keys: given } of calls) {
       expect(keys, script.name).toMatchObject(named(script.keys, given))
@@ -57,81 +57,90 @@ describe('a script gets what its header names', () => {
   })
 
   it('to take a mutex', () => {
-    expect(argumentsOf(mutex.acquire(keys, claimFor('mutex'), { ...terms, known }))).toEqual({
+    expect(argumentsOf(mutex.acquire(keys, claimFor('mutex'), { ...context, recovery }))).toEqual({
       identity: 'identity of name',
       not_after_ms: 202,
       ttl_ms: 101,
-      alive_ms: 206,
-      keep_ms: 206,
-      delay_about: '105 {"ms":[206,206],"host":"here"}',
-      terms: '103 102 1 107 channel',
-      least_fence: 106,
+      key_ttl_ms: 206,
+      fence_ttl_ms: 206,
+      delay_and_owner: '105 {"ms":[206,206],"host":"here"}',
+      wait_options: '103 102 1 107 channel',
+      min_fence: 106,
       min_hold_ms: 104,
-      known,
+      recovery,
     })
   })
 
   it('to release a mutex', () => {
-    expect(argumentsOf(mutex.release(keys, claimFor('mutex'), { ...terms, known }))).toEqual({
+    expect(argumentsOf(mutex.release(keys, claimFor('mutex'), { ...context, recovery }))).toEqual({
       identity: 'identity of name',
-      keep_ms: 201,
+      fence_ttl_ms: 201,
       force: 1,
       min_hold_ms: 104,
       lock_delay_ms: 105,
       fence: 106,
-      known,
+      recovery,
     })
   })
 
   it('to take permits', () => {
-    expect(argumentsOf(permits.acquire(keys, claimFor('semaphore'), { ...terms, known }))).toEqual({
+    expect(
+      argumentsOf(permits.acquire(keys, claimFor('semaphore'), { ...context, recovery })),
+    ).toEqual({
       identity: 'identity of name',
       ttl_ms: 101,
       grant_ttl_ms: 103,
       wait_ttl_ms: 102,
       lock_delay_ms: 105,
       min_hold_ms: 104,
-      keep_ms: 201,
+      fence_ttl_ms: 201,
       not_after_ms: 202,
       wait: 1,
       ticket: 107,
       channel: 'channel',
-      about: '{"of":5,"host":"here"}',
-      least_fence: 106,
+      owner_info: '{"of":5,"host":"here"}',
+      min_fence: 106,
       shape: 'semaphore 5',
       permits: 3,
-      known,
+      recovery,
     })
   })
 
   it('to release permits', () => {
-    expect(argumentsOf(permits.release(keys, claimFor('semaphore'), { ...terms, known }))).toEqual({
+    expect(
+      argumentsOf(permits.release(keys, claimFor('semaphore'), { ...context, recovery })),
+    ).toEqual({
       identity: 'identity of name',
       min_hold_ms: 104,
-      keep_ms: 201,
+      fence_ttl_ms: 201,
       force: 1,
       shape: 'semaphore 5',
       fence: 106,
-      known,
+      recovery,
     })
   })
 
   it('to renew, for each place the same', () => {
-    const common = { keep_ms: 201, identity: 'identity of name', ttl_ms: 101, wait_ttl_ms: 102 }
+    const common = {
+      fence_ttl_ms: 201,
+      identity: 'identity of name',
+      ttl_ms: 101,
+      wait_ttl_ms: 102,
+    }
     const own = { lock_delay_ms: 105, min_hold_ms: 104, fence: 106 }
     const kinds = [
-      { recipe: mutex, kind: 'mutex', expected: { ...common, ...own } },
+      { scripts: mutex, kind: 'mutex', expected: { ...common, ...own } },
       {
-        recipe: permits,
+        scripts: permits,
         kind: 'semaphore',
         expected: { ...common, fence: 106, shape: 'semaphore 5' },
       },
     ] as const
-    for (const { recipe, kind, expected } of kinds) {
-      const one = { keys, place: claimFor(kind) }
-      const other = { keys: lockKeys('prefix:', 'other', ''), place: claimFor(kind, 'other') }
-      expect(argumentsOf(recipe.renew([one], terms))).toEqual(expected)
-      const [alone, both] = [recipe.renew([other], terms), recipe.renew([one, other], terms)]
+    for (const { scripts, kind, expected } of kinds) {
+      const one = { keys, entry: claimFor(kind) }
+      const other = { keys: lockKeys('prefix:', 'other', ''), entry: claimFor(kind, 'other') }
+      expect(argumentsOf(scripts.renew([one], context))).toEqual(expected)
+      const [alone, both] = [scripts.renew([other], context), scripts.renew([one, other], context)]
       expect(both.args.slice(alone.args.length)).toEqual(alone.args.slice(1))
       expect(both.keys.slice(alone.keys.length)).toEqual(alone.keys)
     }

@@ -6,164 +6,178 @@ import * as scripts from './scripts.generated.ts'
 
 type ScriptArguments = readonly (string | number)[]
 
-/** A script and what it is given. */
 export interface ScriptCall {
   readonly script: Script
   readonly keys: readonly string[]
   readonly args: ScriptArguments
-  /** The arguments instead, where a Cluster turns out to serve the lock at this server. */
+  /** Rebuilds `args` for the Cluster node that the call is routed to. */
   readonly argsFor?: (server: string) => ScriptArguments
-  /** What the arguments tell the server of itself, see `Greetings.known`. */
-  readonly known?: string | undefined
+  /** The `recovery` argument in `args`, if any. */
+  readonly recovery?: string | undefined
 }
 
-interface ServerTerms {
-  readonly keepMs: number
-  /** What is to be said of the server, see `Greetings.known`. */
-  readonly known?: string | undefined
+interface CallContext {
+  readonly fenceTtlMs: number
+  /** See `Handshakes.recoveryArgument`. */
+  readonly recovery?: string | undefined
 }
 
-interface ClaimTerms extends ServerTerms {
+interface AcquireContext extends CallContext {
   readonly notAfterMs: number
   readonly channel: string
 }
 
-interface ReleaseTerms extends ServerTerms {
+interface ReleaseContext extends CallContext {
   readonly force: boolean
-  /** Of this process, where others of its places may wait for the lock. */
+  /** This engine's channel, if it has waiters that could be granted the lock. */
   readonly channel: string | undefined
 }
 
-/** How a kind of lock lies on the server, and by which scripts it is served. */
-export interface Recipe {
-  acquire(keys: LockKeys, claim: Claim, terms: ClaimTerms): ScriptCall
-  release(keys: LockKeys, place: QueueEntry, terms: ReleaseTerms): ScriptCall
-  renew(places: readonly { keys: LockKeys; place: QueueEntry }[], terms: ServerTerms): ScriptCall
+/** Builds the script calls for one storage format. The Lua headers document the arguments. */
+export interface LockScripts {
+  acquire(keys: LockKeys, claim: Claim, context: AcquireContext): ScriptCall
+  release(keys: LockKeys, entry: QueueEntry, context: ReleaseContext): ScriptCall
+  renew(entries: readonly { keys: LockKeys; entry: QueueEntry }[], context: CallContext): ScriptCall
 }
 
-/** One holder, whose identity is the plain key's value. */
-const MUTEX: Recipe = {
-  acquire: (keys, claim, terms) => ({
+/** A single holder, whose identity is the value of the lock key. */
+const MUTEX: LockScripts = {
+  acquire: (keys, claim, context) => ({
     script: scripts.acquire,
-    keys: lineOf(keys),
-    args: takeArguments(claim, terms),
+    keys: mutexKeys(keys),
+    args: mutexAcquireArguments(claim, context),
   }),
-  release: (keys, place, terms) => ({
+  release: (keys, entry, context) => ({
     script: scripts.release,
-    keys: lineOf(keys),
-    args: leaveArguments(place, terms),
+    keys: mutexKeys(keys),
+    args: mutexReleaseArguments(entry, context),
   }),
-  renew: (places, { keepMs, known }) => ({
+  renew: (entries, { fenceTtlMs, recovery }) => ({
     script: scripts.renew,
-    keys: places.flatMap(({ keys }) => lineOf(keys)),
-    args: [keepMs, ...places.flatMap(({ place }) => renewalArguments(place)), ...behind(known)],
+    keys: entries.flatMap(({ keys }) => mutexKeys(keys)),
+    args: [
+      fenceTtlMs,
+      ...entries.flatMap(({ entry }) => mutexRenewArguments(entry)),
+      ...optional(recovery),
+    ],
   }),
 }
 
-/** Any number of holders, each with its permits and its own lease. */
-const PERMITS: Recipe = {
-  acquire: (keys, claim, terms) => ({
+/** Any number of holders, each with its own permits and lease. */
+const PERMITS: LockScripts = {
+  acquire: (keys, claim, context) => ({
     script: scripts.acquirePermits,
-    keys: allOf(keys),
+    keys: allKeys(keys),
     args: [
-      ...claimArguments(withOwnCapacity(claim), terms),
-      shapeText(claim.shape),
+      ...permitsAcquireArguments(withOwnCapacity(claim), context),
+      formatShape(claim.shape),
       claim.permits,
-      ...behind(terms.known),
+      ...optional(context.recovery),
     ],
   }),
-  release: (keys, { identity, minHoldMs, shape, fence = 0 }, { keepMs, force, known }) => ({
+  release: (keys, { identity, minHoldMs, shape, fence = 0 }, { fenceTtlMs, force, recovery }) => ({
     script: scripts.releasePermits,
-    keys: allOf(keys),
-    args: [identity, minHoldMs, keepMs, force ? 1 : 0, shapeText(shape), fence, ...behind(known)],
-  }),
-  renew: (places, { keepMs, known }) => ({
-    script: scripts.renewPermits,
-    keys: places.flatMap(({ keys }) => allOf(keys)),
+    keys: allKeys(keys),
     args: [
-      keepMs,
-      ...places.flatMap(({ place }) => [
-        place.identity,
-        place.ttlMs,
-        place.waitTtlMs,
-        place.fence ?? 0,
-        shapeText(place.shape),
+      identity,
+      minHoldMs,
+      fenceTtlMs,
+      force ? 1 : 0,
+      formatShape(shape),
+      fence,
+      ...optional(recovery),
+    ],
+  }),
+  renew: (entries, { fenceTtlMs, recovery }) => ({
+    script: scripts.renewPermits,
+    keys: entries.flatMap(({ keys }) => allKeys(keys)),
+    args: [
+      fenceTtlMs,
+      ...entries.flatMap(({ entry }) => [
+        entry.identity,
+        entry.ttlMs,
+        entry.waitTtlMs,
+        entry.fence ?? 0,
+        formatShape(entry.shape),
       ]),
-      ...behind(known),
+      ...optional(recovery),
     ],
   }),
 }
 
-/** Of the kinds with permits only a semaphore has a capacity that may change. */
+/**
+ * Stores the capacity in the owner info of a semaphore, the only kind whose capacity can change.
+ */
 function withOwnCapacity(claim: Claim): Claim {
   const { shape, about } = claim
   if (shape.kind !== 'semaphore') return claim
   return { ...claim, about: withCapacity(about, shape.capacity) }
 }
 
-export function recipeOf({ kind }: Shape): Recipe {
+export function scriptsFor({ kind }: Shape): LockScripts {
   return kind === 'mutex' ? MUTEX : PERMITS
 }
 
-/** Every key of a lock, in the order in which the scripts name them. */
-export function allOf(keys: LockKeys): string[] {
-  return [...lineOf(keys), keys.holders, keys.leases]
+/** All keys of a lock, in KEYS order. */
+export function allKeys(keys: LockKeys): string[] {
+  return [...mutexKeys(keys), keys.holders, keys.leases]
 }
 
-function lineOf({ lock, fence, line, alive, places }: LockKeys): string[] {
-  return [lock, fence, line, alive, places]
+function mutexKeys({ lock, fence, queue, alive, entries }: LockKeys): string[] {
+  return [lock, fence, queue, alive, entries]
 }
 
-function behind(known: string | undefined): readonly string[] {
-  return known === undefined ? [] : [known]
+function optional(value: string | undefined): readonly string[] {
+  return value === undefined ? [] : [value]
 }
 
-/** As few as can be: each costs the server and the client as much as the work of the script. */
-function takeArguments(claim: Claim, terms: ClaimTerms): ScriptArguments {
+/** Packs and omits arguments, because passing them costs as much as running the fast path. */
+function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArguments {
   const { identity, ttlMs, lockDelayMs, minHoldMs, about, fence = 0 } = claim
-  const aliveMs = Math.max(ttlMs + lockDelayMs, minHoldMs)
-  const fenceMs = Math.max(terms.keepMs, aliveMs)
+  const keyTtlMs = Math.max(ttlMs + lockDelayMs, minHoldMs)
+  const fenceMs = Math.max(context.fenceTtlMs, keyTtlMs)
   const args: (string | number)[] = [
     identity,
-    terms.notAfterMs,
+    context.notAfterMs,
     ttlMs,
-    aliveMs,
+    keyTtlMs,
     fenceMs,
-    `${lockDelayMs} ${withLives(about, aliveMs, fenceMs)}`,
-    waitingTerms(claim, terms),
+    `${lockDelayMs} ${withTtls(about, keyTtlMs, fenceMs)}`,
+    formatWaitOptions(claim, context),
   ]
-  if (terms.known !== undefined) args.push(fence, minHoldMs, terms.known)
+  if (context.recovery !== undefined) args.push(fence, minHoldMs, context.recovery)
   else if (minHoldMs > 0) args.push(fence, minHoldMs)
   else if (fence > 0) args.push(fence)
   return args
 }
 
-let lastAbout = { about: '', aliveMs: 0, fenceMs: 0, text: '' }
+let lastOwnerInfo = { about: '', keyTtlMs: 0, fenceMs: 0, text: '' }
 
 /**
- * The text about a holder, and in front of it for how long the lock's key and its fence live after
- * each renewal: should the key lose its TTL, that tells when the lease ends. It stays JSON that
- * every version reads. The last text is kept, as with `waitingTerms`.
+ * Adds the TTLs of the lock key and the fence key to the owner info, so that scripts can
+ * reconstruct a lost TTL. The result is still JSON that every version can read. Caches the last
+ * result.
  */
-function withLives(about: string, aliveMs: number, fenceMs: number): string {
-  const last = lastAbout
-  if (last.about === about && last.aliveMs === aliveMs && last.fenceMs === fenceMs) return last.text
-  const lives = `{"ms":[${aliveMs},${fenceMs}]`
+function withTtls(about: string, keyTtlMs: number, fenceMs: number): string {
+  const last = lastOwnerInfo
+  if (last.about === about && last.keyTtlMs === keyTtlMs && last.fenceMs === fenceMs)
+    return last.text
+  const ttls = `{"ms":[${keyTtlMs},${fenceMs}]`
   let text = about
-  if (about === '') text = `${lives}}`
-  else if (about.startsWith('{"')) text = `${lives},${about.slice(1)}`
-  lastAbout = { about, aliveMs, fenceMs, text }
+  if (about === '') text = `${ttls}}`
+  else if (about.startsWith('{"')) text = `${ttls},${about.slice(1)}`
+  lastOwnerInfo = { about, keyTtlMs, fenceMs, text }
   return text
 }
 
-let lastTerms = { grantTtlMs: 0, waitTtlMs: 0, wait: false, channel: '', text: '' }
+let lastWaitOptions = { grantTtlMs: 0, waitTtlMs: 0, wait: false, channel: '', text: '' }
 
-/** The last text is kept: mostly the next one is the same, and to put it together takes time. */
-function waitingTerms(
+/** Caches the last result, since consecutive acquires usually have the same options. */
+function formatWaitOptions(
   { grantTtlMs, waitTtlMs, wait, ticket }: Claim,
-  { channel }: ClaimTerms,
+  { channel }: AcquireContext,
 ): string {
-  const last = lastTerms
+  const last = lastWaitOptions
   const isSame =
     ticket === undefined &&
     last.channel === channel &&
@@ -172,25 +186,25 @@ function waitingTerms(
     last.waitTtlMs === waitTtlMs
   if (isSame) return last.text
   const text = `${grantTtlMs} ${waitTtlMs} ${wait ? 1 : 0} ${ticket ?? '-'} ${channel}`
-  if (ticket === undefined) lastTerms = { grantTtlMs, waitTtlMs, wait, channel, text }
+  if (ticket === undefined) lastWaitOptions = { grantTtlMs, waitTtlMs, wait, channel, text }
   return text
 }
 
-function leaveArguments(
-  place: QueueEntry,
-  { keepMs, force, channel, known }: ReleaseTerms,
+function mutexReleaseArguments(
+  entry: QueueEntry,
+  { fenceTtlMs, force, channel, recovery }: ReleaseContext,
 ): ScriptArguments {
-  const { identity, minHoldMs, lockDelayMs, fence = 0 } = place
-  if (known !== undefined) {
-    return [identity, keepMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence, known]
+  const { identity, minHoldMs, lockDelayMs, fence = 0 } = entry
+  if (recovery !== undefined) {
+    return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence, recovery]
   }
   if (force || minHoldMs > 0 || lockDelayMs > 0) {
-    return [identity, keepMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence]
+    return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence]
   }
-  return channel === undefined ? [identity, keepMs] : [identity, keepMs, channel]
+  return channel === undefined ? [identity, fenceTtlMs] : [identity, fenceTtlMs, channel]
 }
 
-function claimArguments(claim: Claim, terms: ClaimTerms): ScriptArguments {
+function permitsAcquireArguments(claim: Claim, context: AcquireContext): ScriptArguments {
   return [
     claim.identity,
     claim.ttlMs,
@@ -198,21 +212,21 @@ function claimArguments(claim: Claim, terms: ClaimTerms): ScriptArguments {
     claim.waitTtlMs,
     claim.lockDelayMs,
     claim.minHoldMs,
-    terms.keepMs,
-    terms.notAfterMs,
+    context.fenceTtlMs,
+    context.notAfterMs,
     claim.wait ? 1 : 0,
     claim.ticket ?? '',
-    terms.channel,
+    context.channel,
     claim.about,
     claim.fence ?? 0,
   ]
 }
 
-function renewalArguments(place: QueueEntry): ScriptArguments {
-  const { identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence = 0 } = place
+function mutexRenewArguments(entry: QueueEntry): ScriptArguments {
+  const { identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence = 0 } = entry
   return [identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence]
 }
 
-function shapeText({ kind, capacity }: Shape): string {
+function formatShape({ kind, capacity }: Shape): string {
   return `${kind} ${capacity}`
 }

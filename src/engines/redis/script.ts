@@ -1,10 +1,10 @@
-/** A Lua script, embedded at build from a file in `lua/`. */
+/** A Lua script from `lua/`, embedded at build time. */
 export interface Script {
   readonly name: string
   readonly sha1: string
-  /** What each KEYS entry is. */
+  /** Names of the KEYS, from the script's header. */
   readonly keys: readonly string[]
-  /** What each ARGV entry is. */
+  /** Names of the ARGV, from the script's header. */
   readonly args: readonly string[]
   readonly source: string
 }

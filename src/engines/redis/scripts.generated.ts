@@ -6,182 +6,184 @@ local now_us = time[1] * 1000000 + time[2]
 local now = math.floor(now_us / 1000)
 `
 
-const issueFenceLua = `local function lives(about)
-return string.match(about, '^{"ms":%[(%d+),(%d+)%]')
+const issueFenceLua = `local function stored_ttls(owner_info)
+return string.match(owner_info, '^{"ms":%[(%d+),(%d+)%]')
 end
-local function draw(key, identity, ttl, delay, min_hold, about, keep, least)
-local fence, over, alive = now_us, 0, ttl + delay
-if least and least > fence then fence = least end
+local function issue_fence(key, identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
+local fence, expires_at, key_ttl = now_us, 0, ttl + delay
+if min_fence and min_fence > fence then fence = min_fence end
 if min_hold > 0 then
-over = now + ttl
-if min_hold > alive then alive = min_hold end
+expires_at = now + ttl
+if min_hold > key_ttl then key_ttl = min_hold end
 end
-local _, fence_life = lives(about)
-keep = tonumber(fence_life or keep)
-if alive > keep then keep = alive end
-local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, over, delay) .. about
-local last = redis.pcall('SET', key, string.format('%.0f', fence) .. grant, 'PX', keep, 'GET')
-if not last then return fence, alive end
+local _, holder_fence_ttl = stored_ttls(owner_info)
+fence_ttl = tonumber(holder_fence_ttl or fence_ttl)
+if key_ttl > fence_ttl then fence_ttl = key_ttl end
+local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, expires_at, delay) .. owner_info
+local last =
+redis.pcall('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl, 'GET')
+if not last then return fence, key_ttl end
 if last.err then return nil, last end
 last = tonumber(string.match(last, '^%d+')) or 0
 if last >= fence then
 fence = last + 1
-redis.call('SET', key, string.format('%.0f', fence) .. grant, 'PX', keep)
+redis.call('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl)
 end
-return fence, alive
+return fence, key_ttl
 end
 `
 
-const replicationLua = `local function read_history()
+const replicationLua = `local function read_replication()
 local info = redis.pcall('INFO', 'replication')
 if type(info) ~= 'string' then return nil end
-local before = string.match(info, 'master_replid2:(%x+)')
-if before and not string.find(before, '[^0]') then before = nil end
-return string.match(info, 'master_replid:(%x+)'), before,
+local previous = string.match(info, 'master_replid2:(%x+)')
+if previous and not string.find(previous, '[^0]') then previous = nil end
+return string.match(info, 'master_replid:(%x+)'), previous,
 tonumber(string.match(info, 'second_repl_offset:(%-?%d+)'))
 end
 `
 
 const recoveryLua = `local paused_until = 0
 local lost_fence = 0
-local function is_history_over(known)
-if not known then return false end
-local history, until_ms, fence = string.match(known, '^(%S+) (%d+) ?(%d*)$')
+local function replid_changed(recovery)
+if not recovery then return false end
+local replid, until_ms, fence = string.match(recovery, '^(%S+) (%d+) ?(%d*)$')
 paused_until = tonumber(until_ms)
 if now < paused_until then lost_fence = tonumber(fence) or 0 end
-return history ~= read_history()
+return replid ~= read_replication()
 end
 local function after_pause(ms)
 return paused_until > 0 and math.max(ms, paused_until - now + 1) or ms
 end
 `
 
-const queueLua = `local LINE_TTL = 60000
-local FAR = 60000
-local SWEEP = 1000
-local function life(ttl, delay, min_hold)
+const queueLua = `local QUEUE_TTL = 60000
+local IDLE_POLL_MS = 60000
+local MAX_SWEEP = 1000
+local function lock_ttl(ttl, delay, min_hold)
 return math.max(ttl + delay, min_hold)
 end
-local function keys_at(at, stride)
-local first = stride * (at - 1) + 1
+local function keys_at(index, stride)
+local first = stride * (index - 1) + 1
 return {
-lock = KEYS[first], fence = KEYS[first + 1], line = KEYS[first + 2],
-alive = KEYS[first + 3], places = KEYS[first + 4],
+lock = KEYS[first], fence = KEYS[first + 1], queue = KEYS[first + 2],
+alive = KEYS[first + 3], entries = KEYS[first + 4],
 holders = stride > 5 and KEYS[first + 5], leases = stride > 5 and KEYS[first + 6],
 }
 end
-local function read_place(text)
-local shape, permits, ttl, delay, min_hold, channel, about =
+local function parse_entry(text)
+local shape, permits, ttl, delay, min_hold, channel, owner_info =
 string.match(text or '', '^(%S+ %d+) (%d+) (%d+) (%d+) (%d+) (%S+) (.*)$')
 if not shape then return nil end
 return {
 shape = shape, capacity = tonumber(string.match(shape, '%d+$')), permits = tonumber(permits),
 ttl = tonumber(ttl), delay = tonumber(delay), min_hold = tonumber(min_hold),
-channel = channel, about = about,
+channel = channel, owner_info = owner_info,
 }
 end
-local function read_front(keys)
-local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-return front, front and read_place(redis.call('HGET', keys.places, front))
+local function read_head(keys)
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+return head, head and parse_entry(redis.call('HGET', keys.entries, head))
 end
 local function publish(channel, message)
-local heard
+local listeners
 if string.find(channel, '{', 1, true) then
-heard = redis.pcall('SPUBLISH', channel, message)
+listeners = redis.pcall('SPUBLISH', channel, message)
 else
-heard = redis.pcall('PUBLISH', channel, message)
+listeners = redis.pcall('PUBLISH', channel, message)
 end
-return type(heard) == 'number' and heard or 0
+return type(listeners) == 'number' and listeners or 0
 end
-local function hears(channel)
+local function has_listener(channel)
 return publish(channel, '') > 0
 end
-local function grant_text(identity, fence, ttl, heard)
-return string.format('%s %.0f %.0f %.0f %.0f', identity, fence, now_us, ttl, heard)
+local function format_grant(identity, fence, ttl, alive_until)
+return string.format('%s %.0f %.0f %.0f %.0f', identity, fence, now_us, ttl, alive_until)
 end
-local function tell_front(keys)
-local front, place = read_front(keys)
-return place and publish(place.channel, front) > 0
+local function wake_head(keys)
+local head, entry = read_head(keys)
+return entry and publish(entry.channel, head) > 0
 end
-local function leave(keys, ...)
-redis.call('HDEL', keys.places, ...)
+local function dequeue(keys, ...)
+redis.call('HDEL', keys.entries, ...)
 redis.call('ZREM', keys.alive, ...)
-return redis.call('ZREM', keys.line, ...) > 0
+return redis.call('ZREM', keys.queue, ...) > 0
 end
-local function tell_sooner(keys, life, caller)
-local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-if not front or front == caller then return end
-local heard = tonumber(redis.call('ZSCORE', keys.alive, front) or 0)
-if life < (heard - now) / 3 then tell_front(keys) end
+local function wake_head_if_late(keys, key_ttl, caller)
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+if not head or head == caller then return end
+local alive_until = tonumber(redis.call('ZSCORE', keys.alive, head) or 0)
+if key_ttl < (alive_until - now) / 3 then wake_head(keys) end
 end
-local function call_back(missed)
-for channel, identities in pairs(missed) do
+local function wake_skipped(skipped)
+for channel, identities in pairs(skipped) do
 publish(channel, table.concat(identities, '\\n'))
 end
 end
-local function join(keys, identity, ticket, record)
-if redis.call('ZSCORE', keys.line, identity) then
-if redis.call('HGET', keys.places, identity) ~= record then
-redis.call('HSET', keys.places, identity, record)
+local function enqueue(keys, identity, ticket, record)
+if redis.call('ZSCORE', keys.queue, identity) then
+if redis.call('HGET', keys.entries, identity) ~= record then
+redis.call('HSET', keys.entries, identity, record)
 end
 return
 end
 if ticket == '' then
-local last = redis.call('ZRANGE', keys.line, -1, -1, 'WITHSCORES')[2]
+local last = redis.call('ZRANGE', keys.queue, -1, -1, 'WITHSCORES')[2]
 ticket = string.format('%.0f', math.max((last or 0) + 1, now_us))
 end
-redis.call('ZADD', keys.line, ticket, identity)
-redis.call('HSET', keys.places, identity, record)
+redis.call('ZADD', keys.queue, ticket, identity)
+redis.call('HSET', keys.entries, identity, record)
 end
-local function stay(keys, identity, wait_ttl)
-redis.call('PEXPIRE', keys.line, LINE_TTL)
+local function keep_alive(keys, identity, wait_ttl)
+redis.call('PEXPIRE', keys.queue, QUEUE_TTL)
 redis.call('ZADD', keys.alive, 'GT', now + wait_ttl, identity)
-redis.call('PEXPIRE', keys.alive, LINE_TTL)
-redis.call('PEXPIRE', keys.places, LINE_TTL)
+redis.call('PEXPIRE', keys.alive, QUEUE_TTL)
+redis.call('PEXPIRE', keys.entries, QUEUE_TTL)
 end
 local swept = {}
 local function sweep(keys)
-if swept[keys.line] then return end
-swept[keys.line] = true
-local silent = redis.call('ZRANGEBYSCORE', keys.alive, '-inf', now, 'LIMIT', 0, SWEEP)
-if #silent == 0 then return end
-local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-leave(keys, unpack(silent))
-if redis.call('ZRANGE', keys.line, 0, 0)[1] ~= front then tell_front(keys) end
+if swept[keys.queue] then return end
+swept[keys.queue] = true
+local expired = redis.call('ZRANGEBYSCORE', keys.alive, '-inf', now, 'LIMIT', 0, MAX_SWEEP)
+if #expired == 0 then return end
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+dequeue(keys, unpack(expired))
+if redis.call('ZRANGE', keys.queue, 0, 0)[1] ~= head then wake_head(keys) end
 end
 local function rank(keys, identity)
-local ahead = redis.call('ZRANK', keys.line, identity)
-return ahead, ahead and string.format('%.0f', redis.call('ZSCORE', keys.line, identity))
+local ahead = redis.call('ZRANK', keys.queue, identity)
+return ahead, ahead and string.format('%.0f', redis.call('ZSCORE', keys.queue, identity))
 end
 `
 
-const permitsLua = `local MOST, BATCH = 200, 100
-local function read_lease(text)
-local permits, fence, since, ends, delay, min_hold, about =
+const permitsLua = `local MAX_GRANTS, BATCH_SIZE = 200, 100
+local function parse_lease(text)
+local permits, fence, granted_at, expires_at, delay, min_hold, owner_info =
 string.match(text or '', '^(%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$')
 if not permits then return nil end
 return {
-permits = tonumber(permits), fence = tonumber(fence), since = tonumber(since),
-ends = tonumber(ends), delay = tonumber(delay), min_hold = tonumber(min_hold), about = about,
+permits = tonumber(permits), fence = tonumber(fence), granted_at = tonumber(granted_at),
+expires_at = tonumber(expires_at), delay = tonumber(delay), min_hold = tonumber(min_hold),
+owner_info = owner_info,
 }
 end
-local function lease_text(lease)
-return string.format('%.0f %.0f %.0f %.0f %.0f %.0f ', lease.permits, lease.fence, lease.since,
-lease.ends, lease.delay, lease.min_hold) .. lease.about
+local function format_lease(lease)
+return string.format('%.0f %.0f %.0f %.0f %.0f %.0f ', lease.permits, lease.fence,
+lease.granted_at, lease.expires_at, lease.delay, lease.min_hold) .. lease.owner_info
 end
-local function find(lock, identity)
-return read_lease(redis.call('HGET', lock.keys.leases, identity))
+local function find_lease(lock, identity)
+return parse_lease(redis.call('HGET', lock.keys.leases, identity))
 end
-local function free(lock, identities)
+local function remove_holders(lock, identities)
 for _, text in ipairs(redis.call('HMGET', lock.keys.leases, unpack(identities))) do
-local lease = read_lease(text)
+local lease = parse_lease(text)
 lock.taken = lock.taken - (lease and lease.permits or 0)
 end
 redis.call('ZREM', lock.keys.holders, unpack(identities))
 redis.call('HDEL', lock.keys.leases, unpack(identities))
 lock.changed = true
 end
-local function save(lock)
+local function save_lock(lock)
 if not lock.changed then return end
 local keys = lock.keys
 local last = redis.call('ZRANGE', keys.holders, -1, -1, 'WITHSCORES')[2]
@@ -189,32 +191,32 @@ if not last then
 redis.call('DEL', keys.lock, keys.holders, keys.leases)
 return
 end
-local left = math.max(1, last - now)
+local remaining = math.max(1, last - now)
 local value = string.format('#%s %.0f', lock.shape, lock.taken)
-redis.call('SET', keys.lock, value, 'PX', left)
-redis.call('PEXPIRE', keys.holders, left)
-redis.call('PEXPIRE', keys.leases, left)
+redis.call('SET', keys.lock, value, 'PX', remaining)
+redis.call('PEXPIRE', keys.holders, remaining)
+redis.call('PEXPIRE', keys.leases, remaining)
 end
-local function all_tell(identities, hash)
-for first = 1, #identities, SWEEP do
-local last = math.min(first + SWEEP - 1, #identities)
+local function all_store_capacity(identities, hash)
+for first = 1, #identities, MAX_SWEEP do
+local last = math.min(first + MAX_SWEEP - 1, #identities)
 for _, text in ipairs(redis.call('HMGET', hash, unpack(identities, first, last))) do
 if text and not string.find(text, ' {"of":', 1, true) then return false end
 end
 end
 return true
 end
-local function common_shape(keys, found, shape, joins)
+local function common_shape(keys, found, shape, is_joining)
 if found == shape then return found end
 local kind, capacity = string.match(found, '^(%S+) (%d+)$')
 local own_kind, own_capacity = string.match(shape, '^(%S+) (%d+)$')
 if kind ~= own_kind then return nil end
-if not joins or tonumber(capacity) < tonumber(own_capacity) then return found end
-local all_known = all_tell(redis.call('ZRANGE', keys.holders, 0, -1), keys.leases)
-and all_tell(redis.call('ZRANGE', keys.line, 0, -1), keys.places)
+if not is_joining or tonumber(capacity) < tonumber(own_capacity) then return found end
+local all_known = all_store_capacity(redis.call('ZRANGE', keys.holders, 0, -1), keys.leases)
+and all_store_capacity(redis.call('ZRANGE', keys.queue, 0, -1), keys.entries)
 return all_known and shape or nil
 end
-local function open(keys, shape, joins)
+local function load_lock(keys, shape, is_joining)
 local value = redis.pcall('GET', keys.lock)
 if type(value) == 'table' then
 if not string.find(value.err, 'WRONGTYPE', 1, true) then redis.call('GET', keys.lock) end
@@ -231,187 +233,190 @@ redis.call('DEL', keys.lock, keys.holders, keys.leases)
 found, taken = nil, nil
 end
 if not found then
-local _, place = read_front(keys)
-found = place and place.shape
+local _, entry = read_head(keys)
+found = entry and entry.shape
 end
-local common = common_shape(keys, found or shape, shape, joins)
+local common = common_shape(keys, found or shape, shape, is_joining)
 if not common then return nil, { 'shape', found } end
 local lock = {
 keys = keys, shape = common, taken = tonumber(taken) or 0, changed = taken and common ~= found,
 }
-local over = redis.call('ZRANGEBYSCORE', keys.holders, '-inf', now, 'LIMIT', 0, SWEEP)
-if #over > 0 then
-free(lock, over)
-save(lock)
+local expired = redis.call('ZRANGEBYSCORE', keys.holders, '-inf', now, 'LIMIT', 0, MAX_SWEEP)
+if #expired > 0 then
+remove_holders(lock, expired)
+save_lock(lock)
 end
-lock.more = #over == SWEEP
+lock.has_more_expired = #expired == MAX_SWEEP
 sweep(keys)
 return lock
 end
-local function draw_first(lock, count, alive, keep, least)
+local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
 local last = string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')
-local first = math.max((last or 0) + 1, now_us, least or 0)
+local first = math.max((last or 0) + 1, now_us, min_fence or 0)
 local record = string.format('%.0f', first + count - 1)
-local done = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(keep, alive))
-if done.err then return nil, done end
+local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_ttl, key_ttl))
+if reply.err then return nil, reply end
 return first
 end
-local function hold(lock, granted)
-local ends, texts = {}, {}
-for _, each in ipairs(granted) do
-local place = each.place
-ends[#ends + 1] = now + life(each.ttl, place.delay, place.min_hold)
-ends[#ends + 1] = each.identity
-texts[#texts + 1] = each.identity
-texts[#texts + 1] = lease_text({
-permits = place.permits, fence = each.fence, since = now, ends = now + each.ttl,
-delay = place.delay, min_hold = place.min_hold, about = place.about,
+local function add_holders(lock, granted)
+local scores, fields = {}, {}
+for _, waiter in ipairs(granted) do
+local entry = waiter.entry
+scores[#scores + 1] = now + lock_ttl(waiter.ttl, entry.delay, entry.min_hold)
+scores[#scores + 1] = waiter.identity
+fields[#fields + 1] = waiter.identity
+fields[#fields + 1] = format_lease({
+permits = entry.permits, fence = waiter.fence, granted_at = now,
+expires_at = now + waiter.ttl, delay = entry.delay, min_hold = entry.min_hold,
+owner_info = entry.owner_info,
 })
-lock.taken = lock.taken + place.permits
+lock.taken = lock.taken + entry.permits
 end
 if #granted == 0 then return end
-redis.call('ZADD', lock.keys.holders, unpack(ends))
-redis.call('HSET', lock.keys.leases, unpack(texts))
+redis.call('ZADD', lock.keys.holders, unpack(scores))
+redis.call('HSET', lock.keys.leases, unpack(fields))
 lock.changed = true
 end
-local function fitting(lock, front, most, caller, caller_ttl)
+local function next_batch(lock, head, limit, caller, caller_ttl)
 local keys, taken = lock.keys, lock.taken
-local room = front and front.capacity - taken or 1
-local last = math.max(1, math.min(most, BATCH, room)) - 1
-local identities = redis.call('ZRANGE', keys.line, 0, last)
-local records = redis.call('HMGET', keys.places, unpack(identities))
-local batch, alive = {}, 0
-for at, identity in ipairs(identities) do
-local place = read_place(records[at])
-if place and taken + place.permits > place.capacity then break end
-local ttl = identity == caller and caller_ttl or place and place.ttl
-batch[at] = { identity = identity, place = place, ttl = ttl }
-if place then
-taken = taken + place.permits
-alive = math.max(alive, life(ttl, place.delay, place.min_hold))
+local available = head and head.capacity - taken or 1
+local last = math.max(1, math.min(limit, BATCH_SIZE, available)) - 1
+local identities = redis.call('ZRANGE', keys.queue, 0, last)
+local records = redis.call('HMGET', keys.entries, unpack(identities))
+local batch, key_ttl = {}, 0
+for i, identity in ipairs(identities) do
+local entry = parse_entry(records[i])
+if entry and taken + entry.permits > entry.capacity then break end
+local ttl = identity == caller and caller_ttl or entry and entry.ttl
+batch[i] = { identity = identity, entry = entry, ttl = ttl }
+if entry then
+taken = taken + entry.permits
+key_ttl = math.max(key_ttl, lock_ttl(ttl, entry.delay, entry.min_hold))
 end
 end
-return batch, alive
+return batch, key_ttl
 end
-local function reachable(batch, caller, channels, missed)
+local function filter_reachable(batch, caller, channels, skipped)
 local found = {}
-for _, each in ipairs(batch) do
-local channel = each.place and each.identity ~= caller and each.place.channel
-if channel and channels[channel] == nil then channels[channel] = hears(channel) end
+for _, waiter in ipairs(batch) do
+local channel = waiter.entry and waiter.identity ~= caller and waiter.entry.channel
+if channel and channels[channel] == nil then channels[channel] = has_listener(channel) end
 if channel and not channels[channel] then
-missed[channel] = missed[channel] or {}
-table.insert(missed[channel], each.identity)
-elseif each.place then
-found[#found + 1] = each
+skipped[channel] = skipped[channel] or {}
+table.insert(skipped[channel], waiter.identity)
+elseif waiter.entry then
+found[#found + 1] = waiter
 end
 end
 return found
 end
-local function tell(lock, granted, caller)
+local function notify_granted(lock, granted, caller)
 local messages = {}
-for _, each in ipairs(granted) do
-if each.identity ~= caller then
-local channel = each.place.channel
-local heard = redis.call('ZSCORE', lock.keys.alive, each.identity) or 0
+for _, waiter in ipairs(granted) do
+if waiter.identity ~= caller then
+local channel = waiter.entry.channel
+local alive_until = redis.call('ZSCORE', lock.keys.alive, waiter.identity) or 0
 messages[channel] = messages[channel] or {}
-table.insert(messages[channel], grant_text(each.identity, each.fence, each.ttl, heard))
+table.insert(messages[channel],
+format_grant(waiter.identity, waiter.fence, waiter.ttl, alive_until))
 end
 end
 for channel, texts in pairs(messages) do publish(channel, table.concat(texts, '\\n')) end
 end
-local function admit(lock, keep, caller, caller_ttl)
-local keys, channels, missed = lock.keys, {}, {}
+local function admit(lock, fence_ttl, caller, caller_ttl)
+local keys, channels, skipped = lock.keys, {}, {}
 if paused_until > 0 then
-lock.front = read_front(keys)
+lock.head = read_head(keys)
 return nil
 end
-local mine, left, soonest = nil, MOST, math.huge
+local caller_fence, budget, min_ttl = nil, MAX_GRANTS, math.huge
 local function grant_next()
-local front, place = read_front(keys)
-lock.front = front
-if not front or place and lock.taken + place.permits > place.capacity then return false end
-if left <= 0 then
-left = left - 1
-if tell_front(keys) or left <= -MOST then return false end
-leave(keys, front)
+local head, entry = read_head(keys)
+lock.head = head
+if not head or entry and lock.taken + entry.permits > entry.capacity then return false end
+if budget <= 0 then
+budget = budget - 1
+if wake_head(keys) or budget <= -MAX_GRANTS then return false end
+dequeue(keys, head)
 return true
 end
-local batch, alive = fitting(lock, place, left, caller, caller_ttl)
-local first = draw_first(lock, #batch, alive, keep)
+local batch, key_ttl = next_batch(lock, entry, budget, caller, caller_ttl)
+local first = issue_fences(lock, #batch, key_ttl, fence_ttl)
 if not first then return false end
-local names = {}
-for at, each in ipairs(batch) do
-each.fence = first + at - 1
-names[at] = each.identity
-if each.identity == caller then mine = each.fence end
+local identities = {}
+for i, waiter in ipairs(batch) do
+waiter.fence = first + i - 1
+identities[i] = waiter.identity
+if waiter.identity == caller then caller_fence = waiter.fence end
 end
-local granted = reachable(batch, caller, channels, missed)
-hold(lock, granted)
-tell(lock, granted, caller)
-leave(keys, unpack(names))
-for _, each in ipairs(granted) do
-soonest = math.min(soonest, life(each.ttl, each.place.delay, each.place.min_hold))
+local granted = filter_reachable(batch, caller, channels, skipped)
+add_holders(lock, granted)
+notify_granted(lock, granted, caller)
+dequeue(keys, unpack(identities))
+for _, waiter in ipairs(granted) do
+min_ttl = math.min(min_ttl, lock_ttl(waiter.ttl, waiter.entry.delay, waiter.entry.min_hold))
 end
-left = left - #batch
+budget = budget - #batch
 return true
 end
 while grant_next() do end
-call_back(missed)
-if soonest < math.huge then tell_sooner(keys, soonest, caller) end
-return mine
+wake_skipped(skipped)
+if min_ttl < math.huge then wake_head_if_late(keys, min_ttl, caller) end
+return caller_fence
 end
-local function outlive(key, ms)
+local function extend_key(key, ms)
 return redis.call('PEXPIRE', key, ms, 'GT') == 0 and redis.call('PTTL', key) == -1
 end
-local function prolong(lock, identity, lease, ttl, keep, fence)
+local function extend(lock, identity, lease, ttl, fence_ttl, fence)
 local keys = lock.keys
-if now + ttl <= lease.ends and fence <= lease.fence then return lease.ends - now end
-lease.ends = math.max(lease.ends, now + ttl)
-local until_ms = math.max(lease.ends + lease.delay, lease.since + lease.min_hold)
-local left = until_ms - now
+if now + ttl <= lease.expires_at and fence <= lease.fence then return lease.expires_at - now end
+lease.expires_at = math.max(lease.expires_at, now + ttl)
+local free_at = math.max(lease.expires_at + lease.delay, lease.granted_at + lease.min_hold)
+local remaining = free_at - now
 for _, key in ipairs({ keys.lock, keys.holders, keys.leases }) do
-if outlive(key, left) then lock.changed = true end
+if extend_key(key, remaining) then lock.changed = true end
 end
-if outlive(keys.fence, math.max(keep, left)) then
-redis.call('PEXPIRE', keys.fence, math.max(keep, left))
+if extend_key(keys.fence, math.max(fence_ttl, remaining)) then
+redis.call('PEXPIRE', keys.fence, math.max(fence_ttl, remaining))
 end
 if fence > lease.fence then
 lease.fence = fence
 local last = tonumber(string.match(redis.call('GET', keys.fence) or '0', '^%d+'))
 local record = string.format('%.0f', math.max(last, fence))
-redis.call('SET', keys.fence, record, 'PX', math.max(keep, left))
+redis.call('SET', keys.fence, record, 'PX', math.max(fence_ttl, remaining))
 end
-redis.call('ZADD', keys.holders, until_ms, identity)
-redis.call('HSET', keys.leases, identity, lease_text(lease))
-return lease.ends - now
+redis.call('ZADD', keys.holders, free_at, identity)
+redis.call('HSET', keys.leases, identity, format_lease(lease))
+return lease.expires_at - now
 end
-local function look_ms(lock)
+local function next_poll_ms(lock)
 local first = redis.call('ZRANGE', lock.keys.holders, 0, 0, 'WITHSCORES')[2]
 if not first and paused_until > 0 then return after_pause(0) end
-return after_pause(first and math.max(0, first - now) + 1 or FAR)
+return after_pause(first and math.max(0, first - now) + 1 or IDLE_POLL_MS)
 end
 `
 
 const mutexLua = `local SHAPE = 'mutex 1'
-local FOREIGN_LOOK = 250
-local UNTOLD_LIFE = 86400000
+local FOREIGN_POLL_MS = 250
+local FALLBACK_TTL = 86400000
 local function read_grant(key)
 local text = redis.call('GET', key) or ''
-local fence, identity, since, over, delay, about =
+local fence, identity, granted_at, expires_at, delay, owner_info =
 string.match(text, '^(%d+) (%S+) (%d+) (%d+) (%d+) (.*)$')
 return {
-fence = tonumber(fence) or 0, identity = identity or '', since = tonumber(since) or 0,
-over = tonumber(over) or 0, delay = tonumber(delay) or 0, about = about or '',
+fence = tonumber(fence) or 0, identity = identity or '', granted_at = tonumber(granted_at) or 0,
+expires_at = tonumber(expires_at) or 0, delay = tonumber(delay) or 0,
+owner_info = owner_info or '',
 }
 end
-local function lease_left(grant, left)
-return grant.over > 0 and grant.over - now or left - grant.delay
+local function lease_remaining(grant, remaining)
+return grant.expires_at > 0 and grant.expires_at - now or remaining - grant.delay
 end
-local function lost_life(keys, grant)
-local left = redis.call('PTTL', keys.fence)
-local life, fence_life = lives(grant.about)
-if not life then return left > 0 and left or UNTOLD_LIFE end
-return left > 0 and math.min(life, life - fence_life + left) or tonumber(life)
+local function recover_ttl(keys, grant)
+local remaining = redis.call('PTTL', keys.fence)
+local key_ttl, fence_ttl = stored_ttls(grant.owner_info)
+if not key_ttl then return remaining > 0 and remaining or FALLBACK_TTL end
+return remaining > 0 and math.min(key_ttl, key_ttl - fence_ttl + remaining) or tonumber(key_ttl)
 end
 local function read_lock(keys)
 local value = redis.pcall('GET', keys.lock)
@@ -423,85 +428,88 @@ end
 local grant = read_grant(keys.fence)
 if grant.fence == 0 then return value, nil end
 if value ~= grant.identity and value ~= '~' .. grant.identity then return value, nil end
-local left = redis.call('PTTL', keys.lock)
-if left == -1 then
-grant.guessed = true
-left = lost_life(keys, grant)
-redis.call('PEXPIRE', keys.lock, left)
-if left <= 0 then return false, nil end
+local remaining = redis.call('PTTL', keys.lock)
+if remaining == -1 then
+grant.is_estimated = true
+remaining = recover_ttl(keys, grant)
+redis.call('PEXPIRE', keys.lock, remaining)
+if remaining <= 0 then return false, nil end
 end
-if value == grant.identity and lease_left(grant, left) <= 0 then
+if value == grant.identity and lease_remaining(grant, remaining) <= 0 then
 value = '~' .. value
 redis.pcall('SET', keys.lock, value, 'KEEPTTL')
 end
 return value, grant
 end
-local function was_last(keys, holder, grant)
+local function is_latest_grant(keys, holder, grant)
 return (grant or not holder) and read_grant(keys.fence).fence <= lost_fence
 end
-local function other_shape(keys, value)
+local function conflicting_shape(keys, value)
 local shape = value and string.match(value, '^#(%S+ %d+) %d+$')
 if not shape then
-local _, place = read_front(keys)
-shape = place and place.shape
+local _, entry = read_head(keys)
+shape = entry and entry.shape
 end
 return shape ~= SHAPE and shape or nil
 end
-local function prolong(keys, keep, grant, ttl, delay, min_hold)
-local left = lease_left(grant, redis.call('PTTL', keys.lock))
-if left >= ttl and not grant.guessed then return left end
-local alive = math.max(ttl + delay, grant.since + min_hold - now)
-redis.call('PEXPIRE', keys.lock, alive)
-local kept = math.max(keep, alive)
-if grant.over > 0 then
+local function extend(keys, fence_ttl, grant, ttl, delay, min_hold)
+local remaining = lease_remaining(grant, redis.call('PTTL', keys.lock))
+if remaining >= ttl and not grant.is_estimated then return remaining end
+local key_ttl = math.max(ttl + delay, grant.granted_at + min_hold - now)
+redis.call('PEXPIRE', keys.lock, key_ttl)
+local record_ttl = math.max(fence_ttl, key_ttl)
+if grant.expires_at > 0 then
 local text = redis.call('GET', keys.fence)
-local head, delay_about = string.match(text, '^(%d+ %S+ %d+ )%d+( .*)$')
-redis.call('SET', keys.fence, head .. string.format('%.0f', now + ttl) .. delay_about, 'PX', kept)
+local prefix, suffix = string.match(text, '^(%d+ %S+ %d+ )%d+( .*)$')
+redis.call('SET', keys.fence, prefix .. string.format('%.0f', now + ttl) .. suffix,
+'PX', record_ttl)
 else
-redis.call('PEXPIRE', keys.fence, kept)
+redis.call('PEXPIRE', keys.fence, record_ttl)
 end
 return ttl
 end
-local function advance(keys, keep, caller, caller_ttl, unheard)
+local function advance(keys, fence_ttl, caller, caller_ttl, dead_channel)
 sweep(keys)
 if paused_until > 0 then
-if not caller then tell_front(keys) end
+if not caller then wake_head(keys) end
 return nil
 end
-local missed = {}
-if unheard then missed[unheard] = {} end
+local skipped = {}
+if dead_channel then skipped[dead_channel] = {} end
 local function grant_next()
 while true do
-local front, place = read_front(keys)
-if not front or place and place.shape ~= SHAPE then return nil end
-local channel = place and front ~= caller and place.channel
-if channel and not missed[channel] and not hears(channel) then missed[channel] = {} end
-if channel and missed[channel] then
-table.insert(missed[channel], front)
-elseif place then
-local ttl = channel and place.ttl or caller_ttl
-local fence, alive =
-draw(keys.fence, front, ttl, place.delay, place.min_hold, place.about, keep)
+local head, entry = read_head(keys)
+if not head or entry and entry.shape ~= SHAPE then return nil end
+local channel = entry and head ~= caller and entry.channel
+if channel and not skipped[channel] and not has_listener(channel) then
+skipped[channel] = {}
+end
+if channel and skipped[channel] then
+table.insert(skipped[channel], head)
+elseif entry then
+local ttl = channel and entry.ttl or caller_ttl
+local fence, key_ttl = issue_fence(keys.fence, head, ttl, entry.delay, entry.min_hold,
+entry.owner_info, fence_ttl)
 if not fence then return nil end
-redis.call('SET', keys.lock, front, 'PX', alive)
-local heard = redis.call('ZSCORE', keys.alive, front)
-leave(keys, front)
-if channel then publish(channel, grant_text(front, fence, ttl, heard or 0)) end
-tell_sooner(keys, alive, caller)
+redis.call('SET', keys.lock, head, 'PX', key_ttl)
+local alive_until = redis.call('ZSCORE', keys.alive, head)
+dequeue(keys, head)
+if channel then publish(channel, format_grant(head, fence, ttl, alive_until or 0)) end
+wake_head_if_late(keys, key_ttl, caller)
 return not channel and fence or nil
 end
-leave(keys, front)
+dequeue(keys, head)
 end
 end
 local fence = grant_next()
-call_back(missed)
+wake_skipped(skipped)
 return fence
 end
-local function look_ms(keys, ours)
-local left = redis.call('PTTL', keys.lock)
-if left == -2 and paused_until > 0 then return after_pause(0) end
-if left < 0 then return FOREIGN_LOOK end
-return after_pause(ours and left + 1 or math.min(left + 1, FOREIGN_LOOK))
+local function next_poll_ms(keys, ours)
+local remaining = redis.call('PTTL', keys.lock)
+if remaining == -2 and paused_until > 0 then return after_pause(0) end
+if remaining < 0 then return FOREIGN_POLL_MS end
+return after_pause(ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POLL_MS))
 end
 `
 
@@ -516,39 +524,39 @@ end
 end
 `
 
-const renewAllLua = `local function each(stride, arguments, renew)
-local answer = { now_us }
-for i = 1, #KEYS / stride do
-local at = arguments * (i - 1) + 2
-local done, standing = pcall(renew, at, keys_at(i, stride))
-if not done then
-local why = type(standing) == 'table' and standing.err or tostring(standing)
-for _, word in ipairs({ 'READONLY', 'MISCONF', 'NOREPLICAS', 'MASTERDOWN', 'NOPERM' }) do
-if string.find(why, word, 1, true) then error(standing) end
+const renewAllLua = `local function renew_all(key_count, arg_count, renew)
+local reply = { now_us }
+for i = 1, #KEYS / key_count do
+local offset = arg_count * (i - 1) + 2
+local ok, status = pcall(renew, offset, keys_at(i, key_count))
+if not ok then
+local message = type(status) == 'table' and status.err or tostring(status)
+for _, code in ipairs({ 'READONLY', 'MISCONF', 'NOREPLICAS', 'MASTERDOWN', 'NOPERM' }) do
+if string.find(message, code, 1, true) then error(status) end
 end
-standing = { 'unknown', why }
+status = { 'unknown', message }
 end
-answer[i + 1] = standing
+reply[i + 1] = status
 end
-return answer
+return reply
 end
 `
 
-/** Takes permits that are free, or joins the line for them. */
+/** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: '613ed2b10b2749f92570d58cd17e3185cd31bef3',
-  keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
-  args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'keep_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'about', 'least_fence', 'shape', 'permits', 'known'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local identity, about, shape = ARGV[1], ARGV[12], ARGV[14]
-local ttl, keep, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
-local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], about }
-if is_history_over(ARGV[16]) then return { 'history' } end
+  sha1: '20ab39395b186543e223ae7a3a3ab3bbb1cdefd9',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
+  args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
+local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
+local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
+if replid_changed(ARGV[16]) then return { 'history' } end
 if now > tonumber(ARGV[8]) then return { 'late', now_us } end
 local keys = keys_at(1, 7)
-local lock, other = open(keys, shape, true)
-if not lock then return other end
-local function set_aside()
+local lock, conflict = load_lock(keys, shape, true)
+if not lock then return conflict end
+local function move_cooldown_aside()
 local name = '~' .. identity
 while redis.call('HEXISTS', keys.leases, name) == 1 do name = '~' .. name end
 redis.call('HSET', keys.leases, name, redis.call('HGET', keys.leases, identity))
@@ -556,203 +564,209 @@ redis.call('ZADD', keys.holders, redis.call('ZSCORE', keys.holders, identity), n
 redis.call('HDEL', keys.leases, identity)
 redis.call('ZREM', keys.holders, identity)
 end
-local function take()
-local place = read_place(table.concat(record, ' '))
-if paused_until > 0 or lock.front then return nil end
-if lock.taken + place.permits > place.capacity then return nil end
-local alive = life(ttl, place.delay, place.min_hold)
-local fence, failure = draw_first(lock, 1, alive, keep, tonumber(ARGV[13]))
+local function try_acquire()
+local entry = parse_entry(table.concat(record, ' '))
+if paused_until > 0 or lock.head then return nil end
+if lock.taken + entry.permits > entry.capacity then return nil end
+local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
+local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, tonumber(ARGV[13]))
 if not fence then return nil, failure end
-hold(lock, { { identity = identity, place = place, fence = fence, ttl = ttl } })
+add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
 return fence
 end
-local function give_back()
-local place = read_place(table.concat(record, ' '))
-local alive = life(ttl, place.delay, place.min_hold)
-local fence, failure = draw_first(lock, 1, alive, keep, lost_fence)
+local function restore_lost_lease()
+local entry = parse_entry(table.concat(record, ' '))
+local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
+local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, lost_fence)
 if not fence then return nil, failure end
-leave(keys, identity)
-hold(lock, { { identity = identity, place = place, fence = fence, ttl = ttl } })
+dequeue(keys, identity)
+add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
 return fence, ttl
 end
-local function enter()
-local lease = find(lock, identity)
-if lease and lease.ends > now then
-local left = prolong(lock, identity, lease, ttl, keep, 0)
-admit(lock, keep)
-return lease.fence, left
+local function acquire()
+local lease = find_lease(lock, identity)
+if lease and lease.expires_at > now then
+local remaining = extend(lock, identity, lease, ttl, fence_ttl, 0)
+admit(lock, fence_ttl)
+return lease.fence, remaining
 end
-if lease then set_aside() end
-if lost_fence > 0 then return give_back() end
-local known = ARGV[10] ~= '' or redis.call('ZSCORE', keys.line, identity)
-if not known then
-admit(lock, keep)
-local fence, failure = take()
+if lease then move_cooldown_aside() end
+if lost_fence > 0 then return restore_lost_lease() end
+local has_position = ARGV[10] ~= '' or redis.call('ZSCORE', keys.queue, identity)
+if not has_position then
+admit(lock, fence_ttl)
+local fence, failure = try_acquire()
 if fence or failure then return fence, failure or ttl end
 end
-if wait or known then join(keys, identity, ARGV[10], table.concat(record, ' ')) end
-if wait then stay(keys, identity, ARGV[4]) end
-local fence = known and admit(lock, keep, identity, ttl)
+if wait or has_position then enqueue(keys, identity, ARGV[10], table.concat(record, ' ')) end
+if wait then keep_alive(keys, identity, ARGV[4]) end
+local fence = has_position and admit(lock, fence_ttl, identity, ttl)
 if not fence and not wait then
-leave(keys, identity)
-admit(lock, keep)
+dequeue(keys, identity)
+admit(lock, fence_ttl)
 end
 return fence, ttl
 end
-local fence, left = enter()
-if not fence and type(left) == 'table' then return left end
-save(lock)
-if fence then return { 'held', fence, left, now_us } end
-if lock.more and not wait then return { 'again', now_us } end
+local fence, remaining = acquire()
+if not fence and type(remaining) == 'table' then return remaining end
+save_lock(lock)
+if fence then return { 'held', fence, remaining, now_us } end
+if lock.has_more_expired and not wait then return { 'again', now_us } end
 local holder = redis.call('ZRANGE', keys.holders, 0, 0)[1] or ''
-local shown = holder ~= '' and find(lock, holder)
-if shown and shown.ends <= now then holder = '~' .. holder end
-local shown_about = shown and shown.about or ''
-if not wait then return { 'absent', now_us, holder, 1, shown_about } end
+local holder_lease = holder ~= '' and find_lease(lock, holder)
+if holder_lease and holder_lease.expires_at <= now then holder = '~' .. holder end
+local holder_info = holder_lease and holder_lease.owner_info or ''
+if not wait then return { 'absent', now_us, holder, 1, holder_info } end
 local ahead, ticket = rank(keys, identity)
-local look = (ahead or 0) == 0 and look_ms(lock) or FAR
-return { 'waiting', ahead or 0, look, now_us, ticket or '0', holder, 1, shown_about }
+local poll_ms = (ahead or 0) == 0 and next_poll_ms(lock) or IDLE_POLL_MS
+return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info }
 `,
 }
 
-/** Takes a mutex that is free, or joins its line. */
+/** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: '28ca069848b9448ca0dd0be42bead1701b7cae17',
-  keys: ['lock', 'fence', 'line', 'alive', 'places'],
-  args: ['identity', 'not_after_ms', 'ttl_ms', 'alive_ms', 'keep_ms', 'delay_about', 'terms', 'least_fence', 'min_hold_ms', 'known'],
+  sha1: '91ea6d377f4d25ca1a4c7c5a88da501194b57a87',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
+  args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
 local now_text = time[1] .. string.sub('00000' .. time[2], -6)
-local least = ARGV[8] or ''
+local min_text = ARGV[8] or ''
 local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
-if is_free and not ARGV[9] and #least <= #now_text then
+if is_free and not ARGV[9] and #min_text <= #now_text then
 local fence = now_text
-if #least == #fence and least > fence then fence = least end
-local since = string.sub(now_text, 1, -4)
-local record = fence .. ' ' .. ARGV[1] .. ' ' .. since .. ' 0 ' .. ARGV[6]
+if #min_text == #fence and min_text > fence then fence = min_text end
+local granted_at = string.sub(now_text, 1, -4)
+local record = fence .. ' ' .. ARGV[1] .. ' ' .. granted_at .. ' 0 ' .. ARGV[6]
 local last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
 if last and last.err then return last end
 if not last or string.find(last, ' ', 1, true) == #fence + 1 and last < fence then
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[4])
-if fence == least then return { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } end
+if fence == min_text then return { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } end
 return now_us
 end
 redis.call('SET', KEYS[2], last, 'PX', ARGV[5])
 end
-local grant_ttl, wait_ttl, place = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
+local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
 if grant_ttl and not is_free and not ARGV[9] then
-local holder, about =
+local holder, holder_info =
 string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
 local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
-local heard = not last
+local all_alive = not last
 or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
 if holder and holder ~= ARGV[1] and redis.pcall('GET', KEYS[1]) == holder
-and heard and (not last or tonumber(last) < now_us)
+and all_alive and (not last or tonumber(last) < now_us)
 and redis.call('ZADD', KEYS[3], 'NX', now_text, ARGV[1]) == 1
 then
-local delay, own_about = string.match(ARGV[6], '^(%d+)( .*)$')
-place = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. place .. own_about
-redis.call('HSET', KEYS[5], ARGV[1], place)
+local delay, owner_info = string.match(ARGV[6], '^(%d+)( .*)$')
+entry = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. entry .. owner_info
+redis.call('HSET', KEYS[5], ARGV[1], entry)
 redis.call('ZADD', KEYS[4], now + wait_ttl, ARGV[1])
 local quarter = 60000 * 250
 if not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
-for at = 3, 5 do redis.call('PEXPIRE', KEYS[at], '60000') end
+for i = 3, 5 do redis.call('PEXPIRE', KEYS[i], '60000') end
 end
 if last then
 local ahead = redis.call('ZRANK', KEYS[3], ARGV[1])
-return { 'waiting', ahead, 60000, now_us, now_us, holder, 1, about }
+return { 'waiting', ahead, 60000, now_us, now_us, holder, 1, holder_info }
 end
-local left = redis.call('PTTL', KEYS[1])
-return { 'waiting', 0, left < 0 and 250 or left + 1, now_us, now_us, holder, 1, about }
+local remaining = redis.call('PTTL', KEYS[1])
+return { 'waiting', 0, remaining < 0 and 250 or remaining + 1,
+now_us, now_us, holder, 1, holder_info }
 end
 end
-${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if is_history_over(ARGV[10]) then return { 'history' } end
-local identity, ttl, keep = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
-local least_fence, min_hold = tonumber(least) or 0, tonumber(ARGV[9] or 0)
-local delay, about = string.match(ARGV[6], '^(%d+) (.*)$')
+${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if replid_changed(ARGV[10]) then return { 'history' } end
+local identity, ttl, fence_ttl = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
+local min_fence, min_hold = tonumber(min_text) or 0, tonumber(ARGV[9] or 0)
+local delay, owner_info = string.match(ARGV[6], '^(%d+) (.*)$')
 delay = tonumber(delay)
-local grant_ttl, wait_ttl, waits, ticket, channel =
+local grant_ttl, wait_ttl, wait_flag, ticket, channel =
 string.match(ARGV[7], '^(%d+) (%d+) (%d) (%S+) (%S+)$')
-local wait = waits == '1'
+local wait = wait_flag == '1'
 if ticket == '-' then ticket = '' end
-local function take()
-local fence, alive = draw(KEYS[2], identity, ttl, delay, min_hold, about, keep, least_fence)
-if not fence then return alive end
-redis.call('SET', KEYS[1], identity, 'PX', alive)
+local function grant_to_caller()
+local fence, key_ttl =
+issue_fence(KEYS[2], identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
+if not fence then return key_ttl end
+redis.call('SET', KEYS[1], identity, 'PX', key_ttl)
 return { 'held', fence, ttl, now_us }
 end
-if is_free and paused_until == 0 then return take() end
+if is_free and paused_until == 0 then return grant_to_caller() end
 local keys = keys_at(1, 5)
 local holder, grant = read_lock(keys)
 if type(holder) == 'table' then return { 'occupied', redis.call('TYPE', keys.lock).ok } end
 if holder == identity then
 if not grant then
-local fence, failure = draw(keys.fence, identity, ttl, delay, min_hold, about, keep)
+local fence, failure =
+issue_fence(keys.fence, identity, ttl, delay, min_hold, owner_info, fence_ttl)
 if not fence then return failure end
 grant = read_grant(keys.fence)
 end
-return { 'held', grant.fence, prolong(keys, keep, grant, ttl, delay, min_hold), now_us }
+return { 'held', grant.fence, extend(keys, fence_ttl, grant, ttl, delay, min_hold), now_us }
 end
-if lost_fence > 0 and was_last(keys, holder, grant) then
-leave(keys, identity)
-local answer = take()
-if answer.err then return answer end
-local rest = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-redis.call('SET', keys.fence, string.format('%.0f', lost_fence) .. rest, 'KEEPTTL')
-answer[2] = lost_fence
-return answer
+if lost_fence > 0 and is_latest_grant(keys, holder, grant) then
+dequeue(keys, identity)
+local reply = grant_to_caller()
+if reply.err then return reply end
+local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
+redis.call('SET', keys.fence, string.format('%.0f', lost_fence) .. suffix, 'KEEPTTL')
+reply[2] = lost_fence
+return reply
 end
-local other = not grant and other_shape(keys, holder)
-if other then return { 'shape', other } end
+local conflict = not grant and conflicting_shape(keys, holder)
+if conflict then return { 'shape', conflict } end
 if wait or ticket ~= '' then
 sweep(keys)
-local record = { SHAPE, 1, grant_ttl, delay, min_hold, channel, about }
-join(keys, identity, ticket, table.concat(record, ' '))
+local record = { SHAPE, 1, grant_ttl, delay, min_hold, channel, owner_info }
+enqueue(keys, identity, ticket, table.concat(record, ' '))
 end
-if wait then stay(keys, identity, wait_ttl) end
+if wait then keep_alive(keys, identity, wait_ttl) end
 if not holder then
-local fence = advance(keys, keep, identity, ttl)
+local fence = advance(keys, fence_ttl, identity, ttl)
 if fence then return { 'held', fence, ttl, now_us } end
-if paused_until == 0 and redis.call('EXISTS', keys.lock, keys.line) == 0 then return take() end
+if paused_until == 0 and redis.call('EXISTS', keys.lock, keys.queue) == 0 then
+return grant_to_caller()
+end
 holder, grant = read_lock(keys)
 end
-if not wait then leave(keys, identity) end
+if not wait then dequeue(keys, identity) end
 local ours = grant and 1 or 0
-local shown = grant and grant.about or ''
-if not wait then return { 'absent', now_us, holder or '', ours, shown } end
+local holder_info = grant and grant.owner_info or ''
+if not wait then return { 'absent', now_us, holder or '', ours, holder_info } end
 local ahead, own_ticket = rank(keys, identity)
-local look = (ahead or 0) == 0 and look_ms(keys, grant) or FAR
-return { 'waiting', ahead or 0, look, now_us, own_ticket or '0', holder or '', ours, shown }
+local poll_ms = (ahead or 0) == 0 and next_poll_ms(keys, grant) or IDLE_POLL_MS
+return { 'waiting', ahead or 0, poll_ms, now_us, own_ticket or '0',
+holder or '', ours, holder_info }
 `,
 }
 
-/** Notes that a list of nodes is in use, and tells which others were, latest last. */
+/** Registers a quorum's node list and returns the other lists in use, oldest first. */
 export const enlist: Script = {
   name: 'enlist',
-  sha1: '4d589dd229f57f8d805bf2a9f1848a54560ced4f',
+  sha1: '9edbc9cac1cac4354366713646f70e89e6f8f582',
   keys: ['lists', 'users'],
-  args: ['list', 'by', 'node', 'keep', 'shown'],
+  args: ['list', 'user', 'node', 'ttl_ms', 'limit'],
   source: `${nowLua}local lists, users = KEYS[1], KEYS[2]
-local list, keep, shown = ARGV[1], tonumber(ARGV[4]), tonumber(ARGV[5])
+local list, ttl, limit = ARGV[1], tonumber(ARGV[4]), tonumber(ARGV[5])
 local DAY = 86400000
 local node = redis.call('ZRANGEBYSCORE', lists, '+inf', '+inf')[1]
 if not node then
 node = ARGV[3] .. ' ' .. now
 redis.call('ZADD', lists, '+inf', node)
 end
-for _, over in ipairs({ { '-inf', '(' .. now - keep }, { '(' .. now, '(+inf' } }) do
-for _, old in ipairs(redis.call('ZRANGEBYSCORE', lists, over[1], over[2])) do
-redis.call('ZREM', lists, old)
-redis.call('HDEL', users, old)
+for _, range in ipairs({ { '-inf', '(' .. now - ttl }, { '(' .. now, '(+inf' } }) do
+for _, stale in ipairs(redis.call('ZRANGEBYSCORE', lists, range[1], range[2])) do
+redis.call('ZREM', lists, stale)
+redis.call('HDEL', users, stale)
 end
 end
 local others = {}
-local latest = redis.call('ZRANGE', lists, -2 - shown, -2, 'WITHSCORES')
-for at = 1, #latest, 2 do
-local other = latest[at]
+local latest = redis.call('ZRANGE', lists, -2 - limit, -2, 'WITHSCORES')
+for i = 1, #latest, 2 do
+local other = latest[i]
 if other ~= list then
-local by = redis.call('HGET', users, other) or ''
-others[#others + 1] = { other, by, now - tonumber(latest[at + 1]) }
+local user = redis.call('HGET', users, other) or ''
+others[#others + 1] = { other, user, now - tonumber(latest[i + 1]) }
 end
 end
 if list ~= '' then
@@ -761,29 +775,29 @@ redis.call('HSET', users, list, ARGV[2])
 end
 redis.call('PEXPIRE', lists, DAY)
 redis.call('PEXPIRE', users, DAY)
-local name, made = string.match(node, '^(%S+) (%d+)$')
-return { name, math.max(0, now - tonumber(made)), others }
+local name, created_at = string.match(node, '^(%S+) (%d+)$')
+return { name, math.max(0, now - tonumber(created_at)), others }
 `,
 }
 
-/** Ends the script in front of which it stands with an error when a later fence was seen. */
+/** Prefix for a user's script that fails it if the fencing token is stale. */
 export const fenceGuard: Script = {
   name: 'fence-guard',
   sha1: '39b9a5ba99f9f05e2b13b36bc442c8af055f228b',
-  keys: ['mark', 'others...'],
-  args: ['fence', 'remember_ms', 'others...'],
+  keys: ['marker', 'others...'],
+  args: ['fence', 'marker_ttl_ms', 'others...'],
   source: `${checkFenceLua}if later then
 return redis.error_reply('STALEFENCE ' .. ARGV[1] .. ' is older than ' .. later)
 end
 `,
 }
 
-/** Writes a value unless a later fence was seen at its mark. */
+/** Writes a value unless the fencing token is stale. */
 export const fencedSet: Script = {
   name: 'fenced-set',
   sha1: '231482c4b0f63ef8553a783c3c585bb85192024e',
-  keys: ['mark', 'value'],
-  args: ['fence', 'remember_ms', 'value', 'expire_ms'],
+  keys: ['marker', 'value'],
+  args: ['fence', 'marker_ttl_ms', 'value', 'expire_ms'],
   source: `${checkFenceLua}if later then
 return later
 end
@@ -796,146 +810,155 @@ return '0'
 `,
 }
 
-/** Tells the server's time, and whether leases may stand that it has lost: then it is paused, and nobody may be granted a lock until they are over. */
+/** Detects whether the server may have lost valid leases, and if so starts a recovery pause. */
 export const handshake: Script = {
   name: 'handshake',
-  sha1: '7cf9f38a25a8e21e9bb157b75ebce2db14ef0081',
+  sha1: '842cb81caf388cb6deaabec3e4fb422265a83453',
   keys: ['record'],
-  args: ['known', 'known_run', 'known_life_ms', 'left_ms', 'life_ms', 'ended', 'ended_at', 'keep_ms'],
-  source: `${nowLua}${replicationLua}local known, known_run, known_life, left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
-local life, keep = tonumber(ARGV[5]), tonumber(ARGV[8])
-local history, before, taken_over_at = read_history()
-local server = history and redis.pcall('INFO', 'server')
-local run = type(server) == 'string' and string.match(server, 'run_id:(%x+)')
-if not run then return { now_us, '', '', 0, life, life } end
+  args: ['known_replid', 'known_run_id', 'known_ttl_ms', 'remaining_ms', 'ttl_ms', 'demoted_replid', 'demoted_offset', 'record_ttl_ms'],
+  source: `${nowLua}${replicationLua}local known_replid, known_run_id, known_ttl, remaining =
+ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
+local ttl, record_ttl = tonumber(ARGV[5]), tonumber(ARGV[8])
+local replid, previous_replid, promotion_offset = read_replication()
+local server = replid and redis.pcall('INFO', 'server')
+local run_id = type(server) == 'string' and string.match(server, 'run_id:(%x+)')
+if not run_id then return { now_us, '', '', 0, ttl, ttl } end
 local FIELDS = {
 'history', 'run', 'until', 'before', 'before_until', 'whole', 'life', 'life_before', 'turn',
 }
 local record = {}
-for at, value in ipairs(redis.call('HMGET', KEYS[1], unpack(FIELDS))) do
-record[FIELDS[at]] = value or nil
+for i, value in ipairs(redis.call('HMGET', KEYS[1], unpack(FIELDS))) do
+record[FIELDS[i]] = value or nil
 end
 local function number(field) return tonumber(record[field] or 0) end
-if not record.history then record.life = known_life end
-local longest = math.max(life, number('life'), number('life_before'))
-local paused = math.min(number('until'), now + math.max(longest, left))
-local function is_same(other, other_run)
-return other == history or other_run == run and not before
+if not record.history then record.life = known_ttl end
+local max_ttl = math.max(ttl, number('life'), number('life_before'))
+local paused_until = math.min(number('until'), now + math.max(max_ttl, remaining))
+local function is_continuous(other_replid, other_run_id)
+return other_replid == replid or other_run_id == run_id and not previous_replid
 end
-local from, from_run = record.history or known, record.run or known_run
-if from ~= '' and not is_same(from, from_run) then
-record.before, record.before_until, record.whole = from, record.history and paused or 0, ''
-paused = now + longest
+local last_replid, last_run_id = record.history or known_replid, record.run or known_run_id
+if last_replid ~= '' and not is_continuous(last_replid, last_run_id) then
+record.before, record.before_until, record.whole =
+last_replid, record.history and paused_until or 0, ''
+paused_until = now + max_ttl
 end
-if left > 0 and known ~= record.whole and not is_same(known, known_run) then
-paused = math.max(paused, now + left)
-record.life = math.max(number('life'), known_life)
-end
-local ended = ARGV[6]
-if ended ~= '' and ended == record.before and ended == before and tonumber(ARGV[7]) <= taken_over_at
+if remaining > 0 and known_replid ~= record.whole
+and not is_continuous(known_replid, known_run_id)
 then
-paused, record.before, record.whole = number('before_until'), '', ended
+paused_until = math.max(paused_until, now + remaining)
+record.life = math.max(number('life'), known_ttl)
 end
-local turn = number('turn')
-if now >= turn then
-record.life_before, record.life, turn = number('life'), 0, math.huge
+local demoted_replid = ARGV[6]
+if demoted_replid ~= '' and demoted_replid == record.before and demoted_replid == previous_replid
+and tonumber(ARGV[7]) <= promotion_offset
+then
+paused_until, record.before, record.whole = number('before_until'), '', demoted_replid
 end
-record.life = math.max(number('life'), life)
-longest = math.max(record.life, number('life_before'))
-keep = keep + longest
-record.turn = math.min(turn, now + keep)
-record.history, record.run, record['until'] = history, run, paused
+local rotate_at = number('turn')
+if now >= rotate_at then
+record.life_before, record.life, rotate_at = number('life'), 0, math.huge
+end
+record.life = math.max(number('life'), ttl)
+max_ttl = math.max(record.life, number('life_before'))
+record_ttl = record_ttl + max_ttl
+record.turn = math.min(rotate_at, now + record_ttl)
+record.history, record.run, record['until'] = replid, run_id, paused_until
 local values = {}
 for _, field in ipairs(FIELDS) do
 local value = record[field] or ''
 values[#values + 1] = field
 values[#values + 1] = type(value) == 'number' and string.format('%.0f', value) or value
 end
-local done = redis.pcall('HSET', KEYS[1], unpack(values))
-if type(done) == 'table' and done.err and not string.find(done.err, 'OOM', 1, true) then return done end
-redis.call('PEXPIRE', KEYS[1], keep)
-return { now_us, history, run, paused > now and paused or 0, record.life, longest }
+local reply = redis.pcall('HSET', KEYS[1], unpack(values))
+if type(reply) == 'table' and reply.err and not string.find(reply.err, 'OOM', 1, true) then
+return reply
+end
+redis.call('PEXPIRE', KEYS[1], record_ttl)
+return { now_us, replid, run_id, paused_until > now and paused_until or 0, record.life, max_ttl }
 `,
 }
 
-/** Tells what a lock of any kind looks like, and changes nothing. */
+/** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: 'dc86cd8723bbb53715c43776a054fcf4dd5f9b7b',
-  keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
-  args: ['most'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, most = keys_at(1, 7), tonumber(ARGV[1])
+  sha1: '4d87015c188db30cfe67f52405fa27f789ab2a30',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
+  args: ['max_waiters'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
 local value = redis.pcall('GET', keys.lock)
 if type(value) == 'table' then return { 'occupied', redis.call('TYPE', keys.lock).ok } end
 local function mutex_holder()
 local grant = read_grant(keys.fence)
-local own = grant.fence > 0 and grant.identity
-local kept = own and value == '~' .. own
-local left = redis.call('PTTL', keys.lock)
-if value ~= own and not kept then return { value, 0, 1, left, 0, 0, '' } end
-if left == -1 then left = lost_life(keys, grant) end
-if left <= 0 then return nil end
-if value == own then
-local lease = lease_left(grant, left)
-kept, left = lease <= 0, lease > 0 and lease or left
+local grantee = grant.fence > 0 and grant.identity
+local in_cooldown = grantee and value == '~' .. grantee
+local remaining = redis.call('PTTL', keys.lock)
+if value ~= grantee and not in_cooldown then return { value, 0, 1, remaining, 0, 0, '' } end
+if remaining == -1 then remaining = recover_ttl(keys, grant) end
+if remaining <= 0 then return nil end
+if value == grantee then
+local lease = lease_remaining(grant, remaining)
+in_cooldown, remaining = lease <= 0, lease > 0 and lease or remaining
 end
-return { kept and '' or value, 1, 1, left, grant.fence, now - grant.since, grant.about }
+return { in_cooldown and '' or value, 1, 1, remaining, grant.fence,
+now - grant.granted_at, grant.owner_info }
 end
-local function holders_of_permits()
-local held, leases = {}, {}
-local names = redis.call('ZRANGEBYSCORE', keys.holders, '(' .. now, '+inf')
-for at, identity in ipairs(names) do
-local from = (at - 1) % SWEEP
-if from == 0 then
-local last = math.min(at + SWEEP - 1, #names)
-leases = redis.call('HMGET', keys.leases, unpack(names, at, last))
+local function permit_holders()
+local holders, leases = {}, {}
+local identities = redis.call('ZRANGEBYSCORE', keys.holders, '(' .. now, '+inf')
+for i, identity in ipairs(identities) do
+local offset = (i - 1) % MAX_SWEEP
+if offset == 0 then
+local last = math.min(i + MAX_SWEEP - 1, #identities)
+leases = redis.call('HMGET', keys.leases, unpack(identities, i, last))
 end
-local lease = read_lease(leases[from + 1])
-local left = lease and lease.ends - now
-if lease and left <= 0 then
-identity, left = '', redis.call('ZSCORE', keys.holders, identity) - now
+local lease = parse_lease(leases[offset + 1])
+local remaining = lease and lease.expires_at - now
+if lease and remaining <= 0 then
+identity, remaining = '', redis.call('ZSCORE', keys.holders, identity) - now
 end
-held[#held + 1] = lease and { identity, 1, lease.permits, left, lease.fence,
-now - lease.since, lease.about }
+holders[#holders + 1] = lease and { identity, 1, lease.permits, remaining, lease.fence,
+now - lease.granted_at, lease.owner_info }
 end
-return held
+return holders
 end
-local shape, held = string.match(value or '', '^#(%S+ %d+) %d+$'), {}
+local shape, holders = string.match(value or '', '^#(%S+ %d+) %d+$'), {}
 if shape then
-held = holders_of_permits()
+holders = permit_holders()
 elseif value then
-held = { mutex_holder() }
+holders = { mutex_holder() }
 end
 local waiting = redis.call('ZCOUNT', keys.alive, '(' .. now, '+inf')
-if #held == 0 and waiting == 0 then return { 'free' } end
-local line = {}
-for _, identity in ipairs(redis.call('ZRANGE', keys.line, 0, most - 1)) do
-local place = read_place(redis.call('HGET', keys.places, identity))
-if place and tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) > now then
-shape = shape or not value and place.shape
-line[#line + 1] = { identity, place.permits, place.about }
+if #holders == 0 and waiting == 0 then return { 'free' } end
+local waiters = {}
+for _, identity in ipairs(redis.call('ZRANGE', keys.queue, 0, max_waiters - 1)) do
+local entry = parse_entry(redis.call('HGET', keys.entries, identity))
+if entry and tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) > now then
+shape = shape or not value and entry.shape
+waiters[#waiters + 1] = { identity, entry.permits, entry.owner_info }
 end
 end
-return { 'taken', shape or 'mutex 1', waiting, held, line }
+return { 'taken', shape or 'mutex 1', waiting, holders, waiters }
 `,
 }
 
-/** Finds the commands that scripts may not call here, and leaves nothing behind. */
+/** Tries every command that the lock scripts use, on a temporary key. */
 export const permissions: Script = {
   name: 'permissions',
-  sha1: '3653666a56ff3f79cf1793f430a8593c8e8ba281',
-  keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
+  sha1: '2754f45735d323140ef0a068e6a601c2d41fd661',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['channel'],
   source: `local key = KEYS[1]
-local found = {}
+local failures = {}
 local function try(command, ...)
 local reply = redis.pcall(command, ...)
 if type(reply) ~= 'table' or not reply.err then return true end
-local said = string.lower(reply.err)
-local denied = string.find(said, 'permission', 1, true) or string.find(said, "^err the user .* can't")
-if denied or string.find(said, 'unknown', 1, true) then
-found[#found + 1] = command
-found[#found + 1] = reply.err
+local message = string.lower(reply.err)
+local denied = string.find(message, 'permission', 1, true)
+or string.find(message, "^err the user .* can't")
+if denied or string.find(message, 'unknown', 1, true) then
+failures[#failures + 1] = command
+failures[#failures + 1] = reply.err
 end
 return false
 end
@@ -964,100 +987,101 @@ else
 try('PUBLISH', ARGV[1], '')
 end
 try('DEL', key)
-return found
+return failures
 `,
 }
 
-/** Gives permits back, or leaves the line for them, and grants the next waiters in the same step. */
+/** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: '41cc15bdecf18042142ee1df2ffb099b24213f58',
-  keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases'],
-  args: ['identity', 'min_hold_ms', 'keep_ms', 'force', 'shape', 'fence', 'known'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}if is_history_over(ARGV[7]) then return { 'history' } end
-local identity, min_hold, keep = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+  sha1: '84bef1c313c4c5864643ab7cfefae104fc0f9094',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
+  args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
+local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local force = ARGV[4] == '1'
 local keys = keys_at(1, 7)
-local function clear_after(lock)
-local name, cleared = find(lock, identity) and identity or '~' .. identity, false
+local function clear_own_cooldowns(lock)
+local name, cleared = find_lease(lock, identity) and identity or '~' .. identity, false
 while redis.call('HEXISTS', keys.leases, name) == 1 do
-free(lock, { name })
+remove_holders(lock, { name })
 name, cleared = '~' .. name, true
 end
 return cleared
 end
-local function clear_all(lock, fence)
+local function clear_all_cooldowns(lock, fence)
 local cleared = false
 for _, name in ipairs(redis.call('ZRANGE', keys.holders, 0, -1)) do
-local lease = find(lock, name)
-local kept = lease.ends <= now or string.sub(name, 1, 1) == '~'
-if kept and (fence == 0 or fence == lease.fence) then
-free(lock, { name })
+local lease = find_lease(lock, name)
+local in_cooldown = lease.expires_at <= now or string.sub(name, 1, 1) == '~'
+if in_cooldown and (fence == 0 or fence == lease.fence) then
+remove_holders(lock, { name })
 cleared = true
 end
 end
 return cleared
 end
 sweep(keys)
-local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-local found = leave(keys, identity)
-local lock = open(keys, ARGV[5])
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+local found = dequeue(keys, identity)
+local lock = load_lock(keys, ARGV[5])
 if not lock then return { found and 1 or 0, now_us } end
-local lease, kept = find(lock, identity), false
-if lease and lease.ends > now then
+local lease, in_cooldown = find_lease(lock, identity), false
+if lease and lease.expires_at > now then
 found = true
-local rest = force and 0 or lease.since + min_hold - now
-kept = rest > 0
-if kept then
-lease.ends = 0
-redis.call('ZADD', keys.holders, now + rest, identity)
-redis.call('HSET', keys.leases, identity, lease_text(lease))
+local cooldown_ms = force and 0 or lease.granted_at + min_hold - now
+in_cooldown = cooldown_ms > 0
+if in_cooldown then
+lease.expires_at = 0
+redis.call('ZADD', keys.holders, now + cooldown_ms, identity)
+redis.call('HSET', keys.leases, identity, format_lease(lease))
 lock.changed = true
 else
-free(lock, { identity })
+remove_holders(lock, { identity })
 end
 end
 found = found or lost_fence > 0
 if force then
-local cleared = identity == '' and clear_all(lock, tonumber(ARGV[6])) or identity ~= '' and clear_after(lock)
+local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
+or identity ~= '' and clear_own_cooldowns(lock)
 found = found or cleared
 end
-admit(lock, keep)
-save(lock)
-if lock.front and (front == identity or kept or paused_until > 0) then tell_front(keys) end
+admit(lock, fence_ttl)
+save_lock(lock)
+if lock.head and (head == identity or in_cooldown or paused_until > 0) then wake_head(keys) end
 return { found and 1 or 0, now_us }
 `,
 }
 
-/** Leaves a mutex, as holder or as waiter, and grants the next waiter in the same step. */
+/** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: 'b0e5eb0ce18582a6f3245d49bbda0fcc7e3390a6',
-  keys: ['lock', 'fence', 'line', 'alive', 'places'],
-  args: ['identity', 'keep_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'known'],
+  sha1: '2bc7d311388690f4e20aff550dbbe3a9c17788dc',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
+  args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
-local unheard
+local dead_channel
 if holder == identity and not ARGV[4] then
 if redis.call('EXISTS', KEYS[3]) == 0 then
 redis.call('DEL', KEYS[1])
 return 1
 end
-local function pass_on()
-local front, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
-local ttl, channel, about = string.match(redis.call('HGET', KEYS[5], front) or '',
+local function fast_handoff()
+local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
+local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
 '^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
 if not ttl then return nil end
 local time = redis.call('TIME')
 local now_us = time[1] * 1000000 + time[2]
 local fence = time[1] .. string.sub('00000' .. time[2], -6)
-local heard = redis.call('ZSCORE', KEYS[4], front) or '0'
-if heard * 1000 <= now_us then return nil end
-local send = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
+local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
+if alive_until * 1000 <= now_us then return nil end
+local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
 if channel ~= ARGV[3] then
-local listeners = redis.pcall(send, channel, '')
+local listeners = redis.pcall(command, channel, '')
 if type(listeners) ~= 'number' or listeners == 0 then
-unheard = channel
+dead_channel = channel
 return nil
 end
 end
@@ -1065,175 +1089,177 @@ if second and #ttl < 5 then
 local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
 if tonumber(ttl) < (until_ms * 1000 - now_us) / 3000 then return nil end
 end
-local grant = ' ' .. front .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. about
-local keep = string.match(about, '^{"ms":%[%d+,(%d+)') or ARGV[2]
-if tonumber(ttl) > tonumber(keep) then keep = ttl end
-local last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', keep, 'GET')
+local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
+local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
+if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
+local last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
 if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
-if not last.err then redis.call('SET', KEYS[2], last, 'PX', keep) end
+if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
 return nil
 end
-redis.call('SET', KEYS[1], front, 'PX', ttl)
+redis.call('SET', KEYS[1], head, 'PX', ttl)
 if second then
-redis.call('HDEL', KEYS[5], front)
-redis.call('ZREM', KEYS[4], front)
-redis.call('ZREM', KEYS[3], front)
+redis.call('HDEL', KEYS[5], head)
+redis.call('ZREM', KEYS[4], head)
+redis.call('ZREM', KEYS[3], head)
 else
 redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
 end
-local message = front .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. heard
+local message = head .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. alive_until
 if channel == ARGV[3] then return now_us, message end
-redis.pcall(send, channel, message)
+redis.pcall(command, channel, message)
 return now_us
 end
-local done, now_us, message = pcall(pass_on)
-if done and now_us then return { 1, now_us, message } end
+local ok, now_us, message = pcall(fast_handoff)
+if ok and now_us then return { 1, now_us, message } end
 end
-${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if is_history_over(ARGV[7]) then return { 'history' } end
-local keys, keep = keys_at(1, 5), tonumber(ARGV[2])
+${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if replid_changed(ARGV[7]) then return { 'history' } end
+local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV[2])
 local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
-local plain = force or min_hold == 0 and (ARGV[5] or '0') == '0'
-local function keep_for(rest)
-redis.call('PEXPIRE', keys.lock, rest)
-redis.pcall('SET', keys.lock, '~' .. identity, 'PX', rest)
-tell_front(keys)
+local no_cooldown = force or min_hold == 0 and (ARGV[5] or '0') == '0'
+local function start_cooldown(cooldown_ms)
+redis.call('PEXPIRE', keys.lock, cooldown_ms)
+redis.pcall('SET', keys.lock, '~' .. identity, 'PX', cooldown_ms)
+wake_head(keys)
 return { 1, now_us }
 end
-local function hand_over()
+local function release_and_advance()
 if force and paused_until > 0 then
-local rest = string.match(redis.call('GET', keys.fence) or '', '^%d+( .*)$')
-if rest then redis.call('SET', keys.fence, string.format('%.0f', now_us) .. rest, 'KEEPTTL') end
+local suffix = string.match(redis.call('GET', keys.fence) or '', '^%d+( .*)$')
+if suffix then
+redis.call('SET', keys.fence, string.format('%.0f', now_us) .. suffix, 'KEEPTTL')
+end
 end
 redis.call('DEL', keys.lock)
-advance(keys, keep, nil, nil, unheard)
+advance(keys, fence_ttl, nil, nil, dead_channel)
 return { 1, now_us }
 end
 if holder == identity then
-if plain then return hand_over() end
+if no_cooldown then return release_and_advance() end
 local value, grant = read_lock(keys)
 if value ~= identity then
-if not value then advance(keys, keep) end
+if not value then advance(keys, fence_ttl) end
 return { 0, now_us }
 end
-local rest = grant and grant.since + min_hold - now or 0
-if rest > 0 then return keep_for(rest) end
-return hand_over()
+local cooldown_ms = grant and grant.granted_at + min_hold - now or 0
+if cooldown_ms > 0 then return start_cooldown(cooldown_ms) end
+return release_and_advance()
 end
 if force then
 local value, grant = read_lock(keys)
-local kept = grant and value == '~' .. grant.identity
+local in_cooldown = grant and value == '~' .. grant.identity
 local fence = tonumber(ARGV[6] or 0)
-local meant = identity == '' and (fence == 0 or fence == grant.fence)
-if kept and (meant or identity == grant.identity) then
-leave(keys, identity)
-return hand_over()
+local matches_fence = identity == '' and (fence == 0 or fence == grant.fence)
+if in_cooldown and (matches_fence or identity == grant.identity) then
+dequeue(keys, identity)
+return release_and_advance()
 end
 holder = value
 end
 sweep(keys)
-local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-local found = leave(keys, identity) or lost_fence > 0 and was_last(keys, read_lock(keys))
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+local found = dequeue(keys, identity) or lost_fence > 0 and is_latest_grant(keys, read_lock(keys))
 if not holder then
-advance(keys, keep)
-elseif front == identity then
-tell_front(keys)
+advance(keys, fence_ttl)
+elseif head == identity then
+wake_head(keys)
 end
 return { found and 1 or 0, now_us }
 `,
 }
 
-/** Keeps many places alive at locks with permits, and says where each stands. */
+/** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: '095fa8200d6dc24268adf55ad39d2405e9c6b8de',
-  keys: ['lock', 'fence', 'line', 'alive', 'places', 'holders', 'leases...'],
-  args: ['keep_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local keep = tonumber(ARGV[1])
-local function standing(lock, identity, ttl, wait_ttl, fence)
+  sha1: '35d9e5daa63ac095e323b9bb4a2ae212f3edd9ec',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
+  args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
+local function renew_entry(lock, identity, ttl, wait_ttl, fence)
 local keys = lock.keys
-local lease = find(lock, identity)
-if lease and lease.ends > now then
-local left = prolong(lock, identity, lease, ttl, keep, fence)
-admit(lock, keep)
-return { 'held', lease.fence, left }
+local lease = find_lease(lock, identity)
+if lease and lease.expires_at > now then
+local remaining = extend(lock, identity, lease, ttl, fence_ttl, fence)
+admit(lock, fence_ttl)
+return { 'held', lease.fence, remaining }
 end
-local here = redis.call('ZSCORE', keys.line, identity)
-if here then
-stay(keys, identity, wait_ttl)
-local granted = admit(lock, keep, identity, ttl)
+local is_queued = redis.call('ZSCORE', keys.queue, identity)
+if is_queued then
+keep_alive(keys, identity, wait_ttl)
+local granted = admit(lock, fence_ttl, identity, ttl)
 if granted then return { 'held', granted, ttl } end
 else
-leave(keys, identity)
-admit(lock, keep)
+dequeue(keys, identity)
+admit(lock, fence_ttl)
 end
 local ahead, ticket = rank(keys, identity)
 if not ahead then return { 'absent' } end
-return { 'waiting', ahead, ahead == 0 and look_ms(lock) or FAR, ticket }
+return { 'waiting', ahead, ahead == 0 and next_poll_ms(lock) or IDLE_POLL_MS, ticket }
 end
-local function renew(at, keys)
-local identity, ttl, wait_ttl = ARGV[at], tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2])
-local lock = open(keys, ARGV[at + 4])
+local function renew(base, keys)
+local identity, ttl, wait_ttl = ARGV[base], tonumber(ARGV[base + 1]), tonumber(ARGV[base + 2])
+local lock = load_lock(keys, ARGV[base + 4])
 if not lock then
-leave(keys, identity)
+dequeue(keys, identity)
 return { 'absent' }
 end
-local answer = standing(lock, identity, ttl, wait_ttl, tonumber(ARGV[at + 3]))
-save(lock)
-return answer
+local status = renew_entry(lock, identity, ttl, wait_ttl, tonumber(ARGV[base + 3]))
+save_lock(lock)
+return status
 end
-${renewAllLua}if is_history_over(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
-return each(7, 5, renew)
+${renewAllLua}if replid_changed(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
+return renew_all(7, 5, renew)
 `,
 }
 
-/** Keeps many places alive at mutexes, held and waiting ones, and says where each stands. */
+/** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: 'cb32735c4b009df3ffadf077d4ee6a0122893119',
-  keys: ['lock', 'fence', 'line', 'alive', 'places...'],
-  args: ['keep_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local keep = tonumber(ARGV[1])
-local function raise(keys, grant, fence)
+  sha1: '694cf7314c940986e899c509971508d89d45b66f',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
+  args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
+local function raise_fence(keys, grant, fence)
 if fence <= grant.fence then return grant.fence end
-local rest = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-redis.call('SET', keys.fence, string.format('%.0f', fence) .. rest, 'KEEPTTL')
+local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
+redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'KEEPTTL')
 return fence
 end
-local function renew(at, keys)
-local identity, ttl, wait_ttl = ARGV[at], tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2])
-local delay, min_hold = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
+local function renew(base, keys)
+local identity, ttl, wait_ttl = ARGV[base], tonumber(ARGV[base + 1]), tonumber(ARGV[base + 2])
+local delay, min_hold = tonumber(ARGV[base + 3]), tonumber(ARGV[base + 4])
 local holder, grant = read_lock(keys)
 if type(holder) == 'table' then return { 'absent' } end
 if holder == identity then
 if not grant then
-local fence, failure = draw(keys.fence, identity, ttl, delay, min_hold, '', keep)
+local fence, failure = issue_fence(keys.fence, identity, ttl, delay, min_hold, '', fence_ttl)
 if not fence then return { 'unknown', failure.err } end
 grant = read_grant(keys.fence)
 end
-local left = prolong(keys, keep, grant, ttl, delay, min_hold)
-return { 'held', raise(keys, grant, tonumber(ARGV[at + 5])), left }
+local remaining = extend(keys, fence_ttl, grant, ttl, delay, min_hold)
+return { 'held', raise_fence(keys, grant, tonumber(ARGV[base + 5])), remaining }
 end
 sweep(keys)
 if not redis.call('ZSCORE', keys.alive, identity) then
-leave(keys, identity)
-if not holder then advance(keys, keep) end
+dequeue(keys, identity)
+if not holder then advance(keys, fence_ttl) end
 return { 'absent' }
 end
-stay(keys, identity, wait_ttl)
+keep_alive(keys, identity, wait_ttl)
 if not holder then
-local fence = advance(keys, keep, identity, ttl)
+local fence = advance(keys, fence_ttl, identity, ttl)
 if fence then return { 'held', fence, ttl } end
 end
 local ahead, ticket = rank(keys, identity)
 if not ahead then return { 'absent' } end
-local look = FAR
+local poll_ms = IDLE_POLL_MS
 if ahead == 0 then
-local _, present = read_lock(keys)
-look = look_ms(keys, present)
+local _, current_grant = read_lock(keys)
+poll_ms = next_poll_ms(keys, current_grant)
 end
-return { 'waiting', ahead, look, ticket }
+return { 'waiting', ahead, poll_ms, ticket }
 end
-${renewAllLua}if is_history_over(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
-return each(5, 6, renew)
+${renewAllLua}if replid_changed(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
+return renew_all(5, 6, renew)
 `,
 }

@@ -3,7 +3,7 @@ import type { Redis as Ioredis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
 import { evaluatorFor } from '../../../src/engines/redis/clients/evaluate.ts'
-import { markKey } from '../../../src/engines/redis/keys.ts'
+import { fenceMarkerKey } from '../../../src/engines/redis/keys.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 import {
   combinations,
@@ -87,7 +87,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
     })
 
     it('keeps the mark as long as the value, and a day where it expires', async () => {
-      const mark = markKey('k', user.keyPrefix)
+      const mark = fenceMarkerKey('k', user.keyPrefix)
       await fencedSet(user.client, 'k', 'v', { fence: 1 })
       expect([await ask('pttl', 'k'), await ask('pttl', mark)]).toEqual([-1, -1])
       await fencedSet(user.client, 'k', 'v', { fence: 2, expireMs: 60_000 })
@@ -131,7 +131,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
     })
 
     it("rejects with the client's error", async () => {
-      const mark = prefix + markKey('k', user.keyPrefix)
+      const mark = prefix + fenceMarkerKey('k', user.keyPrefix)
       await (await world.serverOf(mark)).call('rpush', mark, 'x')
       await expect(fencedSet(user.client, 'k', 'v', { fence: 1 })).rejects.toThrow(/WRONGTYPE/i)
       expect(await ask('get', 'k')).toBe(null)
@@ -141,7 +141,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
 
 describe('the mark of a key', () => {
   it.each(['', 'app:', '{x}', 'a}'])('lies in its slot, behind the prefix %j', (prefix) => {
-    const marks = keys.map((key) => markKey(key, prefix))
+    const marks = keys.map((key) => fenceMarkerKey(key, prefix))
     keys.forEach((key, at) => {
       expect(slotOfKey(prefix + marks[at])).toBe(slotOfKey(prefix + key))
     })

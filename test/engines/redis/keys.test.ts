@@ -4,7 +4,7 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import { slotOf } from '../../../src/engines/redis/clients/base/slots.ts'
-import { isPartOfLock, lockKeys } from '../../../src/engines/redis/keys.ts'
+import { isAuxiliaryKey, lockKeys } from '../../../src/engines/redis/keys.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeOnce, describeServers } from '../../support/servers-under-test.ts'
 import { until } from '../../support/until.ts'
@@ -78,7 +78,7 @@ describeServers('names', (name) => {
       const seen = new Map<string, string>()
       for (const lock of NAMES) {
         for (const clientPrefix of ['', 'app:', '}', '{t}', 'a}{t}']) {
-          if (isPartOfLock(prefix + lock)) {
+          if (isAuxiliaryKey(prefix + lock)) {
             expect(() => lockKeys(prefix, lock, clientPrefix)).toThrow(RangeError)
             continue
           }

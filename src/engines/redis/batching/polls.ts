@@ -1,39 +1,39 @@
 import type { EntryStatus, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 
-type Renew = (places: readonly QueueEntry[]) => Promise<readonly (EntryStatus | Unknown)[]>
+type Renew = (entries: readonly QueueEntry[]) => Promise<readonly (EntryStatus | Unknown)[]>
 
 /**
- * One look for all waiters that joined a line before their process listened. The first rush of a
- * process would send one more command for each of them otherwise.
+ * Combines the polls of waiters that queued before their subscription was ready. Otherwise a burst
+ * of acquires at startup would cost one extra command per waiter.
  */
-export class SharedLook {
+export class PollBatcher {
   readonly #renew: Renew
-  #places: QueueEntry[] = []
-  #answers: ReturnType<Renew> | undefined
+  #entries: QueueEntry[] = []
+  #statuses: ReturnType<Renew> | undefined
 
   constructor(renew: Renew) {
     this.#renew = renew
   }
 
-  /** Where the place stands; `undefined` where the waiter has to ask for itself. */
-  async look(place: QueueEntry): Promise<EntryStatus | undefined> {
-    const at = this.#places.push(place) - 1
-    this.#answers ??= this.#send()
-    const answer = (await this.#answers)[at]
-    return answer === undefined || answer.state === 'unknown' || answer.state === 'absent'
+  /** Resolves to `undefined` if the waiter must repeat its acquire. */
+  async poll(entry: QueueEntry): Promise<EntryStatus | undefined> {
+    const index = this.#entries.push(entry) - 1
+    this.#statuses ??= this.#send()
+    const status = (await this.#statuses)[index]
+    return status === undefined || status.state === 'unknown' || status.state === 'absent'
       ? undefined
-      : answer
+      : status
   }
 
   async #send(): ReturnType<Renew> {
-    // All waiters of one subscription go on in the same turn of the event loop.
+    // Collect the other waiters of this subscription, which resume in the same tick.
     await Promise.resolve()
-    const places = this.#places
-    this.#places = []
-    this.#answers = undefined
+    const entries = this.#entries
+    this.#entries = []
+    this.#statuses = undefined
     try {
-      return await this.#renew(places)
+      return await this.#renew(entries)
     } catch (error) {
       if (!(error instanceof EngineError)) throw error
       return []

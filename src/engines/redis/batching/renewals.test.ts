@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import type { EntryStatus, QueueEntry } from '../../../core/contract/engine.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
-import { renewInGroups } from './renewals.ts'
+import { renewInBatches } from './renewals.ts'
 
-const places = Array.from({ length: 1203 }, (_, at) => ({ identity: String(at) }) as QueueEntry)
+const entries = Array.from({ length: 1203 }, (_, at) => ({ identity: String(at) }) as QueueEntry)
 const even = ({ identity }: QueueEntry): boolean => Number(identity) % 2 === 0
 const held = ({ identity }: QueueEntry): EntryStatus => ({
   state: 'held',
@@ -20,17 +20,17 @@ const failure = new EngineError({
 
 it('gives each place its own answer, and asks for at most 500 in one request', async () => {
   const sizes: number[] = []
-  const answers = await renewInGroups(places, even, async (some, group) => {
+  const answers = await renewInBatches(entries, even, async (some, group) => {
     expect(new Set(some.map(even))).toEqual(new Set([group]))
     sizes.push(some.length)
     return some.map(held)
   })
-  expect(answers).toEqual(places.map(held))
+  expect(answers).toEqual(entries.map(held))
   expect(sizes.toSorted((a, b) => a - b)).toEqual([101, 102, 500, 500])
 })
 
 it('says of the places of a failed request only that nothing is known of them', async () => {
-  const answers = await renewInGroups(places.slice(0, 4), even, async (some, group) => {
+  const answers = await renewInBatches(entries.slice(0, 4), even, async (some, group) => {
     if (group) throw failure
     return some.map(held)
   })
@@ -41,20 +41,20 @@ it('fails when the only request fails, and when the mistake is its own', async (
   const fail = async (): Promise<never> => {
     throw failure
   }
-  await expect(renewInGroups(places.slice(0, 1), even, fail)).rejects.toBe(failure)
+  await expect(renewInBatches(entries.slice(0, 1), even, fail)).rejects.toBe(failure)
   const mistake = new TypeError('mistake')
   const err = async (): Promise<never> => {
     throw mistake
   }
-  await expect(renewInGroups(places.slice(0, 2), even, err)).rejects.toBe(mistake)
-  expect(await renewInGroups([], even, err)).toEqual([])
+  await expect(renewInBatches(entries.slice(0, 2), even, err)).rejects.toBe(mistake)
+  expect(await renewInBatches([], even, err)).toEqual([])
 })
 
 it('tells the places of a group while another is not answered yet', async () => {
   let answer: (() => void) | undefined
   const told: number[] = []
-  const renewing = renewInGroups(
-    places.slice(0, 4),
+  const renewing = renewInBatches(
+    entries.slice(0, 4),
     even,
     async (some, group) => {
       if (group) await new Promise<void>((resolve) => (answer = resolve))

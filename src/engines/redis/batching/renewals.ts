@@ -6,65 +6,64 @@ import type {
 } from '../../../core/contract/engine.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 
-type Standings = readonly (EntryStatus | Unknown)[]
+type Statuses = readonly (EntryStatus | Unknown)[]
 
-/** Most places in one request: a script keeps the server from all others while it runs. */
-const MOST = 500
+/** Limited because a running script blocks the server. */
+const MAX_BATCH_SIZE = 500
 
 /**
- * Renews the places of each group by requests of their own. One that is not answered leaves the
- * places of the others alone, which are told by `tell` before it is over.
+ * Renews each group in separate, concurrent requests. A slow or failed request does not affect the
+ * others, whose results are reported to `onStatus` as they arrive.
  */
-export async function renewInGroups<G>(
-  places: readonly QueueEntry[],
-  groupOf: (place: QueueEntry) => G,
-  renew: (places: readonly QueueEntry[], group: G) => Promise<Standings>,
-  tell?: StatusListener,
-): Promise<Standings> {
-  const requests = requestsFor(places, groupOf)
-  const [only, ...more] = requests
-  if (only !== undefined && more.length === 0) return await renew(only.places, only.group)
-  const standings: (EntryStatus | Unknown)[] = []
+export async function renewInBatches<G>(
+  entries: readonly QueueEntry[],
+  groupOf: (entry: QueueEntry) => G,
+  renew: (entries: readonly QueueEntry[], group: G) => Promise<Statuses>,
+  onStatus?: StatusListener,
+): Promise<Statuses> {
+  const batches = splitIntoBatches(entries, groupOf)
+  const [first, ...others] = batches
+  if (first !== undefined && others.length === 0) return await renew(first.entries, first.group)
+  const statuses: (EntryStatus | Unknown)[] = []
   await Promise.all(
-    requests.map(async ({ group, places: some, indexes }) => {
-      const answers = await renew(some, group).catch((error: unknown) => {
+    batches.map(async ({ group, entries: members, indexes }) => {
+      const results = await renew(members, group).catch((error: unknown) => {
         if (!(error instanceof EngineError)) throw error
-        return some.map(() => ({ state: 'unknown', error }) as const)
+        return members.map(() => ({ state: 'unknown', error }) as const)
       })
-      for (const [at, index] of indexes.entries()) {
-        const answer = answers[at] ?? { state: 'absent' }
-        standings[index] = answer
-        tell?.(index, answer)
+      for (const [position, index] of indexes.entries()) {
+        const status = results[position] ?? { state: 'absent' }
+        statuses[index] = status
+        onStatus?.(index, status)
       }
     }),
   )
-  return standings
+  return statuses
 }
 
-interface GroupRequest<G> {
+interface Batch<G> {
   readonly group: G
-  readonly places: QueueEntry[]
-  /** Where they stand among all. */
+  readonly entries: QueueEntry[]
+  /** Positions of the entries in the original list. */
   readonly indexes: number[]
 }
 
-/** The same places in the same order, by group and in handy numbers. */
-function requestsFor<G>(
-  places: readonly QueueEntry[],
-  groupOf: (place: QueueEntry) => G,
-): GroupRequest<G>[] {
-  const requests: GroupRequest<G>[] = []
-  const open = new Map<G, GroupRequest<G>>()
-  for (const [index, place] of places.entries()) {
-    const group = groupOf(place)
-    let request = open.get(group)
-    if (request === undefined || request.places.length === MOST) {
-      request = { group, places: [], indexes: [] }
-      open.set(group, request)
-      requests.push(request)
+function splitIntoBatches<G>(
+  entries: readonly QueueEntry[],
+  groupOf: (entry: QueueEntry) => G,
+): Batch<G>[] {
+  const batches: Batch<G>[] = []
+  const open = new Map<G, Batch<G>>()
+  for (const [index, entry] of entries.entries()) {
+    const group = groupOf(entry)
+    let batch = open.get(group)
+    if (batch === undefined || batch.entries.length === MAX_BATCH_SIZE) {
+      batch = { group, entries: [], indexes: [] }
+      open.set(group, batch)
+      batches.push(batch)
     }
-    request.places.push(place)
-    request.indexes.push(index)
+    batch.entries.push(entry)
+    batch.indexes.push(index)
   }
-  return requests
+  return batches
 }

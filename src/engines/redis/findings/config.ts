@@ -1,17 +1,16 @@
 import type { Finding } from '../../../core/contract/finding.ts'
-import { count, type Info } from './info.ts'
+import { type Info, numberField } from './info.ts'
 
-/** The settings that INFO does not show. */
-export const SETTINGS = ['appendfsync', 'save', 'min-replicas-to-write'] as const
+/** Parameters to read with CONFIG GET, because INFO omits them. */
+export const CONFIG_PARAMETERS = ['appendfsync', 'save', 'min-replicas-to-write'] as const
 
-/** What the settings of a server endanger; `info` is what INFO said. */
-export function settingFindings(settings: Info, info: Info): Finding[] {
-  return [...persistence(settings, info), ...writableReplicas(settings, info)]
+export function configFindings(config: Info, info: Info): Finding[] {
+  return [...checkPersistence(config, info), ...checkMinReplicas(config, info)]
 }
 
-function persistence(settings: Info, info: Info): Finding[] {
-  if (info.get('aof_enabled') === '1') return appendOnly(settings)
-  const points = settings.get('save') ?? ''
+function checkPersistence(config: Info, info: Info): Finding[] {
+  if (info.get('aof_enabled') === '1') return checkFsync(config)
+  const points = config.get('save') ?? ''
   return [
     {
       code: 'persistence',
@@ -28,31 +27,31 @@ function persistence(settings: Info, info: Info): Finding[] {
   ]
 }
 
-function appendOnly(settings: Info): Finding[] {
-  const when = settings.get('appendfsync')
-  if (when === 'always') return []
+function checkFsync(config: Info): Finding[] {
+  const policy = config.get('appendfsync')
+  if (policy === 'always') return []
   return [
     {
       code: 'appendfsync',
-      severity: when === 'no' ? 'warning' : 'note',
-      seen: `appendfsync is ${when}.`,
+      severity: policy === 'no' ? 'warning' : 'note',
+      seen: `appendfsync is ${policy}.`,
       endangers:
-        `A crash of the machine forgets the locks of the last ${when === 'no' ? 'half minute' : 'second'}` +
+        `A crash of the machine forgets the locks of the last ${policy === 'no' ? 'half minute' : 'second'}` +
         ': another holder may start before the first one is told.',
       advice: 'Set appendfsync to always where that is not acceptable.',
     },
   ]
 }
 
-function writableReplicas(settings: Info, info: Info): Finding[] {
-  const wanted = count(settings, 'min-replicas-to-write')
-  const good = count(info, 'min_slaves_good_slaves')
-  if (good >= wanted || info.get('role') !== 'master') return []
+function checkMinReplicas(config: Info, info: Info): Finding[] {
+  const required = numberField(config, 'min-replicas-to-write')
+  const good = numberField(info, 'min_slaves_good_slaves')
+  if (good >= required || info.get('role') !== 'master') return []
   return [
     {
       code: 'too-few-replicas',
       severity: 'danger',
-      seen: `min-replicas-to-write is ${wanted}, and ${good} replicas are in step.`,
+      seen: `min-replicas-to-write is ${required}, and ${good} replicas are in step.`,
       endangers: 'The server refuses every write: no lock can be taken or renewed.',
       advice: 'Bring the replicas back, or lower min-replicas-to-write.',
     },

@@ -1,7 +1,7 @@
-/** What INFO or CLUSTER INFO answered, by field. */
+/** The fields of an INFO, CLUSTER INFO or CONFIG GET reply. */
 export type Info = ReadonlyMap<string, string>
 
-export function readInfo(text: string): Info {
+export function parseInfo(text: string): Info {
   const fields = text.split(/\r?\n/).flatMap((line): [string, string][] => {
     const colon = line.indexOf(':')
     return colon <= 0 || line.startsWith('#') ? [] : [[line.slice(0, colon), line.slice(colon + 1)]]
@@ -9,7 +9,7 @@ export function readInfo(text: string): Info {
   return new Map(fields)
 }
 
-/** A number of it; 0 where it is missing. */
-export function count(info: Info, field: string): number {
+/** Returns 0 if the field is missing. */
+export function numberField(info: Info, field: string): number {
   return Number(info.get(field) ?? 0)
 }

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { readInfo } from './info.ts'
+import { parseInfo } from './info.ts'
 import { serverFindings } from './server.ts'
 
 describe('the version of a server', () => {
@@ -13,7 +13,7 @@ describe('the version of a server', () => {
     ['redis_version:7.2.4\r\nvalkey_version:7.2.9', ['server-version']],
     ['', []],
   ])('is judged: %j', (info, codes) => {
-    const findings = serverFindings(readInfo(`# Server\r\n${info}\r\n`), 'single')
+    const findings = serverFindings(parseInfo(`# Server\r\n${info}\r\n`), 'single')
     expect(findings.map(({ code }) => code)).toEqual(codes)
   })
 })

@@ -1,65 +1,65 @@
 import type { Finding } from '../../../core/contract/finding.ts'
-import { count, type Info } from './info.ts'
+import { type Info, numberField } from './info.ts'
 
-/** The oldest versions that are tested. */
-const LEAST_REDIS = 7
-const LEAST_VALKEY = 8
+/** The oldest major versions that are tested. */
+const MIN_REDIS_VERSION = 7
+const MIN_VALKEY_VERSION = 8
 
-/** Above this share of a limit, the limit is about to be met. */
+/** Warn when this fraction of a limit is used. */
 const NEARLY_FULL = 0.9
 
-/** The slots of every Cluster. */
 const SLOTS = 16_384
 
-/** In what INFO says of a replica, such as `ip=10.0.0.2,port=6379,state=online,offset=14,lag=0`. */
+/** Matches a replica in INFO, such as `ip=10.0.0.2,port=6379,state=online,offset=14,lag=0`. */
 const ONLINE = /\bstate=online\b/
 
-/** What the engine was asked to do about servers that lose leases. */
-export interface Care {
+export interface FailoverProtection {
   /** How many replicas must confirm a grant. */
   readonly replicas: number
-  /** Whether nobody is let in until leases that a server may have lost are over. */
-  readonly waits: boolean
+  readonly waitsAfterFailover: boolean
 }
 
-/** What INFO tells about a server; INFO changes nothing and is asked once. */
+/** Findings that need only one INFO reply. */
 export function serverFindings(
   info: Info,
   topology: string,
-  { replicas: wanted, waits }: Care = { replicas: 0, waits: false },
+  { replicas: required, waitsAfterFailover }: FailoverProtection = {
+    replicas: 0,
+    waitsAfterFailover: false,
+  },
 ): Finding[] {
   return [
-    ...version(info),
-    ...role(info),
-    ...eviction(info),
-    ...memory(info),
-    ...connections(info),
-    ...saving(info),
-    ...(waits ? history(info) : []),
-    ...replicas(info, wanted, waits),
-    ...secondPrimary(info, topology, wanted),
-    ...cluster(info, topology),
+    ...checkVersion(info),
+    ...checkRole(info),
+    ...checkEviction(info),
+    ...checkMemory(info),
+    ...checkConnections(info),
+    ...checkSaving(info),
+    ...(waitsAfterFailover ? checkReplicationId(info) : []),
+    ...checkReplicas(info, required, waitsAfterFailover),
+    ...checkSplitBrain(info, topology, required),
+    ...checkClusterClient(info, topology),
   ]
 }
 
-function version(info: Info): Finding[] {
+function checkVersion(info: Info): Finding[] {
   const valkey = info.get('valkey_version')
   const redis = info.get('redis_version')
-  const shown = valkey ?? redis
-  const least = valkey === undefined ? LEAST_REDIS : LEAST_VALKEY
-  if (shown === undefined || Number.parseInt(shown, 10) >= least) return []
+  const version = valkey ?? redis
+  const minVersion = valkey === undefined ? MIN_REDIS_VERSION : MIN_VALKEY_VERSION
+  if (version === undefined || Number.parseInt(version, 10) >= minVersion) return []
   return [
     {
       code: 'server-version',
       severity: 'danger',
-      seen: `The server is ${valkey === undefined ? 'Redis' : 'Valkey'} ${shown}.`,
+      seen: `The server is ${valkey === undefined ? 'Redis' : 'Valkey'} ${version}.`,
       endangers: 'Scripts may fail or behave in another way than they were tested for.',
-      advice: `Use Redis ${LEAST_REDIS}.0 or newer, or Valkey ${LEAST_VALKEY} or newer.`,
+      advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey ${MIN_VALKEY_VERSION} or newer.`,
     },
   ]
 }
 
-function role(info: Info): Finding[] {
+function checkRole(info: Info): Finding[] {
   const primary = `${info.get('master_host')}:${info.get('master_port')}`
   if (info.get('role') !== 'slave') return []
   return [
@@ -74,10 +74,10 @@ function role(info: Info): Finding[] {
   ]
 }
 
-function eviction(info: Info): Finding[] {
+function checkEviction(info: Info): Finding[] {
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
   if (policy === 'noeviction') return []
-  const limit = count(info, 'maxmemory')
+  const limit = numberField(info, 'maxmemory')
   return [
     {
       code: 'eviction',
@@ -89,9 +89,9 @@ function eviction(info: Info): Finding[] {
   ]
 }
 
-function memory(info: Info): Finding[] {
-  const limit = count(info, 'maxmemory')
-  const used = count(info, 'used_memory')
+function checkMemory(info: Info): Finding[] {
+  const limit = numberField(info, 'maxmemory')
+  const used = numberField(info, 'used_memory')
   if (limit === 0 || used < limit * NEARLY_FULL) return []
   return [
     {
@@ -104,9 +104,9 @@ function memory(info: Info): Finding[] {
   ]
 }
 
-function connections(info: Info): Finding[] {
-  const limit = count(info, 'maxclients')
-  const open = count(info, 'connected_clients')
+function checkConnections(info: Info): Finding[] {
+  const limit = numberField(info, 'maxclients')
+  const open = numberField(info, 'connected_clients')
   if (limit === 0 || open < limit * NEARLY_FULL) return []
   return [
     {
@@ -119,8 +119,8 @@ function connections(info: Info): Finding[] {
   ]
 }
 
-/** A server that cannot save refuses every write by default. */
-function saving(info: Info): Finding[] {
+/** By default, a server that cannot save refuses all writes. */
+function checkSaving(info: Info): Finding[] {
   const isSaved = info.get('rdb_last_bgsave_status') !== 'err'
   const isWritten = info.get('aof_last_write_status') !== 'err'
   if (isSaved && isWritten) return []
@@ -135,8 +135,8 @@ function saving(info: Info): Finding[] {
   ]
 }
 
-/** Without it nobody can tell whether a server lost anything. */
-function history(info: Info): Finding[] {
+/** Data loss cannot be detected without a replication ID. */
+function checkReplicationId(info: Info): Finding[] {
   if (info.has('master_replid')) return []
   return [
     {
@@ -149,21 +149,21 @@ function history(info: Info): Finding[] {
   ]
 }
 
-function replicas(info: Info, wanted: number, waits: boolean): Finding[] {
+function checkReplicas(info: Info, required: number, waitsAfterFailover: boolean): Finding[] {
   if (info.get('role') !== 'master') return []
-  const linked = count(info, 'connected_slaves')
+  const connected = numberField(info, 'connected_slaves')
   const online = onlineReplicas(info)
-  if (online < wanted) return [tooFew(online, wanted)]
-  // Every replica must confirm each grant, so the one that is promoted has them all.
-  if (linked <= wanted || waits || info.has('min_slaves_good_slaves')) return []
+  if (online < required) return [tooFewReplicas(online, required)]
+  // If all replicas confirm each grant, any of them can be promoted safely.
+  if (connected <= required || waitsAfterFailover || info.has('min_slaves_good_slaves')) return []
   return [
     {
       code: 'asynchronous-replicas',
       severity: 'note',
       seen:
-        wanted > 0
-          ? `Holdfast waits for ${wanted} of the ${linked} replicas of the server.`
-          : `The server answers before its replicas (${linked}) have what it wrote.`,
+        required > 0
+          ? `Holdfast waits for ${required} of the ${connected} replicas of the server.`
+          : `The server answers before its replicas (${connected}) have what it wrote.`,
       endangers: 'A replica that is promoted may lack the newest locks: two holders at once.',
       advice:
         "Set afterFailover: 'wait', and let the resource refuse smaller fences than the largest it saw.",
@@ -171,10 +171,10 @@ function replicas(info: Info, wanted: number, waits: boolean): Finding[] {
   ]
 }
 
-/** With either, a primary that nobody follows any more after a failover grants nothing. */
-function secondPrimary(info: Info, topology: string, wanted: number): Finding[] {
+/** Either setting stops an old primary from granting once its replicas have left. */
+function checkSplitBrain(info: Info, topology: string, required: number): Finding[] {
   if (topology !== 'sentinel' || info.get('role') !== 'master') return []
-  if (wanted > 0 || info.has('min_slaves_good_slaves')) return []
+  if (required > 0 || info.has('min_slaves_good_slaves')) return []
   return [
     {
       code: 'second-primary',
@@ -188,22 +188,22 @@ function secondPrimary(info: Info, topology: string, wanted: number): Finding[] 
   ]
 }
 
-function tooFew(online: number, wanted: number): Finding {
+function tooFewReplicas(online: number, required: number): Finding {
   return {
     code: 'replica-target',
     severity: 'danger',
-    seen: `replicas.min is ${wanted}, and ${online} replicas are connected to the server.`,
+    seen: `replicas.min is ${required}, and ${online} replicas are connected to the server.`,
     endangers: 'Every lock is given back as soon as it is granted, and every lease is lost.',
     advice: 'Bring the replicas back, or lower replicas.min.',
   }
 }
 
-/** Those that can answer WAIT; others are still being sent what was there before. */
+/** Excludes replicas in their initial sync, which cannot acknowledge WAIT. */
 function onlineReplicas(info: Info): number {
   return [...info].filter(([field, value]) => /^slave\d+$/.test(field) && ONLINE.test(value)).length
 }
 
-function cluster(info: Info, topology: string): Finding[] {
+function checkClusterClient(info: Info, topology: string): Finding[] {
   if (info.get('cluster_enabled') !== '1' || topology === 'cluster') return []
   return [
     {
@@ -216,12 +216,12 @@ function cluster(info: Info, topology: string): Finding[] {
   ]
 }
 
-/** A node knows whether the Cluster serves all slots. */
+/** Findings from CLUSTER INFO. */
 export function clusterFindings(info: Info): Finding[] {
   const state = info.get('cluster_state')
-  const served = count(info, 'cluster_slots_ok')
+  const served = numberField(info, 'cluster_slots_ok')
   const isUp = state === 'ok'
-  // With cluster-require-full-coverage no, the others go on while slots are without a primary.
+  // With `cluster-require-full-coverage no`, the state is ok even if some slots have no primary.
   if (state === undefined || (isUp && served === SLOTS)) return []
   return [
     {

@@ -1,27 +1,27 @@
--- Takes permits that are free, or joins the line for them.
--- KEYS: lock, fence, line, alive, places, holders, leases
--- ARGV: identity, ttl_ms, grant_ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, keep_ms,
---   not_after_ms, wait, ticket, channel, about, least_fence, shape, permits, known
--- `known` may be left out; includes/pause.lua reads it.
--- Returns what acquire does, and besides:
---   again, now us      (so many places are over that one call cannot take them all out)
+-- Acquires permits, or queues for them.
+-- KEYS: lock, fence, queue, alive, entries, holders, leases
+-- ARGV: identity, ttl_ms, grant_ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence_ttl_ms,
+--   not_after_ms, wait, ticket, channel, owner_info, min_fence, shape, permits, recovery
+-- `recovery` is optional: see includes/recovery.lua.
+-- Returns the replies of acquire.lua, or:
+--   again, now us    (more leases have expired than one call may remove)
 -- @include permits
 
-local identity, about, shape = ARGV[1], ARGV[12], ARGV[14]
-local ttl, keep, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
-local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], about }
+local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
+local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
+local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
 
-if is_history_over(ARGV[16]) then return { 'history' } end
+if replid_changed(ARGV[16]) then return { 'history' } end
 
--- Its caller has given up meanwhile: nobody would release what this request takes.
+-- The caller has timed out and would never release this grant.
 if now > tonumber(ARGV[8]) then return { 'late', now_us } end
 
 local keys = keys_at(1, 7)
-local lock, other = open(keys, shape, true)
-if not lock then return other end
+local lock, conflict = load_lock(keys, shape, true)
+if not lock then return conflict end
 
--- What the identity left taken when its last lease ended gives way to its new one.
-local function set_aside()
+-- Renames the record of this identity's previous lease, so that a new lease does not overwrite it.
+local function move_cooldown_aside()
   local name = '~' .. identity
   while redis.call('HEXISTS', keys.leases, name) == 1 do name = '~' .. name end
   redis.call('HSET', keys.leases, name, redis.call('HGET', keys.leases, identity))
@@ -30,73 +30,73 @@ local function set_aside()
   redis.call('ZREM', keys.holders, identity)
 end
 
--- Takes the permits at once, if they are free and nobody waits. Returns the fence, or nil and an
--- error reply where memory is full.
-local function take()
-  local place = read_place(table.concat(record, ' '))
-  if paused_until > 0 or lock.front then return nil end
-  if lock.taken + place.permits > place.capacity then return nil end
-  local alive = life(ttl, place.delay, place.min_hold)
-  local fence, failure = draw_first(lock, 1, alive, keep, tonumber(ARGV[13]))
+-- Acquires if the permits are free and the queue is empty. Returns the fencing token or nil, and an
+-- error reply on OOM.
+local function try_acquire()
+  local entry = parse_entry(table.concat(record, ' '))
+  if paused_until > 0 or lock.head then return nil end
+  if lock.taken + entry.permits > entry.capacity then return nil end
+  local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
+  local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, tonumber(ARGV[13]))
   if not fence then return nil, failure end
-  hold(lock, { { identity = identity, place = place, fence = fence, ttl = ttl } })
+  add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
   return fence
 end
 
--- Gives a lease back that the server has lost, whatever is free: those whom it takes for holders
--- may have left before, and nobody else is let in until they are gone.
-local function give_back()
-  local place = read_place(table.concat(record, ' '))
-  local alive = life(ttl, place.delay, place.min_hold)
-  local fence, failure = draw_first(lock, 1, alive, keep, lost_fence)
+-- Ignores the capacity: after data loss, the recorded holders may have released already, and no new
+-- holder is admitted until they expire.
+local function restore_lost_lease()
+  local entry = parse_entry(table.concat(record, ' '))
+  local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
+  local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, lost_fence)
   if not fence then return nil, failure end
-  leave(keys, identity)
-  hold(lock, { { identity = identity, place = place, fence = fence, ttl = ttl } })
+  dequeue(keys, identity)
+  add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
   return fence, ttl
 end
 
--- Returns the fence and how much is left of the lease, if there is one; or nil and an error reply.
-local function enter()
-  local lease = find(lock, identity)
-  if lease and lease.ends > now then
-    -- A repeated request: its first reply was lost.
-    local left = prolong(lock, identity, lease, ttl, keep, 0)
-    admit(lock, keep)
-    return lease.fence, left
+-- Returns the fencing token and the time left if granted, or nil and an error reply on failure.
+local function acquire()
+  local lease = find_lease(lock, identity)
+  if lease and lease.expires_at > now then
+    -- A retry after a lost reply.
+    local remaining = extend(lock, identity, lease, ttl, fence_ttl, 0)
+    admit(lock, fence_ttl)
+    return lease.fence, remaining
   end
-  if lease then set_aside() end
-  if lost_fence > 0 then return give_back() end
-  -- A place that has a ticket, or stands in the line, may be in front of others.
-  local known = ARGV[10] ~= '' or redis.call('ZSCORE', keys.line, identity)
-  if not known then
-    admit(lock, keep)
-    local fence, failure = take()
+  if lease then move_cooldown_aside() end
+  if lost_fence > 0 then return restore_lost_lease() end
+  -- An entry that has a ticket or is already queued may be ahead of other waiters.
+  local has_position = ARGV[10] ~= '' or redis.call('ZSCORE', keys.queue, identity)
+  if not has_position then
+    admit(lock, fence_ttl)
+    local fence, failure = try_acquire()
     if fence or failure then return fence, failure or ttl end
   end
-  if wait or known then join(keys, identity, ARGV[10], table.concat(record, ' ')) end
-  if wait then stay(keys, identity, ARGV[4]) end
-  local fence = known and admit(lock, keep, identity, ttl)
+  if wait or has_position then enqueue(keys, identity, ARGV[10], table.concat(record, ' ')) end
+  if wait then keep_alive(keys, identity, ARGV[4]) end
+  local fence = has_position and admit(lock, fence_ttl, identity, ttl)
   if not fence and not wait then
-    -- Who would not wait any more leaves, and may have been in the way. It is also what a replica
-    -- refuses, so that none answers from old data that a lock is taken.
-    leave(keys, identity)
-    admit(lock, keep)
+    -- A former waiter may have been blocking the queue. The write also fails on a replica, which
+    -- must not report the lock as taken from stale data.
+    dequeue(keys, identity)
+    admit(lock, fence_ttl)
   end
   return fence, ttl
 end
 
-local fence, left = enter()
-if not fence and type(left) == 'table' then return left end
-save(lock)
-if fence then return { 'held', fence, left, now_us } end
-if lock.more and not wait then return { 'again', now_us } end
+local fence, remaining = acquire()
+if not fence and type(remaining) == 'table' then return remaining end
+save_lock(lock)
+if fence then return { 'held', fence, remaining, now_us } end
+if lock.has_more_expired and not wait then return { 'again', now_us } end
 
 local holder = redis.call('ZRANGE', keys.holders, 0, 0)[1] or ''
-local shown = holder ~= '' and find(lock, holder)
--- A mark in front says that they are kept after the lease, by nobody.
-if shown and shown.ends <= now then holder = '~' .. holder end
-local shown_about = shown and shown.about or ''
-if not wait then return { 'absent', now_us, holder, 1, shown_about } end
+local holder_lease = holder ~= '' and find_lease(lock, holder)
+-- The prefix ~ reports a cooldown.
+if holder_lease and holder_lease.expires_at <= now then holder = '~' .. holder end
+local holder_info = holder_lease and holder_lease.owner_info or ''
+if not wait then return { 'absent', now_us, holder, 1, holder_info } end
 local ahead, ticket = rank(keys, identity)
-local look = (ahead or 0) == 0 and look_ms(lock) or FAR
-return { 'waiting', ahead or 0, look, now_us, ticket or '0', holder, 1, shown_about }
+local poll_ms = (ahead or 0) == 0 and next_poll_ms(lock) or IDLE_POLL_MS
+return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info }

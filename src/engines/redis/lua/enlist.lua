@@ -1,12 +1,12 @@
--- Notes that a list of nodes is in use, and tells which others were, latest last.
+-- Registers a quorum's node list and returns the other lists in use, oldest first.
 -- KEYS: lists, users
--- ARGV: list, by, node, keep, shown
--- A list has the time of its last use as its score; this node has its name there, with no end.
--- Returns the node's name, its age, and the other lists, each with who used it and how long ago.
+-- ARGV: list, user, node, ttl_ms, limit
+-- Lists are scored by time of last use. The same set holds this node's name, with score +inf.
+-- Returns the node's name, its age in ms, and for each other list: list, user, ms since last use.
 -- @include now
 
 local lists, users = KEYS[1], KEYS[2]
-local list, keep, shown = ARGV[1], tonumber(ARGV[4]), tonumber(ARGV[5])
+local list, ttl, limit = ARGV[1], tonumber(ARGV[4]), tonumber(ARGV[5])
 local DAY = 86400000
 
 local node = redis.call('ZRANGEBYSCORE', lists, '+inf', '+inf')[1]
@@ -15,21 +15,21 @@ if not node then
   redis.call('ZADD', lists, '+inf', node)
 end
 
--- Where the clock was set back, notes of the future would seem to be in use until it comes.
-for _, over in ipairs({ { '-inf', '(' .. now - keep }, { '(' .. now, '(+inf' } }) do
-  for _, old in ipairs(redis.call('ZRANGEBYSCORE', lists, over[1], over[2])) do
-    redis.call('ZREM', lists, old)
-    redis.call('HDEL', users, old)
+-- Remove expired lists, and future-dated ones left by a clock that went backwards.
+for _, range in ipairs({ { '-inf', '(' .. now - ttl }, { '(' .. now, '(+inf' } }) do
+  for _, stale in ipairs(redis.call('ZRANGEBYSCORE', lists, range[1], range[2])) do
+    redis.call('ZREM', lists, stale)
+    redis.call('HDEL', users, stale)
   end
 end
 
 local others = {}
-local latest = redis.call('ZRANGE', lists, -2 - shown, -2, 'WITHSCORES')
-for at = 1, #latest, 2 do
-  local other = latest[at]
+local latest = redis.call('ZRANGE', lists, -2 - limit, -2, 'WITHSCORES')
+for i = 1, #latest, 2 do
+  local other = latest[i]
   if other ~= list then
-    local by = redis.call('HGET', users, other) or ''
-    others[#others + 1] = { other, by, now - tonumber(latest[at + 1]) }
+    local user = redis.call('HGET', users, other) or ''
+    others[#others + 1] = { other, user, now - tonumber(latest[i + 1]) }
   end
 end
 
@@ -39,5 +39,5 @@ if list ~= '' then
 end
 redis.call('PEXPIRE', lists, DAY)
 redis.call('PEXPIRE', users, DAY)
-local name, made = string.match(node, '^(%S+) (%d+)$')
-return { name, math.max(0, now - tonumber(made)), others }
+local name, created_at = string.match(node, '^(%S+) (%d+)$')
+return { name, math.max(0, now - tonumber(created_at)), others }

@@ -1,7 +1,7 @@
--- Writes a value unless a later fence was seen at its mark.
--- KEYS: mark, value
--- ARGV: fence, remember_ms, value, expire_ms
--- Returns 0 when it was written, else the later fence.
+-- Writes a value unless the fencing token is stale.
+-- KEYS: marker, value
+-- ARGV: fence, marker_ttl_ms, value, expire_ms
+-- Returns 0 on success, or the greater token that was seen before.
 -- @include check-fence
 
 if later then

@@ -1,67 +1,70 @@
--- Tells what a lock of any kind looks like, and changes nothing.
--- KEYS: lock, fence, line, alive, places, holders, leases
--- ARGV: most
--- Returns free; or: occupied, type; or: taken, kind and capacity, how many wait, holders, waiters.
--- A holder: identity, ours, permits, ms left, fence, ms held, about. A waiter: identity, permits,
--- about. The identity is empty for what is kept by nobody. Every holder is shown, and the first
--- waiters.
+-- Reads the state of a lock of any kind without changing it.
+-- KEYS: lock, fence, queue, alive, entries, holders, leases
+-- ARGV: max_waiters
+-- Returns one of:
+--   free
+--   occupied, key type
+--   taken, shape, waiter count, all holders, first waiters
+-- Holder: identity (empty in cooldown), ours, permits, ms left, fence, ms held, owner info.
+-- Waiter: identity, permits, owner info.
 -- @include mutex
 -- @include permits
 
-local keys, most = keys_at(1, 7), tonumber(ARGV[1])
+local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
 local value = redis.pcall('GET', keys.lock)
 if type(value) == 'table' then return { 'occupied', redis.call('TYPE', keys.lock).ok } end
 
 local function mutex_holder()
   local grant = read_grant(keys.fence)
-  local own = grant.fence > 0 and grant.identity
-  local kept = own and value == '~' .. own
-  local left = redis.call('PTTL', keys.lock)
-  if value ~= own and not kept then return { value, 0, 1, left, 0, 0, '' } end
-  if left == -1 then left = lost_life(keys, grant) end
-  if left <= 0 then return nil end
-  if value == own then
-    local lease = lease_left(grant, left)
-    kept, left = lease <= 0, lease > 0 and lease or left
+  local grantee = grant.fence > 0 and grant.identity
+  local in_cooldown = grantee and value == '~' .. grantee
+  local remaining = redis.call('PTTL', keys.lock)
+  if value ~= grantee and not in_cooldown then return { value, 0, 1, remaining, 0, 0, '' } end
+  if remaining == -1 then remaining = recover_ttl(keys, grant) end
+  if remaining <= 0 then return nil end
+  if value == grantee then
+    local lease = lease_remaining(grant, remaining)
+    in_cooldown, remaining = lease <= 0, lease > 0 and lease or remaining
   end
-  return { kept and '' or value, 1, 1, left, grant.fence, now - grant.since, grant.about }
+  return { in_cooldown and '' or value, 1, 1, remaining, grant.fence,
+    now - grant.granted_at, grant.owner_info }
 end
 
-local function holders_of_permits()
-  local held, leases = {}, {}
-  local names = redis.call('ZRANGEBYSCORE', keys.holders, '(' .. now, '+inf')
-  for at, identity in ipairs(names) do
-    local from = (at - 1) % SWEEP
-    if from == 0 then
-      local last = math.min(at + SWEEP - 1, #names)
-      leases = redis.call('HMGET', keys.leases, unpack(names, at, last))
+local function permit_holders()
+  local holders, leases = {}, {}
+  local identities = redis.call('ZRANGEBYSCORE', keys.holders, '(' .. now, '+inf')
+  for i, identity in ipairs(identities) do
+    local offset = (i - 1) % MAX_SWEEP
+    if offset == 0 then
+      local last = math.min(i + MAX_SWEEP - 1, #identities)
+      leases = redis.call('HMGET', keys.leases, unpack(identities, i, last))
     end
-    local lease = read_lease(leases[from + 1])
-    local left = lease and lease.ends - now
-    if lease and left <= 0 then
-      identity, left = '', redis.call('ZSCORE', keys.holders, identity) - now
+    local lease = parse_lease(leases[offset + 1])
+    local remaining = lease and lease.expires_at - now
+    if lease and remaining <= 0 then
+      identity, remaining = '', redis.call('ZSCORE', keys.holders, identity) - now
     end
-    held[#held + 1] = lease and { identity, 1, lease.permits, left, lease.fence,
-      now - lease.since, lease.about }
+    holders[#holders + 1] = lease and { identity, 1, lease.permits, remaining, lease.fence,
+      now - lease.granted_at, lease.owner_info }
   end
-  return held
+  return holders
 end
 
-local shape, held = string.match(value or '', '^#(%S+ %d+) %d+$'), {}
+local shape, holders = string.match(value or '', '^#(%S+ %d+) %d+$'), {}
 if shape then
-  held = holders_of_permits()
+  holders = permit_holders()
 elseif value then
-  held = { mutex_holder() }
+  holders = { mutex_holder() }
 end
 
 local waiting = redis.call('ZCOUNT', keys.alive, '(' .. now, '+inf')
-if #held == 0 and waiting == 0 then return { 'free' } end
-local line = {}
-for _, identity in ipairs(redis.call('ZRANGE', keys.line, 0, most - 1)) do
-  local place = read_place(redis.call('HGET', keys.places, identity))
-  if place and tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) > now then
-    shape = shape or not value and place.shape
-    line[#line + 1] = { identity, place.permits, place.about }
+if #holders == 0 and waiting == 0 then return { 'free' } end
+local waiters = {}
+for _, identity in ipairs(redis.call('ZRANGE', keys.queue, 0, max_waiters - 1)) do
+  local entry = parse_entry(redis.call('HGET', keys.entries, identity))
+  if entry and tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) > now then
+    shape = shape or not value and entry.shape
+    waiters[#waiters + 1] = { identity, entry.permits, entry.owner_info }
   end
 end
-return { 'taken', shape or 'mutex 1', waiting, held, line }
+return { 'taken', shape or 'mutex 1', waiting, holders, waiters }

@@ -1,20 +1,21 @@
--- Finds the commands that scripts may not call here, and leaves nothing behind.
--- KEYS: lock, fence, line, alive, places, holders, leases
+-- Tries every command that the lock scripts use, on a temporary key.
+-- KEYS: lock, fence, queue, alive, entries, holders, leases
 -- ARGV: channel
--- Returns the name of each such command and what the server said.
+-- Returns the name and error message of each denied or unknown command, as a flat list.
 
 local key = KEYS[1]
-local found = {}
+local failures = {}
 
 local function try(command, ...)
   local reply = redis.pcall(command, ...)
   if type(reply) ~= 'table' or not reply.err then return true end
-  local said = string.lower(reply.err)
-  -- Redis 7.0 says that the user can't run, access or publish; later servers speak of permissions.
-  local denied = string.find(said, 'permission', 1, true) or string.find(said, "^err the user .* can't")
-  if denied or string.find(said, 'unknown', 1, true) then
-    found[#found + 1] = command
-    found[#found + 1] = reply.err
+  local message = string.lower(reply.err)
+  -- Redis 7.0 reports "the user ... can't"; later versions mention "permissions".
+  local denied = string.find(message, 'permission', 1, true)
+    or string.find(message, "^err the user .* can't")
+  if denied or string.find(message, 'unknown', 1, true) then
+    failures[#failures + 1] = command
+    failures[#failures + 1] = reply.err
   end
   return false
 end
@@ -26,7 +27,7 @@ try('EXISTS', key)
 try('TYPE', key)
 try('PTTL', key)
 try('PEXPIRE', key, 1000)
--- The key holds a string: these are refused for that, after the rights were looked at.
+-- These fail with WRONGTYPE on the string key, but only after the ACL check.
 try('HGET', key, '')
 try('HMGET', key, '')
 try('HEXISTS', key, '')
@@ -45,4 +46,4 @@ else
   try('PUBLISH', ARGV[1], '')
 end
 try('DEL', key)
-return found
+return failures

@@ -1,149 +1,153 @@
--- Leaves a mutex, as holder or as waiter, and grants the next waiter in the same step.
--- KEYS: lock, fence, line, alive, places
--- ARGV: identity, keep_ms, force, min_hold_ms, lock_delay_ms, fence, known
--- The fence, or 0, goes with force and an empty identity: only what was granted with it ends.
--- The three before it are left out where all of them are 0, unless `known` follows, which
--- includes/pause.lua reads. The channel of the caller may then
--- stand in their place, where waiters of its process may be: a grant to one of them is told by
--- reply. Returns 1 where the identity held the lock and nobody waits; else whether the identity was
--- there (1 or 0), and now us; and the message of a grant that is told by reply. Returns `history`
--- where the server has another one than the caller knows.
+-- Releases a mutex or leaves its queue, and grants to the next waiter.
+-- KEYS: lock, fence, queue, alive, entries
+-- ARGV: identity, fence_ttl_ms, force, min_hold_ms, lock_delay_ms, fence, recovery
+-- With force, an empty identity ends a cooldown, if `fence` is 0 or matches its token.
+-- `recovery` is optional: see includes/recovery.lua.
+--
+-- Without force, cooldown and recovery, only two arguments are sent. A process that has waiters of
+-- its own adds its channel as the third, and then gets their grant in the reply.
+--
+-- Returns one of:
+--   1                                (released, and the queue is empty)
+--   found (1 or 0), now us, message  (message: only for a grant on the caller's channel)
+--   history                          (the replication ID changed since the handshake)
 
 local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
--- The channel on which nobody heard of a grant.
-local unheard
+-- Set if the fast path finds no subscriber, so that `advance` does not probe again.
+local dead_channel
 
 if holder == identity and not ARGV[4] then
-  -- Nothing here depends on the time, and to ask for it would cost as much as the rest.
+  -- Fast path without waiters. It skips TIME, which would double its cost.
   if redis.call('EXISTS', KEYS[3]) == 0 then
     redis.call('DEL', KEYS[1])
     return 1
   end
-  -- A short form of `advance`: makes the first waiter the holder, where that takes no more than
-  -- most waiters need. Returns the time, and the message where it is to be told by reply. Where it
-  -- returns nil it has at most used up a fence. test/engines/redis/handoff.test.ts and
-  -- test/engines/model/redis.test.ts find where the two differ.
-  local function pass_on()
-    local front, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
-    -- With neither a delay nor a minimum hold.
-    local ttl, channel, about = string.match(redis.call('HGET', KEYS[5], front) or '',
+  -- Fast path for the common handoff: an inlined `advance`. Returns the time, and the message if it
+  -- belongs in the reply. Returns nil to fall back, having at most used up a fencing token.
+  -- test/engines/redis/handoff.test.ts and test/engines/model/redis.test.ts compare the two paths.
+  local function fast_handoff()
+    local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
+    -- Matches only waiters without a lock delay or minimum hold.
+    local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
       '^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
     if not ttl then return nil end
     local time = redis.call('TIME')
     local now_us = time[1] * 1000000 + time[2]
     local fence = time[1] .. string.sub('00000' .. time[2], -6)
-    local heard = redis.call('ZSCORE', KEYS[4], front) or '0'
-    if heard * 1000 <= now_us then return nil end
-    -- As publish does.
-    local send = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
+    local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
+    if alive_until * 1000 <= now_us then return nil end
+    -- Mirrors `has_listener`.
+    local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
     if channel ~= ARGV[3] then
-      local listeners = redis.pcall(send, channel, '')
+      local listeners = redis.pcall(command, channel, '')
       if type(listeners) ~= 'number' or listeners == 0 then
-        unheard = channel
+        dead_channel = channel
         return nil
       end
     end
-    -- As tell_sooner does. No waiter lets more than a third of 10 s go by between two looks.
+    -- Mirrors `wake_head_if_late`. Waiters poll at least every 10/3 s, so 5-digit TTLs are safe.
     if second and #ttl < 5 then
       local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
       if tonumber(ttl) < (until_ms * 1000 - now_us) / 3000 then return nil end
     end
-    local grant = ' ' .. front .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. about
-    -- As draw does.
-    local keep = string.match(about, '^{"ms":%[%d+,(%d+)') or ARGV[2]
-    if tonumber(ttl) > tonumber(keep) then keep = ttl end
-    -- The first write: where memory is full it fails before anything has changed.
-    local last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', keep, 'GET')
+    local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
+    -- Mirrors `issue_fence`.
+    local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
+    if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
+    -- As the first write, this fails on OOM before anything changes.
+    local last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
     if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
-      -- The server's clock was set back, or a larger fence was asked for before.
-      if not last.err then redis.call('SET', KEYS[2], last, 'PX', keep) end
+      -- The clock went backwards or the token was raised. Undo, and use the general path.
+      if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
       return nil
     end
-    redis.call('SET', KEYS[1], front, 'PX', ttl)
+    redis.call('SET', KEYS[1], head, 'PX', ttl)
     if second then
-      redis.call('HDEL', KEYS[5], front)
-      redis.call('ZREM', KEYS[4], front)
-      redis.call('ZREM', KEYS[3], front)
+      redis.call('HDEL', KEYS[5], head)
+      redis.call('ZREM', KEYS[4], head)
+      redis.call('ZREM', KEYS[3], head)
     else
       redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
     end
-    -- Said last: what it tells holds by now.
-    local message = front .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. heard
+    -- Publish only after the grant is stored.
+    local message = head .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. alive_until
     if channel == ARGV[3] then return now_us, message end
-    redis.pcall(send, channel, message)
+    redis.pcall(command, channel, message)
     return now_us
   end
 
-  -- Where a key of the line was overwritten with another type, the lock is to be free even so.
-  local done, now_us, message = pcall(pass_on)
-  if done and now_us then return { 1, now_us, message } end
+  -- The release must succeed even if a queue key was overwritten with another type.
+  local ok, now_us, message = pcall(fast_handoff)
+  if ok and now_us then return { 1, now_us, message } end
 end
 
 -- @include mutex
 
-if is_history_over(ARGV[7]) then return { 'history' } end
+if replid_changed(ARGV[7]) then return { 'history' } end
 
-local keys, keep = keys_at(1, 5), tonumber(ARGV[2])
+local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV[2])
 local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
-local plain = force or min_hold == 0 and (ARGV[5] or '0') == '0'
+local no_cooldown = force or min_hold == 0 and (ARGV[5] or '0') == '0'
 
--- Keeps the lock, by nobody, for the rest of the minimum hold.
-local function keep_for(rest)
-  -- First what takes no memory: where it is full, the lease is cut to the hold at least.
-  redis.call('PEXPIRE', keys.lock, rest)
-  redis.pcall('SET', keys.lock, '~' .. identity, 'PX', rest)
-  -- The front of the line planned its look by the lease, which may end later than this.
-  tell_front(keys)
+-- Keeps the lock taken, without a holder, for the remainder of the minimum hold.
+local function start_cooldown(cooldown_ms)
+  -- PEXPIRE needs no memory, so the TTL is shortened even if the SET fails with OOM.
+  redis.call('PEXPIRE', keys.lock, cooldown_ms)
+  redis.pcall('SET', keys.lock, '~' .. identity, 'PX', cooldown_ms)
+  -- The first waiter scheduled its poll for the lease's expiry, which may be later.
+  wake_head(keys)
   return { 1, now_us }
 end
 
-local function hand_over()
+local function release_and_advance()
   if force and paused_until > 0 then
-    -- Its holder would ask for a lease that the server has lost, and is to be refused.
-    local rest = string.match(redis.call('GET', keys.fence) or '', '^%d+( .*)$')
-    if rest then redis.call('SET', keys.fence, string.format('%.0f', now_us) .. rest, 'KEEPTTL') end
+    -- Raise the token so that the evicted holder cannot restore its lease as a lost one.
+    local suffix = string.match(redis.call('GET', keys.fence) or '', '^%d+( .*)$')
+    if suffix then
+      redis.call('SET', keys.fence, string.format('%.0f', now_us) .. suffix, 'KEEPTTL')
+    end
   end
   redis.call('DEL', keys.lock)
-  advance(keys, keep, nil, nil, unheard)
+  advance(keys, fence_ttl, nil, nil, dead_channel)
   return { 1, now_us }
 end
 
 if holder == identity then
-  if plain then return hand_over() end
+  if no_cooldown then return release_and_advance() end
   local value, grant = read_lock(keys)
-  -- The lease is over; what keeps the lock now is not its holder's to end.
+  -- The lease has expired, and its former holder may not end the cooldown.
   if value ~= identity then
-    if not value then advance(keys, keep) end
+    if not value then advance(keys, fence_ttl) end
     return { 0, now_us }
   end
-  local rest = grant and grant.since + min_hold - now or 0
-  if rest > 0 then return keep_for(rest) end
-  return hand_over()
+  local cooldown_ms = grant and grant.granted_at + min_hold - now or 0
+  if cooldown_ms > 0 then return start_cooldown(cooldown_ms) end
+  return release_and_advance()
 end
 
 if force then
   local value, grant = read_lock(keys)
-  local kept = grant and value == '~' .. grant.identity
+  local in_cooldown = grant and value == '~' .. grant.identity
   local fence = tonumber(ARGV[6] or 0)
-  local meant = identity == '' and (fence == 0 or fence == grant.fence)
-  if kept and (meant or identity == grant.identity) then
-    -- It may have come back meanwhile, and would be granted what it gives up.
-    leave(keys, identity)
-    return hand_over()
+  local matches_fence = identity == '' and (fence == 0 or fence == grant.fence)
+  if in_cooldown and (matches_fence or identity == grant.identity) then
+    -- The identity may have queued again, and must not be granted the lock that it releases.
+    dequeue(keys, identity)
+    return release_and_advance()
   end
   holder = value
 end
 
 sweep(keys)
--- Also when there is no line: a replica refuses to write, so that none says from old data that
--- there is nothing to release.
-local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
--- Nobody was let in beside a lease that the server has lost, so its holder had it until now.
-local found = leave(keys, identity) or lost_fence > 0 and was_last(keys, read_lock(keys))
+-- Dequeue even if there is no queue: the write fails on a replica, which must not report "not
+-- found" from stale data.
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+-- Nothing is granted during the recovery pause, so a lost lease was valid until now.
+local found = dequeue(keys, identity) or lost_fence > 0 and is_latest_grant(keys, read_lock(keys))
 if not holder then
-  advance(keys, keep)
-elseif front == identity then
-  tell_front(keys)
+  advance(keys, fence_ttl)
+elseif head == identity then
+  wake_head(keys)
 end
 return { found and 1 or 0, now_us }

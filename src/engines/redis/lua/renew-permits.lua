@@ -1,47 +1,47 @@
--- Keeps many places alive at locks with permits, and says where each stands.
--- KEYS: lock, fence, line, alive, places, holders, leases...
--- ARGV: keep_ms, identity, ttl_ms, wait_ttl_ms, fence, shape...
--- Behind them may stand what includes/pause.lua reads.
--- Returns what renew does.
+-- Renews a batch of holders and waiters of permit-based locks, and returns their statuses.
+-- KEYS: lock, fence, queue, alive, entries, holders, leases...
+-- ARGV: fence_ttl_ms, identity, ttl_ms, wait_ttl_ms, fence, shape...
+-- An optional `recovery` argument comes last: see includes/recovery.lua.
+-- Returns the replies of renew.lua.
 -- @include permits
 
-local keep = tonumber(ARGV[1])
+local fence_ttl = tonumber(ARGV[1])
 
-local function standing(lock, identity, ttl, wait_ttl, fence)
+local function renew_entry(lock, identity, ttl, wait_ttl, fence)
   local keys = lock.keys
-  local lease = find(lock, identity)
-  if lease and lease.ends > now then
-    local left = prolong(lock, identity, lease, ttl, keep, fence)
-    admit(lock, keep)
-    return { 'held', lease.fence, left }
+  local lease = find_lease(lock, identity)
+  if lease and lease.expires_at > now then
+    local remaining = extend(lock, identity, lease, ttl, fence_ttl, fence)
+    admit(lock, fence_ttl)
+    return { 'held', lease.fence, remaining }
   end
-  local here = redis.call('ZSCORE', keys.line, identity)
-  if here then
-    stay(keys, identity, wait_ttl)
-    local granted = admit(lock, keep, identity, ttl)
+  local is_queued = redis.call('ZSCORE', keys.queue, identity)
+  if is_queued then
+    keep_alive(keys, identity, wait_ttl)
+    local granted = admit(lock, fence_ttl, identity, ttl)
     if granted then return { 'held', granted, ttl } end
   else
-    -- A replica refuses to write, so that none says from old data that a lease is lost.
-    leave(keys, identity)
-    admit(lock, keep)
+    -- The write fails on a replica, which must not report a lost lease from stale data.
+    dequeue(keys, identity)
+    admit(lock, fence_ttl)
   end
   local ahead, ticket = rank(keys, identity)
   if not ahead then return { 'absent' } end
-  return { 'waiting', ahead, ahead == 0 and look_ms(lock) or FAR, ticket }
+  return { 'waiting', ahead, ahead == 0 and next_poll_ms(lock) or IDLE_POLL_MS, ticket }
 end
 
-local function renew(at, keys)
-  local identity, ttl, wait_ttl = ARGV[at], tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2])
-  local lock = open(keys, ARGV[at + 4])
+local function renew(base, keys)
+  local identity, ttl, wait_ttl = ARGV[base], tonumber(ARGV[base + 1]), tonumber(ARGV[base + 2])
+  local lock = load_lock(keys, ARGV[base + 4])
   if not lock then
-    leave(keys, identity)
+    dequeue(keys, identity)
     return { 'absent' }
   end
-  local answer = standing(lock, identity, ttl, wait_ttl, tonumber(ARGV[at + 3]))
-  save(lock)
-  return answer
+  local status = renew_entry(lock, identity, ttl, wait_ttl, tonumber(ARGV[base + 3]))
+  save_lock(lock)
+  return status
 end
 
 -- @include renew-all
-if is_history_over(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
-return each(7, 5, renew)
+if replid_changed(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
+return renew_all(7, 5, renew)

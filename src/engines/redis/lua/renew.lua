@@ -1,63 +1,62 @@
--- Keeps many places alive at mutexes, held and waiting ones, and says where each stands.
--- KEYS: lock, fence, line, alive, places...
--- ARGV: keep_ms, identity, ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence...
--- Behind them may stand what includes/pause.lua reads.
--- Returns `history` where the server has another one than the caller knows; else now us, then for
--- each place one of:
+-- Renews a batch of mutex holders and waiters, and returns their statuses.
+-- KEYS: lock, fence, queue, alive, entries...
+-- ARGV: fence_ttl_ms, identity, ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence...
+-- An optional `recovery` argument comes last: see includes/recovery.lua.
+-- Returns `history` if the replication ID changed. Otherwise returns now us, then for each entry:
 --   held, fence, ms left
---   waiting, ahead, look ms, ticket
+--   waiting, ahead, poll ms, ticket
 --   absent
---   unknown, why
+--   unknown, error message
 -- @include mutex
 
-local keep = tonumber(ARGV[1])
+local fence_ttl = tonumber(ARGV[1])
 
--- Nobody but the holder raises the fence. Returns what it is then.
-local function raise(keys, grant, fence)
+-- Only the holder may raise the fencing token. Returns the resulting token.
+local function raise_fence(keys, grant, fence)
   if fence <= grant.fence then return grant.fence end
-  local rest = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-  redis.call('SET', keys.fence, string.format('%.0f', fence) .. rest, 'KEEPTTL')
+  local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
+  redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'KEEPTTL')
   return fence
 end
 
-local function renew(at, keys)
-  local identity, ttl, wait_ttl = ARGV[at], tonumber(ARGV[at + 1]), tonumber(ARGV[at + 2])
-  local delay, min_hold = tonumber(ARGV[at + 3]), tonumber(ARGV[at + 4])
+local function renew(base, keys)
+  local identity, ttl, wait_ttl = ARGV[base], tonumber(ARGV[base + 1]), tonumber(ARGV[base + 2])
+  local delay, min_hold = tonumber(ARGV[base + 3]), tonumber(ARGV[base + 4])
   local holder, grant = read_lock(keys)
-  -- The key was overwritten with something that is no string: nobody holds this mutex.
+  -- The key was overwritten with another type, so the mutex has no holder.
   if type(holder) == 'table' then return { 'absent' } end
   if holder == identity then
     if not grant then
-      -- The fence record is gone, evicted or deleted: a new fence is larger than the old one.
-      local fence, failure = draw(keys.fence, identity, ttl, delay, min_hold, '', keep)
+      -- The grant record was evicted or deleted. Issue a new, greater fencing token.
+      local fence, failure = issue_fence(keys.fence, identity, ttl, delay, min_hold, '', fence_ttl)
       if not fence then return { 'unknown', failure.err } end
       grant = read_grant(keys.fence)
     end
-    local left = prolong(keys, keep, grant, ttl, delay, min_hold)
-    return { 'held', raise(keys, grant, tonumber(ARGV[at + 5])), left }
+    local remaining = extend(keys, fence_ttl, grant, ttl, delay, min_hold)
+    return { 'held', raise_fence(keys, grant, tonumber(ARGV[base + 5])), remaining }
   end
   sweep(keys)
   if not redis.call('ZSCORE', keys.alive, identity) then
-    -- A replica refuses to write, so that none says from old data that a lease is lost.
-    leave(keys, identity)
-    if not holder then advance(keys, keep) end
+    -- The write fails on a replica, which must not report a lost lease from stale data.
+    dequeue(keys, identity)
+    if not holder then advance(keys, fence_ttl) end
     return { 'absent' }
   end
-  stay(keys, identity, wait_ttl)
+  keep_alive(keys, identity, wait_ttl)
   if not holder then
-    local fence = advance(keys, keep, identity, ttl)
+    local fence = advance(keys, fence_ttl, identity, ttl)
     if fence then return { 'held', fence, ttl } end
   end
   local ahead, ticket = rank(keys, identity)
   if not ahead then return { 'absent' } end
-  local look = FAR
+  local poll_ms = IDLE_POLL_MS
   if ahead == 0 then
-    local _, present = read_lock(keys)
-    look = look_ms(keys, present)
+    local _, current_grant = read_lock(keys)
+    poll_ms = next_poll_ms(keys, current_grant)
   end
-  return { 'waiting', ahead, look, ticket }
+  return { 'waiting', ahead, poll_ms, ticket }
 end
 
 -- @include renew-all
-if is_history_over(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
-return each(5, 6, renew)
+if replid_changed(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
+return renew_all(5, 6, renew)

@@ -2,7 +2,7 @@ import type { QueueEntry } from '../../../core/contract/engine.ts'
 import { type Outcome, ReplicaError } from '../../../core/contract/errors.ts'
 import type { ReplicaSettings } from './writes.ts'
 
-/** What follows from how many replicas have a grant. Without settings none is asked. */
+/** Decides whether enough replicas confirmed a grant. Without settings, every grant passes. */
 export class ReplicaPolicy {
   readonly #settings: ReplicaSettings | undefined
 
@@ -11,12 +11,12 @@ export class ReplicaPolicy {
   }
 
   /**
-   * The place as it is to be asked for. A pushed grant was written by the connection of the holder
-   * that released, so WAIT can speak of it only after a write of this connection. A look that asks
-   * for no more than is left would write nothing.
+   * Adds 1 ms to the TTL to force a write. A pushed grant was written on the releaser's connection,
+   * so WAIT covers it only after a write on ours, and the scripts skip the write unless it extends
+   * the lease.
    */
-  asked<T extends QueueEntry>(place: T): T {
-    return this.#settings === undefined ? place : { ...place, ttlMs: place.ttlMs + 1 }
+  adjustTtl<T extends QueueEntry>(entry: T): T {
+    return this.#settings === undefined ? entry : { ...entry, ttlMs: entry.ttlMs + 1 }
   }
 
   areTooFew(replicas: number | undefined): replicas is number {

@@ -4,45 +4,44 @@ import { nextTick } from '../../../system/timers.ts'
 import { warn } from '../../../system/warnings.ts'
 import { RedisFailure, type RedisPort, type Reply, type Routing } from '../clients/base/port.ts'
 
-/** How many replicas must have a grant before it is reported. */
+/** Requires replicas to confirm a grant before it is reported. */
 export interface ReplicaOptions {
-  /** Replicas that must confirm: 1 to 100. */
+  /** Number of replicas that must confirm: 1 to 100. */
   readonly min: number
   /**
-   * How long they may take: 1 to `commandTimeoutMs` - 1, 200 by default. It is also how long a
-   * write may stand behind another one whose replicas do not answer.
+   * How long to wait for them: 1 to `commandTimeoutMs` - 1. Default: 200. A write may also be
+   * queued this long behind another whose replicas do not respond.
    */
   readonly timeoutMs?: number | undefined
 }
 
-/** The same with every gap filled. */
 export interface ReplicaSettings {
   readonly min: number
   readonly timeoutMs: number
 }
 
-const NAMES = optionNames<ReplicaOptions>('replicas', { min: true, timeoutMs: true })
+const OPTION_NAMES = optionNames<ReplicaOptions>('replicas', { min: true, timeoutMs: true })
 
-const MOST_REPLICAS = 100
+const MAX_REPLICAS = 100
 const DEFAULT_TIMEOUT_MS = 200
 
-export function replicaSettings(
+export function resolveReplicaOptions(
   options: ReplicaOptions,
   commandTimeoutMs: number,
 ): ReplicaSettings {
   checkObject('replicas', options)
-  warnUnknownOptions(options, NAMES, warn)
+  warnUnknownOptions(options, OPTION_NAMES, warn)
   const { min, timeoutMs = Math.min(DEFAULT_TIMEOUT_MS, commandTimeoutMs - 1) } = options
-  checkInteger('replicas.min', min, 1, MOST_REPLICAS)
-  // A call that waits for its turn must still be sent before its own time is over.
+  checkInteger('replicas.min', min, 1, MAX_REPLICAS)
+  // A write queued behind a WAIT must still be sent before its command timeout.
   checkInteger('replicas.timeoutMs', timeoutMs, 1, commandTimeoutMs - 1)
   return { min, timeoutMs }
 }
 
-/** An answer, and how many replicas have what it tells of. */
-export interface Confirmed {
+/** A reply, and how many replicas confirmed the write. */
+export interface ConfirmedReply {
   readonly reply: Reply
-  /** `Infinity` where nobody asked. */
+  /** `Infinity` if the reply needed no confirmation. */
   readonly replicas: number
 }
 
@@ -51,16 +50,15 @@ interface Write {
   readonly name: string
   readonly args: readonly (string | number)[]
   readonly options: Routing
-  /** Whether this answer is one that replicas must have. */
-  readonly matters: (reply: Reply) => boolean
-  readonly resolve: (answer: Confirmed) => void
+  readonly needsReplicas: (reply: Reply) => boolean
+  readonly resolve: (result: ConfirmedReply) => void
   readonly reject: (error: unknown) => void
 }
 
 /**
- * Sends writes together with the WAIT that asks the replicas for them. WAIT speaks of the writes of
- * its own connection and holds up whatever follows on it, so these calls have connections of their
- * own, and no call is sent into a WAIT: what comes meanwhile goes together, under one WAIT for all.
+ * Pipelines writes with a WAIT. WAIT covers only its own connection's writes and blocks that
+ * connection, so these writes use dedicated connections. Writes that arrive during a WAIT are sent
+ * afterwards as one batch with a single WAIT.
  */
 export class ReplicaWrites {
   readonly settings: ReplicaSettings
@@ -71,22 +69,22 @@ export class ReplicaWrites {
     this.settings = settings
   }
 
-  /** Rejects with what the port rejects with, also when only the WAIT failed. */
+  /** Rejects with the port's error, even if only the WAIT failed. */
   async send(
     name: string,
     args: readonly (string | number)[],
     options: Routing,
-    matters: (reply: Reply) => boolean,
-  ): Promise<Confirmed> {
+    needsReplicas: (reply: Reply) => boolean,
+  ): Promise<ConfirmedReply> {
     const server = await this.#serverFor(options)
     const port = this.#port
-    const queue = queueTo(server, port, this.settings)
-    // A write that a node of a Cluster passed on would be none of the connection that waits.
+    const queue = queueFor(server, port, this.settings)
+    // Do not follow Cluster redirections: the WAIT would not cover a write on another connection.
     const pinned = { ...options, server, pinned: true }
-    return await queue.send({ port, name, args, matters, options: pinned })
+    return await queue.send({ port, name, args, needsReplicas, options: pinned })
   }
 
-  /** See `RedisPort.onBreak`: its answers come over connections of its own. */
+  /** `RedisPort.onBreak` for the dedicated connections. */
   onBreak(listener: (server: string) => void): void {
     this.#port.onBreak(listener)
   }
@@ -100,25 +98,25 @@ export class ReplicaWrites {
     if (known !== '' || this.#port.topology !== 'cluster') return known
     await this.#port.servers({ timeoutMs })
     const found = this.#port.serverOf(key)
-    // Without its server the WAIT would go to any, and speak of nothing.
+    // A WAIT sent to an arbitrary node would confirm nothing.
     if (found !== '') return found
     const problem = 'no node of the Cluster serves the slot of the key'
     throw new RedisFailure('unavailable', false, problem)
   }
 }
 
-/** By the connections, which several ports may share, and by the server. */
+/** Keyed by the connections, which ports may share, and then by server. */
 const queues = new WeakMap<object, Map<string, ServerQueue>>()
 
-function queueTo(server: string, port: RedisPort, settings: ReplicaSettings): ServerQueue {
+function queueFor(server: string, port: RedisPort, settings: ReplicaSettings): ServerQueue {
   const connections = port.connections ?? port
-  const known = queues.get(connections) ?? new Map<string, ServerQueue>()
-  const queue = known.get(server) ?? new ServerQueue(settings, server)
-  queues.set(connections, known.set(server, queue))
+  const byServer = queues.get(connections) ?? new Map<string, ServerQueue>()
+  const queue = byServer.get(server) ?? new ServerQueue(settings, server)
+  queues.set(connections, byServer.set(server, queue))
   return queue
 }
 
-/** The writes that go to one server over the same connection. */
+/** Batches the writes on one connection. */
 class ServerQueue {
   readonly #settings: ReplicaSettings
   readonly #server: string
@@ -130,56 +128,58 @@ class ServerQueue {
     this.#server = server
   }
 
-  send(call: Omit<Write, 'resolve' | 'reject'>): Promise<Confirmed> {
+  send(write: Omit<Write, 'resolve' | 'reject'>): Promise<ConfirmedReply> {
     return new Promise((resolve, reject) => {
-      this.#queue.push({ ...call, resolve, reject })
+      this.#queue.push({ ...write, resolve, reject })
       if (this.#busy) return
       this.#busy = true
-      // Calls of one turn of the event loop travel together.
+      // Batch the writes of this tick.
       nextTick(() => void this.#drain())
     })
   }
 
   async #drain(): Promise<void> {
     while (this.#queue.length > 0) {
-      const calls = this.#queue
+      const writes = this.#queue
       this.#queue = []
-      await this.#together(calls)
+      await this.#sendBatch(writes)
     }
     this.#busy = false
   }
 
-  async #together(calls: readonly Write[]): Promise<void> {
+  async #sendBatch(writes: readonly Write[]): Promise<void> {
     const { min, timeoutMs } = this.#settings
-    const longestMs = Math.max(...calls.map(({ options }) => options.timeoutMs))
-    const answers = calls.map(({ port, name, args, options }) => port.command(name, args, options))
-    const waiting = { timeoutMs: timeoutMs + longestMs, server: this.#server, pinned: true }
-    const { port } = calls[0] as Write
-    const count = port.command('wait', [min, timeoutMs], waiting).then(Number)
-    // Every call hears of a failure; without a call whose answer matters nobody would.
+    const maxTimeoutMs = Math.max(...writes.map(({ options }) => options.timeoutMs))
+    const replies = writes.map(({ port, name, args, options }) => port.command(name, args, options))
+    const routing = { timeoutMs: timeoutMs + maxTimeoutMs, server: this.#server, pinned: true }
+    const { port } = writes[0] as Write
+    const count = port.command('wait', [min, timeoutMs], routing).then(Number)
+    // Avoid an unhandled rejection if no write needs the count.
     count.catch(() => {})
-    await Promise.all(calls.map((call, at) => settle(call, answers[at], count)))
-    // The connection is free again only now.
+    await Promise.all(writes.map((write, index) => settle(write, replies[index], count)))
+    // The connection is blocked until WAIT returns.
     await count.catch(() => {})
   }
 }
 
 async function settle(
-  { matters, resolve, reject }: Write,
-  answer: Promise<Reply> | undefined,
+  { needsReplicas, resolve, reject }: Write,
+  pendingReply: Promise<Reply> | undefined,
   count: Promise<number>,
 ): Promise<void> {
   try {
-    const reply = (await answer) ?? null
-    const replicas = matters(reply) ? await count.catch(afterwards) : Number.POSITIVE_INFINITY
+    const reply = (await pendingReply) ?? null
+    const replicas = needsReplicas(reply)
+      ? await count.catch(rethrowAsExecuted)
+      : Number.POSITIVE_INFINITY
     resolve({ reply, replicas })
   } catch (error) {
     reject(error)
   }
 }
 
-/** The write itself was answered, whatever became of the WAIT behind it. */
-function afterwards(error: unknown): never {
+/** The write succeeded, so report `mayHaveRun` however the WAIT failed. */
+function rethrowAsExecuted(error: unknown): never {
   if (!(error instanceof RedisFailure)) throw error
   throw new RedisFailure(error.kind, true, error.message, error.cause)
 }

@@ -1,36 +1,35 @@
--- What every grant of a mutex begins with.
+-- Issues the fencing token for a mutex grant.
 -- @include now
 
--- For how long the lock's key and its fence were set to live at each renewal, as the text about the
--- holder begins; nil where an earlier version wrote it.
-local function lives(about)
-  return string.match(about, '^{"ms":%[(%d+),(%d+)%]')
+-- The TTLs that each renewal gives the lock key and the fence key. Earlier versions omit them.
+local function stored_ttls(owner_info)
+  return string.match(owner_info, '^{"ms":%[(%d+),(%d+)%]')
 end
 
--- Draws the next fence for a lease, no smaller than `least`, and returns it and how long the lock's
--- key lives: for the lease and the delay, and no less than the minimum hold. Or returns nil and an
--- error reply. This is the first write of every grant: where memory is full it fails before
--- anything has changed.
-local function draw(key, identity, ttl, delay, min_hold, about, keep, least)
-  local fence, over, alive = now_us, 0, ttl + delay
-  if least and least > fence then fence = least end
+-- Records a grant under the next fencing token, at least `min_fence`. Returns the token and the TTL
+-- for the lock key, or nil and an error reply. As the first write of a grant, it fails on OOM
+-- before anything changes.
+local function issue_fence(key, identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
+  local fence, expires_at, key_ttl = now_us, 0, ttl + delay
+  if min_fence and min_fence > fence then fence = min_fence end
   if min_hold > 0 then
-    over = now + ttl
-    if min_hold > alive then alive = min_hold end
+    expires_at = now + ttl
+    if min_hold > key_ttl then key_ttl = min_hold end
   end
-  -- The process that grants may keep fences for another time than the holder, who renews this one.
-  local _, fence_life = lives(about)
-  keep = tonumber(fence_life or keep)
-  if alive > keep then keep = alive end
-  local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, over, delay) .. about
-  local last = redis.pcall('SET', key, string.format('%.0f', fence) .. grant, 'PX', keep, 'GET')
-  if not last then return fence, alive end
+  -- Prefer the new holder's fenceTtlMs, which its renewals will use, to the caller's.
+  local _, holder_fence_ttl = stored_ttls(owner_info)
+  fence_ttl = tonumber(holder_fence_ttl or fence_ttl)
+  if key_ttl > fence_ttl then fence_ttl = key_ttl end
+  local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, expires_at, delay) .. owner_info
+  local last =
+    redis.pcall('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl, 'GET')
+  if not last then return fence, key_ttl end
   if last.err then return nil, last end
   last = tonumber(string.match(last, '^%d+')) or 0
   if last >= fence then
-    -- The server's clock was set back, or a larger fence was asked for before.
+    -- The server's clock went backwards, or an earlier caller raised the token.
     fence = last + 1
-    redis.call('SET', key, string.format('%.0f', fence) .. grant, 'PX', keep)
+    redis.call('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl)
   end
-  return fence, alive
+  return fence, key_ttl
 end

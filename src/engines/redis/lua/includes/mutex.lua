@@ -1,155 +1,157 @@
--- Who holds a mutex, over two keys of its slot:
---   lock    string: the holder's identity (the plain recipe's key). Its TTL is the lease, and more
---           where a lock delay or a minimum hold keeps the lock; then, once the lease is over, the
---           value starts with ~ as soon as somebody notices. A value that starts with # is a lock
---           of another kind, see permits;
---   fence   string: "<last fence> <identity> <granted at> <lease until> <lock delay> <about>", in
---           ms; until is 0 where the lock's TTL tells it. `about` begins with
---           {"ms":[<lock's TTL>,<fence's TTL>] as they were set at each renewal; locks of earlier
---           versions do not say that.
+-- The holder of a mutex. It is stored in two keys:
+--   lock   string: the holder's identity, compatible with plain SET NX PX. The TTL covers the lease
+--          and its cooldown (lock delay or minimum hold). The first script to see the cooldown
+--          prefixes the value with ~. A leading # marks another kind: see permits.lua;
+--   fence  string: "<last token> <identity> <granted at> <expires at> <lock delay> <owner info>",
+--          in ms. The expiry is 0 if it follows from the lock key's TTL. Owner info starts with
+--          {"ms":[<lock TTL>,<fence TTL>], the TTLs that each renewal sets, unless an earlier
+--          version wrote it.
 -- @include queue
 
 local SHAPE = 'mutex 1'
--- How soon to look again at a holder that does not tell when it leaves.
-local FOREIGN_LOOK = 250
--- How long a lock lives that lost its TTL and every trace of it.
-local UNTOLD_LIFE = 86400000
+-- Poll interval behind a foreign holder, which releases without a notification.
+local FOREIGN_POLL_MS = 250
+-- For a lock key whose lost TTL cannot be reconstructed.
+local FALLBACK_TTL = 86400000
 
 local function read_grant(key)
   local text = redis.call('GET', key) or ''
-  local fence, identity, since, over, delay, about =
+  local fence, identity, granted_at, expires_at, delay, owner_info =
     string.match(text, '^(%d+) (%S+) (%d+) (%d+) (%d+) (.*)$')
   return {
-    fence = tonumber(fence) or 0, identity = identity or '', since = tonumber(since) or 0,
-    over = tonumber(over) or 0, delay = tonumber(delay) or 0, about = about or '',
+    fence = tonumber(fence) or 0, identity = identity or '', granted_at = tonumber(granted_at) or 0,
+    expires_at = tonumber(expires_at) or 0, delay = tonumber(delay) or 0,
+    owner_info = owner_info or '',
   }
 end
 
--- Milliseconds left of the lease itself, where the lock's key has so many.
-local function lease_left(grant, left)
-  return grant.over > 0 and grant.over - now or left - grant.delay
+-- Time left on the lease without its cooldown, given the lock key's PTTL.
+local function lease_remaining(grant, remaining)
+  return grant.expires_at > 0 and grant.expires_at - now or remaining - grant.delay
 end
 
--- How long a lock whose key lost its TTL (PERSIST, a copy without TTLs) is still to live. The
--- fence's TTL was set together with it and says when that was; where it is lost too, the time
--- begins anew. A fence lives no shorter than its lease, which is all that locks of earlier versions
--- tell.
-local function lost_life(keys, grant)
-  local left = redis.call('PTTL', keys.fence)
-  local life, fence_life = lives(grant.about)
-  if not life then return left > 0 and left or UNTOLD_LIFE end
-  return left > 0 and math.min(life, life - fence_life + left) or tonumber(life)
+-- Reconstructs the TTL of a lock key that lost it (PERSIST, or a copy without TTLs). Both keys are
+-- renewed together, so the fence key's TTL shows the time elapsed. If that is lost too, the full
+-- TTL restarts. Earlier versions store no TTLs; the fence key's TTL is then an upper bound.
+local function recover_ttl(keys, grant)
+  local remaining = redis.call('PTTL', keys.fence)
+  local key_ttl, fence_ttl = stored_ttls(grant.owner_info)
+  if not key_ttl then return remaining > 0 and remaining or FALLBACK_TTL end
+  return remaining > 0 and math.min(key_ttl, key_ttl - fence_ttl + remaining) or tonumber(key_ttl)
 end
 
--- The lock's value, and its grant if Holdfast wrote it. The value of a lease that is over, but
--- whose lock is still kept, is marked on the way: that identity is no holder any more.
+-- Returns the lock key's value and, if Holdfast wrote it, the grant. Also restores a lost TTL, and
+-- marks a lock in cooldown with ~ so that its identity no longer counts as the holder.
 local function read_lock(keys)
   local value = redis.pcall('GET', keys.lock)
   if not value then return value, nil end
   if type(value) == 'table' then
-    -- Any other failure says nothing about what the key holds, and is raised.
+    -- Only WRONGTYPE describes the key. Repeat the command to raise any other error.
     if not string.find(value.err, 'WRONGTYPE', 1, true) then redis.call('GET', keys.lock) end
     return value, nil
   end
   local grant = read_grant(keys.fence)
-  -- Without a record the value is foreign, an empty one too.
+  -- Without a grant record, any value is foreign, even an empty string.
   if grant.fence == 0 then return value, nil end
   if value ~= grant.identity and value ~= '~' .. grant.identity then return value, nil end
-  local left = redis.call('PTTL', keys.lock)
-  if left == -1 then
-    grant.guessed = true
-    left = lost_life(keys, grant)
-    -- A time that is not positive deletes the key.
-    redis.call('PEXPIRE', keys.lock, left)
-    if left <= 0 then return false, nil end
+  local remaining = redis.call('PTTL', keys.lock)
+  if remaining == -1 then
+    grant.is_estimated = true
+    remaining = recover_ttl(keys, grant)
+    -- A TTL of zero or less deletes the key.
+    redis.call('PEXPIRE', keys.lock, remaining)
+    if remaining <= 0 then return false, nil end
   end
-  if value == grant.identity and lease_left(grant, left) <= 0 then
+  if value == grant.identity and lease_remaining(grant, remaining) <= 0 then
     value = '~' .. value
-    -- The mark saves others the reckoning; where memory is full it has to wait.
+    -- The mark is only a cache, so an OOM error can be ignored.
     redis.pcall('SET', keys.lock, value, 'KEEPTTL')
   end
   return value, grant
 end
 
--- Whether nobody was granted the lock since the lease that the server has lost: a holder that it
--- remembers had left before.
-local function was_last(keys, holder, grant)
+-- Whether the server knows no grant newer than the lost lease. If so, any holder that it still has
+-- on record is stale.
+local function is_latest_grant(keys, holder, grant)
   return (grant or not holder) and read_grant(keys.fence).fence <= lost_fence
 end
 
--- The other shape that the name has, if any: by its holders, or by its line while nobody holds it.
-local function other_shape(keys, value)
+-- The shape of the holders or of the first waiter, if it is not a mutex.
+local function conflicting_shape(keys, value)
   local shape = value and string.match(value, '^#(%S+ %d+) %d+$')
   if not shape then
-    local _, place = read_front(keys)
-    shape = place and place.shape
+    local _, entry = read_head(keys)
+    shape = entry and entry.shape
   end
   return shape ~= SHAPE and shape or nil
 end
 
--- Never shortens what another setting of the same lease asked for, only what was guessed.
-local function prolong(keys, keep, grant, ttl, delay, min_hold)
-  local left = lease_left(grant, redis.call('PTTL', keys.lock))
-  if left >= ttl and not grant.guessed then return left end
-  local alive = math.max(ttl + delay, grant.since + min_hold - now)
-  redis.call('PEXPIRE', keys.lock, alive)
-  local kept = math.max(keep, alive)
-  if grant.over > 0 then
-    -- The lock's own TTL does not tell the end of this lease, so the record does.
+-- Extends a lease and returns the time left. Never shortens it, unless its TTL was estimated.
+local function extend(keys, fence_ttl, grant, ttl, delay, min_hold)
+  local remaining = lease_remaining(grant, redis.call('PTTL', keys.lock))
+  if remaining >= ttl and not grant.is_estimated then return remaining end
+  local key_ttl = math.max(ttl + delay, grant.granted_at + min_hold - now)
+  redis.call('PEXPIRE', keys.lock, key_ttl)
+  local record_ttl = math.max(fence_ttl, key_ttl)
+  if grant.expires_at > 0 then
+    -- With a minimum hold, the expiry does not follow from the key's TTL and is stored.
     local text = redis.call('GET', keys.fence)
-    local head, delay_about = string.match(text, '^(%d+ %S+ %d+ )%d+( .*)$')
-    redis.call('SET', keys.fence, head .. string.format('%.0f', now + ttl) .. delay_about, 'PX', kept)
+    local prefix, suffix = string.match(text, '^(%d+ %S+ %d+ )%d+( .*)$')
+    redis.call('SET', keys.fence, prefix .. string.format('%.0f', now + ttl) .. suffix,
+      'PX', record_ttl)
   else
-    redis.call('PEXPIRE', keys.fence, kept)
+    redis.call('PEXPIRE', keys.fence, record_ttl)
   end
   return ttl
 end
 
--- Grants the free lock to the first waiter that can be told, by reply when it is the caller (which
--- gets caller_ttl), else by push. Returns the fence when it was the caller. Waiters that cannot be
--- reached leave the line; one that lives comes back with its ticket. `unheard` is a channel that
--- was tried before.
-local function advance(keys, keep, caller, caller_ttl, unheard)
+-- Grants the free lock to the first reachable waiter. If that is the caller, it gets `caller_ttl`
+-- and the fencing token is returned; any other waiter is notified. Unreachable waiters are
+-- dequeued, and rejoin with their ticket if still running. `dead_channel` is already known to have
+-- no subscriber.
+local function advance(keys, fence_ttl, caller, caller_ttl, dead_channel)
   sweep(keys)
   if paused_until > 0 then
-    -- The front planned its look by a holder that is gone.
-    if not caller then tell_front(keys) end
+    -- The first waiter scheduled its poll for the expiry of a holder that has now left.
+    if not caller then wake_head(keys) end
     return nil
   end
-  local missed = {}
-  if unheard then missed[unheard] = {} end
+  local skipped = {}
+  if dead_channel then skipped[dead_channel] = {} end
   local function grant_next()
     while true do
-      local front, place = read_front(keys)
-      if not front or place and place.shape ~= SHAPE then return nil end
-      local channel = place and front ~= caller and place.channel
-      if channel and not missed[channel] and not hears(channel) then missed[channel] = {} end
-      if channel and missed[channel] then
-        table.insert(missed[channel], front)
-      elseif place then
-        local ttl = channel and place.ttl or caller_ttl
-        local fence, alive =
-          draw(keys.fence, front, ttl, place.delay, place.min_hold, place.about, keep)
+      local head, entry = read_head(keys)
+      if not head or entry and entry.shape ~= SHAPE then return nil end
+      local channel = entry and head ~= caller and entry.channel
+      if channel and not skipped[channel] and not has_listener(channel) then
+        skipped[channel] = {}
+      end
+      if channel and skipped[channel] then
+        table.insert(skipped[channel], head)
+      elseif entry then
+        local ttl = channel and entry.ttl or caller_ttl
+        local fence, key_ttl = issue_fence(keys.fence, head, ttl, entry.delay, entry.min_hold,
+          entry.owner_info, fence_ttl)
         if not fence then return nil end
-        redis.call('SET', keys.lock, front, 'PX', alive)
-        local heard = redis.call('ZSCORE', keys.alive, front)
-        leave(keys, front)
-        if channel then publish(channel, grant_text(front, fence, ttl, heard or 0)) end
-        tell_sooner(keys, alive, caller)
+        redis.call('SET', keys.lock, head, 'PX', key_ttl)
+        local alive_until = redis.call('ZSCORE', keys.alive, head)
+        dequeue(keys, head)
+        if channel then publish(channel, format_grant(head, fence, ttl, alive_until or 0)) end
+        wake_head_if_late(keys, key_ttl, caller)
         return not channel and fence or nil
       end
-      leave(keys, front)
+      dequeue(keys, head)
     end
   end
   local fence = grant_next()
-  call_back(missed)
+  wake_skipped(skipped)
   return fence
 end
 
--- After how many ms the front of the line should look again at this holder.
-local function look_ms(keys, ours)
-  local left = redis.call('PTTL', keys.lock)
-  if left == -2 and paused_until > 0 then return after_pause(0) end
-  if left < 0 then return FOREIGN_LOOK end
-  return after_pause(ours and left + 1 or math.min(left + 1, FOREIGN_LOOK))
+-- Delay until the first waiter should poll again.
+local function next_poll_ms(keys, ours)
+  local remaining = redis.call('PTTL', keys.lock)
+  if remaining == -2 and paused_until > 0 then return after_pause(0) end
+  if remaining < 0 then return FOREIGN_POLL_MS end
+  return after_pause(ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POLL_MS))
 end

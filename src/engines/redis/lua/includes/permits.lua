@@ -1,43 +1,41 @@
--- Who holds permits of a lock that several can hold, over four keys of its slot:
---   lock     string: "#<kind> <capacity> <permits taken>", which lives until the last of them is
---            free; without it nobody holds any. Each place is judged by the capacity it came with;
---            the smallest of them stands here, by which earlier versions judge everybody;
---   fence    string: the last fence;
---   holders  sorted set: identity by the time, in ms, from which its permits are free when it is
---            not heard of again;
---   leases   hash: identity -> "<permits> <fence> <granted at> <lease until> <lock delay>
---            <min hold> <about>". The text about a semaphore's place begins with {"of":<capacity>,
---            which earlier versions did not write. Once the lease is over it keeps its permits, as nobody's, for the
---            lock delay or the minimum hold; should its identity come back meanwhile, the old entry
---            gets ~ in front of its name.
+-- The holders of a semaphore, read-write lock or election. They are stored in four keys:
+--   lock     string: "#<kind> <capacity> <permits taken>". It expires with the last permit, and
+--            deleting it frees them all. Each entry is admitted by its own capacity; the smallest
+--            is stored here because earlier versions apply it to every entry;
+--   fence    string: the last fencing token;
+--   holders  sorted set: identities, scored by when their permits are freed unless renewed, in ms;
+--   leases   hash: identity -> "<permits> <token> <granted at> <expires at> <lock delay> <min hold>
+--            <owner info>". A semaphore's owner info starts with {"of":<capacity>, unless an
+--            earlier version wrote it. An ended lease keeps its permits during its cooldown. If the
+--            identity acquires again meanwhile, the old field is prefixed with ~.
 -- @include queue
 
--- Most waiters granted by one call, and at one go: a script must end soon.
-local MOST, BATCH = 200, 100
+-- Grants per call and per batch. Limited because a running script blocks the server.
+local MAX_GRANTS, BATCH_SIZE = 200, 100
 
-local function read_lease(text)
-  local permits, fence, since, ends, delay, min_hold, about =
+local function parse_lease(text)
+  local permits, fence, granted_at, expires_at, delay, min_hold, owner_info =
     string.match(text or '', '^(%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$')
   if not permits then return nil end
   return {
-    permits = tonumber(permits), fence = tonumber(fence), since = tonumber(since),
-    ends = tonumber(ends), delay = tonumber(delay), min_hold = tonumber(min_hold), about = about,
+    permits = tonumber(permits), fence = tonumber(fence), granted_at = tonumber(granted_at),
+    expires_at = tonumber(expires_at), delay = tonumber(delay), min_hold = tonumber(min_hold),
+    owner_info = owner_info,
   }
 end
 
-local function lease_text(lease)
-  return string.format('%.0f %.0f %.0f %.0f %.0f %.0f ', lease.permits, lease.fence, lease.since,
-    lease.ends, lease.delay, lease.min_hold) .. lease.about
+local function format_lease(lease)
+  return string.format('%.0f %.0f %.0f %.0f %.0f %.0f ', lease.permits, lease.fence,
+    lease.granted_at, lease.expires_at, lease.delay, lease.min_hold) .. lease.owner_info
 end
 
-local function find(lock, identity)
-  return read_lease(redis.call('HGET', lock.keys.leases, identity))
+local function find_lease(lock, identity)
+  return parse_lease(redis.call('HGET', lock.keys.leases, identity))
 end
 
--- Gives back the permits of these holders.
-local function free(lock, identities)
+local function remove_holders(lock, identities)
   for _, text in ipairs(redis.call('HMGET', lock.keys.leases, unpack(identities))) do
-    local lease = read_lease(text)
+    local lease = parse_lease(text)
     lock.taken = lock.taken - (lease and lease.permits or 0)
   end
   redis.call('ZREM', lock.keys.holders, unpack(identities))
@@ -45,8 +43,8 @@ local function free(lock, identities)
   lock.changed = true
 end
 
--- Writes what has changed. Whatever the last holder leaves goes with it.
-local function save(lock)
+-- Writes the permit count and TTLs, or deletes the keys if no holder is left.
+local function save_lock(lock)
   if not lock.changed then return end
   local keys = lock.keys
   local last = redis.call('ZRANGE', keys.holders, -1, -1, 'WITHSCORES')[2]
@@ -54,17 +52,17 @@ local function save(lock)
     redis.call('DEL', keys.lock, keys.holders, keys.leases)
     return
   end
-  local left = math.max(1, last - now)
+  local remaining = math.max(1, last - now)
   local value = string.format('#%s %.0f', lock.shape, lock.taken)
-  redis.call('SET', keys.lock, value, 'PX', left)
-  redis.call('PEXPIRE', keys.holders, left)
-  redis.call('PEXPIRE', keys.leases, left)
+  redis.call('SET', keys.lock, value, 'PX', remaining)
+  redis.call('PEXPIRE', keys.holders, remaining)
+  redis.call('PEXPIRE', keys.leases, remaining)
 end
 
--- Whether each of these identities says, in the hash, which capacity it came with.
-local function all_tell(identities, hash)
-  for first = 1, #identities, SWEEP do
-    local last = math.min(first + SWEEP - 1, #identities)
+-- Whether every one of these records includes its own capacity, which earlier versions omit.
+local function all_store_capacity(identities, hash)
+  for first = 1, #identities, MAX_SWEEP do
+    local last = math.min(first + MAX_SWEEP - 1, #identities)
     for _, text in ipairs(redis.call('HMGET', hash, unpack(identities, first, last))) do
       if text and not string.find(text, ' {"of":', 1, true) then return false end
     end
@@ -72,24 +70,24 @@ local function all_tell(identities, hash)
   return true
 end
 
--- The shape that the lock has once a place of another one is there; nil where they do not go
--- together. It has the smallest capacity: by a larger one an earlier version would let a waiter in
--- too soon. Places of an earlier version count for nothing once the shape is another, so while one
--- of them may be there the newcomer is refused, as by that version.
-local function common_shape(keys, found, shape, joins)
+-- The shape to store when an entry of `shape` meets a lock of shape `found`, or nil on a conflict.
+-- The smaller capacity wins, or an earlier version would admit waiters too soon. But earlier
+-- versions treat their entries as lost when the stored shape changes, so a smaller capacity is
+-- refused while any such entry exists.
+local function common_shape(keys, found, shape, is_joining)
   if found == shape then return found end
   local kind, capacity = string.match(found, '^(%S+) (%d+)$')
   local own_kind, own_capacity = string.match(shape, '^(%S+) (%d+)$')
   if kind ~= own_kind then return nil end
-  if not joins or tonumber(capacity) < tonumber(own_capacity) then return found end
-  local all_known = all_tell(redis.call('ZRANGE', keys.holders, 0, -1), keys.leases)
-    and all_tell(redis.call('ZRANGE', keys.line, 0, -1), keys.places)
+  if not is_joining or tonumber(capacity) < tonumber(own_capacity) then return found end
+  local all_known = all_store_capacity(redis.call('ZRANGE', keys.holders, 0, -1), keys.leases)
+    and all_store_capacity(redis.call('ZRANGE', keys.queue, 0, -1), keys.entries)
   return all_known and shape or nil
 end
 
--- The lock as this shape, without those whose time is over; or nil, and a reply that says what the
--- name is instead. `joins` says that the place may be new.
-local function open(keys, shape, joins)
+-- Loads the lock and removes expired holders and waiters. Returns nil and a reply if the name is
+-- used for something else. `is_joining` is true if the caller may add an entry.
+local function load_lock(keys, shape, is_joining)
   local value = redis.pcall('GET', keys.lock)
   if type(value) == 'table' then
     if not string.find(value.err, 'WRONGTYPE', 1, true) then redis.call('GET', keys.lock) end
@@ -102,197 +100,195 @@ local function open(keys, shape, joins)
     return nil, ours and { 'shape', 'mutex 1' } or { 'occupied', 'string' }
   end
   if redis.call('EXISTS', keys.holders, keys.leases) ~= (found and 2 or 0) then
-    -- A part was deleted or evicted. What is left does not say who holds: nobody does.
+    -- Some keys were deleted or evicted. The rest cannot identify the holders, so free the lock.
     redis.call('DEL', keys.lock, keys.holders, keys.leases)
     found, taken = nil, nil
   end
   if not found then
-    local _, place = read_front(keys)
-    found = place and place.shape
+    local _, entry = read_head(keys)
+    found = entry and entry.shape
   end
-  local common = common_shape(keys, found or shape, shape, joins)
+  local common = common_shape(keys, found or shape, shape, is_joining)
   if not common then return nil, { 'shape', found } end
   local lock = {
     keys = keys, shape = common, taken = tonumber(taken) or 0, changed = taken and common ~= found,
   }
-  local over = redis.call('ZRANGEBYSCORE', keys.holders, '-inf', now, 'LIMIT', 0, SWEEP)
-  if #over > 0 then
-    free(lock, over)
-    save(lock)
+  local expired = redis.call('ZRANGEBYSCORE', keys.holders, '-inf', now, 'LIMIT', 0, MAX_SWEEP)
+  if #expired > 0 then
+    remove_holders(lock, expired)
+    save_lock(lock)
   end
-  lock.more = #over == SWEEP
+  lock.has_more_expired = #expired == MAX_SWEEP
   sweep(keys)
   return lock
 end
 
--- Draws fences for so many leases, none smaller than `least`, and returns the first, or nil and an
--- error reply. This is the first write of every grant: where memory is full it fails before
--- anything has changed.
-local function draw_first(lock, count, alive, keep, least)
+-- Reserves `count` consecutive fencing tokens of at least `min_fence`. Returns the first, or nil
+-- and an error reply. As the first write of a grant, it fails on OOM before anything changes.
+local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
   local last = string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')
-  local first = math.max((last or 0) + 1, now_us, least or 0)
+  local first = math.max((last or 0) + 1, now_us, min_fence or 0)
   local record = string.format('%.0f', first + count - 1)
-  local done = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(keep, alive))
-  if done.err then return nil, done end
+  local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_ttl, key_ttl))
+  if reply.err then return nil, reply end
   return first
 end
 
--- Puts places in as holders, each under its fence.
-local function hold(lock, granted)
-  local ends, texts = {}, {}
-  for _, each in ipairs(granted) do
-    local place = each.place
-    ends[#ends + 1] = now + life(each.ttl, place.delay, place.min_hold)
-    ends[#ends + 1] = each.identity
-    texts[#texts + 1] = each.identity
-    texts[#texts + 1] = lease_text({
-      permits = place.permits, fence = each.fence, since = now, ends = now + each.ttl,
-      delay = place.delay, min_hold = place.min_hold, about = place.about,
+local function add_holders(lock, granted)
+  local scores, fields = {}, {}
+  for _, waiter in ipairs(granted) do
+    local entry = waiter.entry
+    scores[#scores + 1] = now + lock_ttl(waiter.ttl, entry.delay, entry.min_hold)
+    scores[#scores + 1] = waiter.identity
+    fields[#fields + 1] = waiter.identity
+    fields[#fields + 1] = format_lease({
+      permits = entry.permits, fence = waiter.fence, granted_at = now,
+      expires_at = now + waiter.ttl, delay = entry.delay, min_hold = entry.min_hold,
+      owner_info = entry.owner_info,
     })
-    lock.taken = lock.taken + place.permits
+    lock.taken = lock.taken + entry.permits
   end
   if #granted == 0 then return end
-  redis.call('ZADD', lock.keys.holders, unpack(ends))
-  redis.call('HSET', lock.keys.leases, unpack(texts))
+  redis.call('ZADD', lock.keys.holders, unpack(scores))
+  redis.call('HSET', lock.keys.leases, unpack(fields))
   lock.changed = true
 end
 
--- The waiters from the front that fit together, and how long the longest of their leases lives.
--- `front` is the place of the first.
-local function fitting(lock, front, most, caller, caller_ttl)
+-- Returns the leading waiters that fit together, and the longest key TTL that they need. `head` is
+-- the first waiter's entry.
+local function next_batch(lock, head, limit, caller, caller_ttl)
   local keys, taken = lock.keys, lock.taken
-  -- At least one: where its record is gone, the front is taken out even while nothing is free.
-  local room = front and front.capacity - taken or 1
-  local last = math.max(1, math.min(most, BATCH, room)) - 1
-  local identities = redis.call('ZRANGE', keys.line, 0, last)
-  local records = redis.call('HMGET', keys.places, unpack(identities))
-  local batch, alive = {}, 0
-  for at, identity in ipairs(identities) do
-    local place = read_place(records[at])
-    if place and taken + place.permits > place.capacity then break end
-    local ttl = identity == caller and caller_ttl or place and place.ttl
-    batch[at] = { identity = identity, place = place, ttl = ttl }
-    if place then
-      taken = taken + place.permits
-      alive = math.max(alive, life(ttl, place.delay, place.min_hold))
+  -- Read at least one, so that a first waiter without a record is removed even from a full lock.
+  local available = head and head.capacity - taken or 1
+  local last = math.max(1, math.min(limit, BATCH_SIZE, available)) - 1
+  local identities = redis.call('ZRANGE', keys.queue, 0, last)
+  local records = redis.call('HMGET', keys.entries, unpack(identities))
+  local batch, key_ttl = {}, 0
+  for i, identity in ipairs(identities) do
+    local entry = parse_entry(records[i])
+    if entry and taken + entry.permits > entry.capacity then break end
+    local ttl = identity == caller and caller_ttl or entry and entry.ttl
+    batch[i] = { identity = identity, entry = entry, ttl = ttl }
+    if entry then
+      taken = taken + entry.permits
+      key_ttl = math.max(key_ttl, lock_ttl(ttl, entry.delay, entry.min_hold))
     end
   end
-  return batch, alive
+  return batch, key_ttl
 end
 
--- Those of the batch that can be told: the caller is told by reply. Of each process `channels` says
--- whether it listens, so that it is asked once; who does not is noted in `missed`.
-local function reachable(batch, caller, channels, missed)
+-- Returns the caller and the waiters that have a subscriber, and adds the others to `skipped`.
+-- `channels` caches the probe result for each channel.
+local function filter_reachable(batch, caller, channels, skipped)
   local found = {}
-  for _, each in ipairs(batch) do
-    local channel = each.place and each.identity ~= caller and each.place.channel
-    if channel and channels[channel] == nil then channels[channel] = hears(channel) end
+  for _, waiter in ipairs(batch) do
+    local channel = waiter.entry and waiter.identity ~= caller and waiter.entry.channel
+    if channel and channels[channel] == nil then channels[channel] = has_listener(channel) end
     if channel and not channels[channel] then
-      missed[channel] = missed[channel] or {}
-      table.insert(missed[channel], each.identity)
-    elseif each.place then
-      found[#found + 1] = each
+      skipped[channel] = skipped[channel] or {}
+      table.insert(skipped[channel], waiter.identity)
+    elseif waiter.entry then
+      found[#found + 1] = waiter
     end
   end
   return found
 end
 
--- Tells each process of its grants, which hold by now, in one message. They still stand in the
--- line.
-local function tell(lock, granted, caller)
+-- Publishes one message per process. Call it after storing the grants and before dequeuing.
+local function notify_granted(lock, granted, caller)
   local messages = {}
-  for _, each in ipairs(granted) do
-    if each.identity ~= caller then
-      local channel = each.place.channel
-      local heard = redis.call('ZSCORE', lock.keys.alive, each.identity) or 0
+  for _, waiter in ipairs(granted) do
+    if waiter.identity ~= caller then
+      local channel = waiter.entry.channel
+      local alive_until = redis.call('ZSCORE', lock.keys.alive, waiter.identity) or 0
       messages[channel] = messages[channel] or {}
-      table.insert(messages[channel], grant_text(each.identity, each.fence, each.ttl, heard))
+      table.insert(messages[channel],
+        format_grant(waiter.identity, waiter.fence, waiter.ttl, alive_until))
     end
   end
   for channel, texts in pairs(messages) do publish(channel, table.concat(texts, '\n')) end
 end
 
--- Grants from the front while permits last, and returns the caller's fence when it was among them
--- (it gets caller_ttl). Waiters that cannot be reached leave the line; one that lives comes back
--- with its ticket. Who comes after the most that one call grants is asked to look for itself: its
--- look grants the next.
-local function admit(lock, keep, caller, caller_ttl)
-  local keys, channels, missed = lock.keys, {}, {}
+-- Grants in queue order while permits last. If the caller is granted, it gets `caller_ttl` and its
+-- fencing token is returned. Unreachable waiters are dequeued, and rejoin with their ticket if
+-- still running. After MAX_GRANTS the next waiter is woken, and its poll continues the work.
+local function admit(lock, fence_ttl, caller, caller_ttl)
+  local keys, channels, skipped = lock.keys, {}, {}
   if paused_until > 0 then
-    lock.front = read_front(keys)
+    lock.head = read_head(keys)
     return nil
   end
-  local mine, left, soonest = nil, MOST, math.huge
+  local caller_fence, budget, min_ttl = nil, MAX_GRANTS, math.huge
   local function grant_next()
-    local front, place = read_front(keys)
-    lock.front = front
-    if not front or place and lock.taken + place.permits > place.capacity then return false end
-    if left <= 0 then
-      left = left - 1
-      if tell_front(keys) or left <= -MOST then return false end
-      leave(keys, front)
+    local head, entry = read_head(keys)
+    lock.head = head
+    if not head or entry and lock.taken + entry.permits > entry.capacity then return false end
+    if budget <= 0 then
+      budget = budget - 1
+      if wake_head(keys) or budget <= -MAX_GRANTS then return false end
+      dequeue(keys, head)
       return true
     end
-    local batch, alive = fitting(lock, place, left, caller, caller_ttl)
-    local first = draw_first(lock, #batch, alive, keep)
+    local batch, key_ttl = next_batch(lock, entry, budget, caller, caller_ttl)
+    local first = issue_fences(lock, #batch, key_ttl, fence_ttl)
     if not first then return false end
-    local names = {}
-    for at, each in ipairs(batch) do
-      each.fence = first + at - 1
-      names[at] = each.identity
-      if each.identity == caller then mine = each.fence end
+    local identities = {}
+    for i, waiter in ipairs(batch) do
+      waiter.fence = first + i - 1
+      identities[i] = waiter.identity
+      if waiter.identity == caller then caller_fence = waiter.fence end
     end
-    local granted = reachable(batch, caller, channels, missed)
-    hold(lock, granted)
-    tell(lock, granted, caller)
-    leave(keys, unpack(names))
-    for _, each in ipairs(granted) do
-      soonest = math.min(soonest, life(each.ttl, each.place.delay, each.place.min_hold))
+    local granted = filter_reachable(batch, caller, channels, skipped)
+    add_holders(lock, granted)
+    notify_granted(lock, granted, caller)
+    dequeue(keys, unpack(identities))
+    for _, waiter in ipairs(granted) do
+      min_ttl = math.min(min_ttl, lock_ttl(waiter.ttl, waiter.entry.delay, waiter.entry.min_hold))
     end
-    left = left - #batch
+    budget = budget - #batch
     return true
   end
   while grant_next() do end
-  call_back(missed)
-  if soonest < math.huge then tell_sooner(keys, soonest, caller) end
-  return mine
+  wake_skipped(skipped)
+  if min_ttl < math.huge then wake_head_if_late(keys, min_ttl, caller) end
+  return caller_fence
 end
 
--- Lets a key live for no less than this. Returns whether it has no TTL (PERSIST, a copy without
--- TTLs).
-local function outlive(key, ms)
+-- Raises a key's TTL to at least `ms`. Returns true if that failed because the key has no TTL
+-- (PERSIST, or a copy without TTLs).
+local function extend_key(key, ms)
   return redis.call('PEXPIRE', key, ms, 'GT') == 0 and redis.call('PTTL', key) == -1
 end
 
--- Prolongs a lease, never shortens it, raises its fence, and returns how much of it is left.
-local function prolong(lock, identity, lease, ttl, keep, fence)
+-- Extends a lease and raises its fencing token; neither ever decreases. Returns the time left.
+local function extend(lock, identity, lease, ttl, fence_ttl, fence)
   local keys = lock.keys
-  if now + ttl <= lease.ends and fence <= lease.fence then return lease.ends - now end
-  lease.ends = math.max(lease.ends, now + ttl)
-  local until_ms = math.max(lease.ends + lease.delay, lease.since + lease.min_hold)
-  local left = until_ms - now
-  -- First commands that take no memory: a script that has written may go on when memory is full.
+  if now + ttl <= lease.expires_at and fence <= lease.fence then return lease.expires_at - now end
+  lease.expires_at = math.max(lease.expires_at, now + ttl)
+  local free_at = math.max(lease.expires_at + lease.delay, lease.granted_at + lease.min_hold)
+  local remaining = free_at - now
+  -- Start with writes that need no memory: after one write, a script is exempt from OOM errors.
   for _, key in ipairs({ keys.lock, keys.holders, keys.leases }) do
-    -- A key that lost its TTL gets none by GT: save sets the one that all holders need.
-    if outlive(key, left) then lock.changed = true end
+    -- GT cannot restore a lost TTL. save_lock sets one that covers all holders.
+    if extend_key(key, remaining) then lock.changed = true end
   end
-  if outlive(keys.fence, math.max(keep, left)) then
-    redis.call('PEXPIRE', keys.fence, math.max(keep, left))
+  if extend_key(keys.fence, math.max(fence_ttl, remaining)) then
+    redis.call('PEXPIRE', keys.fence, math.max(fence_ttl, remaining))
   end
   if fence > lease.fence then
     lease.fence = fence
     local last = tonumber(string.match(redis.call('GET', keys.fence) or '0', '^%d+'))
     local record = string.format('%.0f', math.max(last, fence))
-    redis.call('SET', keys.fence, record, 'PX', math.max(keep, left))
+    redis.call('SET', keys.fence, record, 'PX', math.max(fence_ttl, remaining))
   end
-  redis.call('ZADD', keys.holders, until_ms, identity)
-  redis.call('HSET', keys.leases, identity, lease_text(lease))
-  return lease.ends - now
+  redis.call('ZADD', keys.holders, free_at, identity)
+  redis.call('HSET', keys.leases, identity, format_lease(lease))
+  return lease.expires_at - now
 end
 
--- After how many ms the front of the line should look again: when the first permits may be free.
-local function look_ms(lock)
+-- Delay until the first waiter should poll again: when the next permits may become free.
+local function next_poll_ms(lock)
   local first = redis.call('ZRANGE', lock.keys.holders, 0, 0, 'WITHSCORES')[2]
   if not first and paused_until > 0 then return after_pause(0) end
-  return after_pause(first and math.max(0, first - now) + 1 or FAR)
+  return after_pause(first and math.max(0, first - now) + 1 or IDLE_POLL_MS)
 end

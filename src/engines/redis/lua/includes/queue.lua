@@ -1,145 +1,143 @@
--- Who waits for a lock of any kind, over three keys of its slot:
---   line    sorted set: waiting identities by ticket;
---   alive   sorted set: waiting identities by the time, in ms, until which they count as alive;
---   places  hash: identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay> <min hold>
---           <channel> <about>".
+-- The wait queue, shared by all lock kinds. It uses three keys:
+--   queue    sorted set (~line): waiter identities, scored by ticket;
+--   alive    sorted set (~alive): the same identities, scored by expiry time in ms;
+--   entries  hash (~places): identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay> <min
+--            hold> <channel> <owner info>".
 -- @include issue-fence
 -- @include recovery
 
--- Line, alive and places vanish this long after the last waiter was heard of.
-local LINE_TTL = 60000
--- Nothing to see before the next renewal.
-local FAR = 60000
--- Most places that one call takes out because their time is over: a script must end soon.
-local SWEEP = 1000
+-- The three keys expire this many ms after the last waiter joined or renewed.
+local QUEUE_TTL = 60000
+-- Poll delay for a waiter that needs no poll before its next renewal.
+local IDLE_POLL_MS = 60000
+-- Expired entries removed per call. Limited because a running script blocks the server.
+local MAX_SWEEP = 1000
 
--- How long the lock's key lives: for the lease and the delay, and no less than the minimum hold.
-local function life(ttl, delay, min_hold)
+-- TTL of the lock key, which covers the lease and its cooldown.
+local function lock_ttl(ttl, delay, min_hold)
   return math.max(ttl + delay, min_hold)
 end
 
--- The keys of the place at this position among several, each with so many keys.
-local function keys_at(at, stride)
-  local first = stride * (at - 1) + 1
+-- The keys of the lock at `index`, if KEYS holds `stride` keys per lock.
+local function keys_at(index, stride)
+  local first = stride * (index - 1) + 1
   return {
-    lock = KEYS[first], fence = KEYS[first + 1], line = KEYS[first + 2],
-    alive = KEYS[first + 3], places = KEYS[first + 4],
+    lock = KEYS[first], fence = KEYS[first + 1], queue = KEYS[first + 2],
+    alive = KEYS[first + 3], entries = KEYS[first + 4],
     holders = stride > 5 and KEYS[first + 5], leases = stride > 5 and KEYS[first + 6],
   }
 end
 
-local function read_place(text)
-  local shape, permits, ttl, delay, min_hold, channel, about =
+local function parse_entry(text)
+  local shape, permits, ttl, delay, min_hold, channel, owner_info =
     string.match(text or '', '^(%S+ %d+) (%d+) (%d+) (%d+) (%d+) (%S+) (.*)$')
   if not shape then return nil end
   return {
     shape = shape, capacity = tonumber(string.match(shape, '%d+$')), permits = tonumber(permits),
     ttl = tonumber(ttl), delay = tonumber(delay), min_hold = tonumber(min_hold),
-    channel = channel, about = about,
+    channel = channel, owner_info = owner_info,
   }
 end
 
--- The first waiter and its place; no place where the record is gone.
-local function read_front(keys)
-  local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-  return front, front and read_place(redis.call('HGET', keys.places, front))
+-- Returns the first waiter's identity and its entry, which is nil if the record is missing.
+local function read_head(keys)
+  local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+  return head, head and parse_entry(redis.call('HGET', keys.entries, head))
 end
 
--- Sends a message and returns how many processes heard it at this very server: none, where the user
--- may not publish. It is replicated all the same, so that a process which listens at a replica
--- hears it and is not counted: nothing may be said that does not hold whatever the count is. A
--- channel with a hash tag is one of a Cluster, where only SPUBLISH counts who listens here, and
--- bothers no other shard.
+-- Returns the number of subscribers on this server, or 0 if the ACL forbids publishing. Subscribers
+-- on replicas receive the message without being counted, so it must be true even if the count is 0.
+-- A hash tag marks a Cluster channel: SPUBLISH counts this node's subscribers and does not
+-- broadcast to other shards.
 local function publish(channel, message)
-  local heard
+  local listeners
   if string.find(channel, '{', 1, true) then
-    heard = redis.pcall('SPUBLISH', channel, message)
+    listeners = redis.pcall('SPUBLISH', channel, message)
   else
-    heard = redis.pcall('PUBLISH', channel, message)
+    listeners = redis.pcall('PUBLISH', channel, message)
   end
-  return type(heard) == 'number' and heard or 0
+  return type(listeners) == 'number' and listeners or 0
 end
 
--- Whether a grant that is published now would be heard. An empty message says nothing to anybody.
-local function hears(channel)
+-- Probes with an empty message, which subscribers ignore.
+local function has_listener(channel)
   return publish(channel, '') > 0
 end
 
--- Tells a waiter by push what it was granted. `heard` is until when it counted as alive: so it sees
--- that this line knows its last call, and that it was granted after that one.
-local function grant_text(identity, fence, ttl, heard)
-  return string.format('%s %.0f %.0f %.0f %.0f', identity, fence, now_us, ttl, heard)
+-- The notification for a grant. `alive_until` echoes the waiter's expiry time, which proves to the
+-- waiter that the grant came after its latest request.
+local function format_grant(identity, fence, ttl, alive_until)
+  return string.format('%s %.0f %.0f %.0f %.0f', identity, fence, now_us, ttl, alive_until)
 end
 
--- Asks the front of the line to look: what it planned by has changed.
-local function tell_front(keys)
-  local front, place = read_front(keys)
-  return place and publish(place.channel, front) > 0
+-- Makes the first waiter poll, because its scheduled poll time is out of date.
+local function wake_head(keys)
+  local head, entry = read_head(keys)
+  return entry and publish(entry.channel, head) > 0
 end
 
-local function leave(keys, ...)
-  redis.call('HDEL', keys.places, ...)
+local function dequeue(keys, ...)
+  redis.call('HDEL', keys.entries, ...)
   redis.call('ZREM', keys.alive, ...)
-  return redis.call('ZREM', keys.line, ...) > 0
+  return redis.call('ZREM', keys.queue, ...) > 0
 end
 
--- The front looks at least three times while it counts as alive. When somebody was granted who may
--- be over before that, it is asked to look, and learns when; the caller learns it anyway.
-local function tell_sooner(keys, life, caller)
-  local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-  if not front or front == caller then return end
-  local heard = tonumber(redis.call('ZSCORE', keys.alive, front) or 0)
-  if life < (heard - now) / 3 then tell_front(keys) end
+-- Wakes the first waiter if a new lease may expire before that waiter's next poll. Waiters poll at
+-- least three times per TTL. The caller gets its poll time in the reply instead.
+local function wake_head_if_late(keys, key_ttl, caller)
+  local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+  if not head or head == caller then return end
+  local alive_until = tonumber(redis.call('ZSCORE', keys.alive, head) or 0)
+  if key_ttl < (alive_until - now) / 3 then wake_head(keys) end
 end
 
--- Asks waiters that left the line because nobody listens for them here to come back. They may
--- listen at a replica, as after a switch of roles. `missed` has their identities by channel.
-local function call_back(missed)
-  for channel, identities in pairs(missed) do
+-- Asks waiters that were dequeued for lack of a subscriber to rejoin. They may be subscribed on a
+-- replica, for example after a switchover. `skipped` maps channels to identities.
+local function wake_skipped(skipped)
+  for channel, identities in pairs(skipped) do
     publish(channel, table.concat(identities, '\n'))
   end
 end
 
--- Joins the line, unless it is there. The record is what `places` holds; who is there gets the new
--- one, since on a Cluster its process may have to be told on another channel than before.
-local function join(keys, identity, ticket, record)
-  if redis.call('ZSCORE', keys.line, identity) then
-    if redis.call('HGET', keys.places, identity) ~= record then
-      redis.call('HSET', keys.places, identity, record)
+-- Adds a waiter. An existing waiter keeps its position but gets the new record, because its channel
+-- changes when a Cluster slot moves.
+local function enqueue(keys, identity, ticket, record)
+  if redis.call('ZSCORE', keys.queue, identity) then
+    if redis.call('HGET', keys.entries, identity) ~= record then
+      redis.call('HSET', keys.entries, identity, record)
     end
     return
   end
   if ticket == '' then
-    local last = redis.call('ZRANGE', keys.line, -1, -1, 'WITHSCORES')[2]
+    local last = redis.call('ZRANGE', keys.queue, -1, -1, 'WITHSCORES')[2]
     ticket = string.format('%.0f', math.max((last or 0) + 1, now_us))
   end
-  redis.call('ZADD', keys.line, ticket, identity)
-  redis.call('HSET', keys.places, identity, record)
+  redis.call('ZADD', keys.queue, ticket, identity)
+  redis.call('HSET', keys.entries, identity, record)
 end
 
--- A waiter was heard of.
-local function stay(keys, identity, wait_ttl)
-  -- First a command that takes no memory: a script that has written may go on when memory is full.
-  redis.call('PEXPIRE', keys.line, LINE_TTL)
+local function keep_alive(keys, identity, wait_ttl)
+  -- Start with a write that needs no memory: after one write, a script is exempt from OOM errors.
+  redis.call('PEXPIRE', keys.queue, QUEUE_TTL)
   redis.call('ZADD', keys.alive, 'GT', now + wait_ttl, identity)
-  redis.call('PEXPIRE', keys.alive, LINE_TTL)
-  redis.call('PEXPIRE', keys.places, LINE_TTL)
+  redis.call('PEXPIRE', keys.alive, QUEUE_TTL)
+  redis.call('PEXPIRE', keys.entries, QUEUE_TTL)
 end
 
--- Takes silent waiters out. Once per line and call, since many of one process look together.
+-- Removes expired waiters, once per queue and call: a renewal may cover many waiters of one queue.
 local swept = {}
 local function sweep(keys)
-  if swept[keys.line] then return end
-  swept[keys.line] = true
-  local silent = redis.call('ZRANGEBYSCORE', keys.alive, '-inf', now, 'LIMIT', 0, SWEEP)
-  if #silent == 0 then return end
-  local front = redis.call('ZRANGE', keys.line, 0, 0)[1]
-  leave(keys, unpack(silent))
-  if redis.call('ZRANGE', keys.line, 0, 0)[1] ~= front then tell_front(keys) end
+  if swept[keys.queue] then return end
+  swept[keys.queue] = true
+  local expired = redis.call('ZRANGEBYSCORE', keys.alive, '-inf', now, 'LIMIT', 0, MAX_SWEEP)
+  if #expired == 0 then return end
+  local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+  dequeue(keys, unpack(expired))
+  if redis.call('ZRANGE', keys.queue, 0, 0)[1] ~= head then wake_head(keys) end
 end
 
--- How many places stand in front of this one, and its ticket; nil where it is not in the line.
+-- Returns the number of waiters ahead and the ticket, or false if the identity is not queued.
 local function rank(keys, identity)
-  local ahead = redis.call('ZRANK', keys.line, identity)
-  return ahead, ahead and string.format('%.0f', redis.call('ZSCORE', keys.line, identity))
+  local ahead = redis.call('ZRANK', keys.queue, identity)
+  return ahead, ahead and string.format('%.0f', redis.call('ZSCORE', keys.queue, identity))
 end

@@ -1,18 +1,19 @@
--- Runs one renewal for each place, of so many KEYS and ARGV each after the first of ARGV.
-local function each(stride, arguments, renew)
-  local answer = { now_us }
-  for i = 1, #KEYS / stride do
-    local at = arguments * (i - 1) + 2
-    local done, standing = pcall(renew, at, keys_at(i, stride))
-    if not done then
-      local why = type(standing) == 'table' and standing.err or tostring(standing)
-      -- One lock that cannot be served does not spoil the rest. A server that serves none says so.
-      for _, word in ipairs({ 'READONLY', 'MISCONF', 'NOREPLICAS', 'MASTERDOWN', 'NOPERM' }) do
-        if string.find(why, word, 1, true) then error(standing) end
+-- Calls `renew` for every entry in the request. Each entry has `key_count` KEYS and `arg_count`
+-- ARGV, after the shared ARGV[1].
+local function renew_all(key_count, arg_count, renew)
+  local reply = { now_us }
+  for i = 1, #KEYS / key_count do
+    local offset = arg_count * (i - 1) + 2
+    local ok, status = pcall(renew, offset, keys_at(i, key_count))
+    if not ok then
+      local message = type(status) == 'table' and status.err or tostring(status)
+      -- An error in one lock must not fail the others, but server-wide errors fail the request.
+      for _, code in ipairs({ 'READONLY', 'MISCONF', 'NOREPLICAS', 'MASTERDOWN', 'NOPERM' }) do
+        if string.find(message, code, 1, true) then error(status) end
       end
-      standing = { 'unknown', why }
+      status = { 'unknown', message }
     end
-    answer[i + 1] = standing
+    reply[i + 1] = status
   end
-  return answer
+  return reply
 end

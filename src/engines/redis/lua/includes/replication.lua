@@ -1,11 +1,11 @@
--- What the server says of its history: the one it has, the one that it took over as a replica, and
--- from which offset on it has none of that one's writes. Each promotion and each restart begins
--- another. Nothing where the user may not ask, or the server does not tell.
-local function read_history()
+-- Returns the replication ID, the previous ID, and the first offset that the server lacks from the
+-- previous one. Every promotion and restart changes the ID. Returns nil if INFO is denied or does
+-- not report it.
+local function read_replication()
   local info = redis.pcall('INFO', 'replication')
   if type(info) ~= 'string' then return nil end
-  local before = string.match(info, 'master_replid2:(%x+)')
-  if before and not string.find(before, '[^0]') then before = nil end
-  return string.match(info, 'master_replid:(%x+)'), before,
+  local previous = string.match(info, 'master_replid2:(%x+)')
+  if previous and not string.find(previous, '[^0]') then previous = nil end
+  return string.match(info, 'master_replid:(%x+)'), previous,
     tonumber(string.match(info, 'second_repl_offset:(%-?%d+)'))
 end
