@@ -1,4 +1,3 @@
-import type { Clock } from '../../core/contract/clock.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
@@ -7,19 +6,15 @@ import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
 import { type Info, parseInfo } from './findings/info.ts'
 import { clusterFindings, serverFindings } from './findings/server.ts'
 import { isAuxiliaryKey, lockKeys } from './keys.ts'
-import type { ReplicaSettings } from './replicas/writes.ts'
-import { asNumber, asText } from './replies.ts'
+import type { RedisSettings } from './options.ts'
+import type { ReplicaSettings } from './replicas/options.ts'
+import { asText, parseTime } from './replies.ts'
 import { allKeys } from './script-calls.ts'
 import { permissions } from './scripts.generated.ts'
 
-export interface DiagnosisContext {
+interface DiagnosisContext extends RedisSettings {
   readonly port: RedisPort
-  readonly prefix: string
-  readonly channel: string
-  readonly commandTimeoutMs: number
-  readonly clock: Clock
   readonly replicas: ReplicaSettings | undefined
-  readonly waitsAfterFailover: boolean
 }
 
 interface ServerContext extends DiagnosisContext {
@@ -94,10 +89,8 @@ function unreachableFinding(failure: unknown): Finding {
 async function diagnoseServer(context: ServerContext, { quick }: Expectations): Promise<Finding[]> {
   const probe = new Probe(context)
   const info = parseInfo(asText((await probe.trySend('INFO', 'info')) ?? ''))
-  const findings = serverFindings(info, context.port.topology, {
-    replicas: context.replicas?.min ?? 0,
-    waitsAfterFailover: context.waitsAfterFailover,
-  })
+  const { port, replicas, waitsAfterFailover } = context
+  const findings = serverFindings(info, port.topology, replicas?.min, waitsAfterFailover)
   if (quick) return findings
   if (info.get('cluster_enabled') === '1') {
     const reply = await probe.trySend('CLUSTER INFO', 'cluster', 'info')
@@ -176,8 +169,7 @@ async function clockFindings(probe: Probe): Promise<Finding[]> {
   const reply = await probe.trySend('TIME', 'time')
   const after = wallMicros()
   if (reply === null) return []
-  const [seconds, micros] = reply as readonly Reply[]
-  const serverUs = asNumber(seconds) * 1_000_000 + asNumber(micros)
+  const serverUs = parseTime(reply)
   // Any server time within the round trip counts as no skew.
   const skewMs = Math.max(before - serverUs, serverUs - after, 0) / 1000
   if (skewMs < MAX_CLOCK_SKEW_MS) return []

@@ -31,30 +31,29 @@ import { Handshakes } from './handshake.ts'
 import { HeldLeases } from './held-leases.ts'
 import { listLocks } from './inspection.ts'
 import { createKeyCache, type LockKeys } from './keys.ts'
-import { deliver } from './news.ts'
 import { registerNodeList } from './node-lists.ts'
-import { GrantChannels } from './notifications.ts'
+import { deliver, GrantChannels } from './notifications.ts'
+import type { RedisSettings } from './options.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
 import {
-  asNumber,
   asText,
   expandAcquireReply,
   parseAcquireReply,
   parseLockState,
   parseRenewReply,
   parseShape,
+  parseTime,
   serverTimeOf,
 } from './replies.ts'
 import { Requests, type ScriptResult } from './requests.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
-import type { RedisSettings } from './settings.ts'
 
 const MAX_INSPECTED_WAITERS = 100
 
 /** Handshakes that one call may repeat because the replication ID changed. */
-const MAX_HANDSHAKES = 5
+const MAX_HANDSHAKE_RETRIES = 5
 
 const UNSUBSCRIBED_POLL_MS = 250
 
@@ -102,10 +101,9 @@ export class RedisEngine implements Engine {
       ready: () => this.#mailboxes.wakeAll(),
     })
     if (settings.waitsAfterFailover) {
-      const { clocks, requests } = { clocks: this.#clocks, requests: this.#requests }
       const onResume = () => this.#mailboxes.wakeAll()
       this.#leases = new HeldLeases(settings.clock)
-      this.#handshakes = new Handshakes({ port, requests, clocks, settings, onResume })
+      this.#handshakes = new Handshakes(port, this.#requests, this.#clocks, settings, onResume)
     }
     for (const source of [port, replicas]) {
       source?.onBreak((server) => {
@@ -137,12 +135,10 @@ export class RedisEngine implements Engine {
       const [first = ''] = await port.servers({ timeoutMs })
       const server = lock === undefined ? first : port.serverOf(prefix + lock)
       const sentAt = clock.now()
-      const reply = (await port.command('time', [], { timeoutMs, server })) as Reply[]
+      const reply = await port.command('time', [], { timeoutMs, server })
       return { server, sentAt, reply }
     })
-    const [seconds, micros] = sample.reply
-    const serverUs = asNumber(seconds) * 1_000_000 + asNumber(micros)
-    this.#clocks.of(sample.server).record(sample.sentAt, serverUs)
+    this.#clocks.of(sample.server).record(sample.sentAt, parseTime(sample.reply))
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
@@ -205,7 +201,7 @@ export class RedisEngine implements Engine {
     const { commandTimeoutMs, fenceTtlMs, clock } = this.#settings
     const keys = this.#keys(claim.name)
     let serverClock = this.#clockOf(claim.name)
-    for (let resynced = false, swept = false, handshakes = 0; ; ) {
+    for (let resynced = false, swept = false, retries = 0; ; ) {
       const handshake = this.#ensureHandshake('acquire', [claim])
       if (handshake !== undefined) {
         await handshake
@@ -233,8 +229,8 @@ export class RedisEngine implements Engine {
       // After a redirection, the times in the reply are from another server's clock.
       serverClock = this.#clocks.of(server)
       if (this.#replicationIdChanged(call, result, { name: claim.name, sentAt })) {
-        await this.#repeatHandshake('acquire', claim.name, server, handshakes)
-        handshakes += 1
+        await this.#repeatHandshake('acquire', claim.name, server, retries)
+        retries += 1
         serverClock = this.#clockOf(claim.name)
       } else if (reply[0] === 'shape') {
         const found = parseShape(reply[1])
@@ -245,7 +241,7 @@ export class RedisEngine implements Engine {
         swept = true
       } else if (reply[0] === 'late') {
         // The request was slow, or the server's clock jumped. Resynchronize and retry once.
-        serverClock.record(sentAt, asNumber(reply[1]))
+        serverClock.record(sentAt, Number(reply[1]))
         const problem = 'requests reach the server later than commandTimeoutMs'
         if (resynced) throw transientError('acquire', claim.name, 'none', problem)
         resynced = true
@@ -291,7 +287,7 @@ export class RedisEngine implements Engine {
     return { ...call, argsFor: (server) => build(recoveryFor(server)).args }
   }
 
-  /** True if the script refused to run. Otherwise records that it verified the replication ID. */
+  /** If true, the script changed nothing. If false, records any check that it made. */
   #replicationIdChanged(
     { recovery }: ScriptCall,
     { reply, server }: ScriptResult,
@@ -308,9 +304,9 @@ export class RedisEngine implements Engine {
     operation: string,
     lock: string,
     server: string,
-    attempts: number,
+    retries: number,
   ): Promise<void> {
-    if (attempts === MAX_HANDSHAKES) {
+    if (retries === MAX_HANDSHAKE_RETRIES) {
       const problem = 'commands reach one server after the other, each with other data'
       throw transientError(operation, lock, 'none', problem)
     }
@@ -361,7 +357,7 @@ export class RedisEngine implements Engine {
   async #renew(
     entries: readonly QueueEntry[],
     maxTimeoutMs: number,
-    handshakes = 0,
+    retries = 0,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const [first] = entries
     if (first === undefined) return []
@@ -380,11 +376,11 @@ export class RedisEngine implements Engine {
     const lock = entries.length > 1 ? undefined : first.name
     const result = await this.#requests.grant('renew', call, lock, maxTimeoutMs)
     if (this.#replicationIdChanged(call, result, { name: first.name, sentAt })) {
-      await this.#repeatHandshake('renew', first.name, result.server, handshakes)
-      return await this.#renew(entries, maxTimeoutMs, handshakes + 1)
+      await this.#repeatHandshake('renew', first.name, result.server, retries)
+      return await this.#renew(entries, maxTimeoutMs, retries + 1)
     }
     const [nowUs, ...replies] = result.reply
-    this.#clocks.of(result.server).record(sentAt, asNumber(nowUs))
+    this.#clocks.of(result.server).record(sentAt, Number(nowUs))
     const statuses = entries.map((entry, index): EntryStatus | Unknown => {
       const reply = (replies[index] ?? []) as readonly Reply[]
       if (reply[0] === 'held' && this.#replicas.areTooFew(result.replicas)) {
@@ -398,7 +394,7 @@ export class RedisEngine implements Engine {
         return { state: 'unknown', error: transientError('renew', entry.name, 'unknown', problem) }
       }
       if (reply[0] === 'waiting')
-        this.#mailboxes.joined(entry, toExchange(entry, sentAt, asNumber(nowUs)))
+        this.#mailboxes.joined(entry, toExchange(entry, sentAt, Number(nowUs)))
       const status = parseRenewReply(entry.name, reply, sentAt)
       // Notifications can no longer arrive. `absent` makes the waiter rejoin with its ticket.
       if (status.state === 'waiting' && this.#hasMoved(entry)) return { state: 'absent' }
@@ -425,8 +421,7 @@ export class RedisEngine implements Engine {
         try {
           const restored = await this.#acquire({ ...entry, wait: false }, fence)
           if (restored.state !== 'held') return status
-          // Restored permits get a new token, needed to restore them again. The holder keeps its
-          // own.
+          // Restored permits get a new token. Track it, but report the original to the holder.
           this.#leases?.track(entry, restored)
           return { ...restored, fence }
         } catch (error) {
@@ -452,14 +447,14 @@ export class RedisEngine implements Engine {
 
   release(entry: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
     this.#mailboxes.left(entry)
-    // Any other value belongs to another program, whose key is deleted only by force.
+    // A value that is not a Holdfast identity is another program's, and only force deletes it.
     if (!force && !IDENTITY.test(entry.identity)) return Promise.resolve(false)
     if (this.#leases === undefined) return this.#release(entry, force)
     return this.#leases.release(entry, (fence) => this.#release(entry, force, fence))
   }
 
   /** `fence` identifies a lease that the server may have lost. */
-  async #release(entry: QueueEntry, force = false, fence = 0, handshakes = 0): Promise<boolean> {
+  async #release(entry: QueueEntry, force = false, fence = 0, retries = 0): Promise<boolean> {
     const handshake = this.#ensureHandshake('release', [entry])
     if (handshake !== undefined) await handshake
     const channel = this.#mailboxes.expected === 0 ? undefined : this.#channel(entry)
@@ -477,10 +472,10 @@ export class RedisEngine implements Engine {
       const result = await this.#requests.run('release', call, entry.name)
       const { reply, server } = result
       if (this.#replicationIdChanged(call, result, { name: entry.name, sentAt })) {
-        await this.#repeatHandshake('release', entry.name, server, handshakes)
-        return await this.#release(entry, force, fence, handshakes + 1)
+        await this.#repeatHandshake('release', entry.name, server, retries)
+        return await this.#release(entry, force, fence, retries + 1)
       }
-      if (reply.length > 1) this.#clocks.of(server).record(sentAt, asNumber(reply[1]))
+      if (reply.length > 1) this.#clocks.of(server).record(sentAt, Number(reply[1]))
       if (reply.length > 2) deliver(this.#mailboxes, asText(reply[2]), this.#trustsGrants)
       return reply[0] === 1
     } catch (error) {
@@ -520,12 +515,12 @@ export class RedisEngine implements Engine {
     return /^run_id:(\w+)/m.exec(asText(info))?.[1]
   }
 
-  async enlist(entry: NodeList): Promise<NodeRegistration> {
-    return await registerNodeList(this.#requests, this.#settings.prefix, entry)
+  async enlist(list: NodeList): Promise<NodeRegistration> {
+    return await registerNodeList(this.#requests, this.#settings.prefix, list)
   }
 
   async diagnose(expected: Expectations): Promise<readonly Finding[]> {
-    const context = { ...this.#settings, port: this.#port, replicas: this.#requests.replicas }
+    const context = { ...this.#settings, port: this.#port, replicas: this.#replicas.settings }
     return await this.#requests.send('diagnose', undefined, () =>
       diagnoseServers(context, expected),
     )

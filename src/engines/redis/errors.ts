@@ -46,26 +46,16 @@ function adviceFor(failure: RedisFailure): string {
 
 /** Converts a port's failure to the error that the engine contract requires. */
 export function engineError(operation: string, cause: unknown, lock?: string): EngineError {
+  const details = { engine, operation, lock, cause }
   if (!(cause instanceof RedisFailure)) {
     const problem = cause instanceof Error ? cause.message : String(cause)
-    return new EngineError({
-      engine,
-      operation,
-      outcome: 'unknown',
-      transient: false,
-      problem,
-      lock,
-      cause,
-    })
+    return new EngineError({ ...details, outcome: 'unknown', transient: false, problem })
   }
   return new EngineError({
-    engine,
-    operation,
+    ...details,
     outcome: cause.mayHaveRun ? 'unknown' : 'none',
     transient: TRANSIENT.includes(cause.kind),
     problem: `${adviceFor(cause)} (${cause.message})`,
-    lock,
-    cause,
   })
 }
 

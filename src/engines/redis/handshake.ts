@@ -1,11 +1,12 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
+import { backoffMs } from '../../core/timing/backoff.ts'
 import type { ServerClocks } from '../shared/server-clock.ts'
 import type { RedisPort, Reply } from './clients/base/port.ts'
 import { recoveryKey } from './keys.ts'
-import { asNumber, asText } from './replies.ts'
+import type { RedisSettings } from './options.ts'
+import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { handshake } from './scripts.generated.ts'
-import type { RedisSettings } from './settings.ts'
 
 /** TTL of the server's recovery record, on top of the longest lease TTL. */
 const RECORD_TTL_MS = 300_000
@@ -46,15 +47,6 @@ interface Demotion {
   readonly offset: number
 }
 
-interface HandshakeOptions {
-  readonly port: RedisPort
-  readonly requests: Requests
-  readonly clocks: ServerClocks
-  readonly settings: RedisSettings
-  /** Called when a recovery pause ends, which may be earlier than waiters expect. */
-  readonly onResume: () => void
-}
-
 /**
  * Implements `afterFailover: 'wait'`. A promoted or restarted server may lack recent writes, so a
  * handshake checks each server before first use and after every disconnect. If leases may have been
@@ -65,7 +57,8 @@ export class Handshakes {
   readonly #requests: Requests
   readonly #clocks: ServerClocks
   readonly #clock: Clock
-  readonly #prefix: string
+  readonly #settings: RedisSettings
+  /** Called when a recovery pause ends, which may be earlier than waiters expect. */
   readonly #onResume: () => void
   readonly #states = new Map<string, ServerState>()
   readonly #pending = new Map<string, Promise<void>>()
@@ -74,19 +67,23 @@ export class Handshakes {
   /** Servers that disconnected while their leases may still be valid. */
   readonly #disconnected = new Set<string>()
   #demotion: Demotion | undefined
-  readonly #defaultTtlMs: number
   /** The longest TTL requested since the last handshake. */
   #requestedTtlMs: number
   #timer: Timer | undefined
   #closed = false
 
-  constructor({ port, requests, clocks, settings, onResume }: HandshakeOptions) {
+  constructor(
+    port: RedisPort,
+    requests: Requests,
+    clocks: ServerClocks,
+    settings: RedisSettings,
+    onResume: () => void,
+  ) {
     this.#port = port
     this.#requests = requests
     this.#clocks = clocks
     this.#clock = settings.clock
-    this.#prefix = settings.prefix
-    this.#defaultTtlMs = settings.defaultTtlMs
+    this.#settings = settings
     this.#requestedTtlMs = settings.defaultTtlMs
     this.#onResume = onResume
     port.onEnd((server, info) => this.#onDemoted(server, info))
@@ -177,7 +174,7 @@ export class Handshakes {
     this.#lastKnown.set(this.#recordKey(server), { ...state, lastReplyAt })
     if (lastReplyAt + state.maxTtlMs < this.#clock.now()) return
     this.#disconnected.add(server)
-    this.#schedulePoll(MIN_POLL_MS)
+    this.#schedulePoll()
   }
 
   /** A record is stored in its server's lowest slot, which may have changed. */
@@ -193,7 +190,7 @@ export class Handshakes {
   }
 
   #recordKey(server: string): string {
-    return recoveryKey(this.#prefix, this.#port.keyPrefix, this.#port.firstSlotOf(server))
+    return recoveryKey(this.#settings.prefix, this.#port.keyPrefix, this.#port.firstSlotOf(server))
   }
 
   async #perform(
@@ -206,11 +203,11 @@ export class Handshakes {
       const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
       if (requested !== '' || port.topology !== 'cluster') return requested
       const [first = ''] = await port.servers({ timeoutMs })
-      return lock === undefined ? first : port.serverOf(this.#prefix + lock)
+      return lock === undefined ? first : port.serverOf(this.#settings.prefix + lock)
     })
     const key = this.#recordKey(server)
     const ttlMs = this.#requestedTtlMs
-    this.#requestedTtlMs = this.#defaultTtlMs
+    this.#requestedTtlMs = this.#settings.defaultTtlMs
     let responder = server
     const sentAt = this.#clock.now()
     const reply = await this.#requests.send(operation, lock, (port, commandTimeoutMs) => {
@@ -222,23 +219,23 @@ export class Handshakes {
       return port.command('eval', args, { timeoutMs, key, server, answered: onReply })
     })
     const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl] = reply as readonly Reply[]
-    this.#clocks.of(responder).record(sentAt, asNumber(nowUs))
-    const wasPaused = (this.#states.get(responder)?.pausedUntilMs ?? 0) > 0
+    this.#clocks.of(responder).record(sentAt, Number(nowUs))
+    const wasPaused = this.isPaused(responder)
     const state = {
       key,
       replicationId: asText(replicationId),
       runId: asText(runId),
       completedAt: this.#clock.now(),
-      pausedUntilMs: asNumber(pausedUntil),
-      ttlMs: asNumber(ttl),
-      maxTtlMs: asNumber(maxTtl),
+      pausedUntilMs: Number(pausedUntil),
+      ttlMs: Number(ttl),
+      maxTtlMs: Number(maxTtl),
       verifiedAt: sentAt,
     }
     this.#states.set(responder, state)
     for (const name of [requested, server, responder]) this.#disconnected.delete(name)
     this.#lastKnown.set(key, { ...state, lastReplyAt: state.completedAt })
     if (state.pausedUntilMs > 0) {
-      if (!wasPaused) this.#schedulePoll(MIN_POLL_MS)
+      if (!wasPaused) this.#schedulePoll()
     } else if (wasPaused) this.#onResume()
   }
 
@@ -277,14 +274,15 @@ export class Handshakes {
   }
 
   /** A pause can end early if another process proves that nothing was lost. */
-  #schedulePoll(inMs: number): void {
+  #schedulePoll(retries = 0): void {
     if (this.#closed) return
     this.#timer?.cancel()
+    const delayMs = backoffMs(retries, MIN_POLL_MS, MAX_POLL_MS)
     this.#timer = this.#clock.setTimer(() => {
       this.#poll()
       const needsPoll = this.#pausedServers.length + this.#disconnected.size > 0
-      if (needsPoll) this.#schedulePoll(Math.min(inMs * 2, MAX_POLL_MS))
-    }, inMs)
+      if (needsPoll) this.#schedulePoll(retries + 1)
+    }, delayMs)
   }
 
   #poll(): void {
@@ -303,8 +301,6 @@ export class Handshakes {
   }
 
   get #pausedServers(): readonly string[] {
-    return [...this.#states].flatMap(([server, { pausedUntilMs }]) =>
-      pausedUntilMs > 0 ? [server] : [],
-    )
+    return [...this.#states.keys()].filter((server) => this.isPaused(server))
   }
 }

@@ -1,7 +1,7 @@
 import type { NodeList, NodeRegistration } from '../../core/contract/engine.ts'
 import type { Reply } from './clients/base/port.ts'
 import { nodeListKeys } from './keys.ts'
-import { asNumber, asText } from './replies.ts'
+import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { enlist } from './scripts.generated.ts'
 
@@ -19,11 +19,11 @@ export async function registerNodeList(
   const [name, nodeMs, others] = reply
   return {
     node: asText(name),
-    nodeMs: asNumber(nodeMs),
+    nodeMs: Number(nodeMs),
     others: (others as readonly Reply[][]).map(([other, user, agoMs]) => ({
       list: asText(other),
       by: asText(user),
-      agoMs: asNumber(agoMs),
+      agoMs: Number(agoMs),
     })),
   }
 }

@@ -3,13 +3,14 @@ import { splitCapacity } from '../../core/contract/owner-info.ts'
 import type { Reply } from './clients/base/port.ts'
 import { unexpectedReplyError } from './errors.ts'
 
-/** Large numbers may arrive as strings. */
-export function asNumber(reply: Reply | undefined): number {
-  return Number(reply)
-}
-
 export function asText(reply: Reply | undefined): string {
   return String(reply ?? '')
+}
+
+/** Converts a TIME reply to microseconds. */
+export function parseTime(reply: Reply): number {
+  const [seconds, micros] = reply as readonly Reply[]
+  return Number(seconds) * 1_000_000 + Number(micros)
 }
 
 /**
@@ -38,14 +39,14 @@ export function parseAcquireReply(
 ): EntryStatus {
   switch (reply[0]) {
     case 'held':
-      return { state: 'held', fence: asNumber(reply[1]), deadline: sentAt + asNumber(reply[2]) }
+      return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
     case 'waiting': {
       const [, ahead, pollMs, , ticket, holder, ours, about] = reply
       return {
         state: 'waiting',
-        ahead: asNumber(ahead),
-        ticket: asNumber(ticket),
-        lookMs: asNumber(pollMs),
+        ahead: Number(ahead),
+        ticket: Number(ticket),
+        lookMs: Number(pollMs),
         ...parseOccupant(holder, ours, about),
       }
     }
@@ -58,7 +59,7 @@ export function parseAcquireReply(
 
 /** The server's time in an expanded acquire reply, in microseconds. */
 export function serverTimeOf(reply: readonly Reply[]): number {
-  return asNumber(reply[reply[0] === 'absent' ? 1 : 3])
+  return Number(reply[reply[0] === 'absent' ? 1 : 3])
 }
 
 /** Parses one entry's part of a renew reply. */
@@ -69,14 +70,14 @@ export function parseRenewReply(
 ): EntryStatus {
   switch (reply[0]) {
     case 'held':
-      return { state: 'held', fence: asNumber(reply[1]), deadline: sentAt + asNumber(reply[2]) }
+      return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
     case 'waiting': {
       const [, ahead, pollMs, ticket] = reply
       return {
         state: 'waiting',
-        ahead: asNumber(ahead),
-        ticket: asNumber(ticket),
-        lookMs: asNumber(pollMs),
+        ahead: Number(ahead),
+        ticket: Number(ticket),
+        lookMs: Number(pollMs),
       }
     }
     case 'absent':
@@ -126,18 +127,18 @@ export function parseLockState(name: string, reply: readonly Reply[]): LockState
     holders: rows(holders).map(([identity, ours, permits, remainingMs, fence, heldMs, about]) => ({
       identity: asText(identity),
       ours: ours === 1,
-      permits: asNumber(permits),
+      permits: Number(permits),
       about: parseOwnerInfo(about),
-      fence: asNumber(fence),
-      ttlMs: asNumber(remainingMs) < 0 ? Number.POSITIVE_INFINITY : asNumber(remainingMs),
-      heldMs: Math.max(0, asNumber(heldMs)),
+      fence: Number(fence),
+      ttlMs: Number(remainingMs) < 0 ? Number.POSITIVE_INFINITY : Number(remainingMs),
+      heldMs: Math.max(0, Number(heldMs)),
     })),
     waiters: rows(waiters).map(([identity, permits, about]) => ({
       identity: asText(identity),
-      permits: asNumber(permits),
+      permits: Number(permits),
       about: parseOwnerInfo(about),
     })),
-    waiting: asNumber(waiting),
+    waiting: Number(waiting),
   }
 }
 

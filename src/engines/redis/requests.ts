@@ -3,7 +3,7 @@ import { isLogging, logCommand } from '../../system/command-log.ts'
 import { withAclHint } from './acl-errors.ts'
 import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
 import { engineError } from './errors.ts'
-import type { ReplicaSettings, ReplicaWrites } from './replicas/writes.ts'
+import type { ReplicaWrites } from './replicas/writes.ts'
 import type { ScriptCall } from './script-calls.ts'
 
 /** A script's reply, and the server that ran it. */
@@ -11,10 +11,7 @@ export interface ScriptResult {
   /** A scalar reply is wrapped in an array. */
   readonly reply: readonly Reply[]
   readonly server: string
-}
-
-export interface GrantResult extends ScriptResult {
-  /** How many replicas confirmed the write; `undefined` without the `replicas` option. */
+  /** How many replicas confirmed the write; set by `grant` with the `replicas` option. */
   readonly replicas?: number
 }
 
@@ -38,18 +35,9 @@ export class Requests {
     this.#command = (name, args, options) => port.command(name, args, options)
   }
 
-  get replicas(): ReplicaSettings | undefined {
-    return this.#replicas?.settings
-  }
-
-  /** Runs a script. `lock` is for error messages; `maxTimeoutMs` shortens the command timeout. */
-  run(
-    operation: string,
-    call: ScriptCall,
-    lock?: string,
-    maxTimeoutMs?: number,
-  ): Promise<ScriptResult> {
-    return this.#runLogged(operation, call, lock, this.#command, maxTimeoutMs)
+  /** Runs a script. `lock` is for error messages. */
+  run(operation: string, call: ScriptCall, lock?: string): Promise<ScriptResult> {
+    return this.#runLogged(operation, call, lock, this.#command)
   }
 
   /** Runs a script that may grant or extend leases, and waits for replicas if configured. */
@@ -58,10 +46,10 @@ export class Requests {
     call: ScriptCall,
     lock?: string,
     maxTimeoutMs?: number,
-  ): Promise<GrantResult> {
+  ): Promise<ScriptResult> {
     const writes = this.#replicas
     return writes === undefined
-      ? this.run(operation, call, lock, maxTimeoutMs)
+      ? this.#runLogged(operation, call, lock, this.#command, maxTimeoutMs)
       : this.#runConfirmed(writes, operation, call, lock, maxTimeoutMs)
   }
 
@@ -71,7 +59,7 @@ export class Requests {
     call: ScriptCall,
     lock: string | undefined,
     maxTimeoutMs: number | undefined,
-  ): Promise<GrantResult> {
+  ): Promise<ScriptResult> {
     let replicas = 0
     const sendWithWait = async (...command: PortCommand): Promise<Reply> => {
       const confirmed = await writes.send(...command, containsGrant)
@@ -180,11 +168,9 @@ const scriptLoads = new WeakMap<object, ScriptLoads>()
  */
 function scriptLoadsOf(port: RedisPort): ScriptLoads {
   const connections = port.connections ?? port
-  const existing = scriptLoads.get(connections)
-  if (existing !== undefined) return existing
-  const created: ScriptLoads = new Map()
-  scriptLoads.set(connections, created)
-  return created
+  const loads: ScriptLoads = scriptLoads.get(connections) ?? new Map()
+  scriptLoads.set(connections, loads)
+  return loads
 }
 
 function trackLoad(loads: ScriptLoads, loadKey: string, reply: Promise<unknown>): void {

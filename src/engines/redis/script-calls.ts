@@ -69,7 +69,19 @@ const PERMITS: LockScripts = {
     script: scripts.acquirePermits,
     keys: allKeys(keys),
     args: [
-      ...permitsAcquireArguments(withOwnCapacity(claim), context),
+      claim.identity,
+      claim.ttlMs,
+      claim.grantTtlMs,
+      claim.waitTtlMs,
+      claim.lockDelayMs,
+      claim.minHoldMs,
+      context.fenceTtlMs,
+      context.notAfterMs,
+      claim.wait ? 1 : 0,
+      claim.ticket ?? '',
+      context.channel,
+      ownerInfoOf(claim),
+      claim.fence ?? 0,
       formatShape(claim.shape),
       claim.permits,
       ...optional(context.recovery),
@@ -105,13 +117,9 @@ const PERMITS: LockScripts = {
   }),
 }
 
-/**
- * Stores the capacity in the owner info of a semaphore, the only kind whose capacity can change.
- */
-function withOwnCapacity(claim: Claim): Claim {
-  const { shape, about } = claim
-  if (shape.kind !== 'semaphore') return claim
-  return { ...claim, about: withCapacity(about, shape.capacity) }
+/** A semaphore is the only kind whose capacity can change, so its entries store their own. */
+function ownerInfoOf({ shape, about }: Claim): string {
+  return shape.kind === 'semaphore' ? withCapacity(about, shape.capacity) : about
 }
 
 export function scriptsFor({ kind }: Shape): LockScripts {
@@ -202,24 +210,6 @@ function mutexReleaseArguments(
     return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence]
   }
   return channel === undefined ? [identity, fenceTtlMs] : [identity, fenceTtlMs, channel]
-}
-
-function permitsAcquireArguments(claim: Claim, context: AcquireContext): ScriptArguments {
-  return [
-    claim.identity,
-    claim.ttlMs,
-    claim.grantTtlMs,
-    claim.waitTtlMs,
-    claim.lockDelayMs,
-    claim.minHoldMs,
-    context.fenceTtlMs,
-    context.notAfterMs,
-    claim.wait ? 1 : 0,
-    claim.ticket ?? '',
-    context.channel,
-    claim.about,
-    claim.fence ?? 0,
-  ]
 }
 
 function mutexRenewArguments(entry: QueueEntry): ScriptArguments {

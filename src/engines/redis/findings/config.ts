@@ -5,55 +5,50 @@ import { type Info, numberField } from './info.ts'
 export const CONFIG_PARAMETERS = ['appendfsync', 'save', 'min-replicas-to-write'] as const
 
 export function configFindings(config: Info, info: Info): Finding[] {
-  return [...checkPersistence(config, info), ...checkMinReplicas(config, info)]
+  const findings = [checkPersistence(config, info), checkMinReplicas(config, info)]
+  return findings.filter((finding) => finding !== undefined)
 }
 
-function checkPersistence(config: Info, info: Info): Finding[] {
+function checkPersistence(config: Info, info: Info): Finding | undefined {
   if (info.get('aof_enabled') === '1') return checkFsync(config)
   const points = config.get('save') ?? ''
-  return [
-    {
-      code: 'persistence',
-      severity: 'warning',
-      seen: `appendonly is no, save is ${points === '' ? 'empty' : `"${points}"`}.`,
-      endangers:
-        'A restart of the server forgets ' +
-        (points === '' ? 'every lock' : 'the locks since the last save') +
-        ': another holder may start before the first one is told.',
-      advice:
-        'Set appendonly to yes and appendfsync to always, or start the server again only after ' +
-        'the longest ttl is over.',
-    },
-  ]
+  return {
+    code: 'persistence',
+    severity: 'warning',
+    seen: `appendonly is no, save is ${points === '' ? 'empty' : `"${points}"`}.`,
+    endangers:
+      'A restart of the server forgets ' +
+      (points === '' ? 'every lock' : 'the locks since the last save') +
+      ': another holder may start before the first one is told.',
+    advice:
+      'Set appendonly to yes and appendfsync to always, or start the server again only after ' +
+      'the longest ttl is over.',
+  }
 }
 
-function checkFsync(config: Info): Finding[] {
+function checkFsync(config: Info): Finding | undefined {
   const policy = config.get('appendfsync')
-  if (policy === 'always') return []
-  return [
-    {
-      code: 'appendfsync',
-      severity: policy === 'no' ? 'warning' : 'note',
-      seen: `appendfsync is ${policy}.`,
-      endangers:
-        `A crash of the machine forgets the locks of the last ${policy === 'no' ? 'half minute' : 'second'}` +
-        ': another holder may start before the first one is told.',
-      advice: 'Set appendfsync to always where that is not acceptable.',
-    },
-  ]
+  if (policy === 'always') return undefined
+  return {
+    code: 'appendfsync',
+    severity: policy === 'no' ? 'warning' : 'note',
+    seen: `appendfsync is ${policy}.`,
+    endangers:
+      `A crash of the machine forgets the locks of the last ${policy === 'no' ? 'half minute' : 'second'}` +
+      ': another holder may start before the first one is told.',
+    advice: 'Set appendfsync to always where that is not acceptable.',
+  }
 }
 
-function checkMinReplicas(config: Info, info: Info): Finding[] {
+function checkMinReplicas(config: Info, info: Info): Finding | undefined {
   const required = numberField(config, 'min-replicas-to-write')
   const good = numberField(info, 'min_slaves_good_slaves')
-  if (good >= required || info.get('role') !== 'master') return []
-  return [
-    {
-      code: 'too-few-replicas',
-      severity: 'danger',
-      seen: `min-replicas-to-write is ${required}, and ${good} replicas are in step.`,
-      endangers: 'The server refuses every write: no lock can be taken or renewed.',
-      advice: 'Bring the replicas back, or lower min-replicas-to-write.',
-    },
-  ]
+  if (good >= required || info.get('role') !== 'master') return undefined
+  return {
+    code: 'too-few-replicas',
+    severity: 'danger',
+    seen: `min-replicas-to-write is ${required}, and ${good} replicas are in step.`,
+    endangers: 'The server refuses every write: no lock can be taken or renewed.',
+    advice: 'Bring the replicas back, or lower min-replicas-to-write.',
+  }
 }

@@ -1,4 +1,5 @@
 import type { Finding } from '../../../core/contract/finding.ts'
+import { SLOTS } from '../clients/base/slots.ts'
 import { type Info, numberField } from './info.ts'
 
 /** The oldest major versions that are tested. */
@@ -8,193 +9,168 @@ const MIN_VALKEY_VERSION = 8
 /** Warn when this fraction of a limit is used. */
 const NEARLY_FULL = 0.9
 
-const SLOTS = 16_384
-
 /** Matches a replica in INFO, such as `ip=10.0.0.2,port=6379,state=online,offset=14,lag=0`. */
 const ONLINE = /\bstate=online\b/
-
-export interface FailoverProtection {
-  /** How many replicas must confirm a grant. */
-  readonly replicas: number
-  readonly waitsAfterFailover: boolean
-}
 
 /** Findings that need only one INFO reply. */
 export function serverFindings(
   info: Info,
   topology: string,
-  { replicas: required, waitsAfterFailover }: FailoverProtection = {
-    replicas: 0,
-    waitsAfterFailover: false,
-  },
+  requiredReplicas = 0,
+  waitsAfterFailover = false,
 ): Finding[] {
   return [
-    ...checkVersion(info),
-    ...checkRole(info),
-    ...checkEviction(info),
-    ...checkMemory(info),
-    ...checkConnections(info),
-    ...checkSaving(info),
-    ...(waitsAfterFailover ? checkReplicationId(info) : []),
-    ...checkReplicas(info, required, waitsAfterFailover),
-    ...checkSplitBrain(info, topology, required),
-    ...checkClusterClient(info, topology),
-  ]
+    checkVersion(info),
+    checkRole(info),
+    checkEviction(info),
+    checkMemory(info),
+    checkConnections(info),
+    checkSaving(info),
+    waitsAfterFailover ? checkReplicationId(info) : undefined,
+    checkReplicas(info, requiredReplicas, waitsAfterFailover),
+    checkSplitBrain(info, topology, requiredReplicas),
+    checkClusterClient(info, topology),
+  ].filter((finding) => finding !== undefined)
 }
 
-function checkVersion(info: Info): Finding[] {
+function checkVersion(info: Info): Finding | undefined {
   const valkey = info.get('valkey_version')
   const redis = info.get('redis_version')
   const version = valkey ?? redis
   const minVersion = valkey === undefined ? MIN_REDIS_VERSION : MIN_VALKEY_VERSION
-  if (version === undefined || Number.parseInt(version, 10) >= minVersion) return []
-  return [
-    {
-      code: 'server-version',
-      severity: 'danger',
-      seen: `The server is ${valkey === undefined ? 'Redis' : 'Valkey'} ${version}.`,
-      endangers: 'Scripts may fail or behave in another way than they were tested for.',
-      advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey ${MIN_VALKEY_VERSION} or newer.`,
-    },
-  ]
+  if (version === undefined || Number.parseInt(version, 10) >= minVersion) return undefined
+  return {
+    code: 'server-version',
+    severity: 'danger',
+    seen: `The server is ${valkey === undefined ? 'Redis' : 'Valkey'} ${version}.`,
+    endangers: 'Scripts may fail or behave in another way than they were tested for.',
+    advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey ${MIN_VALKEY_VERSION} or newer.`,
+  }
 }
 
-function checkRole(info: Info): Finding[] {
+function checkRole(info: Info): Finding | undefined {
   const primary = `${info.get('master_host')}:${info.get('master_port')}`
-  if (info.get('role') !== 'slave') return []
-  return [
-    {
-      code: 'replica',
-      severity: 'danger',
-      seen: `The server is a replica of ${primary}.`,
-      endangers:
-        'It takes no locks, or if it can be written to, others take the same on the primary.',
-      advice: `Connect to the primary, or through Sentinel or a Cluster client that finds it.`,
-    },
-  ]
+  if (info.get('role') !== 'slave') return undefined
+  return {
+    code: 'replica',
+    severity: 'danger',
+    seen: `The server is a replica of ${primary}.`,
+    endangers:
+      'It takes no locks, or if it can be written to, others take the same on the primary.',
+    advice: `Connect to the primary, or through Sentinel or a Cluster client that finds it.`,
+  }
 }
 
-function checkEviction(info: Info): Finding[] {
+function checkEviction(info: Info): Finding | undefined {
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
-  if (policy === 'noeviction') return []
+  if (policy === 'noeviction') return undefined
   const limit = numberField(info, 'maxmemory')
-  return [
-    {
-      code: 'eviction',
-      severity: limit > 0 ? 'danger' : 'note',
-      seen: `maxmemory-policy is ${policy}, maxmemory is ${limit}.`,
-      endangers: 'When memory is full the server drops locks that are held: two holders at once.',
-      advice: 'Set maxmemory-policy to noeviction, or keep locks on a server of their own.',
-    },
-  ]
+  return {
+    code: 'eviction',
+    severity: limit > 0 ? 'danger' : 'note',
+    seen: `maxmemory-policy is ${policy}, maxmemory is ${limit}.`,
+    endangers: 'When memory is full the server drops locks that are held: two holders at once.',
+    advice: 'Set maxmemory-policy to noeviction, or keep locks on a server of their own.',
+  }
 }
 
-function checkMemory(info: Info): Finding[] {
+function checkMemory(info: Info): Finding | undefined {
   const limit = numberField(info, 'maxmemory')
   const used = numberField(info, 'used_memory')
-  if (limit === 0 || used < limit * NEARLY_FULL) return []
-  return [
-    {
-      code: 'memory',
-      severity: 'warning',
-      seen: `${used} of ${limit} bytes (maxmemory) are used.`,
-      endangers: 'When memory is full, no lock can be taken, or locks that are held are dropped.',
-      advice: 'Raise maxmemory, or remove data.',
-    },
-  ]
+  if (limit === 0 || used < limit * NEARLY_FULL) return undefined
+  return {
+    code: 'memory',
+    severity: 'warning',
+    seen: `${used} of ${limit} bytes (maxmemory) are used.`,
+    endangers: 'When memory is full, no lock can be taken, or locks that are held are dropped.',
+    advice: 'Raise maxmemory, or remove data.',
+  }
 }
 
-function checkConnections(info: Info): Finding[] {
+function checkConnections(info: Info): Finding | undefined {
   const limit = numberField(info, 'maxclients')
   const open = numberField(info, 'connected_clients')
-  if (limit === 0 || open < limit * NEARLY_FULL) return []
-  return [
-    {
-      code: 'connections',
-      severity: 'warning',
-      seen: `${open} of ${limit} connections (maxclients) are open.`,
-      endangers: 'A process that has to connect again is refused, and its leases end.',
-      advice: 'Raise maxclients, or close connections that nobody needs.',
-    },
-  ]
+  if (limit === 0 || open < limit * NEARLY_FULL) return undefined
+  return {
+    code: 'connections',
+    severity: 'warning',
+    seen: `${open} of ${limit} connections (maxclients) are open.`,
+    endangers: 'A process that has to connect again is refused, and its leases end.',
+    advice: 'Raise maxclients, or close connections that nobody needs.',
+  }
 }
 
 /** By default, a server that cannot save refuses all writes. */
-function checkSaving(info: Info): Finding[] {
+function checkSaving(info: Info): Finding | undefined {
   const isSaved = info.get('rdb_last_bgsave_status') !== 'err'
   const isWritten = info.get('aof_last_write_status') !== 'err'
-  if (isSaved && isWritten) return []
-  return [
-    {
-      code: 'saving-fails',
-      severity: 'danger',
-      seen: `The last ${isSaved ? 'write of the append-only file' : 'background save'} failed.`,
-      endangers: 'The server may refuse every write; after a restart it has forgotten its locks.',
-      advice: 'Look into the log of the server; often its disk is full or not writable.',
-    },
-  ]
+  if (isSaved && isWritten) return undefined
+  return {
+    code: 'saving-fails',
+    severity: 'danger',
+    seen: `The last ${isSaved ? 'write of the append-only file' : 'background save'} failed.`,
+    endangers: 'The server may refuse every write; after a restart it has forgotten its locks.',
+    advice: 'Look into the log of the server; often its disk is full or not writable.',
+  }
 }
 
 /** Data loss cannot be detected without a replication ID. */
-function checkReplicationId(info: Info): Finding[] {
-  if (info.has('master_replid')) return []
-  return [
-    {
-      code: 'no-history',
-      severity: 'danger',
-      seen: "afterFailover is 'wait', and the server does not tell its history (INFO replication).",
-      endangers: 'After a failover locks are granted at once: two holders at once.',
-      advice: 'Give the user the right +info, or use replicas.min, and check fences.',
-    },
-  ]
+function checkReplicationId(info: Info): Finding | undefined {
+  if (info.has('master_replid')) return undefined
+  return {
+    code: 'no-history',
+    severity: 'danger',
+    seen: "afterFailover is 'wait', and the server does not tell its history (INFO replication).",
+    endangers: 'After a failover locks are granted at once: two holders at once.',
+    advice: 'Give the user the right +info, or use replicas.min, and check fences.',
+  }
 }
 
-function checkReplicas(info: Info, required: number, waitsAfterFailover: boolean): Finding[] {
-  if (info.get('role') !== 'master') return []
+function checkReplicas(
+  info: Info,
+  required: number,
+  waitsAfterFailover: boolean,
+): Finding | undefined {
+  if (info.get('role') !== 'master') return undefined
   const connected = numberField(info, 'connected_slaves')
   const online = onlineReplicas(info)
-  if (online < required) return [tooFewReplicas(online, required)]
+  if (online < required) {
+    return {
+      code: 'replica-target',
+      severity: 'danger',
+      seen: `replicas.min is ${required}, and ${online} replicas are connected to the server.`,
+      endangers: 'Every lock is given back as soon as it is granted, and every lease is lost.',
+      advice: 'Bring the replicas back, or lower replicas.min.',
+    }
+  }
   // If all replicas confirm each grant, any of them can be promoted safely.
-  if (connected <= required || waitsAfterFailover || info.has('min_slaves_good_slaves')) return []
-  return [
-    {
-      code: 'asynchronous-replicas',
-      severity: 'note',
-      seen:
-        required > 0
-          ? `Holdfast waits for ${required} of the ${connected} replicas of the server.`
-          : `The server answers before its replicas (${connected}) have what it wrote.`,
-      endangers: 'A replica that is promoted may lack the newest locks: two holders at once.',
-      advice:
-        "Set afterFailover: 'wait', and let the resource refuse smaller fences than the largest it saw.",
-    },
-  ]
+  if (connected <= required || waitsAfterFailover || info.has('min_slaves_good_slaves'))
+    return undefined
+  return {
+    code: 'asynchronous-replicas',
+    severity: 'note',
+    seen:
+      required > 0
+        ? `Holdfast waits for ${required} of the ${connected} replicas of the server.`
+        : `The server answers before its replicas (${connected}) have what it wrote.`,
+    endangers: 'A replica that is promoted may lack the newest locks: two holders at once.',
+    advice:
+      "Set afterFailover: 'wait', and let the resource refuse smaller fences than the largest it saw.",
+  }
 }
 
 /** Either setting stops an old primary from granting once its replicas have left. */
-function checkSplitBrain(info: Info, topology: string, required: number): Finding[] {
-  if (topology !== 'sentinel' || info.get('role') !== 'master') return []
-  if (required > 0 || info.has('min_slaves_good_slaves')) return []
-  return [
-    {
-      code: 'second-primary',
-      severity: 'warning',
-      seen: 'min-replicas-to-write is 0, and replicas.min is not set.',
-      endangers:
-        'A primary that comes back after a failover grants locks beside the new one, until the ' +
-        'Sentinels make it a replica: two holders at once.',
-      advice: 'Set replicas.min, or min-replicas-to-write on every server; check fences.',
-    },
-  ]
-}
-
-function tooFewReplicas(online: number, required: number): Finding {
+function checkSplitBrain(info: Info, topology: string, required: number): Finding | undefined {
+  if (topology !== 'sentinel' || info.get('role') !== 'master') return undefined
+  if (required > 0 || info.has('min_slaves_good_slaves')) return undefined
   return {
-    code: 'replica-target',
-    severity: 'danger',
-    seen: `replicas.min is ${required}, and ${online} replicas are connected to the server.`,
-    endangers: 'Every lock is given back as soon as it is granted, and every lease is lost.',
-    advice: 'Bring the replicas back, or lower replicas.min.',
+    code: 'second-primary',
+    severity: 'warning',
+    seen: 'min-replicas-to-write is 0, and replicas.min is not set.',
+    endangers:
+      'A primary that comes back after a failover grants locks beside the new one, until the ' +
+      'Sentinels make it a replica: two holders at once.',
+    advice: 'Set replicas.min, or min-replicas-to-write on every server; check fences.',
   }
 }
 
@@ -203,17 +179,15 @@ function onlineReplicas(info: Info): number {
   return [...info].filter(([field, value]) => /^slave\d+$/.test(field) && ONLINE.test(value)).length
 }
 
-function checkClusterClient(info: Info, topology: string): Finding[] {
-  if (info.get('cluster_enabled') !== '1' || topology === 'cluster') return []
-  return [
-    {
-      code: 'cluster-node',
-      severity: 'danger',
-      seen: 'The server is a node of a Cluster, and the client is not a Cluster client.',
-      endangers: 'Locks whose slot is on another node cannot be taken.',
-      advice: 'Use the Cluster client of your library.',
-    },
-  ]
+function checkClusterClient(info: Info, topology: string): Finding | undefined {
+  if (info.get('cluster_enabled') !== '1' || topology === 'cluster') return undefined
+  return {
+    code: 'cluster-node',
+    severity: 'danger',
+    seen: 'The server is a node of a Cluster, and the client is not a Cluster client.',
+    endangers: 'Locks whose slot is on another node cannot be taken.',
+    advice: 'Use the Cluster client of your library.',
+  }
 }
 
 /** Findings from CLUSTER INFO. */

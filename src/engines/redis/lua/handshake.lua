@@ -3,8 +3,7 @@
 -- ARGV: known_replid, known_run_id, known_ttl_ms, remaining_ms, ttl_ms, demoted_replid,
 --   demoted_offset, record_ttl_ms
 --
---   known_*       IDs and longest lease TTL from the caller's previous handshake; empty or 0 if
---                 none
+--   known_*       IDs and longest lease TTL from the caller's last handshake, or empty and 0
 --   remaining_ms  time until all leases granted before the caller's last contact have expired
 --   ttl_ms        the longest lease that the caller is about to request
 --   demoted_*     replication ID and final offset of a former primary, if the caller saw it demoted

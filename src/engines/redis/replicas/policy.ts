@@ -1,13 +1,13 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
 import { type Outcome, ReplicaError } from '../../../core/contract/errors.ts'
-import type { ReplicaSettings } from './writes.ts'
+import type { ReplicaSettings } from './options.ts'
 
 /** Decides whether enough replicas confirmed a grant. Without settings, every grant passes. */
 export class ReplicaPolicy {
-  readonly #settings: ReplicaSettings | undefined
+  readonly settings: ReplicaSettings | undefined
 
   constructor(settings: ReplicaSettings | undefined) {
-    this.#settings = settings
+    this.settings = settings
   }
 
   /**
@@ -16,15 +16,15 @@ export class ReplicaPolicy {
    * the lease.
    */
   adjustTtl<T extends QueueEntry>(entry: T): T {
-    return this.#settings === undefined ? entry : { ...entry, ttlMs: entry.ttlMs + 1 }
+    return this.settings === undefined ? entry : { ...entry, ttlMs: entry.ttlMs + 1 }
   }
 
   areTooFew(replicas: number | undefined): replicas is number {
-    return replicas !== undefined && replicas < (this.#settings?.min ?? 0)
+    return replicas !== undefined && replicas < (this.settings?.min ?? 0)
   }
 
   error(operation: string, lock: string, confirmed: number, outcome: Outcome): ReplicaError {
-    const { min = 0, timeoutMs = 0 } = this.#settings ?? {}
+    const { min = 0, timeoutMs = 0 } = this.settings ?? {}
     return new ReplicaError({
       engine: 'redis',
       operation,

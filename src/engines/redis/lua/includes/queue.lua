@@ -1,8 +1,8 @@
 -- The wait queue, shared by all lock kinds. It uses three keys:
 --   queue    sorted set (~line): waiter identities, scored by ticket;
 --   alive    sorted set (~alive): the same identities, scored by expiry time in ms;
---   entries  hash (~places): identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay> <min
---            hold> <channel> <owner info>".
+--   entries  hash (~places): identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay>
+--            <min hold> <channel> <owner info>".
 -- @include issue-fence
 -- @include recovery
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { Mailboxes } from '../shared/mailboxes.ts'
-import { deliver } from './news.ts'
+import { deliver } from './notifications.ts'
 
 const POLL = { state: 'waiting', lookMs: 0 }
 

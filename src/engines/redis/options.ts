@@ -1,0 +1,131 @@
+import type { Clock } from '../../core/contract/clock.ts'
+import {
+  checkInteger,
+  checkObject,
+  checkString,
+  formatValue,
+  MAX_MS,
+} from '../../core/options/options.ts'
+import { systemClock } from '../../system/clock.ts'
+import { systemRandom } from '../../system/random.ts'
+import type { AccessOptions, PortOptions } from './clients/base/port.ts'
+import {
+  type ReplicaOptions,
+  type ReplicaSettings,
+  resolveReplicaOptions,
+} from './replicas/options.ts'
+
+export const DEFAULT_CONNECT_TIMEOUT_MS = 5000
+
+/** Options for the Redis engine. */
+export interface RedisOptions extends AccessOptions {
+  /**
+   * Prefix that separates lock keys from other keys. Default: `holdfast:`. Use `''` to share locks
+   * with programs that run `SET name value NX PX`.
+   */
+  readonly prefix?: string | undefined
+  /** Timeout for one command: 1 to 2147483647. Default: 1000. */
+  readonly commandTimeoutMs?: number | undefined
+  /** Timeout for connecting: 1 to 2147483647. Default: 5000. */
+  readonly connectTimeoutMs?: number | undefined
+  /**
+   * How long a lock's last fencing token is stored after its last use: 1000 to 2147483647. Default:
+   * one day. Tokens still increase afterwards, unless the server's clock is set back by more than
+   * this.
+   */
+  readonly fenceTtlMs?: number | undefined
+  /**
+   * Requires replicas to confirm every grant and renewal. If too few confirm a grant, it is
+   * released and the call rejects with `ReplicaError`. Default: no confirmation.
+   */
+  readonly replicas?: ReplicaOptions | undefined
+  /**
+   * What to do when a failover or restart may have lost leases.
+   *
+   * - `grant` (default): grant locks immediately. A lock may then have two holders.
+   * - `wait`: grant nothing until the longest such lease has expired. Existing holders keep
+   *   their locks. A planned switchover causes no wait.
+   */
+  readonly afterFailover?: 'wait' | 'grant' | undefined
+  /** Replaces the system clock, for tests. */
+  readonly clock?: Clock | undefined
+}
+
+/** The engine's options, validated and with defaults applied. */
+export interface RedisSettings {
+  readonly clock: Clock
+  readonly prefix: string
+  readonly commandTimeoutMs: number
+  readonly fenceTtlMs: number
+  /** `afterFailover: 'wait'`. */
+  readonly waitsAfterFailover: boolean
+  /** The lease TTL that handshakes announce in advance, or 0 if unknown. */
+  readonly defaultTtlMs: number
+  /** The Pub/Sub channel for this engine's notifications. */
+  readonly channel: string
+}
+
+export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number | undefined }): {
+  port: PortOptions
+  settings: RedisSettings
+  replicas: ReplicaSettings | undefined
+} {
+  checkObject('options', options)
+  const {
+    prefix = 'holdfast:',
+    commandTimeoutMs = 1000,
+    connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS,
+    fenceTtlMs = 86_400_000,
+    replicas,
+    afterFailover = 'grant',
+    ttlMs: defaultTtlMs = 0,
+    clock = systemClock,
+  } = options
+  checkString('prefix', prefix)
+  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
+  checkInteger('connectTimeoutMs', connectTimeoutMs, 1, MAX_MS)
+  checkInteger('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
+  if (afterFailover !== 'wait' && afterFailover !== 'grant') {
+    throw new TypeError(
+      `afterFailover must be 'wait' or 'grant', got ${formatValue(afterFailover)}`,
+    )
+  }
+  const waitsAfterFailover = afterFailover === 'wait'
+  const channel = `holdfast:grants:${systemRandom.identity()}`
+  return {
+    port: { clock, connectTimeoutMs, access: resolveAccessOptions(options) },
+    settings: {
+      clock,
+      prefix,
+      commandTimeoutMs,
+      fenceTtlMs,
+      waitsAfterFailover,
+      defaultTtlMs,
+      channel,
+    },
+    replicas:
+      replicas === undefined ? undefined : resolveReplicaOptions(replicas, commandTimeoutMs),
+  }
+}
+
+function resolveAccessOptions(options: RedisOptions): AccessOptions {
+  const { username, password, database, address } = options
+  if (username !== undefined) checkString('username', username)
+  if (password !== undefined && typeof password !== 'function') {
+    // Keep the value out of the message: it may contain the secret.
+    if (typeof password !== 'string') {
+      throw new TypeError(`password must be a string or a function, got a ${typeof password}`)
+    }
+    if (password === '') throw new RangeError('password must not be empty. Leave it out instead.')
+  }
+  if (database !== undefined) checkInteger('database', database, 0, MAX_MS)
+  if (address !== undefined && typeof address !== 'function') {
+    throw new TypeError(`address must be a function, got ${formatValue(address)}`)
+  }
+  return {
+    ...(username === undefined ? {} : { username }),
+    ...(password === undefined ? {} : { password }),
+    ...(database === undefined ? {} : { database }),
+    ...(address === undefined ? {} : { address }),
+  }
+}

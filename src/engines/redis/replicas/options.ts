@@ -1,0 +1,37 @@
+import { optionNames, warnUnknownOptions } from '../../../core/options/option-names.ts'
+import { checkInteger, checkObject } from '../../../core/options/options.ts'
+import { warn } from '../../../system/warnings.ts'
+
+/** Requires replicas to confirm a grant before it is reported. */
+export interface ReplicaOptions {
+  /** Number of replicas that must confirm: 1 to 100. */
+  readonly min: number
+  /**
+   * How long to wait for them: 1 to `commandTimeoutMs` - 1. Default: 200. A write may also be
+   * queued this long behind another whose replicas do not respond.
+   */
+  readonly timeoutMs?: number | undefined
+}
+
+export interface ReplicaSettings {
+  readonly min: number
+  readonly timeoutMs: number
+}
+
+const OPTION_NAMES = optionNames<ReplicaOptions>('replicas', { min: true, timeoutMs: true })
+
+const MAX_REPLICAS = 100
+const DEFAULT_TIMEOUT_MS = 200
+
+export function resolveReplicaOptions(
+  options: ReplicaOptions,
+  commandTimeoutMs: number,
+): ReplicaSettings {
+  checkObject('replicas', options)
+  warnUnknownOptions(options, OPTION_NAMES, warn)
+  const { min, timeoutMs = Math.min(DEFAULT_TIMEOUT_MS, commandTimeoutMs - 1) } = options
+  checkInteger('replicas.min', min, 1, MAX_REPLICAS)
+  // A write queued behind a WAIT must still be sent before its command timeout.
+  checkInteger('replicas.timeoutMs', timeoutMs, 1, commandTimeoutMs - 1)
+  return { min, timeoutMs }
+}
