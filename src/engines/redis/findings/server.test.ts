@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { serverFindings } from './diagnosis-server.ts'
-import { readInfo } from './info.ts'
+import { parseInfo } from './info.ts'
+import { serverFindings } from './server.ts'
 
 describe('the version of a server', () => {
   it.each([
@@ -13,14 +13,14 @@ describe('the version of a server', () => {
     ['redis_version:7.2.4\r\nvalkey_version:7.2.9', ['server-version']],
     ['', []],
   ])('is judged: %j', (info, codes) => {
-    const findings = serverFindings(readInfo(`# Server\r\n${info}\r\n`), 'single')
+    const findings = serverFindings(parseInfo(`# Server\r\n${info}\r\n`), 'single')
     expect(findings.map(({ code }) => code)).toEqual(codes)
   })
 })
 
 describe('permissions.lua', () => {
   it('tries every command that a script calls', () => {
-    const folder = new URL('lua/', import.meta.url)
+    const folder = new URL('../lua/', import.meta.url)
     const commandsOf = (file: string): string[] => {
       const source = readFileSync(new URL(file, folder), 'utf8')
       return [...source.matchAll(/redis\.p?call\(\s*'([A-Za-z]+)'/g)].map(([, name]) =>

@@ -1,0 +1,56 @@
+import type { ListQuery, LockPage } from '../../core/contract/engine.ts'
+import type { RedisPort, Reply } from './clients/base/port.ts'
+import { isAuxiliaryKey } from './keys.ts'
+
+/**
+ * Lists one page of lock names with SCAN, one Cluster primary at a time. Every string key under the
+ * prefix counts as a lock, including those of other programs.
+ */
+export async function listLocks(
+  port: RedisPort,
+  settings: { prefix: string; timeoutMs: number },
+  query: ListQuery,
+): Promise<LockPage> {
+  const { timeoutMs } = settings
+  const servers = [...(await port.servers({ timeoutMs }))].sort()
+  const start = parseCursor(query.cursor, servers)
+  if (!start) return { names: [] }
+  const { server, scan } = start
+  // The client's prefix is not applied to SCAN patterns or stripped from the results.
+  const keyPrefix = port.keyPrefix + settings.prefix
+  const pattern = `${escapeGlob(keyPrefix + query.prefix)}*`
+  const args = [scan, 'match', pattern, 'count', query.limit, 'type', 'string']
+  const [next, keys] = (await port.command('scan', args, { timeoutMs, server })) as [
+    Reply,
+    string[],
+  ]
+  // Fence keys also match if the prefix is empty or a hash tag.
+  const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(port.keyPrefix.length)))
+  const names = locks.map((key) => key.slice(keyPrefix.length))
+  if (String(next) !== '0') return { names, cursor: formatCursor(String(next), server) }
+  const nextServer = servers.find((name) => name > server)
+  return nextServer === undefined ? { names } : { names, cursor: formatCursor('0', nextServer) }
+}
+
+/** The SCAN cursor, followed on a Cluster by the server. */
+function formatCursor(scan: string, server: string): string {
+  return server === '' ? scan : `${scan}@${server}`
+}
+
+/** If the cursor's server has left, moves to the next one, or returns `undefined` at the end. */
+function parseCursor(
+  cursor: string | undefined,
+  servers: readonly string[],
+): { server: string; scan: string } | undefined {
+  const separator = cursor?.indexOf('@') ?? -1
+  if (cursor === undefined || separator === -1)
+    return { server: servers[0] ?? '', scan: cursor ?? '0' }
+  const server = cursor.slice(separator + 1)
+  if (servers.includes(server)) return { server, scan: cursor.slice(0, separator) }
+  const nextServer = servers.find((name) => name > server)
+  return nextServer === undefined ? undefined : { server: nextServer, scan: '0' }
+}
+
+function escapeGlob(text: string): string {
+  return text.replace(/[\\*?[\]^-]/g, '\\$&')
+}

@@ -1,0 +1,222 @@
+import type { Claim, QueueEntry, Shape } from '../../core/contract/engine.ts'
+import { withCapacity } from '../../core/contract/owner-info.ts'
+import type { LockKeys } from './keys.ts'
+import type { Script } from './script.ts'
+import * as scripts from './scripts.generated.ts'
+
+type ScriptArguments = readonly (string | number)[]
+
+export interface ScriptCall {
+  readonly script: Script
+  readonly keys: readonly string[]
+  readonly args: ScriptArguments
+  /** Rebuilds `args` for the Cluster node that the call is routed to. */
+  readonly argsFor?: (server: string) => ScriptArguments
+  /** The `recovery` argument in `args`, if any. */
+  readonly recovery?: string | undefined
+}
+
+interface CallContext {
+  readonly fenceTtlMs: number
+  /** See `Handshakes.recoveryArgument`. */
+  readonly recovery?: string | undefined
+}
+
+interface AcquireContext extends CallContext {
+  readonly notAfterMs: number
+  readonly channel: string
+}
+
+interface ReleaseContext extends CallContext {
+  readonly force: boolean
+  /** This engine's channel, if it has waiters that could be granted the lock. */
+  readonly channel: string | undefined
+}
+
+/** Builds the script calls for one storage format. The Lua headers document the arguments. */
+export interface LockScripts {
+  acquire(keys: LockKeys, claim: Claim, context: AcquireContext): ScriptCall
+  release(keys: LockKeys, entry: QueueEntry, context: ReleaseContext): ScriptCall
+  renew(entries: readonly { keys: LockKeys; entry: QueueEntry }[], context: CallContext): ScriptCall
+}
+
+/** A single holder, whose identity is the value of the lock key. */
+const MUTEX: LockScripts = {
+  acquire: (keys, claim, context) => ({
+    script: scripts.acquire,
+    keys: mutexKeys(keys),
+    args: mutexAcquireArguments(claim, context),
+  }),
+  release: (keys, entry, context) => ({
+    script: scripts.release,
+    keys: mutexKeys(keys),
+    args: mutexReleaseArguments(entry, context),
+  }),
+  renew: (entries, { fenceTtlMs, recovery }) => ({
+    script: scripts.renew,
+    keys: entries.flatMap(({ keys }) => mutexKeys(keys)),
+    args: [
+      fenceTtlMs,
+      ...entries.flatMap(({ entry }) => mutexRenewArguments(entry)),
+      ...optional(recovery),
+    ],
+  }),
+}
+
+/** Any number of holders, each with its own permits and lease. */
+const PERMITS: LockScripts = {
+  acquire: (keys, claim, context) => ({
+    script: scripts.acquirePermits,
+    keys: allKeys(keys),
+    args: [
+      claim.identity,
+      claim.ttlMs,
+      claim.grantTtlMs,
+      claim.waitTtlMs,
+      claim.lockDelayMs,
+      claim.minHoldMs,
+      context.fenceTtlMs,
+      context.notAfterMs,
+      claim.wait ? 1 : 0,
+      claim.ticket ?? '',
+      context.channel,
+      ownerInfoOf(claim),
+      claim.fence ?? 0,
+      formatShape(claim.shape),
+      claim.permits,
+      ...optional(context.recovery),
+    ],
+  }),
+  release: (keys, { identity, minHoldMs, shape, fence = 0 }, { fenceTtlMs, force, recovery }) => ({
+    script: scripts.releasePermits,
+    keys: allKeys(keys),
+    args: [
+      identity,
+      minHoldMs,
+      fenceTtlMs,
+      force ? 1 : 0,
+      formatShape(shape),
+      fence,
+      ...optional(recovery),
+    ],
+  }),
+  renew: (entries, { fenceTtlMs, recovery }) => ({
+    script: scripts.renewPermits,
+    keys: entries.flatMap(({ keys }) => allKeys(keys)),
+    args: [
+      fenceTtlMs,
+      ...entries.flatMap(({ entry }) => [
+        entry.identity,
+        entry.ttlMs,
+        entry.waitTtlMs,
+        entry.fence ?? 0,
+        formatShape(entry.shape),
+      ]),
+      ...optional(recovery),
+    ],
+  }),
+}
+
+/** A semaphore is the only kind whose capacity can change, so its entries store their own. */
+function ownerInfoOf({ shape, about }: Claim): string {
+  return shape.kind === 'semaphore' ? withCapacity(about, shape.capacity) : about
+}
+
+export function scriptsFor({ kind }: Shape): LockScripts {
+  return kind === 'mutex' ? MUTEX : PERMITS
+}
+
+/** All keys of a lock, in KEYS order. */
+export function allKeys(keys: LockKeys): string[] {
+  return [...mutexKeys(keys), keys.holders, keys.leases]
+}
+
+function mutexKeys({ lock, fence, queue, alive, entries }: LockKeys): string[] {
+  return [lock, fence, queue, alive, entries]
+}
+
+function optional(value: string | undefined): readonly string[] {
+  return value === undefined ? [] : [value]
+}
+
+/** Packs and omits arguments, because passing them costs as much as running the fast path. */
+function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArguments {
+  const { identity, ttlMs, lockDelayMs, minHoldMs, about, fence = 0 } = claim
+  const keyTtlMs = Math.max(ttlMs + lockDelayMs, minHoldMs)
+  const fenceMs = Math.max(context.fenceTtlMs, keyTtlMs)
+  const args: (string | number)[] = [
+    identity,
+    context.notAfterMs,
+    ttlMs,
+    keyTtlMs,
+    fenceMs,
+    `${lockDelayMs} ${withTtls(about, keyTtlMs, fenceMs)}`,
+    formatWaitOptions(claim, context),
+  ]
+  if (context.recovery !== undefined) args.push(fence, minHoldMs, context.recovery)
+  else if (minHoldMs > 0) args.push(fence, minHoldMs)
+  else if (fence > 0) args.push(fence)
+  return args
+}
+
+let lastOwnerInfo = { about: '', keyTtlMs: 0, fenceMs: 0, text: '' }
+
+/**
+ * Adds the TTLs of the lock key and the fence key to the owner info, so that scripts can
+ * reconstruct a lost TTL. The result is still JSON that every version can read. Caches the last
+ * result.
+ */
+function withTtls(about: string, keyTtlMs: number, fenceMs: number): string {
+  const last = lastOwnerInfo
+  if (last.about === about && last.keyTtlMs === keyTtlMs && last.fenceMs === fenceMs)
+    return last.text
+  const ttls = `{"ms":[${keyTtlMs},${fenceMs}]`
+  let text = about
+  if (about === '') text = `${ttls}}`
+  else if (about.startsWith('{"')) text = `${ttls},${about.slice(1)}`
+  lastOwnerInfo = { about, keyTtlMs, fenceMs, text }
+  return text
+}
+
+let lastWaitOptions = { grantTtlMs: 0, waitTtlMs: 0, wait: false, channel: '', text: '' }
+
+/** Caches the last result, since consecutive acquires usually have the same options. */
+function formatWaitOptions(
+  { grantTtlMs, waitTtlMs, wait, ticket }: Claim,
+  { channel }: AcquireContext,
+): string {
+  const last = lastWaitOptions
+  const isSame =
+    ticket === undefined &&
+    last.channel === channel &&
+    last.wait === wait &&
+    last.grantTtlMs === grantTtlMs &&
+    last.waitTtlMs === waitTtlMs
+  if (isSame) return last.text
+  const text = `${grantTtlMs} ${waitTtlMs} ${wait ? 1 : 0} ${ticket ?? '-'} ${channel}`
+  if (ticket === undefined) lastWaitOptions = { grantTtlMs, waitTtlMs, wait, channel, text }
+  return text
+}
+
+function mutexReleaseArguments(
+  entry: QueueEntry,
+  { fenceTtlMs, force, channel, recovery }: ReleaseContext,
+): ScriptArguments {
+  const { identity, minHoldMs, lockDelayMs, fence = 0 } = entry
+  if (recovery !== undefined) {
+    return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence, recovery]
+  }
+  if (force || minHoldMs > 0 || lockDelayMs > 0) {
+    return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence]
+  }
+  return channel === undefined ? [identity, fenceTtlMs] : [identity, fenceTtlMs, channel]
+}
+
+function mutexRenewArguments(entry: QueueEntry): ScriptArguments {
+  const { identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence = 0 } = entry
+  return [identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence]
+}
+
+function formatShape({ kind, capacity }: Shape): string {
+  return `${kind} ${capacity}`
+}
