@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { SimulatedClock } from 'holdfast/testing'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
-import { type Address, nameOf } from '../../../src/engines/redis/clients/topology/cluster-map.ts'
+import { type Address, nameOf } from '../../../src/engines/redis/clients/cluster/slot-map.ts'
 import type { Chance } from './chance.ts'
 import { type Answer, ProtocolNetwork, Refusal, type Session } from './protocol-network.ts'
 

@@ -6,12 +6,12 @@ import type {
   RedisPort,
   Reply,
 } from '../../../src/engines/redis/clients/base/port.ts'
-import { ClientPort } from '../../../src/engines/redis/clients/connection/client-port.ts'
+import type { Address } from '../../../src/engines/redis/clients/cluster/slot-map.ts'
+import { ClusterPort } from '../../../src/engines/redis/clients/cluster/transport.ts'
+import { ClientPort } from '../../../src/engines/redis/clients/connection/server-transport.ts'
 import type { Dial } from '../../../src/engines/redis/clients/protocol/connection.ts'
 import { NotSent } from '../../../src/engines/redis/clients/protocol/failure.ts'
 import { dialBy } from '../../../src/engines/redis/clients/protocol/wire.ts'
-import type { Address } from '../../../src/engines/redis/clients/topology/cluster-map.ts'
-import { ClusterPort } from '../../../src/engines/redis/clients/topology/cluster-port.ts'
 import { seed } from '../../support/until.ts'
 import { Chance } from './chance.ts'
 import { ProtocolAddress } from './protocol-address.ts'

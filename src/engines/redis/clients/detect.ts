@@ -1,5 +1,5 @@
 import type { PortOptions, RedisPort } from './base/port.ts'
-import { type GlideLikeClient, glidePort } from './libraries/glide.ts'
+import { type GlideLikeClient, glidePort } from './libraries/glide/transport.ts'
 import { type IoredisClient, ioredisPort } from './libraries/ioredis.ts'
 import { type NodeRedisClient, nodeRedisPort } from './libraries/node-redis.ts'
 

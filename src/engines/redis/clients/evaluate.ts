@@ -1,5 +1,5 @@
 import { detect } from './detect.ts'
-import type { GlideLikeClient } from './libraries/glide.ts'
+import type { GlideLikeClient } from './libraries/glide/transport.ts'
 import { type IoredisClient, ioredisPrefix } from './libraries/ioredis.ts'
 import { type NodeRedisClient, nodeRedisPrefix } from './libraries/node-redis.ts'
 

@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import type { RedisPort, Reply, SubscriptionListener } from '../base/port.ts'
 import { ask, type Command, type Connection, type Watcher } from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
-import { ClientPort } from './client-port.ts'
+import { ClientPort } from './server-transport.ts'
 
 /** A clock that is moved by hand. */
 class HandClock implements Clock {

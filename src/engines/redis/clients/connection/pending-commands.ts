@@ -3,7 +3,7 @@ import { responsiveNow } from '../../../../core/timing/timeout.ts'
 import { LinkedList, type ListNode } from '../../../../core/util/linked-list.ts'
 import type { RedisFailure, Reply } from '../base/port.ts'
 import type { Command, Connection } from '../protocol/connection.ts'
-import { limit } from './time-limit.ts'
+import { limit } from './io-timeout.ts'
 
 export interface CommandOptions {
   readonly timeoutMs: number

@@ -2,7 +2,7 @@ import type { Timer } from '../../../../core/contract/clock.ts'
 import { type PortOptions, RedisFailure } from '../base/port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'
-import { limit } from './time-limit.ts'
+import { limit } from './io-timeout.ts'
 
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 500

@@ -5,10 +5,10 @@ import { ask, type Connection, type Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'
 import { readHello } from '../protocol/hello.ts'
 import { Commands } from './commands.ts'
-import { Meeting, NOTHING } from './meeting.ts'
+import { limit } from './io-timeout.ts'
 import type { CommandOptions } from './pending-commands.ts'
+import { Meeting, NOTHING } from './split-detector.ts'
 import { Subscriptions } from './subscriptions.ts'
-import { limit } from './time-limit.ts'
 
 /** Who waits sends next to nothing, and has to notice a switch of roles all the same. */
 const BEAT_MS = 500

@@ -3,8 +3,8 @@ import { queueMicrotask } from '../../../../system/timers.ts'
 import { type PortOptions, RedisFailure, type SubscriptionListener } from '../base/port.ts'
 import { ask, type Connection, type Dial } from '../protocol/connection.ts'
 import { failureOf } from '../protocol/failure.ts'
+import { limit } from './io-timeout.ts'
 import { Reconnector } from './reconnector.ts'
-import { limit } from './time-limit.ts'
 
 /** Nobody sends on a subscribed connection, so a half-open one is found only by asking. */
 const BEAT_MS = 5000

@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
-import { ClientPort } from '../connection/client-port.ts'
+import { addressOf, nameOf } from '../cluster/slot-map.ts'
+import { ClusterPort } from '../cluster/transport.ts'
+import { ClientPort } from '../connection/server-transport.ts'
 import { withAccess, withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { dialBy, type Find, named, type ServerTarget } from '../protocol/wire.ts'
-import { addressOf, nameOf } from '../topology/cluster-map.ts'
-import { ClusterPort } from '../topology/cluster-port.ts'
-import { SwitchNews } from '../topology/switch-news.ts'
+import { SwitchNews } from '../sentinel/monitor.ts'
 import { type IoredisCluster, lookedUp, nodeOptions, seedsOf } from './ioredis-cluster.ts'
 
 /** What is needed of a `Redis` or `Cluster` of ioredis 5 or 6. */

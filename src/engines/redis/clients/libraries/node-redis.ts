@@ -1,12 +1,12 @@
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
-import { ClientPort } from '../connection/client-port.ts'
+import { nameOf } from '../cluster/slot-map.ts'
+import { ClusterPort } from '../cluster/transport.ts'
+import { ClientPort } from '../connection/server-transport.ts'
 import { withAccess } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
 import { type Credentials, dialBy, type Find, type ServerTarget } from '../protocol/wire.ts'
-import { nameOf } from '../topology/cluster-map.ts'
-import { ClusterPort } from '../topology/cluster-port.ts'
-import { Guide, heed, type SentinelClient } from './node-redis-guide.ts'
+import { Guide, heed, type SentinelClient } from './node-redis-sentinel.ts'
 
 /** What is needed of a client of node-redis 5 or 6: one server, Cluster or Sentinel. */
 export interface NodeRedisClient {

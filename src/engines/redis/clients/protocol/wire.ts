@@ -3,6 +3,7 @@ import { type ConnectionOptions, connect as overTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
 import type { Reply } from '../base/port.ts'
 import { addressesOf, type Destination, includesAny } from './address-lookup.ts'
+import { whyClosed } from './close-reason.ts'
 import {
   ask,
   type Command,
@@ -11,10 +12,9 @@ import {
   type Purpose,
   type Watcher,
 } from './connection.ts'
+import { frameOf } from './encode.ts'
 import { Explained, messageOf, NotSent } from './failure.ts'
-import { frameOf } from './frame.ts'
 import { ErrorReply, ReplyReader } from './reply-reader.ts'
-import { whyClosed } from './why-closed.ts'
 
 export interface Credentials {
   readonly username?: string | null | undefined

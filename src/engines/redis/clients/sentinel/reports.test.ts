@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { believed, readDetails } from './sentinel-word.ts'
+import { believed, readDetails } from './reports.ts'
 
 const details = ['name', 'runid', 'ip', '10.0.0.1', 'port', '6379', 'runid', 'one']
 

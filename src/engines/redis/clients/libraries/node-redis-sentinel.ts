@@ -1,6 +1,6 @@
+import type { Address } from '../cluster/slot-map.ts'
 import type { Watcher } from '../protocol/connection.ts'
 import { NotSent } from '../protocol/failure.ts'
-import type { Address } from '../topology/cluster-map.ts'
 
 interface TopologyChange {
   readonly type: string

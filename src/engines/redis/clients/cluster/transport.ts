@@ -10,13 +10,13 @@ import {
 } from '../base/port.ts'
 import { slotOfKey, tagOfSlot } from '../base/slots.ts'
 import { Anchor } from '../connection/anchor.ts'
-import { Meeting } from '../connection/meeting.ts'
 import { withPrefix } from '../connection/prefix.ts'
+import { Meeting } from '../connection/split-detector.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
-import { type Address, addressOf, nameOf, type Redirection, redirectionOf } from './cluster-map.ts'
-import { ClusterNode } from './cluster-node.ts'
-import { Topology } from './cluster-topology.ts'
+import { ClusterNode } from './node.ts'
+import { type Address, addressOf, nameOf, type Redirection, redirectionOf } from './slot-map.ts'
+import { Topology } from './topology.ts'
 
 /** A slot on its way can be redirected once to its new owner and once more by that one. */
 const MOST_REDIRECTIONS = 4

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
 import type { Connection } from '../protocol/connection.ts'
-import { Meeting } from './meeting.ts'
+import { Meeting } from './split-detector.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 /** A waiter whose messages come in on a connection that another one replaces when it is left. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { RedisFailure } from '../base/port.ts'
-import { addressOf, nameOf, readSlots, redirectionOf } from './cluster-map.ts'
+import { addressOf, nameOf, readSlots, redirectionOf } from './slot-map.ts'
 
 const asked = { host: 'seed', port: 7000 }
 const same = (address: { host: string; port: number }) => address

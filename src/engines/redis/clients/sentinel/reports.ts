@@ -1,5 +1,5 @@
 import type { Reply } from '../base/port.ts'
-import { type Address, nameOf } from './cluster-map.ts'
+import { type Address, nameOf } from '../cluster/slot-map.ts'
 
 /** What one Sentinel says of the primary. */
 export interface SentinelWord {

@@ -1,18 +1,18 @@
 import { type PortOptions, RedisFailure } from '../base/port.ts'
+import { limit } from '../connection/io-timeout.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
-import { limit } from '../connection/time-limit.ts'
 import { ask, type Connection, type Dial, type Watcher } from '../protocol/connection.ts'
 import { failureOf, NotSent } from '../protocol/failure.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
 import type { Find, ServerTarget } from '../protocol/wire.ts'
+import { type AnswerPatience, soonAnswers } from './collect-replies.ts'
 import {
   addressName,
   believed,
   readDetails,
   type SentinelVerdict,
   type SentinelWord,
-} from './sentinel-word.ts'
-import { type AnswerPatience, soonAnswers } from './soon-answers.ts'
+} from './reports.ts'
 
 const CHANNEL = '+switch-master'
 

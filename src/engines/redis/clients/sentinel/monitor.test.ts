@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
 import type { Command, Watcher } from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
-import { SwitchNews } from './switch-news.ts'
+import { SwitchNews } from './monitor.ts'
 
 const OLD = '10.0.0.1:6379'
 const NEW = '10.0.0.2:6379'

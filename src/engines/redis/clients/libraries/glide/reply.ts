@@ -1,4 +1,4 @@
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../../base/port.ts'
 
 /** Brings what a client made of an answer, in either version of the protocol, into one form. */
 export function replyOf(value: unknown): Reply {

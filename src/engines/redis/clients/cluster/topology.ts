@@ -1,9 +1,9 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
-import { limit } from '../connection/time-limit.ts'
+import { limit } from '../connection/io-timeout.ts'
 import { failureOf } from '../protocol/failure.ts'
-import { type Address, addressOf, type ClusterMap, nameOf, readSlots } from './cluster-map.ts'
-import { firstAnswer } from './first-answer.ts'
+import { firstAnswer } from './hedged-request.ts'
+import { type Address, addressOf, type ClusterMap, nameOf, readSlots } from './slot-map.ts'
 
 /** Nodes are not asked for the slots more often than this, however many commands fail. */
 const LEAST_PAUSE_MS = 200

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { frameOf } from './frame.ts'
+import { frameOf } from './encode.ts'
 
 it('a command tells the length of each word in bytes', () => {
   expect(frameOf('set', ['a', 12])).toBe('*3\r\n$3\r\nset\r\n$1\r\na\r\n$2\r\n12\r\n')

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
 import type { Address, Reply } from '../base/port.ts'
-import { Topology } from './cluster-topology.ts'
+import { Topology } from './topology.ts'
 
 const slots = (primary: string, ...replicas: readonly string[]): Reply => [
   [0, 16_383, ...[primary, ...replicas].map((host) => [host, 7000, host])],

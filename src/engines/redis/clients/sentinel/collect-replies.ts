@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import { limit } from '../connection/time-limit.ts'
+import { limit } from '../connection/io-timeout.ts'
 
 /** How long others are waited for after the first answer. */
 export interface AnswerPatience {
