@@ -5,7 +5,7 @@ import { Cluster } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import type { Claim } from '../../../src/core/contract/engine.ts'
 import type { RedisPort } from '../../../src/engines/redis/clients/base/port.ts'
-import { portFor, type RedisClient } from '../../../src/engines/redis/clients/detect.ts'
+import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { ReplicaWrites } from '../../../src/engines/redis/replicas.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { systemRandom } from '../../../src/system/random.ts'
@@ -164,7 +164,7 @@ it('a write that replicas are asked for tells which node of a Cluster ran it', a
   const [client] = clients
   if (!client) throw new Error('there is no client')
   const user = await client.make(clusterWorld(cluster))
-  const port = portFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
+  const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
   opened.push(port, user)
   const writes = new ReplicaWrites(port, { min: 1, timeoutMs: 1 })
   const servers: string[] = []
@@ -179,7 +179,7 @@ it('a write that replicas are asked for tells which node of a Cluster ran it', a
 describe.each(clients)('redirections on a Cluster through $title', ({ make }) => {
   it('are followed: ASK for one command, MOVED for good', async () => {
     const user = await make(clusterWorld(cluster))
-    const port = portFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
+    const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
     opened.push(port, user)
     let answered = ''
     const run = (name: string, ...args: (string | number)[]) =>
@@ -212,7 +212,7 @@ describe.each(clients)('redirections on a Cluster through $title', ({ make }) =>
 
 it('a node that leaves is told as a break: another server may come back there', async () => {
   const client = new Cluster([...cluster.addresses], { lazyConnect: true })
-  const port = portFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
+  const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
   opened.push(port)
   const broken: string[] = []
   port.onBreak((server) => broken.push(server))
@@ -255,7 +255,7 @@ it('nodes that are reached at other addresses than they tell are translated', as
     return { host: 'localhost', port: Number(told.split(':').at(-1)) }
   }
   const client = new Cluster([...cluster.addresses], { lazyConnect: true, natMap })
-  const port: RedisPort = portFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
+  const port: RedisPort = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
   opened.push(port)
   expect(await port.command('set', ['a', 'x'], { timeoutMs: 5000, key: 'a' })).toBe('OK')
   expect(port.serverOf('a')).toMatch(/^localhost:/)

@@ -5,7 +5,7 @@ import type {
   Reply,
   SubscriptionListener,
 } from '../../../src/engines/redis/clients/base/port.ts'
-import { portFor } from '../../../src/engines/redis/clients/detect.ts'
+import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { until } from '../../support/until.ts'
 import { failureOf } from './clients-support.ts'
@@ -51,7 +51,7 @@ describe.each(topologies)('on a %s', (topology) => {
     let breaks: string[]
     beforeEach(async () => {
       user = await make(world)
-      port = portFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
+      port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
       breaks = []
       port.onBreak((server) => breaks.push(server))
     })

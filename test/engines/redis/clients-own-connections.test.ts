@@ -14,7 +14,7 @@ import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { SubscriptionListener } from '../../../src/engines/redis/clients/base/port.ts'
 import { parseRedisUrl } from '../../../src/engines/redis/clients/base/url.ts'
-import { portFor } from '../../../src/engines/redis/clients/detect.ts'
+import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { portFromUrl } from '../../../src/engines/redis/clients/from-url.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
@@ -178,7 +178,7 @@ describe.each([
   it('is that of the first connection, whatever the program selects later', async () => {
     const client = new Redis({ port: server.port })
     await client.select(5)
-    const port = portFor(client, options)
+    const port = transportFor(client, options)
     await port.command('set', ['a', 1], limit)
     await client.select(3)
     await server.call('client', 'kill', 'skipme', 'yes')
@@ -195,7 +195,7 @@ describe.each([
     const connected = once(client, 'connect')
     client.disconnect(true)
     await connected
-    const port = portFor(client, options)
+    const port = transportFor(client, options)
     await port.command('set', ['a', 1], limit)
     expect(await server.cli('info', 'keyspace')).toMatch(/db5:keys=1/)
     await port.close()
@@ -215,7 +215,7 @@ it.each([
     }
   }
   const client = new Redis({ port: server.port, lazyConnect: true, Connector: Tunnel as never })
-  const port = portFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
+  const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
   expect(await port.command('ping', [], { timeoutMs: 1000 })).toBe('PONG')
   await port.close()
   expect(made).toBe(1)
@@ -241,7 +241,7 @@ it.each([
       onReAuthenticationError: ({ message }) => void told.push(message),
     },
   })
-  const port = portFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
+  const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
   const who = async () => await port.command('acl', ['whoami'], { timeoutMs: 1000 })
   expect(await who()).toBe('first')
   change({ username: 'second', password: 'two' })
@@ -337,7 +337,7 @@ describe('a process', () => {
 
 const CHILD = `
 import { writeFileSync } from "node:fs"
-import { portFor } from "./engines/redis/clients/detect.js"
+import { transportFor } from "./engines/redis/clients/detect.js"
 import { systemClock } from "./system/clock.js"
 const [module, port, what, sign] = process.argv.slice(2)
 const { Redis, createClient, GlideClient } = await import(module)
@@ -349,7 +349,7 @@ const client = GlideClient
   : Redis
   ? new Redis({ host: '127.0.0.1', port: Number(port), lazyConnect: true })
   : createClient({ socket: { host: '127.0.0.1', port: Number(port) } })
-const redis = portFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
+const redis = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
 if (what === 'close' || what === 'linger') {
   const up = new Promise((ready) => redis.subscribe('news', { message() {}, ready, broken() {} }))
   await redis.command('ping', [], { timeoutMs: 1000 })

@@ -7,7 +7,7 @@ import {
   RedisFailure,
   type RedisPort,
 } from '../../../src/engines/redis/clients/base/port.ts'
-import { portFor, type RedisClient } from '../../../src/engines/redis/clients/detect.ts'
+import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { GlideClient } from '../../support/glide.ts'
 
@@ -148,7 +148,7 @@ export async function openPort(
   options: Partial<PortOptions> = {},
 ): Promise<OpenPort> {
   const user = await kind.make(target)
-  const port = portFor(user.client, { clock: systemClock, connectTimeoutMs: 2000, ...options })
+  const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 2000, ...options })
   const run: OpenPort['run'] = (name, ...args) => port.command(name, args, { timeoutMs: 1000 })
   const dispose = async () => {
     await port.close()

@@ -8,7 +8,7 @@ import { createClient } from 'redis'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../../src/core/contract/clock.ts'
 import type { PortOptions } from '../../../src/engines/redis/clients/base/port.ts'
-import { portFor } from '../../../src/engines/redis/clients/detect.ts'
+import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { startCluster } from '../../support/cluster.ts'
 import { GlideClusterClient } from '../../support/glide.ts'
@@ -319,7 +319,7 @@ describe('a name', () => {
     const lookup = names(() => [(looks += 1) % 2 === 1 ? here.host : there.host])
     const client = createClient({ socket: { host: 'cache.test', port: own, lookup } })
     await inStallWindow(30, async (scale) => {
-      const port = portFor(client, { clock: fastClock(scale), connectTimeoutMs: 300_000 })
+      const port = transportFor(client, { clock: fastClock(scale), connectTimeoutMs: 300_000 })
       await using _port = { [Symbol.asyncDispose]: () => port.close() }
       const breaks: string[] = []
       port.onBreak((server) => breaks.push(server))

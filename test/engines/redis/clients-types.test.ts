@@ -7,7 +7,7 @@ import {
   createSentinel as createSentinel5,
 } from 'redis5'
 import { expect, it } from 'vitest'
-import { portFor, type RedisClient } from '../../../src/engines/redis/clients/detect.ts'
+import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 
 const options = { clock: systemClock, connectTimeoutMs: 1000 }
@@ -35,7 +35,7 @@ const accepted: readonly (readonly [string, string, () => RedisClient])[] = [
 ]
 
 it.each(accepted)('%s, %s', async (client, topology, make) => {
-  const port = portFor(make(), options)
+  const port = transportFor(make(), options)
   expect(port).toMatchObject({ client, topology, keyPrefix: '' })
   await port.close()
 })
@@ -63,7 +63,7 @@ const refused: readonly (readonly [unknown, RegExp])[] = [
 ]
 
 it.each(refused)('refuses what is no client (%#)', (given, message) => {
-  expect(() => portFor(given as RedisClient, options)).toThrow(TypeError)
-  expect(() => portFor(given as RedisClient, options)).toThrow(message)
-  expect(() => portFor(given as RedisClient, options)).not.toThrow(/tops3cret/)
+  expect(() => transportFor(given as RedisClient, options)).toThrow(TypeError)
+  expect(() => transportFor(given as RedisClient, options)).toThrow(message)
+  expect(() => transportFor(given as RedisClient, options)).not.toThrow(/tops3cret/)
 })

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import type { SimulatedClock } from 'holdfast/testing'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
-import { type Address, nameOf } from '../../../src/engines/redis/clients/cluster/slot-map.ts'
+import { type Address, formatAddress } from '../../../src/engines/redis/clients/cluster/slot-map.ts'
 import type { Chance } from './chance.ts'
 import { type Answer, ProtocolNetwork, Refusal, type Session } from './protocol-network.ts'
 
@@ -119,12 +119,12 @@ export class ProtocolWorld {
     const owner = this.#owners[part] ?? 0
     const migration = this.#migrations.get(part)
     if (node !== owner && !(isAsking && node === migration?.to)) {
-      return new Refusal(`MOVED ${slot} ${nameOf({ host: 'node', port: owner + 1 })}`)
+      return new Refusal(`MOVED ${slot} ${formatAddress({ host: 'node', port: owner + 1 })}`)
     }
     if (node === owner && migration !== undefined) {
       if (this.#chance.happens(0.3)) migration.moved.add(key)
       if (migration.moved.has(key)) {
-        return new Refusal(`ASK ${slot} ${nameOf({ host: 'node', port: migration.to + 1 })}`)
+        return new Refusal(`ASK ${slot} ${formatAddress({ host: 'node', port: migration.to + 1 })}`)
       }
     }
     const reply = (this.#lists.get(key) ?? 0) + 1

@@ -7,11 +7,11 @@ import type {
   Reply,
 } from '../../../src/engines/redis/clients/base/port.ts'
 import type { Address } from '../../../src/engines/redis/clients/cluster/slot-map.ts'
-import { ClusterPort } from '../../../src/engines/redis/clients/cluster/transport.ts'
-import { ClientPort } from '../../../src/engines/redis/clients/connection/server-transport.ts'
+import { ClusterTransport } from '../../../src/engines/redis/clients/cluster/transport.ts'
+import { ServerTransport } from '../../../src/engines/redis/clients/connection/server-transport.ts'
 import type { Dial } from '../../../src/engines/redis/clients/protocol/connection.ts'
 import { NotSent } from '../../../src/engines/redis/clients/protocol/failure.ts'
-import { dialBy } from '../../../src/engines/redis/clients/protocol/wire.ts'
+import { createDial } from '../../../src/engines/redis/clients/protocol/wire.ts'
 import { seed } from '../../support/until.ts'
 import { Chance } from './chance.ts'
 import { ProtocolAddress } from './protocol-address.ts'
@@ -61,13 +61,13 @@ const GROUNDS = {
       translate: (address: Address) => address,
       dial: (node: Address, purpose: Purpose) =>
         spoil(
-          dialBy(
+          createDial(
             finding(() => world.connect(node)),
             purpose,
           ),
         ),
     }
-    return { world, port: () => new ClusterPort(profile, { clock, connectTimeoutMs: 500 }) }
+    return { world, port: () => new ClusterTransport(profile, { clock, connectTimeoutMs: 500 }) }
   },
   'one address whose servers switch roles'(
     clock: SimulatedClock,
@@ -77,7 +77,7 @@ const GROUNDS = {
     const world = new ProtocolAddress(clock, chance)
     const dial = (purpose: Purpose) =>
       spoil(
-        dialBy(
+        createDial(
           finding(() => world.connect()),
           purpose,
         ),
@@ -89,7 +89,7 @@ const GROUNDS = {
       dialCommands: dial('commands'),
       dialSubscriptions: dial('subscriptions'),
     } as const
-    return { world, port: () => new ClientPort(profile, { clock, connectTimeoutMs: 500 }) }
+    return { world, port: () => new ServerTransport(profile, { clock, connectTimeoutMs: 500 }) }
   },
 }
 
@@ -98,7 +98,7 @@ type GroundName = keyof typeof GROUNDS
 const finding = (makeSocket: () => Promise<Socket>) => () => ({
   socket: {},
   tls: false,
-  makeSocket,
+  createSocket: makeSocket,
 })
 
 /** Plays one history, and returns the promises that were broken in it. */
@@ -208,7 +208,7 @@ describe('the client of the protocol, in simulated time', () => {
       const send = connection.send.bind(connection)
       connection.send = (command) => {
         send(command)
-        if (command.name === 'rpush') send({ ...command, answered() {}, refused() {} })
+        if (command.name === 'rpush') send({ ...command, onReply() {}, onError() {} })
       }
       return connection
     },
@@ -217,8 +217,8 @@ describe('the client of the protocol, in simulated time', () => {
       const send = connection.send.bind(connection)
       connection.send = (command) => {
         if (command.name !== 'rpush') return send(command)
-        command.refused(new NotSent('the connection is closed'))
-        return send({ ...command, answered() {}, refused() {} })
+        command.onError(new NotSent('the connection is closed'))
+        return send({ ...command, onReply() {}, onError() {} })
       }
       return connection
     },
@@ -226,10 +226,12 @@ describe('the client of the protocol, in simulated time', () => {
       const connection = dial(watcher)
       const send = connection.send.bind(connection)
       connection.send = (command) => {
-        const answered = (reply: Reply) => command.answered(Number(reply) + 1)
-        const refused = command.refused.bind(command)
+        const answered = (reply: Reply) => command.onReply(Number(reply) + 1)
+        const refused = command.onError.bind(command)
         const { name, args, asking } = command
-        send(name === 'rpush' ? { name, args, asking, answered, refused } : command)
+        send(
+          name === 'rpush' ? { name, args, asking, onReply: answered, onError: refused } : command,
+        )
       }
       return connection
     },
@@ -245,9 +247,9 @@ describe('the client of the protocol, in simulated time', () => {
       const send = connection.send.bind(connection)
       connection.send = (command) => {
         const { name, args, asking } = command
-        const answered = (reply: Reply) => command.answered(name === 'hello' ? [] : reply)
-        const refused = () => command.refused(new Error('ERR it says something else'))
-        send({ name, args, asking, answered, refused })
+        const answered = (reply: Reply) => command.onReply(name === 'hello' ? [] : reply)
+        const refused = () => command.onError(new Error('ERR it says something else'))
+        send({ name, args, asking, onReply: answered, onError: refused })
       }
       return connection
     }

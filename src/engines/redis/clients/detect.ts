@@ -1,101 +1,97 @@
 import type { PortOptions, RedisPort } from './base/port.ts'
-import { type GlideLikeClient, glidePort } from './libraries/glide/transport.ts'
-import { type IoredisClient, ioredisPort } from './libraries/ioredis.ts'
-import { type NodeRedisClient, nodeRedisPort } from './libraries/node-redis.ts'
+import { type GlideLikeClient, glideTransport } from './libraries/glide/transport.ts'
+import { type IoredisClient, ioredisTransport } from './libraries/ioredis.ts'
+import { type NodeRedisClient, nodeRedisTransport } from './libraries/node-redis.ts'
 
-/** Every client object that Holdfast takes. */
+/** A client from ioredis, node-redis or Valkey GLIDE. */
 export type RedisClient = IoredisClient | NodeRedisClient | GlideLikeClient
 
-const WANTED =
+const SUPPORTED_CLIENTS =
   'Hand in a Redis or Cluster of ioredis 5 or 6, what createClient, createCluster or ' +
   'createSentinel of node-redis 5 or 6 returns, or a client of Valkey GLIDE'
 
-/** A client and the library that it is of. */
-export type Detected =
+export type DetectedClient =
   | { readonly library: 'ioredis'; readonly client: IoredisClient }
   | { readonly library: 'node-redis'; readonly client: NodeRedisClient }
   | { readonly library: 'valkey-glide'; readonly client: GlideLikeClient }
 
-/** The port for the client a user made. */
-export function portFor(client: RedisClient, options: PortOptions): RedisPort {
-  const found = detect(client, 'redis')
-  switch (found.library) {
+export function transportFor(client: RedisClient, options: PortOptions): RedisPort {
+  const detected = detect(client, 'redis')
+  switch (detected.library) {
     case 'ioredis':
-      return ioredisPort(found.client, options)
+      return ioredisTransport(detected.client, options)
     case 'node-redis':
-      return nodeRedisPort(found.client, options)
+      return nodeRedisTransport(detected.client, options)
     case 'valkey-glide':
-      return glidePort(found.client, options)
+      return glideTransport(detected.client, options)
   }
 }
 
 /**
- * Tells the library by what a client can do: class names do not survive. Throws TypeError for
- * anything else, in the name of the function that was given it.
+ * Identifies the client's library by duck typing, because bundlers rename classes. Throws a
+ * TypeError that names `caller` if the value is not a supported client.
  */
-export function detect(given: unknown, caller: string): Detected {
-  if (isMock(given)) {
+export function detect(value: unknown, caller: string): DetectedClient {
+  if (isIoredisMock(value)) {
     throw new TypeError(
       `${caller}() was given a client of ioredis-mock, which leads to no server. In tests, keep ` +
         `locks in memory: connect('memory:'), or memory() from "holdfast/memory" as the engine.`,
     )
   }
-  if (isIoredis(given)) return { library: 'ioredis', client: given }
-  if (isNodeRedis(given)) return { library: 'node-redis', client: given }
-  if (isGlide(given)) return { library: 'valkey-glide', client: given }
-  throw new TypeError(`${caller}() was given ${describe(given)}. ${WANTED}.`)
+  if (isIoredis(value)) return { library: 'ioredis', client: value }
+  if (isNodeRedis(value)) return { library: 'node-redis', client: value }
+  if (isGlide(value)) return { library: 'valkey-glide', client: value }
+  throw new TypeError(`${caller}() was given ${describe(value)}. ${SUPPORTED_CLIENTS}.`)
 }
 
-function isIoredis(given: unknown): given is IoredisClient {
+function isIoredis(value: unknown): value is IoredisClient {
   return (
-    has(given, 'call', 'function') &&
-    has(given, 'defineCommand', 'function') &&
-    has(given, 'duplicate', 'function') &&
-    has(given, 'options', 'object')
+    has(value, 'call', 'function') &&
+    has(value, 'defineCommand', 'function') &&
+    has(value, 'duplicate', 'function') &&
+    has(value, 'options', 'object')
   )
 }
 
-/** It has some commands of ioredis, and keeps its data in the process. */
-function isMock(given: unknown): boolean {
-  return has(given, 'keyData', 'string') && has(given, 'customCommands', 'object')
+function isIoredisMock(value: unknown): boolean {
+  return has(value, 'keyData', 'string') && has(value, 'customCommands', 'object')
 }
 
-function isNodeRedis(given: unknown): given is NodeRedisClient {
+function isNodeRedis(value: unknown): value is NodeRedisClient {
   return (
-    has(given, 'sendCommand', 'function') &&
-    (has(given, 'duplicate', 'function') || has(given, 'getMasterNode', 'function')) &&
-    has(given, 'destroy', 'function') &&
-    has(given, 'isOpen', 'boolean')
+    has(value, 'sendCommand', 'function') &&
+    (has(value, 'duplicate', 'function') || has(value, 'getMasterNode', 'function')) &&
+    has(value, 'destroy', 'function') &&
+    has(value, 'isOpen', 'boolean')
   )
 }
 
-function isGlide(given: unknown): given is GlideLikeClient {
-  return has(given, 'customCommand', 'function') && has(given, 'close', 'function')
+function isGlide(value: unknown): value is GlideLikeClient {
+  return has(value, 'customCommand', 'function') && has(value, 'close', 'function')
 }
 
-function describe(given: unknown): string {
-  if (given === null) return 'null'
-  if (typeof given === 'function') return `the function ${given.name || 'without a name'}`
-  if (typeof given !== 'object') return `a ${typeof given}`
-  if ('then' in given) return 'a promise; await it first'
-  if (has(given, 'execute', 'function') && has(given, 'isOpen', 'boolean')) {
+function describe(value: unknown): string {
+  if (value === null) return 'null'
+  if (typeof value === 'function') return `the function ${value.name || 'without a name'}`
+  if (typeof value !== 'object') return `a ${typeof value}`
+  if ('then' in value) return 'a promise; await it first'
+  if (has(value, 'execute', 'function') && has(value, 'isOpen', 'boolean')) {
     return 'a pool of node-redis; Holdfast needs no pool, only the client it is made of'
   }
-  if (has(given, 'exec', 'function') && has(given, 'redis', 'object')) {
+  if (has(value, 'exec', 'function') && has(value, 'redis', 'object')) {
     return 'a pipeline or transaction of ioredis, not its client'
   }
-  if (has(given, 'sendCommand', 'function') && has(given, 'quit', 'function')) {
+  if (has(value, 'sendCommand', 'function') && has(value, 'quit', 'function')) {
     return 'a client of node-redis 4 or older, or one in legacy mode'
   }
-  return `an object of class ${given.constructor?.name ?? 'unknown'}`
+  return `an object of class ${value.constructor?.name ?? 'unknown'}`
 }
 
-function has(given: unknown, name: string, type: string): boolean {
-  // Properties are looked at, not called: a getter of the user's may do anything.
+function has(value: unknown, name: string, type: string): boolean {
   return (
-    typeof given === 'object' &&
-    given !== null &&
-    name in given &&
-    typeof (given as Record<string, unknown>)[name] === type
+    typeof value === 'object' &&
+    value !== null &&
+    name in value &&
+    typeof (value as Record<string, unknown>)[name] === type
   )
 }

@@ -3,31 +3,33 @@ import type { GlideLikeClient } from './libraries/glide/transport.ts'
 import { type IoredisClient, ioredisPrefix } from './libraries/ioredis.ts'
 import { type NodeRedisClient, nodeRedisPrefix } from './libraries/node-redis.ts'
 
-/** An argument of a script that may be any bytes. */
-export type Argument = string | Uint8Array
+export type ScriptArgument = string | Uint8Array
 
-/** The client a user made, used as it is: with its connection, its retries and its key prefix. */
+/** Runs scripts directly on the user's client, with its connection, retries and key prefix. */
 export interface Evaluator {
-  /** What the client puts in front of the keys of a script. */
   readonly keyPrefix: string
-  /** Runs a script on the primary that has `keys`. Rejects with the error of the client. */
-  evaluate(script: string, keys: readonly string[], args: readonly Argument[]): Promise<unknown>
+  /** Runs a script on the primary that owns `keys`. Rejects with the client's own error. */
+  evaluate(
+    script: string,
+    keys: readonly string[],
+    args: readonly ScriptArgument[],
+  ): Promise<unknown>
 }
 
-/** Throws TypeError for what is no client. `caller` is the function that was given it. */
+/** Throws a TypeError that names `caller` if the client is not supported. */
 export function evaluatorFor(client: unknown, caller: string): Evaluator {
-  const found = detect(client, caller)
-  switch (found.library) {
+  const detected = detect(client, caller)
+  switch (detected.library) {
     case 'ioredis':
-      return onIoredis(found.client)
+      return ioredisEvaluator(detected.client)
     case 'node-redis':
-      return onNodeRedis(found.client)
+      return nodeRedisEvaluator(detected.client)
     case 'valkey-glide':
-      return onGlide(found.client)
+      return glideEvaluator(detected.client)
   }
 }
 
-function onIoredis(client: IoredisClient): Evaluator {
+function ioredisEvaluator(client: IoredisClient): Evaluator {
   const redis = client as unknown as {
     call(name: string, args: readonly (string | number | Buffer)[]): Promise<unknown>
   }
@@ -38,7 +40,7 @@ function onIoredis(client: IoredisClient): Evaluator {
   }
 }
 
-function onNodeRedis(client: NodeRedisClient): Evaluator {
+function nodeRedisEvaluator(client: NodeRedisClient): Evaluator {
   const redis = client as unknown as {
     eval(
       script: string,
@@ -52,7 +54,7 @@ function onNodeRedis(client: NodeRedisClient): Evaluator {
   }
 }
 
-function onGlide(client: GlideLikeClient): Evaluator {
+function glideEvaluator(client: GlideLikeClient): Evaluator {
   const glide = client as unknown as {
     customCommand(args: readonly (string | Buffer)[]): Promise<unknown>
   }
@@ -69,8 +71,8 @@ function onGlide(client: GlideLikeClient): Evaluator {
   }
 }
 
-/** No client takes every kind of byte array, and all take this one. */
-function toBuffer(arg: Argument): string | Buffer {
+/** Buffer is the only binary type that every library accepts. */
+function toBuffer(arg: ScriptArgument): string | Buffer {
   if (typeof arg === 'string') return arg
   return Buffer.from(arg.buffer, arg.byteOffset, arg.byteLength)
 }

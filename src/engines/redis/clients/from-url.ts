@@ -2,103 +2,112 @@ import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import type { Address, PortOptions, RedisPort } from './base/port.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
-import { addressOf } from './cluster/slot-map.ts'
-import { ClusterPort } from './cluster/transport.ts'
-import { ClientPort } from './connection/server-transport.ts'
+import { parseAddress } from './cluster/slot-map.ts'
+import { ClusterTransport } from './cluster/transport.ts'
+import { ServerTransport } from './connection/server-transport.ts'
 import { withAccess, withAddress } from './protocol/access.ts'
 import type { Dial, Purpose } from './protocol/connection.ts'
-import { type Credentials, dialBy, named, type ServerTarget } from './protocol/wire.ts'
-import { SwitchNews } from './sentinel/monitor.ts'
+import { type Credentials, createDial, type ServerTarget, withServerName } from './protocol/wire.ts'
+import { SentinelMonitor } from './sentinel/monitor.ts'
 
-/** What the port is called in messages. */
-const CLIENT = 'holdfast'
+/** Shown in error messages and CLIENT LIST. */
+const CLIENT_NAME = 'holdfast'
 
 /**
- * What a TLS connection is made with, each in PEM: the certificate authority to trust instead of
- * those of Node, and the client's own certificate and key where the server asks for one.
+ * TLS settings. `ca` replaces Node's trusted certificate authorities; `cert` and `key` are the
+ * client certificate for mutual TLS. All three contain PEM data.
  */
 export interface TlsOptions {
   readonly ca?: string | Uint8Array | undefined
   readonly cert?: string | Uint8Array | undefined
   readonly key?: string | Uint8Array | undefined
-  /** The name that certificates are checked against, instead of the host's. */
+  /** The name to verify the server's certificate against. Default: the host name. */
   readonly serverName?: string | undefined
   /**
-   * With `false` any certificate will do, also one that the server signed itself: nobody can read
-   * what is said, but who answers is not known. `true` by default.
+   * Set to `false` to accept any certificate, including a self-signed one. Traffic is still
+   * encrypted, but the server is not authenticated. Default: `true`.
    */
   readonly rejectUnauthorized?: boolean | undefined
 }
 
-/** A port for a URL, which needs no client library. */
+/** Creates a transport that needs no client library. */
 export async function portFromUrl(
   url: ParsedRedisUrl,
   options: PortOptions,
   tls: TlsOptions = {},
 ): Promise<RedisPort> {
   const { username, password, family, db, path } = url
-  const secret = url.tls ? await certificates(url, tls) : undefined
-  const to = (
+  const tlsConfig = url.tls ? await loadTlsConfig(url, tls) : undefined
+  const targetAt = (
     address: Address,
     credentials: Credentials = { username, password },
   ): ServerTarget => ({
-    socket: { ...address, family, ...(secret && named(renewed(secret, url, tls), address.host)) },
+    socket: {
+      ...address,
+      family,
+      ...(tlsConfig && withServerName(reloadCertificates(tlsConfig, url, tls), address.host)),
+    },
     tls: url.tls,
     credentials: () => credentials,
-    name: CLIENT,
+    name: CLIENT_NAME,
   })
   const keyPrefix = ''
   if (url.topology === 'cluster') {
     const dial = (node: Address, purpose: Purpose): Dial =>
-      dialBy(
-        withAccess(() => to(node), options.access),
+      createDial(
+        withAccess(() => targetAt(node), options.access),
         purpose,
       )
     const translate = (address: Address): Address => address
-    return new ClusterPort(
-      { client: CLIENT, keyPrefix, seeds: () => url.addresses, translate, dial },
+    return new ClusterTransport(
+      { client: CLIENT_NAME, keyPrefix, seeds: () => url.addresses, translate, dial },
       options,
     )
   }
   const [first] = url.addresses
-  const server = () => ({ ...to(first), db, ...(path === undefined ? {} : { socket: { path } }) })
-  const news = url.topology === 'sentinel' ? sentinels(url, options, to) : undefined
-  const find = withAccess(
-    news?.find((name) => ({ ...to(addressOf(name)), db })) ?? server,
+  const server = () => ({
+    ...targetAt(first),
+    db,
+    ...(path === undefined ? {} : { socket: { path } }),
+  })
+  const monitor =
+    url.topology === 'sentinel' ? createSentinelMonitor(url, options, targetAt) : undefined
+  const resolveTarget = withAccess(
+    monitor?.resolver((name) => ({ ...targetAt(parseAddress(name)), db })) ?? server,
     options.access,
   )
-  return new ClientPort(
+  return new ServerTransport(
     {
-      client: CLIENT,
+      client: CLIENT_NAME,
       topology: url.topology,
       keyPrefix,
-      dialCommands: dialBy(find, 'commands'),
-      dialSubscriptions: dialBy(find, 'subscriptions'),
-      close: () => news?.close(),
+      dialCommands: createDial(resolveTarget, 'commands'),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions'),
+      close: () => monitor?.close(),
     },
     options,
   )
 }
 
-function sentinels(
+function createSentinelMonitor(
   { addresses, primaryName, sentinelUsername, sentinelPassword }: ParsedRedisUrl,
   options: PortOptions,
-  to: (address: Address, credentials: Credentials) => ServerTarget,
-): SwitchNews<Address> {
+  targetAt: (address: Address, credentials: Credentials) => ServerTarget,
+): SentinelMonitor<Address> {
   const credentials = { username: sentinelUsername, password: sentinelPassword }
-  return new SwitchNews(options, {
+  return new SentinelMonitor(options, {
     name: primaryName ?? '',
     sentinels: addresses,
     dial: (sentinel) =>
-      dialBy(
-        withAddress(() => to(sentinel, credentials), options.access),
+      createDial(
+        withAddress(() => targetAt(sentinel, credentials), options.access),
         'subscriptions',
       ),
   })
 }
 
-/** What a connection is made with, by the names of `node:tls`. */
-interface Secret {
+/** Options for `tls.connect`. */
+interface TlsConfig {
   readonly ca?: Buffer
   readonly cert?: Buffer
   readonly key?: Buffer
@@ -106,43 +115,43 @@ interface Secret {
 }
 
 /**
- * With the files as they are now: certificates are renewed while a program runs, and a new
- * connection with the old one would be refused. What cannot be read stays as it was.
+ * Rereads the PEM files for a new connection, because certificates are rotated while the process
+ * runs. If a file cannot be read, its initial contents are used.
  */
-function renewed(secret: Secret, url: ParsedRedisUrl, tls: TlsOptions): Secret {
-  const found: Partial<Record<'ca' | 'cert' | 'key', Buffer>> = {}
+function reloadCertificates(tlsConfig: TlsConfig, url: ParsedRedisUrl, tls: TlsOptions): TlsConfig {
+  const reloaded: Partial<Record<'ca' | 'cert' | 'key', Buffer>> = {}
   for (const name of ['ca', 'cert', 'key'] as const) {
     const file = url[name]
     if (file === undefined || tls[name] !== undefined) continue
     try {
-      const text = readFileSync(file)
-      // One that is being written is empty for a moment, and a pipe is so for ever.
-      if (text.length > 0) found[name] = text
+      const contents = readFileSync(file)
+      // A file is briefly empty while it is rewritten, and a pipe can be read only once.
+      if (contents.length > 0) reloaded[name] = contents
     } catch {
-      // Between two versions of a file there may be none.
+      // The file may be missing during a rotation.
     }
   }
-  return { ...secret, ...found }
+  return { ...tlsConfig, ...reloaded }
 }
 
-async function certificates(url: ParsedRedisUrl, tls: TlsOptions): Promise<Secret> {
+async function loadTlsConfig(url: ParsedRedisUrl, tls: TlsOptions): Promise<TlsConfig> {
   const rejectUnauthorized = tls.rejectUnauthorized ?? url.rejectUnauthorized
   return {
-    ...(await pem('ca', url.ca, tls.ca)),
-    ...(await pem('cert', url.cert, tls.cert)),
-    ...(await pem('key', url.key, tls.key)),
-    // A name is checked against the certificate; an address cannot be asked for by name.
+    ...(await loadPem('ca', url.ca, tls.ca)),
+    ...(await loadPem('cert', url.cert, tls.cert)),
+    ...(await loadPem('key', url.key, tls.key)),
+    // Empty for an IP address, which SNI does not allow.
     servername: tls.serverName ?? url.serverName,
     ...(rejectUnauthorized === undefined ? {} : { rejectUnauthorized }),
   }
 }
 
-async function pem(
+async function loadPem(
   name: 'ca' | 'cert' | 'key',
   file: string | undefined,
-  given: string | Uint8Array | undefined,
+  inline: string | Uint8Array | undefined,
 ): Promise<{ ca?: Buffer; cert?: Buffer; key?: Buffer }> {
-  if (given !== undefined) return { [name]: Buffer.from(given) }
+  if (inline !== undefined) return { [name]: Buffer.from(inline) }
   if (file === undefined) return {}
   try {
     return { [name]: await readFile(file) }

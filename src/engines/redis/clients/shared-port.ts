@@ -6,113 +6,111 @@ import {
   type Routing,
   type SubscriptionListener,
 } from './base/port.ts'
-import { portFor, type RedisClient } from './detect.ts'
+import { type RedisClient, transportFor } from './detect.ts'
 import { selectedDatabase } from './libraries/ioredis.ts'
 
-/** Connections that are in use, by the client that they were made after. */
-const inUse = new WeakMap<RedisClient, Connections[]>()
+const activeGroups = new WeakMap<RedisClient, ConnectionGroup[]>()
 
-/** The connections of one client with one set of options, and the ports that use them. */
-class Connections {
-  readonly port: RedisPort
+/** The underlying transport for one client and one set of options, and its users. */
+class ConnectionGroup {
+  readonly transport: RedisPort
   readonly users = new Set<SharedPort>()
-  readonly like: readonly unknown[]
+  readonly key: readonly unknown[]
   closed = false
-  #hearsEnds = false
+  #forwardsDemotions = false
 
-  constructor(port: RedisPort, like: readonly unknown[]) {
-    this.port = port
-    this.like = like
-    port.onBreak((server) => {
+  constructor(transport: RedisPort, key: readonly unknown[]) {
+    this.transport = transport
+    this.key = key
+    transport.onBreak((server) => {
       for (const user of this.users) user.broke(server)
     })
-    port.onMove(() => {
+    transport.onMove(() => {
       for (const user of this.users) user.moved()
     })
   }
 
-  /** Only where somebody wants to know are servers asked. */
-  hearEnds(): void {
-    if (this.#hearsEnds) return
-    this.#hearsEnds = true
-    this.port.onEnd((server, info) => {
+  /** Enabled on demand, because a demotion listener costs an INFO command. */
+  forwardDemotions(): void {
+    if (this.#forwardsDemotions) return
+    this.#forwardsDemotions = true
+    this.transport.onEnd((server, info) => {
       for (const user of this.users) user.ended(server, info)
     })
   }
 }
 
 /**
- * A port to the server of the user's client that shares its connections with every other one of the
- * same client and options: a module that is loaded anew, or a Holdfast for each request, would else
- * fill the server with connections. They are made for the first port that is used, and end with the
- * last of those; a port that was only made keeps no process alive.
+ * A transport that shares connections with all others for the same client and options. Without
+ * sharing, hot module reloading or a Holdfast instance per request would exhaust the server's
+ * connections. They open on first use and close with their last user, so an unused transport does
+ * not keep the process running.
  */
 export class SharedPort implements RedisPort {
   readonly client: string
   readonly topology: RedisPort['topology']
   readonly keyPrefix: string
-  readonly #of: RedisClient
+  readonly #userClient: RedisClient
   readonly #options: PortOptions
-  readonly #apart: readonly unknown[]
-  #connections: Connections
-  #isUser = false
+  readonly #extraKey: readonly unknown[]
+  #group: ConnectionGroup
+  #hasJoined = false
   #closed = false
   readonly #breakListeners: ((server: string) => void)[] = []
   readonly #endListeners: ((server: string, info: string) => void)[] = []
   readonly #moveListeners: (() => void)[] = []
   readonly #subscriptions = new Set<{ close(): Promise<void> }>()
 
-  /** `apart` is what else keeps ports apart. Throws TypeError for what is no client. */
-  constructor(client: RedisClient, options: PortOptions, apart: readonly unknown[]) {
-    this.#of = client
+  /** Sharing also requires equal `extraKey` values. Throws TypeError for an unsupported client. */
+  constructor(client: RedisClient, options: PortOptions, extraKey: readonly unknown[]) {
+    this.#userClient = client
     this.#options = options
-    this.#apart = apart
-    this.#connections = this.#find()
-    const { port } = this.#connections
-    this.client = port.client
-    this.topology = port.topology
-    this.keyPrefix = port.keyPrefix
+    this.#extraKey = extraKey
+    this.#group = this.#findGroup()
+    const { transport } = this.#group
+    this.client = transport.client
+    this.topology = transport.topology
+    this.keyPrefix = transport.keyPrefix
   }
 
-  /** The same for all ports that share connections. */
   get connections(): object {
-    this.#use()
-    return this.#connections
+    this.#join()
+    return this.#group
   }
 
   serverOf(key: string): string {
-    return this.#connections.port.serverOf(key)
+    return this.#group.transport.serverOf(key)
   }
 
   get reconnectsInSilence(): boolean {
-    return this.#connections.port.reconnectsInSilence ?? false
+    return this.#group.transport.reconnectsInSilence ?? false
   }
 
   firstSlotOf(server: string): number | undefined {
-    return this.#connections.port.firstSlotOf(server)
+    return this.#group.transport.firstSlotOf(server)
   }
 
   async servers(options: { timeoutMs: number }): Promise<readonly string[]> {
-    return await this.#use().servers(options)
+    return await this.#join().servers(options)
   }
 
   channelFor(name: string, key: string): string {
-    return this.#connections.port.channelFor(name, key)
+    return this.#group.transport.channelFor(name, key)
   }
 
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {
     if (this.#closed) return Promise.reject(closedFailure())
-    return this.#use().command(name, args, options)
+    return this.#join().command(name, args, options)
   }
 
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {
     if (this.#closed) return { close: async () => undefined }
-    const made = this.#use().subscribe(channel, listener)
-    this.#subscriptions.add(made)
+    const subscription = this.#join().subscribe(channel, listener)
+    this.#subscriptions.add(subscription)
     return {
       close: async () => {
-        this.#subscriptions.delete(made)
-        await made.close()
+        this.#subscriptions.delete(subscription)
+        await subscription.close()
       },
     }
   }
@@ -123,71 +121,76 @@ export class SharedPort implements RedisPort {
 
   onEnd(listener: (server: string, info: string) => void): void {
     this.#endListeners.push(listener)
-    this.#connections.hearEnds()
+    this.#group.forwardDemotions()
   }
 
   onMove(listener: () => void): void {
     this.#moveListeners.push(listener)
   }
 
-  /** A connection broke. */
   broke(server: string): void {
     for (const listener of this.#breakListeners) listener(server)
   }
 
-  /** A server is a replica now. */
   ended(server: string, info: string): void {
     for (const listener of this.#endListeners) listener(server, info)
   }
 
-  /** Servers may have changed what they serve. */
   moved(): void {
     for (const listener of this.#moveListeners) listener()
   }
 
   async close(): Promise<void> {
     this.#closed = true
-    await Promise.all([...this.#subscriptions].map((each) => each.close()))
-    const left = this.#connections
-    if (!left.users.delete(this) || left.users.size > 0) return
-    left.closed = true
-    inUse.set(this.#of, inUse.get(this.#of)?.filter((each) => each !== left) ?? [])
-    await left.port.close()
+    await Promise.all([...this.#subscriptions].map((subscription) => subscription.close()))
+    const group = this.#group
+    if (!group.users.delete(this) || group.users.size > 0) return
+    group.closed = true
+    activeGroups.set(
+      this.#userClient,
+      activeGroups.get(this.#userClient)?.filter((other) => other !== group) ?? [],
+    )
+    await group.transport.close()
   }
 
-  #use(): RedisPort {
-    if (!this.#isUser && !this.#closed) {
-      this.#isUser = true
-      // Those that were there when this port was made may have ended since, or others begun.
-      this.#connections = this.#find(this.#connections)
-      const { users } = this.#connections
+  #join(): RedisPort {
+    if (!this.#hasJoined && !this.#closed) {
+      this.#hasJoined = true
+      // Groups may have been opened or closed since the constructor ran.
+      this.#group = this.#findGroup(this.#group)
+      const { users } = this.#group
       if (users.size === 0) {
-        inUse.set(this.#of, [...(inUse.get(this.#of) ?? []), this.#connections])
+        activeGroups.set(this.#userClient, [
+          ...(activeGroups.get(this.#userClient) ?? []),
+          this.#group,
+        ])
       }
       users.add(this)
-      if (this.#endListeners.length > 0) this.#connections.hearEnds()
+      if (this.#endListeners.length > 0) this.#group.forwardDemotions()
     }
-    return this.#connections.port
+    return this.#group.transport
   }
 
-  #find(own?: Connections): Connections {
-    const wanted = this.#like()
-    const isLike = ({ like, closed }: Connections): boolean =>
-      !closed && like.length === wanted.length && like.every((each, at) => each === wanted[at])
-    const found = inUse.get(this.#of)?.find(isLike)
-    if (found !== undefined) return found
-    if (own !== undefined && isLike(own)) return own
-    return new Connections(portFor(this.#of, this.#options), wanted)
+  #findGroup(fallback?: ConnectionGroup): ConnectionGroup {
+    const wanted = this.#sharingKey()
+    const matches = ({ key, closed }: ConnectionGroup): boolean =>
+      !closed &&
+      key.length === wanted.length &&
+      key.every((value, index) => value === wanted[index])
+    const active = activeGroups.get(this.#userClient)?.find(matches)
+    if (active !== undefined) return active
+    if (fallback !== undefined && matches(fallback)) return fallback
+    return new ConnectionGroup(transportFor(this.#userClient, this.#options), wanted)
   }
 
   /**
-   * What must be the same for connections to be shared. The program may select another database
-   * between this port's making and its first use.
+   * The values that must match for connections to be shared. Not cached, because the program may
+   * select another database between construction and first use.
    */
-  #like(): readonly unknown[] {
+  #sharingKey(): readonly unknown[] {
     const { clock, connectTimeoutMs, access = {} } = this.#options
     const { username, password, database, address } = access
-    const selected = selectedDatabase(this.#of)
+    const selected = selectedDatabase(this.#userClient)
     return [
       clock,
       connectTimeoutMs,
@@ -196,7 +199,7 @@ export class SharedPort implements RedisPort {
       database,
       address,
       selected,
-      ...this.#apart,
+      ...this.#extraKey,
     ]
   }
 }

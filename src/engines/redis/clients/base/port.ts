@@ -1,14 +1,17 @@
 import type { Clock } from '../../../../core/contract/clock.ts'
 
-/** What a server answers, whichever client and protocol version carried it. */
+/** A server reply in RESP2 form, regardless of the client library. */
 export type Reply = string | number | null | readonly Reply[]
 
 /**
- * Why a command failed, the same words for every client:
- * `noscript` the script is not cached; `timeout` no answer within the time limit; `connection` cut,
- * refused or closed; `unavailable` the server says it cannot serve writes now (READONLY, LOADING,
- * CLUSTERDOWN, TRYAGAIN, MASTERDOWN, BUSY, MOVED, NOREPLICAS, MISCONF); `memory` OOM;
- * `permission` NOPERM, NOAUTH, WRONGPASS; `other` anything else the server said.
+ * Why a command failed:
+ * - `noscript`: the script is not cached.
+ * - `timeout`: no reply arrived in time.
+ * - `connection`: the connection was lost, refused or closed.
+ * - `unavailable`: the server cannot accept writes now (READONLY, LOADING, CLUSTERDOWN and so on).
+ * - `memory`: OOM.
+ * - `permission`: NOPERM, NOAUTH or WRONGPASS.
+ * - `other`: any other error reply.
  */
 export type FailureKind =
   | 'noscript'
@@ -19,11 +22,11 @@ export type FailureKind =
   | 'permission'
   | 'other'
 
-/** The one error a port rejects with. */
+/** The only error type that a transport rejects with. */
 export class RedisFailure extends Error {
   override readonly name = 'RedisFailure'
   readonly kind: FailureKind
-  /** `true` when the server may have run the command, or may still run it. */
+  /** `true` if the server may have run the command, or may still run it. */
   readonly mayHaveRun: boolean
 
   constructor(kind: FailureKind, mayHaveRun: boolean, message: string, cause?: unknown) {
@@ -33,126 +36,115 @@ export class RedisFailure extends Error {
   }
 }
 
-/** Where a command goes, and how long it may take. */
+/** The destination and timeout of a command. */
 export interface Routing {
   readonly timeoutMs: number
   readonly key?: string
   readonly server?: string
-  /** Says so (`unavailable`) instead of following, when the server sends it to another one. */
+  /** Fail with `unavailable` instead of following a redirection. */
   readonly pinned?: boolean
   /**
-   * Told which server answers, as `serverOf` names it, before the answer is there: on a Cluster it
-   * may be another one than was asked.
+   * Receives the name of the server that replies, before the command resolves. After a Cluster
+   * redirection, this is not the server that the command was first sent to.
    */
   readonly answered?: (server: string) => void
-  /** The arguments instead, where this server turns out to serve the key. */
+  /** Rebuilds the arguments after a redirection to `server`. */
   readonly argsFor?: (server: string) => readonly (string | number)[]
 }
 
-/** How a subscription talks back. Neither callback may throw. */
+/** Receives the events of a subscription. The callbacks must not throw. */
 export interface SubscriptionListener {
-  /** `server` sent it, named as by `serverOf`; absent where the client does not tell. */
+  /** `server` is the sender, as named by `serverOf`, if the client library exposes it. */
   message(text: string, server?: string): void
-  /**
-   * Called each time the subscription is up: first, and after every break. Messages may be missing.
-   */
+  /** The server confirmed the subscription. Repeats after a reconnect, which can lose messages. */
   ready(): void
-  /** Called when the subscription broke. */
+  /** The subscription was interrupted. */
   broken(): void
 }
 
 /**
- * The engine's whole view of a Redis client. One file per client library implements it, on
- * connections of Holdfast's own made after the pattern of the user's client, so that a blocking
- * command, a MULTI or an offline queue of the user cannot delay a renewal.
+ * The engine's interface to Redis. A transport opens dedicated connections, so a blocking command,
+ * a MULTI or an offline queue on the user's client cannot delay a renewal.
  */
 export interface RedisPort {
-  /** For messages: library and version where known, such as `ioredis`. */
+  /** The library name for error messages, such as `ioredis`. */
   readonly client: string
   readonly topology: 'single' | 'sentinel' | 'cluster'
-  /** What the client itself puts in front of every key it sends. Channels get none. */
+  /** The key prefix of the user's client. It does not apply to channels. */
   readonly keyPrefix: string
-  /** The same for all ports that share their connections; absent where a port has its own. */
+  /** Identical for transports that share connections; absent if they are not shared. */
   readonly connections?: object
-  /** It makes a broken connection anew without a word, which is told late or never. */
+  /** The library reconnects internally, so a disconnect is reported late or never. */
   readonly reconnectsInSilence?: boolean
   /**
-   * Names the server that serves a key now, always a primary. Locks of one server share its clock.
-   * A name says nothing else; it is empty where there is only one.
+   * An opaque name for the primary that currently owns `key`; empty outside a Cluster. Locks on the
+   * same server share its clock.
    */
   serverOf(key: string): string
-  /** All servers that share the keys now. Rejects with `RedisFailure` only. */
+  /** The names of all current primaries. */
   servers(options: { timeoutMs: number }): Promise<readonly string[]>
   /**
-   * The channel with this name on which a script on the key's server can reach this process. On a
-   * Cluster there is one for each server, with a hash tag in it: such channels are for SPUBLISH.
+   * The channel on which a script on the key's server can reach this process. A Cluster has one
+   * sharded channel per primary: `name` followed by a hash tag.
    */
   channelFor(name: string, key: string): string
-  /** On a Cluster the lowest slot that the server serves, where it is known to serve any. */
+  /** The lowest Cluster slot that `server` is known to own. */
   firstSlotOf(server: string): number | undefined
   /**
-   * Sends one command, its name in lowercase, to the server of `key`, which is the unprefixed form
-   * of a key in `args`, or to the one named by `server`. Settles within `timeoutMs` by the port's
-   * own timer, never re-sent by the client, never parked in an offline queue past that time, never
-   * answered by a replica. Rejects with `RedisFailure` only.
+   * Sends a command to `options.server`, or to the owner of `options.key` (an unprefixed key in
+   * `args`). `name` must be lowercase. Settles within `timeoutMs`. The command is never resent
+   * after a disconnect, sent after its timeout or routed to a known replica.
    */
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply>
-  /**
-   * Listens on one channel and keeps listening over reconnects. It returns at once and never
-   * throws; `listener.ready` says when it is up.
-   */
+  /** Subscribes, and resubscribes after every reconnect. Returns immediately and never throws. */
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> }
-  /**
-   * Called when a connection to a server broke, or the server is not used any more: what was learnt
-   * of its clock may be stale.
-   */
+  /** Reports a lost connection or a removed node. The server's clock estimate may now be stale. */
   onBreak(listener: (server: string) => void): void
   /**
-   * Called when a server has turned out to be a replica now, with what it says to INFO replication
-   * over the connection that commands went to. Comes before that connection is left.
+   * Reports the INFO replication output of a server that may have been demoted to a replica. It is
+   * read on the command connection, before that connection is dropped.
    */
   onEnd(listener: (server: string, info: string) => void): void
-  /** Called when servers may have changed what they serve, so that `channelFor` answers anew. */
+  /** Reports that slots may have moved, which can change the result of `channelFor`. */
   onMove(listener: () => void): void
-  /** Closes what the port opened; never the user's client. */
+  /** Closes the transport's connections, but never the user's client. */
   close(): Promise<void>
 }
 
-/** Where a server listens. */
+/** The TCP address of a server. */
 export interface Address {
   readonly host: string
   readonly port: number
 }
 
-/** What wins over the client or the URL, for every connection to a server. */
+/** Connection settings that override those of the client or URL. */
 export interface AccessOptions {
-  /** Instead of the user that the client or the URL names. */
+  /** The ACL username. Default: that of the client or URL. */
   readonly username?: string | undefined
   /**
-   * The password, or a function that gives it, such as the token of a cloud's identity service. The
-   * function is asked for each connection, and within `connectTimeoutMs`; a promise is awaited.
-   * Where it fails, the connection is tried again later, and one that is up stays. Sentinels have
-   * passwords of their own and get none of these.
+   * The password, or a function that returns one, such as a cloud IAM token. The function is called
+   * for each new connection and must finish within `connectTimeoutMs`. If it fails, the connection
+   * is retried later and open connections stay open. Not used for Sentinels, which have their own
+   * credentials.
    */
   readonly password?: string | (() => string | Promise<string>) | undefined
   /**
-   * Instead of the database that the client or the URL names: 0 to 2147483647. Needed after
-   * `select()` of node-redis, which does not tell it. A Cluster has only 0.
+   * The database number, from 0 to 2147483647; always 0 on a Cluster. Default: that of the client
+   * or URL. Set it if you called `select()` on a node-redis client, which does not expose its
+   * selected database.
    */
   readonly database?: number | undefined
   /**
-   * Where to connect to instead of the address that was given or that a Sentinel or Cluster tells:
-   * for tunnels, translated networks and names of your own. Asked for each connection. Certificates
-   * are checked for the address that was told. A Unix socket and the `Connector` of ioredis have no
-   * such address.
+   * Maps an address that was configured, or announced by a Sentinel or Cluster, to the address to
+   * connect to. Use it for tunnels, NAT and custom host names. It is called for each connection.
+   * Certificates are verified against the original address. Does not apply to Unix sockets or an
+   * ioredis `Connector`.
    */
   readonly address?: ((announced: Address) => Address | Promise<Address>) | undefined
 }
 
-/** Options every port takes. */
 export interface PortOptions {
   readonly access?: AccessOptions | undefined
   readonly clock: Clock
-  /** How long a connection may take to be made. */
   readonly connectTimeoutMs: number
 }

@@ -1,6 +1,6 @@
 export const SLOTS = 16_384
 
-/** The part of a key that Redis Cluster hashes, `undefined` when it is the whole key. */
+/** The part of a key that Redis Cluster hashes, or `undefined` if it hashes the whole key. */
 export function hashTag(key: string): string | undefined {
   const open = key.indexOf('{')
   if (open === -1) return undefined
@@ -8,17 +8,17 @@ export function hashTag(key: string): string | undefined {
   return close > open + 1 ? key.slice(open + 1, close) : undefined
 }
 
-/** The slot of a key on a Redis Cluster, given as the server sees it. */
+/** The Cluster slot of `key`, which must include the client's key prefix. */
 export function slotOfKey(key: string): number {
   return slotOf(hashTag(key) ?? key)
 }
 
 const tags = new Map<number, string>()
 
-/** A short text that hashes to `slot`, always the same one; kept, since the search is long. */
+/** A short, deterministic hash tag for `slot`. Cached, because it is found by brute force. */
 export function tagOfSlot(slot: number): string {
-  const known = tags.get(slot)
-  if (known !== undefined) return known
+  const cached = tags.get(slot)
+  if (cached !== undefined) return cached
   for (let number = 0; ; number++) {
     const text = number.toString(36)
     if (slotOf(text) !== slot) continue
@@ -32,9 +32,9 @@ export function slotOf(text: string): number {
   return crcOf(text) % SLOTS
 }
 
-/** CRC-16/XMODEM of the UTF-8 bytes, behind those that `crc` was computed from. */
-export function crcOf(text: string, before = 0): number {
-  let crc = before
+/** CRC-16/XMODEM of the UTF-8 bytes. Pass an earlier result as `initial` to continue from it. */
+export function crcOf(text: string, initial = 0): number {
+  let crc = initial
   for (const byte of new TextEncoder().encode(text)) {
     crc ^= byte << 8
     for (let bit = 0; bit < 8; bit++) {

@@ -2,17 +2,16 @@ import { isIP } from 'node:net'
 import type { Address } from './port.ts'
 import { parseParameters, type UrlParameters } from './url-parameters.ts'
 
-/** What a Redis URL says. */
 export interface ParsedRedisUrl extends Omit<UrlParameters, 'db' | 'serverName'> {
   readonly topology: 'single' | 'sentinel' | 'cluster'
   readonly tls: boolean
-  /** The server; the Sentinels; the nodes of a Cluster with which to begin. At least one. */
+  /** The server, the Sentinels, or the seed nodes of a Cluster. */
   readonly addresses: readonly [Address, ...Address[]]
-  /** What the Sentinels call the primary; `undefined` without Sentinels. */
+  /** The Sentinel master name; `undefined` in other topologies. */
   readonly primaryName: string | undefined
-  /** The name every certificate is checked against; empty for the address that is connected to. */
+  /** The name to verify certificates against. If empty, each connection uses its own host. */
   readonly serverName: string
-  /** Path of a Unix socket, which replaces the addresses. */
+  /** The path of a Unix socket. Takes precedence over `addresses`. */
   readonly path: string | undefined
   readonly username: string | undefined
   readonly password: string | undefined
@@ -38,17 +37,21 @@ const SOCKET_SCHEMES = new Set(['unix', 'redis+unix', 'valkey+unix'])
 const DEFAULT_PORT = 6379
 const SENTINEL_PORT = 26_379
 
-/** Authority, path and query; everything a password may hide in is checked before it is shown. */
+/** Captures the scheme, credentials, hosts, path and query. */
 const NETWORK_URL = /^([a-z+]+):\/\/(?:([^@/?#]*)@)?([^@/?#]*)(\/[^?#]*)?(?:\?([^#]*))?$/i
 const SOCKET_URL = /^([a-z+]+):\/\/(?:([^@/?#]*)@)?(\/[^?#]+)(?:\?([^#]*))?$/i
 const HOST = /^(\[[^\]]*]|[^:]*)(?::(.*))?$/
 
 /**
- * Reads `redis[s]://`, `valkey[s]://` with `[user[:password]@]host[:port][/db]`; the same with
- * `+sentinel`, for Sentinels, and `host[:port],host[:port].../name[/db]`; with `+cluster` and one or
- * more nodes; and `unix://`, `redis+unix://` with `[user[:password]@]/path[?db=n]`. Throws a
- * TypeError that never shows any part of the URL but its scheme, since a badly written password may
- * stand anywhere in it.
+ * Parses these forms, each with an optional `user[:password]@` and query. `valkey` is accepted as
+ * an alias of `redis`.
+ * - `redis[s]://host[:port][/db]`
+ * - `redis[s]+sentinel://host[:port],.../name[/db]`
+ * - `redis[s]+cluster://host[:port],...`
+ * - `[redis+]unix:///path[?db=n]`
+ *
+ * Throws a TypeError that quotes only the scheme, because an unescaped password can end up in any
+ * other part.
  */
 export function parseRedisUrl(text: string): ParsedRedisUrl {
   if (typeof text !== 'string') throw new TypeError(`A Redis URL is a string, not ${typeof text}`)
@@ -61,17 +64,20 @@ export function parseRedisUrl(text: string): ParsedRedisUrl {
   }
   const match = NETWORK_URL.exec(text)
   if (!match) {
-    throw bad(text, 'cannot be read. Percent-encode the characters / ? # @ in user and password')
+    throw invalidUrl(
+      text,
+      'cannot be read. Percent-encode the characters / ? # @ in user and password',
+    )
   }
   const [, , user, hosts = '', path = '', query = ''] = match
-  const { db, serverName, ...parameters } = parametersOf(text, query, scheme.tls)
+  const { db, serverName, ...parameters } = parseQuery(text, query, scheme.tls)
   const addresses = parseHosts(text, hosts, scheme)
   const [first] = addresses
-  const ownName = scheme.topology === 'single' && isIP(first.host) === 0 ? first.host : ''
+  const defaultServerName = scheme.topology === 'single' && isIP(first.host) === 0 ? first.host : ''
   return {
     ...scheme,
     addresses,
-    serverName: serverName ?? ownName,
+    serverName: serverName ?? defaultServerName,
     path: undefined,
     ...parseUser(text, user),
     ...parsePath(text, path, scheme, db),
@@ -79,7 +85,7 @@ export function parseRedisUrl(text: string): ParsedRedisUrl {
   }
 }
 
-/** The URL for messages and logs: user and password, if there are any, are not in it. */
+/** Formats the URL for messages and logs, with the credentials masked. */
 export function maskUrl(text: string): string {
   let url: ParsedRedisUrl
   try {
@@ -101,9 +107,10 @@ export function maskUrl(text: string): string {
 
 function parseSocketUrl(text: string): ParsedRedisUrl {
   const match = SOCKET_URL.exec(text)
-  if (!match) throw bad(text, 'needs the absolute path of a socket, such as unix:///run/redis.sock')
+  if (!match)
+    throw invalidUrl(text, 'needs the absolute path of a socket, such as unix:///run/redis.sock')
   const [, , user, path = '', query = ''] = match
-  const { db = 0, serverName: _, ...parameters } = parametersOf(text, query, false)
+  const { db = 0, serverName: _, ...parameters } = parseQuery(text, query, false)
   return {
     topology: 'single',
     tls: false,
@@ -132,16 +139,19 @@ function parseUser(
 function parseHosts(text: string, hosts: string, { topology }: Scheme): [Address, ...Address[]] {
   const [first = '', ...rest] = hosts.split(',')
   if (rest.length > 0 && topology === 'single') {
-    throw bad(text, 'names several hosts. Use redis+sentinel:// or redis+cluster:// for that')
+    throw invalidUrl(
+      text,
+      'names several hosts. Use redis+sentinel:// or redis+cluster:// for that',
+    )
   }
   const defaultPort = topology === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT
-  const parse = (each: string): Address => parseAddress(text, each, defaultPort)
+  const parse = (host: string): Address => parseAddress(text, host, defaultPort)
   return [parse(first), ...rest.map(parse)]
 }
 
 function parseAddress(text: string, address: string, defaultPort: number): Address {
   const match = HOST.exec(address)
-  if (!match) throw bad(text, 'has a host that cannot be read')
+  if (!match) throw invalidUrl(text, 'has a host that cannot be read')
   const [, host = '', port = ''] = match
   return {
     host: host === '' ? 'localhost' : parseHost(text, host),
@@ -152,14 +162,14 @@ function parseAddress(text: string, address: string, defaultPort: number): Addre
 function parseHost(text: string, host: string): string {
   if (!host.startsWith('[')) return decode(text, host)
   const address = host.slice(1, -1)
-  if (isIP(address) !== 6) throw bad(text, 'has no valid IPv6 address between its brackets')
+  if (isIP(address) !== 6) throw invalidUrl(text, 'has no valid IPv6 address between its brackets')
   return address
 }
 
 function parsePort(text: string, port: string): number {
   const value = Number(port)
   if (!/^\d+$/.test(port) || value < 1 || value > 65_535) {
-    throw bad(text, 'has no valid port. Write a number from 1 to 65535 after the host')
+    throw invalidUrl(text, 'has no valid port. Write a number from 1 to 65535 after the host')
   }
   return value
 }
@@ -170,29 +180,30 @@ function parsePath(
   { topology }: Scheme,
   db = 0,
 ): { primaryName: string | undefined; db: number } {
-  const parts = path.split('/').slice(1)
-  const name = topology === 'sentinel' ? decode(text, parts.shift() ?? '') : undefined
+  const segments = path.split('/').slice(1)
+  const name = topology === 'sentinel' ? decode(text, segments.shift() ?? '') : undefined
   if (name === '') {
-    throw bad(text, 'needs the name of the primary after the hosts, such as /mymaster')
+    throw invalidUrl(text, 'needs the name of the primary after the hosts, such as /mymaster')
   }
-  const number = parts.join('/')
-  const chosen = number === '' ? db : parseDb(text, number)
-  if (topology === 'cluster' && chosen !== 0) throw bad(text, 'names a database; a Cluster has one')
-  return { primaryName: name, db: chosen }
+  const dbText = segments.join('/')
+  const database = dbText === '' ? db : parseDb(text, dbText)
+  if (topology === 'cluster' && database !== 0)
+    throw invalidUrl(text, 'names a database; a Cluster has one')
+  return { primaryName: name, db: database }
 }
 
 function parseDb(text: string, db: string): number {
   if (!/^\d{1,9}$/.test(db)) {
-    throw bad(text, 'has no valid database. Write its number after the host, such as /0')
+    throw invalidUrl(text, 'has no valid database. Write its number after the host, such as /0')
   }
   return Number(db)
 }
 
-function parametersOf(text: string, query: string, tls: boolean): UrlParameters {
+function parseQuery(text: string, query: string, tls: boolean): UrlParameters {
   return parseParameters(query, {
     tls,
     decode: (part) => decode(text, part),
-    bad: (problem) => bad(text, problem),
+    invalid: (problem) => invalidUrl(text, problem),
   })
 }
 
@@ -200,7 +211,10 @@ function decode(text: string, part: string): string {
   try {
     return decodeURIComponent(part)
   } catch {
-    throw bad(text, 'has a % that is not followed by two hex digits. Write %25 for the sign itself')
+    throw invalidUrl(
+      text,
+      'has a % that is not followed by two hex digits. Write %25 for the sign itself',
+    )
   }
 }
 
@@ -208,6 +222,6 @@ function schemeOf(text: string): string {
   return /^([a-z+]+):\/\//i.exec(text)?.[1]?.toLowerCase() ?? ''
 }
 
-function bad(text: string, problem: string): TypeError {
+function invalidUrl(text: string, problem: string): TypeError {
   return new TypeError(`The Redis URL ${schemeOf(text)}://… ${problem}`)
 }

@@ -1,46 +1,46 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 
-/** After this long the next one is asked as well. */
 const STAGGER_MS = 250
 
 /**
- * Asks one server after the other and gives the first good answer; after a failure or silence the
- * next one is asked. Rejects with the last failure, or with `nobody` where there is none to ask.
+ * Queries the servers in order and resolves to the first successful reply. The next query starts
+ * when one fails or after `STAGGER_MS`. Rejects with the last error, or with `emptyError` if there
+ * are no servers.
  */
-export function firstAnswer<T, A>(
+export function hedgedRequest<T, R>(
   clock: Clock,
-  all: readonly T[],
-  ask: (one: T) => Promise<A>,
-  nobody: Error,
-): Promise<A> {
+  servers: readonly T[],
+  query: (server: T) => Promise<R>,
+  emptyError: Error,
+): Promise<R> {
   return new Promise((resolve, reject) => {
     let next = 0
-    let open = 0
+    let pending = 0
     let timer: Timer | undefined
-    let failure: unknown = nobody
-    const another = (): void => {
+    let failure: unknown = emptyError
+    const startNext = (): void => {
       timer?.cancel()
-      const one = all[next]
-      if (one === undefined) {
-        if (open === 0) reject(failure)
+      const server = servers[next]
+      if (server === undefined) {
+        if (pending === 0) reject(failure)
         return
       }
       next += 1
-      open += 1
-      timer = clock.setTimer(another, STAGGER_MS)
-      ask(one).then(
-        (answer) => {
+      pending += 1
+      timer = clock.setTimer(startNext, STAGGER_MS)
+      query(server).then(
+        (reply) => {
           timer?.cancel()
-          next = all.length
-          resolve(answer)
+          next = servers.length
+          resolve(reply)
         },
         (error: unknown) => {
           failure = error
-          open -= 1
-          another()
+          pending -= 1
+          startNext()
         },
       )
     }
-    another()
+    startNext()
   })
 }

@@ -38,16 +38,16 @@ export class ClusterNode {
         publish: 'spublish',
         name,
         channelFor: (channel) => course.channelAt(name, channel),
-        isCircular: (failure) => course.isCircular(name, failure),
+        isSelfRedirect: (failure) => course.isCircular(name, failure),
       },
       {
-        lost: () => course.broke(name),
-        up: () => course.up(),
+        onLost: () => course.broke(name),
+        onConnect: () => course.up(),
         get ended() {
           const { ended } = course
           return ended && ((info: string) => ended(name, info))
         },
-        refused: (failure) => course.refused(name, failure),
+        onRejected: (failure) => course.refused(name, failure),
       },
     )
   }
@@ -58,7 +58,7 @@ export class ClusterNode {
 
   /** See `ServerConnections`. */
   count(channel: string): Promise<Reply | undefined> {
-    return this.#server.count(channel)
+    return this.#server.countSubscribers(channel)
   }
 
   /** Nobody waits for an answer. */
@@ -69,7 +69,7 @@ export class ClusterNode {
   /** See `Commands`. */
   async askEnd(): Promise<void> {
     this.#underWay += 1
-    await this.#server.commands.askEnd()
+    await this.#server.commands.reportDemotion()
     this.#underWay -= 1
   }
 

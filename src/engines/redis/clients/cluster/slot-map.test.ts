@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { RedisFailure } from '../base/port.ts'
-import { addressOf, nameOf, readSlots, redirectionOf } from './slot-map.ts'
+import { formatAddress, parseAddress, parseRedirection, parseSlots } from './slot-map.ts'
 
 const asked = { host: 'seed', port: 7000 }
 const same = (address: { host: string; port: number }) => address
 
 describe('the answer of CLUSTER SLOTS', () => {
   it('tells the primary of each slot, and no replica', () => {
-    const map = readSlots(
+    const map = parseSlots(
       [
         [0, 1, ['10.0.0.1', 7001, 'id', []], ['10.0.0.9', 7009, 'id', []]],
         [3, 3, ['fe80::2', 7002, 'id']],
@@ -29,28 +29,28 @@ describe('the answer of CLUSTER SLOTS', () => {
       [0, 0, ['?', 7001, 'id', ['ip', '10.0.0.1']]],
       [1, 1, ['?', 7002, 'id', []]],
     ]
-    const map = readSlots(ranges, asked, same)
+    const map = parseSlots(ranges, asked, same)
     expect([0, 1].map((slot) => map.owner(slot))).toEqual(['10.0.0.1:7001', undefined])
   })
 
   it.each([[null], ['']])('with the host %j means the node that was asked', (host) => {
-    expect(readSlots([[0, 0, [host, 7001]]], asked, same).owner(0)).toBe('seed:7001')
+    expect(parseSlots([[0, 0, [host, 7001]]], asked, same).owner(0)).toBe('seed:7001')
   })
 
   it('is translated to the addresses that nodes are reached at', () => {
     const translate = ({ port }: { port: number }) => ({ host: 'outside', port: port + 1 })
-    expect(readSlots([[5, 5, ['inside', 1]]], asked, translate).owner(5)).toBe('outside:2')
+    expect(parseSlots([[5, 5, ['inside', 1]]], asked, translate).owner(5)).toBe('outside:2')
   })
 
   it('is refused when it is none', () => {
-    expect(() => readSlots('OK', asked, same)).toThrow(RedisFailure)
-    expect(readSlots([], asked, same).primaries.size).toBe(0)
+    expect(() => parseSlots('OK', asked, same)).toThrow(RedisFailure)
+    expect(parseSlots([], asked, same).primaries.size).toBe(0)
   })
 })
 
 describe('a redirection', () => {
   const read = (text: string) =>
-    redirectionOf(new RedisFailure('unavailable', false, text), 'node:7001')
+    parseRedirection(new RedisFailure('unavailable', false, text), 'node:7001')
 
   it('names the slot and the node', () => {
     const to = { host: '10.0.0.2', port: 7002 }
@@ -74,6 +74,6 @@ describe('a redirection', () => {
 
 it('names are addresses, IPv6 included', () => {
   for (const address of [asked, { host: 'fe80::2', port: 1 }]) {
-    expect(addressOf(nameOf(address))).toEqual(address)
+    expect(parseAddress(formatAddress(address))).toEqual(address)
   }
 })

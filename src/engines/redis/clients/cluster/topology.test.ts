@@ -23,12 +23,12 @@ function world() {
       return dns.answer()
     },
     translate: (address) => address,
-    async ask(name) {
+    async querySlots(name) {
       const reply = nodes.get(name)
       if (reply === undefined) throw new Error(`${name} is gone`)
       return reply
     },
-    learnt() {},
+    onUpdate() {},
   })
   return { clock, dns, nodes, topology, owner: () => topology.map?.owner(0) }
 }

@@ -1,47 +1,45 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
-import { limit } from '../connection/io-timeout.ts'
-import { failureOf } from '../protocol/failure.ts'
-import { firstAnswer } from './hedged-request.ts'
-import { type Address, addressOf, type ClusterMap, nameOf, readSlots } from './slot-map.ts'
+import { startIoTimeout } from '../connection/io-timeout.ts'
+import { toFailure } from '../protocol/failure.ts'
+import { hedgedRequest } from './hedged-request.ts'
+import { type Address, formatAddress, parseAddress, parseSlots, type SlotMap } from './slot-map.ts'
 
-/** Nodes are not asked for the slots more often than this, however many commands fail. */
-const LEAST_PAUSE_MS = 200
+/** Limits the refresh rate when many commands fail. */
+const MIN_REFRESH_INTERVAL_MS = 200
 
-/** What is needed to learn which node serves which slot. */
-export interface TopologyParts {
+export interface TopologyContext {
   readonly options: PortOptions
-  /** Where the user's client begins. */
   readonly seeds: () => readonly Address[] | Promise<readonly Address[]>
-  /** From the address that a node tells to the one that it is reached at. */
+  /** Maps an announced address to a reachable one. */
   readonly translate: (address: Address) => Address
-  readonly ask: (node: string, timeoutMs: number) => Promise<Reply>
-  /** There is a map, the first one or a newer one. */
-  readonly learnt: () => void
+  readonly querySlots: (node: string, timeoutMs: number) => Promise<Reply>
+  /** Called after every successful refresh. */
+  readonly onUpdate: () => void
 }
 
-/** Knows which node serves which slot, and asks again when there is reason to doubt it. */
+/** Loads, caches and refreshes the slot map. */
 export class Topology {
-  map: ClusterMap | undefined
-  readonly #parts: TopologyParts
-  #asking: Promise<void> | undefined
-  #askedAt = Number.NEGATIVE_INFINITY
+  map: SlotMap | undefined
+  readonly #context: TopologyContext
+  #refreshing: Promise<void> | undefined
+  #refreshedAt = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
   #closed = false
 
-  constructor(parts: TopologyParts) {
-    this.#parts = parts
+  constructor(context: TopologyContext) {
+    this.#context = context
   }
 
-  /** Resolves when there is a map; rejects with `RedisFailure` when there is none in time. */
-  async known(timeoutMs: number): Promise<ClusterMap> {
+  /** Returns the cached map or fetches the first one. Rejects with `RedisFailure`. */
+  async load(timeoutMs: number): Promise<SlotMap> {
     if (this.map) return this.map
-    const { clock } = this.#parts.options
+    const { clock } = this.#context.options
     let timer: Timer | undefined
     const late = new Promise<never>((_, reject) => {
       const problem = `no node of the Cluster said within ${timeoutMs} ms who serves what`
       const failure = new RedisFailure('connection', false, problem)
-      timer = limit(clock, () => reject(failure), timeoutMs)
+      timer = startIoTimeout(clock, () => reject(failure), timeoutMs)
     })
     try {
       await Promise.race([this.refresh(), late])
@@ -52,30 +50,30 @@ export class Topology {
     throw new RedisFailure('connection', false, 'the connection was closed by close()')
   }
 
-  /** Asks the nodes now, or joins who asks already. */
+  /** Fetches the map now. Concurrent calls share one fetch. */
   refresh(): Promise<void> {
-    this.#asking ??= this.#refresh().finally(() => {
-      this.#asking = undefined
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = undefined
     })
-    return this.#asking
+    return this.#refreshing
   }
 
-  /** There is reason to doubt the map. Returns at once. */
-  doubt(): void {
-    if (this.#closed || this.#timer || this.#asking) return
-    const { clock } = this.#parts.options
-    const waitMs = Math.max(0, this.#askedAt + LEAST_PAUSE_MS - clock.now())
+  /** Refreshes the map in the background, subject to the rate limit. */
+  scheduleRefresh(): void {
+    if (this.#closed || this.#timer || this.#refreshing) return
+    const { clock } = this.#context.options
+    const waitMs = Math.max(0, this.#refreshedAt + MIN_REFRESH_INTERVAL_MS - clock.now())
     this.#timer = clock.setTimer(() => {
       this.#timer = undefined
-      // Who doubted was told of a failure already; the next one will doubt again.
+      // If this fails, the next failed command schedules another refresh.
       this.refresh().catch(() => {})
     }, waitMs)
   }
 
-  /** A node said who serves a slot now. */
-  moved(slot: number, owner: string): void {
-    this.map?.moved(slot, owner)
-    this.doubt()
+  /** Applies a MOVED reply. Other slots have probably moved too. */
+  recordMove(slot: number, owner: string): void {
+    this.map?.setOwner(slot, owner)
+    this.scheduleRefresh()
   }
 
   close(): void {
@@ -84,62 +82,62 @@ export class Topology {
   }
 
   async #refresh(): Promise<void> {
-    const { options, learnt } = this.#parts
-    this.#askedAt = options.clock.now()
+    const { options, onUpdate } = this.#context
+    this.#refreshedAt = options.clock.now()
     const primaries = shuffled([...(this.map?.primaries ?? [])])
-    // Where the only primary is gone, a replica that took over is all there is to ask.
+    // Include replicas: if the only primary is down, one of them has taken over.
     const known = new Set([...primaries, ...(this.map?.replicas ?? [])])
-    const nodes = [...known].map((name) => () => this.#mapBy(name))
-    // The seeds may have to be looked up. A failover is followed also while DNS is silent.
-    const all = [...nodes, () => this.#mapBySeeds(known)]
-    const map = await firstAnswer(options.clock, all, (ask) => ask(), nobodyKnown())
+    const nodes = [...known].map((name) => () => this.#fetchFromNode(name))
+    // Seeds come last because they may need DNS, and a DNS outage must not delay a failover.
+    const queries = [...nodes, () => this.#fetchFromSeeds(known)]
+    const map = await hedgedRequest(options.clock, queries, (query) => query(), noNodesFailure())
     if (this.#closed) return
     this.map = map
-    learnt()
+    onUpdate()
   }
 
-  async #mapBy(name: string): Promise<ClusterMap> {
-    const { options, translate, ask } = this.#parts
-    const reply = await ask(name, options.connectTimeoutMs)
-    const read = readSlots(reply, addressOf(name), translate)
-    if (read.primaries.size > 0) return read
+  async #fetchFromNode(name: string): Promise<SlotMap> {
+    const { options, translate, querySlots } = this.#context
+    const reply = await querySlots(name, options.connectTimeoutMs)
+    const map = parseSlots(reply, parseAddress(name), translate)
+    if (map.primaries.size > 0) return map
     throw new RedisFailure('unavailable', false, `${name} knows no node that serves slots`)
   }
 
-  async #mapBySeeds(asked: ReadonlySet<string>): Promise<ClusterMap> {
-    const names = new Set((await this.#seeds()).map(nameOf))
-    const others = [...names].filter((name) => !asked.has(name))
-    const { clock } = this.#parts.options
-    return await firstAnswer(clock, others, (name) => this.#mapBy(name), nobodyKnown())
+  async #fetchFromSeeds(queried: ReadonlySet<string>): Promise<SlotMap> {
+    const names = new Set((await this.#resolveSeeds()).map(formatAddress))
+    const others = [...names].filter((name) => !queried.has(name))
+    const { clock } = this.#context.options
+    return await hedgedRequest(clock, others, (name) => this.#fetchFromNode(name), noNodesFailure())
   }
 
-  /** Ends in any case: until then nobody else asks who serves what. */
-  async #seeds(): Promise<readonly Address[]> {
-    const { options, seeds } = this.#parts
+  /** Needs a timeout, because a lookup that hangs would block every later refresh. */
+  async #resolveSeeds(): Promise<readonly Address[]> {
+    const { options, seeds } = this.#context
     const { clock, connectTimeoutMs } = options
     let timer: Timer | undefined
     const late = new Promise<never>((_, reject) => {
       const problem = `no name of the Cluster was looked up within ${connectTimeoutMs} ms`
       const failure = new RedisFailure('connection', false, problem)
-      timer = limit(clock, () => reject(failure), connectTimeoutMs)
+      timer = startIoTimeout(clock, () => reject(failure), connectTimeoutMs)
     })
     try {
       return await Promise.race([seeds(), late])
     } catch (error) {
-      throw failureOf(error, false)
+      throw toFailure(error, false)
     } finally {
       timer?.cancel()
     }
   }
 }
 
-function nobodyKnown(): RedisFailure {
+function noNodesFailure(): RedisFailure {
   return new RedisFailure('connection', false, 'no node of the Cluster is known')
 }
 
 function shuffled(names: string[]): string[] {
   return names
-    .map((name) => ({ name, at: Math.random() }))
-    .sort((a, b) => a.at - b.at)
+    .map((name) => ({ name, order: Math.random() }))
+    .sort((a, b) => a.order - b.order)
     .map(({ name }) => name)
 }

@@ -11,50 +11,54 @@ import {
 import { slotOfKey, tagOfSlot } from '../base/slots.ts'
 import { Anchor } from '../connection/anchor.ts'
 import { withPrefix } from '../connection/prefix.ts'
-import { Meeting } from '../connection/split-detector.ts'
+import { SplitDetector } from '../connection/split-detector.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { ClusterNode } from './node.ts'
-import { type Address, addressOf, nameOf, type Redirection, redirectionOf } from './slot-map.ts'
+import {
+  type Address,
+  formatAddress,
+  parseAddress,
+  parseRedirection,
+  type Redirection,
+} from './slot-map.ts'
 import { Topology } from './topology.ts'
 
-/** A slot on its way can be redirected once to its new owner and once more by that one. */
-const MOST_REDIRECTIONS = 4
-/** Nobody tells a listener that its slot has moved, so the map is looked at while one listens. */
-const PATROL_MS = 5000
+/** A command for a migrating slot can be redirected more than once. */
+const MAX_REDIRECTIONS = 4
+/** A subscriber can miss a slot migration, so the map is polled while there are subscriptions. */
+const REFRESH_INTERVAL_MS = 5000
 
-/** What a client library has to say about its Cluster client to become a port. */
+/** How to connect to a Cluster, derived from a URL or the user's client. */
 export interface ClusterProfile {
   readonly client: string
   readonly keyPrefix: string
-  /** Where the user's client begins to ask for the nodes. */
+  /** The nodes from which discovery starts. */
   seeds(): readonly Address[] | Promise<readonly Address[]>
-  /** From the address that a node tells to the one that it is reached at. */
+  /** Maps an announced address to a reachable one. */
   translate(address: Address): Address
-  /** Makes connections to one node. */
   dial(node: Address, purpose: Purpose): Dial
-  /** For a library that listens on sharded channels only with a client for the whole Cluster. */
+  /** For GLIDE, which supports sharded subscriptions only on a client for the whole Cluster. */
   readonly dialSubscriptions?: Dial
   readonly reconnectsInSilence?: boolean
 }
 
-/** One who listens, and the node that its channel belongs to at the moment. */
+/** A subscription that follows its slot from node to node. */
 interface ClusterSubscription {
   readonly channel: string
   readonly slot: number
   readonly listener: SubscriptionListener
   node: string | undefined
-  up: boolean
+  isReady: boolean
   close: () => void
 }
 
 /**
- * The port to a Redis Cluster over one connection for each node, so that a node that is down or
- * slow concerns only what it serves. Which node serves what, and what MOVED and ASK mean, is known
- * here and not left to the library's own Cluster client, since each of those repeats, parks or
- * spreads commands in its own way.
+ * The transport for Redis Cluster. Each node has its own connections, so a slow or unreachable node
+ * affects only its own slots. Routing and redirections are handled here, because the libraries'
+ * Cluster clients each retry, queue and distribute commands differently.
  */
-export class ClusterPort implements RedisPort {
+export class ClusterTransport implements RedisPort {
   readonly client: string
   readonly topology = 'cluster'
   readonly keyPrefix: string
@@ -64,19 +68,19 @@ export class ClusterPort implements RedisPort {
   readonly #topology: Topology
   readonly #nodes = new Map<string, ClusterNode>()
   readonly #subscriptions = new Set<ClusterSubscription>()
-  readonly #whole: Subscriptions | undefined
-  readonly #meeting: Meeting | undefined
-  /** The slot whose channel is used for each node. */
+  readonly #clusterWideSubscriptions: Subscriptions | undefined
+  readonly #splitDetector: SplitDetector | undefined
+  /** For each node, the slot that its channel's hash tag maps to. */
   readonly #channelSlots = new Map<string, number>()
   readonly #breakListeners: ((server: string) => void)[] = []
   readonly #endListeners: ((server: string, info: string) => void)[] = []
   readonly #moveListeners: (() => void)[] = []
   readonly #anchor = new Anchor()
-  #patrol: Timer | undefined
+  #refreshTimer: Timer | undefined
   #closed = false
 
   constructor(profile: ClusterProfile, options: PortOptions) {
-    refuseBraces(profile.keyPrefix)
+    validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
       throw new TypeError('A Cluster has one database: leave out database')
     this.client = profile.client
@@ -88,22 +92,22 @@ export class ClusterPort implements RedisPort {
       options,
       seeds: () => profile.seeds(),
       translate: (address) => profile.translate(address),
-      ask: (node, timeoutMs) => this.#node(node).run('cluster', ['slots'], { timeoutMs }),
-      learnt: () => this.#learnt(),
+      querySlots: (node, timeoutMs) => this.#node(node).run('cluster', ['slots'], { timeoutMs }),
+      onUpdate: () => this.#handleMapUpdate(),
     })
     const { dialSubscriptions } = profile
     if (dialSubscriptions === undefined) return
-    const whole = new Subscriptions(options, dialSubscriptions, undefined, {
-      confirmed: () => void this.#meeting?.check(),
-      asked: () => void this.#meeting?.check(),
+    const subscriptions = new Subscriptions(options, dialSubscriptions, undefined, {
+      onSubscribed: () => void this.#splitDetector?.check(),
+      onPollHint: () => void this.#splitDetector?.check(),
     })
-    this.#whole = whole
-    // The library stays with a node that has become a replica, and says nothing of it.
-    this.#meeting = new Meeting({
+    this.#clusterWideSubscriptions = subscriptions
+    // GLIDE silently stays connected to a node that has been demoted.
+    this.#splitDetector = new SplitDetector({
       clock: options.clock,
-      subscriptions: whole,
-      count: (channel) => this.#count(channel),
-      part: (failure) => whole.leave(failure),
+      subscriptions: subscriptions,
+      countSubscribers: (channel) => this.#countSubscribers(channel),
+      reconnect: (failure) => subscriptions.reconnect(failure),
     })
   }
 
@@ -112,23 +116,23 @@ export class ClusterPort implements RedisPort {
   }
 
   async servers({ timeoutMs }: { timeoutMs: number }): Promise<readonly string[]> {
-    return [...(await this.#topology.known(timeoutMs)).primaries].sort()
+    return [...(await this.#topology.load(timeoutMs)).primaries].sort()
   }
 
   channelFor(name: string, key: string): string {
-    const own = slotOfKey(this.keyPrefix + key)
-    const owner = this.#topology.map?.owner(own)
-    let slot = own
+    const keySlot = slotOfKey(this.keyPrefix + key)
+    const owner = this.#topology.map?.owner(keySlot)
+    let slot = keySlot
     if (owner !== undefined) {
       const used = this.#channelSlots.get(owner)
       if (used !== undefined && this.#topology.map?.owner(used) === owner) slot = used
-      else this.#channelSlots.set(owner, own)
+      else this.#channelSlots.set(owner, keySlot)
     }
     return `${name}:{${tagOfSlot(slot)}}`
   }
 
   firstSlotOf(server: string): number | undefined {
-    return this.#topology.map?.slotOf(server)
+    return this.#topology.map?.firstSlotOf(server)
   }
 
   async command(
@@ -138,58 +142,58 @@ export class ClusterPort implements RedisPort {
   ): Promise<Reply> {
     this.#anchor.hold()
     const { clock } = this.#options
-    const until = responsiveNow(clock) + options.timeoutMs
-    let all = withPrefix(this.keyPrefix, name, args, options.key)
-    const known = options.server || this.#ownerOf(options)
-    let node = known ?? (await this.#serving(options))
-    // One and the same limit for all: those with an equal one share a timer.
+    const deadline = responsiveNow(clock) + options.timeoutMs
+    let prefixed = withPrefix(this.keyPrefix, name, args, options.key)
+    const knownNode = options.server || this.#ownerOf(options)
+    let node = knownNode ?? (await this.#loadOwner(options))
+    // Keep the caller's timeout if possible: commands with equal timeouts share a timer.
     let timeoutMs =
-      known === undefined ? Math.max(1, until - responsiveNow(clock)) : options.timeoutMs
+      knownNode === undefined ? Math.max(1, deadline - responsiveNow(clock)) : options.timeoutMs
     let asking = false
     for (let redirections = 0; ; redirections += 1) {
       try {
-        const reply = await this.#node(node).run(name, all, { timeoutMs, asking })
+        const reply = await this.#node(node).run(name, prefixed, { timeoutMs, asking })
         options.answered?.(node)
         return reply
       } catch (error) {
         const failure = error as RedisFailure
-        const redirection = redirectionOf(failure, node)
+        const redirection = parseRedirection(failure, node)
         if (redirection && options.pinned) this.#follow(redirection)
         if (
           !redirection ||
           options.pinned ||
-          redirections === MOST_REDIRECTIONS ||
-          responsiveNow(clock) >= until
+          redirections === MAX_REDIRECTIONS ||
+          responsiveNow(clock) >= deadline
         ) {
-          this.#doubt(failure)
-          throw redirection ? unfollowed(redirection) : failure
+          this.#refreshAfter(failure)
+          throw redirection ? redirectionFailure(redirection) : failure
         }
         asking = redirection.ask
-        timeoutMs = Math.max(1, until - responsiveNow(clock))
-        // It may be a replica now.
+        timeoutMs = Math.max(1, deadline - responsiveNow(clock))
+        // MOVED can mean that the node was demoted.
         if (!asking) void this.#nodes.get(node)?.askEnd()
         node = this.#follow(redirection)
-        const own = options.argsFor?.(node)
-        if (own !== undefined) all = withPrefix(this.keyPrefix, name, own, options.key)
+        const rebuilt = options.argsFor?.(node)
+        if (rebuilt !== undefined) prefixed = withPrefix(this.keyPrefix, name, rebuilt, options.key)
       }
     }
   }
 
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {
     this.#anchor.hold()
-    if (!this.#closed) this.#watch()
-    if (this.#whole) return this.#whole.add(channel, listener)
+    if (!this.#closed) this.#refreshPeriodically()
+    if (this.#clusterWideSubscriptions) return this.#clusterWideSubscriptions.add(channel, listener)
     const subscription: ClusterSubscription = {
       channel,
       slot: slotOfKey(channel),
       listener,
       node: undefined,
-      up: false,
+      isReady: false,
       close() {},
     }
     if (!this.#closed) {
       this.#subscriptions.add(subscription)
-      this.#place(subscription)
+      this.#subscribeAtOwner(subscription)
     }
     return {
       close: async () => {
@@ -213,21 +217,21 @@ export class ClusterPort implements RedisPort {
 
   async close(): Promise<void> {
     this.#closed = true
-    this.#patrol?.cancel()
+    this.#refreshTimer?.cancel()
     this.#topology.close()
     this.#subscriptions.clear()
-    this.#whole?.close()
-    this.#meeting?.close()
+    this.#clusterWideSubscriptions?.close()
+    this.#splitDetector?.close()
     for (const node of this.#nodes.values()) node.close()
     await this.#anchor.letGo()
   }
 
-  /** The node that serves the key; any primary for a command without one. */
-  async #serving(options: Routing): Promise<string> {
-    await this.#topology.known(options.timeoutMs)
+  /** Waits for the slot map and returns the key's owner, or any primary if there is no key. */
+  async #loadOwner(options: Routing): Promise<string> {
+    await this.#topology.load(options.timeoutMs)
     const node = this.#ownerOf(options)
     if (node !== undefined) return node
-    this.#topology.doubt()
+    this.#topology.scheduleRefresh()
     throw new RedisFailure(
       'unavailable',
       false,
@@ -241,35 +245,35 @@ export class ClusterPort implements RedisPort {
     return key === undefined ? first : map?.owner(slotOfKey(this.keyPrefix + key))
   }
 
-  /** Remembers who serves a slot from now on, and names whom the command should go to. */
+  /** Returns the target node. Only MOVED updates the map; ASK applies to a single command. */
   #follow({ ask, slot, to }: Redirection): string {
-    const node = nameOf(this.#profile.translate(to))
-    if (!ask) this.#topology.moved(slot, node)
+    const node = formatAddress(this.#profile.translate(to))
+    if (!ask) this.#topology.recordMove(slot, node)
     return node
   }
 
   #node(name: string): ClusterNode {
     let node = this.#nodes.get(name)
     if (!node) {
-      const dial = (purpose: Purpose): Dial => this.#profile.dial(addressOf(name), purpose)
+      const dial = (purpose: Purpose): Dial => this.#profile.dial(parseAddress(name), purpose)
       const endListeners = this.#endListeners
       node = new ClusterNode(name, dial, this.#options, {
         broke: this.#broke,
-        up: () => void this.#meeting?.check(),
+        up: () => void this.#splitDetector?.check(),
         get ended() {
           if (endListeners.length === 0) return undefined
           return (server: string, info: string) => {
             for (const listener of endListeners) listener(server, info)
           }
         },
-        refused: (_, failure) => this.#doubt(failure),
+        refused: (_, failure) => this.#refreshAfter(failure),
         channelAt: (node, channel) => {
-          const slot = this.#topology.map?.slotOf(node)
+          const slot = this.#topology.map?.firstSlotOf(node)
           return slot === undefined ? undefined : `${channel}:{${tagOfSlot(slot)}}`
         },
         isCircular: (node, failure) => {
-          const to = redirectionOf(failure, node)?.to
-          return to !== undefined && nameOf(this.#profile.translate(to)) === node
+          const to = parseRedirection(failure, node)?.to
+          return to !== undefined && formatAddress(this.#profile.translate(to)) === node
         },
       })
       if (this.#closed) node.close()
@@ -282,77 +286,77 @@ export class ClusterPort implements RedisPort {
     for (const listener of this.#breakListeners) listener(node)
   }
 
-  /** A node that failed, or says that it cannot serve, may have lost its slots to another. */
-  #doubt({ kind }: RedisFailure): void {
+  /** An unreachable or unavailable node may have lost its slots. */
+  #refreshAfter({ kind }: RedisFailure): void {
     if (kind === 'connection' || kind === 'timeout' || kind === 'unavailable') {
-      this.#topology.doubt()
+      this.#topology.scheduleRefresh()
     }
   }
 
-  #learnt(): void {
+  #handleMapUpdate(): void {
     const primaries = this.#topology.map?.primaries ?? new Set()
-    for (const subscription of this.#subscriptions) this.#place(subscription)
+    for (const subscription of this.#subscriptions) this.#subscribeAtOwner(subscription)
     for (const [name, node] of this.#nodes) {
       if (primaries.has(name) || !node.idle) continue
       this.#nodes.delete(name)
       node.close()
-      // Should it come back, another server may stand there.
+      // If this address returns to the map, it may belong to a different server.
       this.#broke(name)
     }
     for (const listener of this.#moveListeners) listener()
-    void this.#meeting?.check()
+    void this.#splitDetector?.check()
   }
 
-  async #count(channel: string): Promise<Reply | undefined> {
+  async #countSubscribers(channel: string): Promise<Reply | undefined> {
     const owner = this.#topology.map?.owner(slotOfKey(channel))
     return owner === undefined ? undefined : await this.#nodes.get(owner)?.count(channel)
   }
 
-  /** Lets one who listens listen at the node that serves the channel's slot now. */
-  #place(subscription: ClusterSubscription): void {
+  /** Moves the subscription to the current owner of its slot. */
+  #subscribeAtOwner(subscription: ClusterSubscription): void {
     const owner = this.#topology.map?.owner(subscription.slot)
-    if (owner === undefined) return this.#topology.doubt()
+    if (owner === undefined) return this.#topology.scheduleRefresh()
     if (owner === subscription.node) return
     subscription.close()
-    if (subscription.up) subscription.listener.broken()
-    subscription.up = false
+    if (subscription.isReady) subscription.listener.broken()
+    subscription.isReady = false
     subscription.node = owner
-    const made = this.#node(owner).subscriptions.add(subscription.channel, {
+    const handle = this.#node(owner).subscriptions.add(subscription.channel, {
       message: (text, server) => subscription.listener.message(text, server),
       ready: () => {
-        subscription.up = true
+        subscription.isReady = true
         subscription.listener.ready()
       },
       broken: () => {
-        subscription.up = false
+        subscription.isReady = false
         subscription.listener.broken()
-        this.#topology.doubt()
+        this.#topology.scheduleRefresh()
       },
     })
-    subscription.close = () => void made.close()
+    subscription.close = () => void handle.close()
   }
 
-  #watch(): void {
-    this.#patrol ??= this.#options.clock.setTimer(() => {
-      this.#patrol = undefined
-      if (this.#subscriptions.size === 0 && !this.#whole?.listening) return
-      this.#topology.doubt()
-      this.#watch()
-    }, PATROL_MS)
+  #refreshPeriodically(): void {
+    this.#refreshTimer ??= this.#options.clock.setTimer(() => {
+      this.#refreshTimer = undefined
+      if (this.#subscriptions.size === 0 && !this.#clusterWideSubscriptions?.hasListeners) return
+      this.#topology.scheduleRefresh()
+      this.#refreshPeriodically()
+    }, REFRESH_INTERVAL_MS)
   }
 }
 
-/** Said to the user of a Cluster client, whom no advice to hand one in would help. */
-function unfollowed({ ask, slot, to }: Redirection): RedisFailure {
-  const said = `${ask ? 'ASK' : 'MOVED'} ${slot} ${nameOf(to)}`
-  return new RedisFailure('unavailable', false, `${said} (the nodes do not agree who serves it)`)
+/** Replaces the default MOVED failure, whose advice to use a Cluster client does not apply. */
+function redirectionFailure({ ask, slot, to }: Redirection): RedisFailure {
+  const reply = `${ask ? 'ASK' : 'MOVED'} ${slot} ${formatAddress(to)}`
+  return new RedisFailure('unavailable', false, `${reply} (the nodes do not agree who serves it)`)
 }
 
 /**
- * With a brace that opens and encloses nothing in front of every key, the server hashes up to the
- * first closing brace behind it, which the keys of one lock do not have in common.
+ * A prefix with an unclosed or empty brace defeats the hash tag that keeps a lock's keys in one
+ * slot.
  */
-function refuseBraces(prefix: string): void {
+function validateKeyPrefix(prefix: string): void {
   const open = prefix.indexOf('{')
   if (open === -1 || prefix.indexOf('}', open) > open + 1) return
   throw new TypeError(

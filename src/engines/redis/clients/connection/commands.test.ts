@@ -1,9 +1,14 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import type { RedisPort, Reply, SubscriptionListener } from '../base/port.ts'
-import { ask, type Command, type Connection, type Watcher } from '../protocol/connection.ts'
+import {
+  type Command,
+  type Connection,
+  type ConnectionListener,
+  request,
+} from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
-import { ClientPort } from './server-transport.ts'
+import { ServerTransport } from './server-transport.ts'
 
 /** A clock that is moved by hand. */
 class HandClock implements Clock {
@@ -50,13 +55,13 @@ interface Sent {
 }
 
 class FakeConnection implements Connection {
-  readonly watcher: Watcher
+  readonly watcher: ConnectionListener
   readonly sent: Sent[] = []
   destroyed = 0
   up: () => void = () => {}
   refuse: (error: unknown) => void = () => {}
 
-  constructor(watcher: Watcher) {
+  constructor(watcher: ConnectionListener) {
     this.watcher = watcher
   }
   open(): Promise<void> {
@@ -66,18 +71,18 @@ class FakeConnection implements Connection {
     })
   }
   send(command: Command): void {
-    if (command.args.includes('wrong')) return command.refused(new TypeError('wrong argument'))
+    if (command.args.includes('wrong')) return command.onError(new TypeError('wrong argument'))
     this.sent.push({
       text: [command.name, ...command.args].join(' '),
-      answer: (value) => command.answered(value),
-      fail: (error) => command.refused(error),
+      answer: (value) => command.onReply(value),
+      fail: (error) => command.onError(error),
     })
   }
   subscribe(channel: string): Promise<unknown> {
-    return ask(this, 'subscribe', [channel])
+    return request(this, 'subscribe', [channel])
   }
   unsubscribe(channel: string): Promise<unknown> {
-    return ask(this, 'unsubscribe', [channel])
+    return request(this, 'unsubscribe', [channel])
   }
   destroy(): void {
     this.destroyed += 1
@@ -95,12 +100,12 @@ beforeEach(() => {
   dialled = []
   heard = []
   breaks = 0
-  const dial = (list: FakeConnection[]) => (watcher: Watcher) => {
+  const dial = (list: FakeConnection[]) => (watcher: ConnectionListener) => {
     const connection = new FakeConnection(watcher)
     list.push(connection)
     return connection
   }
-  port = new ClientPort(
+  port = new ServerTransport(
     {
       client: 'fake',
       topology: 'single',
@@ -234,11 +239,11 @@ describe('a command', () => {
 describe('the connection', () => {
   it('is made anew at once when it had been up for long, and with pauses when not', async () => {
     const connection = await connected()
-    connection.watcher.lost(new Error('cut'))
+    connection.watcher.onLost(new Error('cut'))
     expect(dialled).toHaveLength(2)
     dialled[1]?.up()
     await settle()
-    dialled[1]?.watcher.lost(new Error('cut'))
+    dialled[1]?.watcher.onLost(new Error('cut'))
     expect(dialled).toHaveLength(2)
     await clock.run(50)
     expect(dialled).toHaveLength(3)
@@ -367,7 +372,7 @@ describe('a subscription', () => {
     await settle()
     heard[0]?.sent[0]?.answer(1)
     await clock.run(2000)
-    heard[0]?.watcher.lost(new Error('cut'))
+    heard[0]?.watcher.onLost(new Error('cut'))
     await clock.run(50)
     expect(heard).toHaveLength(2)
     heard[1]?.up()
@@ -446,7 +451,7 @@ describe('a subscription and the commands', () => {
     dialled[1]?.sent[0]?.answer(1)
     await clock.run(1000)
     // From now on it is the subscription that is the older one.
-    dialled[1]?.watcher.lost(new Error('cut'))
+    dialled[1]?.watcher.onLost(new Error('cut'))
     dialled[2]?.up()
     await settle()
     dialled[2]?.sent[0]?.answer(0)

@@ -1,60 +1,66 @@
 import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
-import { failureOf, isFromReplica, notSent, timeoutFailure, underWay } from '../protocol/failure.ts'
+import {
+  asInFlight,
+  asNotSent,
+  isFromReplica,
+  timeoutFailure,
+  toFailure,
+} from '../protocol/failure.ts'
 import {
   type CommandOptions,
-  type Outcomes,
   PendingCommand,
   PendingCommands,
+  type ReplyHandler,
 } from './pending-commands.ts'
 import { Reconnector } from './reconnector.ts'
 
-/** What becomes of the connection. None of these may throw. */
-export interface CommandsCourse {
-  /** The connection that was up is gone. */
-  lost(): void
-  /** There is a connection, the first one or another. */
-  up?(): void
-  /** Told what a server that may be a replica now says to INFO replication, if anybody asks. */
+/** The callbacks must not throw. */
+export interface CommandsListener {
+  /** An open connection was lost. */
+  onLost(): void
+  /** Called after the first connect and every reconnect. */
+  onConnect?(): void
+  /** Returns the callback for a demoted server's INFO replication output, if it is needed. */
   readonly ended?: ((info: string) => void) | undefined
-  /** Whether a server sends its client to the very address that it was reached at. */
-  isCircular?(failure: RedisFailure): boolean
+  /** Whether `failure` redirects to the address in use, which then belongs to another server. */
+  isSelfRedirect?(failure: RedisFailure): boolean
 }
 
-/** How long a server that is left may take to say how its history ended. */
-const FAREWELL_MS = 200
+const DEMOTION_INFO_TIMEOUT_MS = 200
 
 /**
- * The connection that commands go over. A command waits only for a connection that is being made
- * and has not yet failed; it is written at most once, and never after it was reported.
+ * The command connection to one server. A command waits for a connection only until an attempt
+ * fails; after that, commands fail fast until the server is back. Each command is written at most
+ * once, and never after it has been rejected.
  */
-export class Commands implements Outcomes {
-  readonly #connector: Reconnector
+export class Commands implements ReplyHandler {
+  readonly #reconnector: Reconnector
   readonly #pending: PendingCommands
-  readonly #course: CommandsCourse
-  /** Commands that wait for the connection, in the order they were made; some may be over. */
-  #parked: PendingCommand[] = []
-  /** Answers that came over the connection in use. */
-  replies = 0
-  #farewell: Promise<void> | undefined
+  readonly #listener: CommandsListener
+  /** Commands waiting for a connection, oldest first. Some may have timed out already. */
+  #unsent: PendingCommand[] = []
+  /** Replies received on the current connection, including error replies. */
+  replyCount = 0
+  #demotionReport: Promise<void> | undefined
   #closed = false
 
-  constructor(options: PortOptions, dial: Dial, course: CommandsCourse) {
-    this.#course = course
-    this.#pending = new PendingCommands(options.clock, (command) => this.#expired(command))
-    this.#connector = new Reconnector(options, dial, {
-      up: (connection) => this.#up(connection),
-      lost: (failure) => this.#lost(failure),
-      refused: (failure) => this.#fail(this.#takeParked(), failure),
-      message: () => {},
+  constructor(options: PortOptions, dial: Dial, listener: CommandsListener) {
+    this.#listener = listener
+    this.#pending = new PendingCommands(options.clock, (command) => this.#handleTimeout(command))
+    this.#reconnector = new Reconnector(options, dial, {
+      onConnect: (connection) => this.#handleConnect(connection),
+      onLost: (failure) => this.#handleLoss(failure),
+      onConnectError: (failure) => this.#fail(this.#takeUnsent(), failure),
+      onMessage: () => {},
     })
   }
 
   run(name: string, args: readonly (string | number)[], options: CommandOptions): Promise<Reply> {
     return new Promise((resolve, reject) => {
-      const { live, failure } = this.#connector
+      const { live, failure } = this.#reconnector
       if (!live && (this.#closed || failure)) {
-        reject(failure ? notSent(failure) : closedFailure())
+        reject(failure ? asNotSent(failure) : closedFailure())
         return
       }
       const command = new PendingCommand(this, name, args, options, resolve, reject)
@@ -62,120 +68,119 @@ export class Commands implements Outcomes {
       if (live) {
         this.#send(live, command)
       } else {
-        this.#parked.push(command)
-        this.#connector.start()
+        this.#unsent.push(command)
+        this.#reconnector.start()
       }
     })
   }
 
-  /** The connection in use, while there is one. */
   get live(): Connection | undefined {
-    return this.#connector.live
+    return this.#reconnector.live
   }
 
-  /** How long it has been up. */
-  get upMs(): number {
-    return this.#connector.upMs
+  get uptimeMs(): number {
+    return this.#reconnector.uptimeMs
   }
 
-  /** Makes another connection; what is under way on this one may have run. */
-  leave(failure: RedisFailure): void {
-    const { live } = this.#connector
-    if (live) this.#connector.drop(live, failure)
+  /** Replaces the connection. In-flight commands fail with `mayHaveRun` set. */
+  reconnect(failure: RedisFailure): void {
+    const { live } = this.#reconnector
+    if (live) this.#reconnector.drop(live, failure)
   }
 
-  /** The same for a server that is no primary any more, once it has said how its history ended. */
-  async part(failure: RedisFailure): Promise<void> {
-    const { live } = this.#connector
-    if (this.#course.ended !== undefined) await this.askEnd()
-    if (live) this.#connector.drop(live, failure)
+  /** Like `reconnect`, but first reports the old primary's replication state. */
+  async reconnectAfterDemotion(failure: RedisFailure): Promise<void> {
+    const { live } = this.#reconnector
+    if (this.#listener.ended !== undefined) await this.reportDemotion()
+    if (live) this.#reconnector.drop(live, failure)
   }
 
-  /** Lets the server say that. Never rejects: where it does not, nobody is told. */
-  askEnd(): Promise<void> {
-    const { ended } = this.#course
+  /** Passes the server's INFO replication output to the listener. Best effort: never rejects. */
+  reportDemotion(): Promise<void> {
+    const { ended } = this.#listener
     if (ended === undefined || this.live === undefined) return Promise.resolve()
-    this.#farewell ??= this.run('info', ['replication'], { timeoutMs: FAREWELL_MS })
+    this.#demotionReport ??= this.run('info', ['replication'], {
+      timeoutMs: DEMOTION_INFO_TIMEOUT_MS,
+    })
       .then((info) => ended(String(info)))
       .catch(() => {})
       .finally(() => {
-        this.#farewell = undefined
+        this.#demotionReport = undefined
       })
-    return this.#farewell
+    return this.#demotionReport
   }
 
   close(): void {
     this.#closed = true
-    this.#connector.stop()
+    this.#reconnector.stop()
     this.#fail(this.#pending.takeAll(), closedFailure())
-    this.#parked = []
+    this.#unsent = []
     this.#pending.close()
   }
 
-  #up(connection: Connection): void {
-    this.replies = 0
-    const parked = this.#parked
-    this.#parked = []
-    for (const command of parked) if (command.group) this.#send(connection, command)
-    this.#course.up?.()
+  #handleConnect(connection: Connection): void {
+    this.replyCount = 0
+    const unsent = this.#unsent
+    this.#unsent = []
+    for (const command of unsent) if (command.group) this.#send(connection, command)
+    this.#listener.onConnect?.()
   }
 
   #send(connection: Connection, command: PendingCommand): void {
     command.connection = connection
-    command.repliesBefore = this.replies
+    command.replyCountAtSend = this.replyCount
     connection.send(command)
   }
 
-  answered(command: PendingCommand, reply: Reply): void {
-    this.#count(command)
+  handleReply(command: PendingCommand, reply: Reply): void {
+    this.#countReply(command)
     if (this.#pending.take(command)) command.resolve(reply)
   }
 
-  refused(command: PendingCommand, error: unknown): void {
-    const failure = failureOf(error, true)
-    if (failure.kind !== 'connection') this.#count(command)
+  handleError(command: PendingCommand, error: unknown): void {
+    const failure = toFailure(error, true)
+    if (failure.kind !== 'connection') this.#countReply(command)
     if (this.#pending.take(command)) command.reject(failure)
-    // After a switch of roles the address may lead to the new primary, but only a new connection
-    // does. Under a steady load there is no moment at which nothing else is under way.
-    const isPast =
-      isFromReplica(failure, this.#connector.upMs) || this.#course.isCircular?.(failure)
-    if (!command.connection || !isPast) return
-    if (command.connection === this.live) void this.part(failure)
-    else this.#connector.drop(command.connection, failure)
+    // After a failover, only a new connection can reach the new primary. Do not wait for in-flight
+    // commands to drain: under steady load they never do.
+    const isDemoted =
+      isFromReplica(failure, this.#reconnector.uptimeMs) || this.#listener.isSelfRedirect?.(failure)
+    if (!command.connection || !isDemoted) return
+    if (command.connection === this.live) void this.reconnectAfterDemotion(failure)
+    else this.#reconnector.drop(command.connection, failure)
   }
 
-  /** There was an answer, whatever it said. */
-  #count({ connection }: PendingCommand): void {
-    if (connection === this.#connector.live) this.replies += 1
+  #countReply({ connection }: PendingCommand): void {
+    if (connection === this.#reconnector.live) this.replyCount += 1
   }
 
-  #expired(command: PendingCommand): void {
+  #handleTimeout(command: PendingCommand): void {
     if (command.connection === undefined) {
-      command.reject(this.#connector.noConnection(command.timeoutMs))
+      command.reject(this.#reconnector.connectTimeoutFailure(command.timeoutMs))
       return
     }
     const failure = timeoutFailure(command.name, command.timeoutMs)
     command.reject(failure)
-    // Answers come in order. As long as some come the server is slow; when none does, the
-    // connection may be dead without anybody having said so.
-    const { live } = this.#connector
-    if (live && this.replies === command.repliesBefore) this.#connector.drop(live, failure)
+    // If other replies have arrived since the command was sent, the server is only slow. Otherwise
+    // the connection may be half-open.
+    const { live } = this.#reconnector
+    if (live && this.replyCount === command.replyCountAtSend) this.#reconnector.drop(live, failure)
   }
 
-  #lost(failure: RedisFailure): void {
+  #handleLoss(failure: RedisFailure): void {
     this.#fail(this.#pending.takeAll(), failure)
-    this.#course.lost()
+    this.#listener.onLost()
   }
 
-  #takeParked(): PendingCommand[] {
-    const parked = this.#parked.filter((command) => this.#pending.take(command))
-    this.#parked = []
-    return parked
+  #takeUnsent(): PendingCommand[] {
+    const unsent = this.#unsent.filter((command) => this.#pending.take(command))
+    this.#unsent = []
+    return unsent
   }
 
   #fail(commands: readonly PendingCommand[], failure: RedisFailure): void {
     for (const command of commands) {
-      command.reject(command.connection ? underWay(failure) : notSent(failure))
+      command.reject(command.connection ? asInFlight(failure) : asNotSent(failure))
     }
   }
 }

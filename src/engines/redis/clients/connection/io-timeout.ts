@@ -3,10 +3,10 @@ import { startTimeout } from '../../../../core/timing/timeout.ts'
 import { setImmediate } from '../../../../system/timers.ts'
 
 /**
- * A timer for a time limit on an answer. After a stall of the event loop a timer fires before the
- * answers that came meanwhile were read, so the action waits until they were.
+ * A timeout that lets pending I/O run first. After the event loop has been blocked, timers fire
+ * before the replies that arrived in the meantime are read.
  */
-export function limit(clock: Clock, action: () => void, ms: number): Timer {
+export function startIoTimeout(clock: Clock, action: () => void, ms: number): Timer {
   let cancelled = false
   const timer = startTimeout(
     clock,

@@ -3,20 +3,18 @@ import { responsiveNow } from '../../../../core/timing/timeout.ts'
 import { LinkedList, type ListNode } from '../../../../core/util/linked-list.ts'
 import type { RedisFailure, Reply } from '../base/port.ts'
 import type { Command, Connection } from '../protocol/connection.ts'
-import { limit } from './io-timeout.ts'
+import { startIoTimeout } from './io-timeout.ts'
 
 export interface CommandOptions {
   readonly timeoutMs: number
   readonly asking?: boolean
 }
 
-/** What becomes of a command, in the words of its connection. */
-export interface Outcomes {
-  answered(command: PendingCommand, reply: Reply): void
-  refused(command: PendingCommand, error: unknown): void
+export interface ReplyHandler {
+  handleReply(command: PendingCommand, reply: Reply): void
+  handleError(command: PendingCommand, error: unknown): void
 }
 
-/** A command somebody waits for. */
 export class PendingCommand implements Command, ListNode<PendingCommand> {
   readonly name: string
   readonly args: readonly (string | number)[]
@@ -24,28 +22,27 @@ export class PendingCommand implements Command, ListNode<PendingCommand> {
   readonly timeoutMs: number
   readonly resolve: (reply: Reply) => void
   readonly reject: (failure: RedisFailure) => void
-  /** Where it was written; `undefined` while it was not. */
+  /** `undefined` until the command is sent. */
   connection: Connection | undefined
-  /** Replies the connection had received when the command was written. */
-  repliesBefore = 0
+  replyCountAtSend = 0
   dueAt = 0
-  /** The group it stands in; `undefined` once it is settled. */
-  group: LimitGroup | undefined
+  /** `undefined` once the command has settled. */
+  group: TimeoutGroup | undefined
   list: object | undefined
   previous: PendingCommand | undefined
   next: PendingCommand | undefined
-  follower: Command | undefined
-  readonly #outcomes: Outcomes
+  nextInFlight: Command | undefined
+  readonly #handler: ReplyHandler
 
   constructor(
-    outcomes: Outcomes,
+    handler: ReplyHandler,
     name: string,
     args: readonly (string | number)[],
     options: CommandOptions,
     resolve: (reply: Reply) => void,
     reject: (failure: RedisFailure) => void,
   ) {
-    this.#outcomes = outcomes
+    this.#handler = handler
     this.name = name
     this.args = args
     this.asking = options.asking ?? false
@@ -54,41 +51,41 @@ export class PendingCommand implements Command, ListNode<PendingCommand> {
     this.reject = reject
   }
 
-  answered(reply: Reply): void {
-    this.#outcomes.answered(this, reply)
+  onReply(reply: Reply): void {
+    this.#handler.handleReply(this, reply)
   }
 
-  refused(error: unknown): void {
-    this.#outcomes.refused(this, error)
+  onError(error: unknown): void {
+    this.#handler.handleError(this, error)
   }
 }
 
-/** Commands with equal time limits fall due in the order they came: one timer serves them. */
-class LimitGroup {
+/** Commands with the same timeout expire in insertion order, so they can share one timer. */
+class TimeoutGroup {
   readonly #clock: Clock
   readonly #timeoutMs: number
-  readonly #expire: (command: PendingCommand) => void
-  readonly #done: (timeoutMs: number) => void
+  readonly #onTimeout: (command: PendingCommand) => void
+  readonly #onEmpty: (timeoutMs: number) => void
   readonly #pending = new LinkedList<PendingCommand>()
   #timer: Timer | undefined
 
   constructor(
     clock: Clock,
     timeoutMs: number,
-    expire: (command: PendingCommand) => void,
-    done: (timeoutMs: number) => void,
+    onTimeout: (command: PendingCommand) => void,
+    onEmpty: (timeoutMs: number) => void,
   ) {
     this.#clock = clock
     this.#timeoutMs = timeoutMs
-    this.#expire = expire
-    this.#done = done
+    this.#onTimeout = onTimeout
+    this.#onEmpty = onEmpty
   }
 
   add(command: PendingCommand): void {
     command.group = this
     command.dueAt = responsiveNow(this.#clock) + this.#timeoutMs
     this.#pending.add(command)
-    this.#timer ??= limit(this.#clock, this.#sweep, this.#timeoutMs)
+    this.#timer ??= startIoTimeout(this.#clock, this.#sweep, this.#timeoutMs)
   }
 
   remove(command: PendingCommand): void {
@@ -97,9 +94,9 @@ class LimitGroup {
   }
 
   removeAll(): PendingCommand[] {
-    const all = this.#pending.toArray()
-    for (const command of all) this.remove(command)
-    return all
+    const commands = this.#pending.toArray()
+    for (const command of commands) this.remove(command)
+    return commands
   }
 
   close(): void {
@@ -116,48 +113,47 @@ class LimitGroup {
       command = this.#pending.first
     ) {
       this.remove(command)
-      this.#expire(command)
+      this.#onTimeout(command)
     }
-    // What an expired command set off may have added commands and with them a timer.
+    // A timeout callback may have added a command, which starts a new timer.
     if (this.#timer) return
     const { first } = this.#pending
-    if (first) this.#timer = limit(this.#clock, this.#sweep, first.dueAt - now)
-    else this.#done(this.#timeoutMs)
+    if (first) this.#timer = startIoTimeout(this.#clock, this.#sweep, first.dueAt - now)
+    else this.#onEmpty(this.#timeoutMs)
   }
 }
 
 /**
- * All commands that are not settled, with a time limit on each. Commands come by the ten thousand a
- * second and mostly with the same limit, so a command costs two links in a list and no timer.
+ * Tracks unsettled commands and their timeouts. Most commands have the same timeout, so each costs
+ * a linked-list insertion instead of a timer.
  */
 export class PendingCommands {
   readonly #clock: Clock
-  readonly #expire: (command: PendingCommand) => void
-  readonly #groups = new Map<number, LimitGroup>()
+  readonly #onTimeout: (command: PendingCommand) => void
+  readonly #groups = new Map<number, TimeoutGroup>()
 
-  /** `expire` gets each command whose time is over, already taken out. */
-  constructor(clock: Clock, expire: (command: PendingCommand) => void) {
+  /** A command is removed before it is passed to `onTimeout`. */
+  constructor(clock: Clock, onTimeout: (command: PendingCommand) => void) {
     this.#clock = clock
-    this.#expire = expire
+    this.#onTimeout = onTimeout
   }
 
   add(command: PendingCommand): void {
     let group = this.#groups.get(command.timeoutMs)
     if (!group) {
-      group = new LimitGroup(this.#clock, command.timeoutMs, this.#expire, this.#groupDone)
+      group = new TimeoutGroup(this.#clock, command.timeoutMs, this.#onTimeout, this.#deleteGroup)
       this.#groups.set(command.timeoutMs, group)
     }
     group.add(command)
   }
 
-  /** Says whether the command was still open, and takes it out. */
+  /** Removes the command. Returns `false` if it has already settled. */
   take(command: PendingCommand): boolean {
     if (!command.group) return false
     command.group.remove(command)
     return true
   }
 
-  /** Takes out every open command. */
   takeAll(): PendingCommand[] {
     return [...this.#groups.values()].flatMap((group) => group.removeAll())
   }
@@ -167,7 +163,7 @@ export class PendingCommands {
     this.#groups.clear()
   }
 
-  readonly #groupDone = (timeoutMs: number): void => {
+  readonly #deleteGroup = (timeoutMs: number): void => {
     this.#groups.delete(timeoutMs)
   }
 }

@@ -1,9 +1,9 @@
-/** Where the keys stand in the arguments: behind a script, its digest or its name, and a number. */
+/** Commands whose arguments are `script numkeys key... arg...`. */
 const SCRIPT_COMMANDS = new Set(['eval', 'evalsha', 'eval_ro', 'evalsha_ro', 'fcall', 'fcall_ro'])
 
 /**
- * Prefixes the keys of a script, and of any other command the first argument that equals the key it
- * is routed by: what the user's client would put there itself.
+ * Applies the client's key prefix to all keys of a script. For other commands, applies it to the
+ * first argument that equals the routing key.
  */
 export function withPrefix(
   prefix: string,
@@ -12,13 +12,13 @@ export function withPrefix(
   key: string | undefined,
 ): readonly (string | number)[] {
   if (prefix === '') return args
-  const all = [...args]
+  const prefixed = [...args]
   if (SCRIPT_COMMANDS.has(name)) {
     const end = 2 + Number(args[1])
-    for (let at = 2; at < end; at += 1) all[at] = prefix + String(args[at])
+    for (let index = 2; index < end; index += 1) prefixed[index] = prefix + String(args[index])
   } else if (key !== undefined) {
-    const at = all.indexOf(key)
-    if (at >= 0) all[at] = prefix + key
+    const index = prefixed.indexOf(key)
+    if (index >= 0) prefixed[index] = prefix + key
   }
-  return all
+  return prefixed
 }

@@ -1,76 +1,74 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { type PortOptions, RedisFailure } from '../base/port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
-import { failureOf } from '../protocol/failure.ts'
-import { limit } from './io-timeout.ts'
+import { toFailure } from '../protocol/failure.ts'
+import { startIoTimeout } from './io-timeout.ts'
 
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 500
-/** A refused password does not become right in a moment, but may before a lease is over. */
-const LONGEST_PAUSE_AFTER_REFUSAL_MS = 2000
+const INITIAL_DELAY_MS = 50
+const MAX_DELAY_MS = 500
+/** Rejected credentials are rarely fixed quickly, but may be fixed before a lease expires. */
+const MAX_AUTH_DELAY_MS = 2000
 /**
- * A connection that lived shorter than this counts as one more failed attempt. Where roles are
- * switched again soon after, the next one must not wait.
+ * A connection that is lost sooner than this counts as a failed attempt. The value is low so that a
+ * second failover shortly after the first causes no backoff.
  */
 const STABLE_MS = 250
 
-/** What happens to the connection. None of these may throw. */
-export interface Course {
-  up(connection: Connection): void
-  /** The connection that was up is gone; the next attempt starts by itself. */
-  lost(failure: RedisFailure): void
-  /** An attempt failed; the next one follows after a pause. */
-  refused(failure: RedisFailure): void
-  message(channel: string, text: string): void
+/** The callbacks must not throw. */
+export interface ReconnectorListener {
+  onConnect(connection: Connection): void
+  /** An open connection was lost. Reconnecting is automatic. */
+  onLost(failure: RedisFailure): void
+  /** An attempt failed and will be retried with backoff. */
+  onConnectError(failure: RedisFailure): void
+  onMessage(channel: string, text: string): void
 }
 
-/** Keeps one connection up from `start` to `stop`, by making a fresh one each time. */
+/** Maintains one open connection between `start` and `stop`, replacing it whenever it is lost. */
 export class Reconnector {
-  /** The connection that commands can be sent on now. */
+  /** The current connection, once it is open. */
   live: Connection | undefined
-  /** Why the last attempt failed; `undefined` while a first attempt runs or a connection is up. */
+  /** Why the last attempt failed. Cleared when a connection opens. */
   failure: RedisFailure | undefined
   readonly #options: PortOptions
   readonly #dial: Dial
-  readonly #course: Course
+  readonly #listener: ReconnectorListener
   #current: Connection | undefined
   #timer: Timer | undefined
   #running = false
   #attempts = 0
-  #upSince = 0
+  #connectedAt = 0
 
-  constructor(options: PortOptions, dial: Dial, course: Course) {
+  constructor(options: PortOptions, dial: Dial, listener: ReconnectorListener) {
     this.#options = options
     this.#dial = dial
-    this.#course = course
+    this.#listener = listener
   }
 
   start(): void {
     if (this.#running) return
     this.#running = true
-    this.#attempt()
+    this.#connect()
   }
 
-  /** Gives a connection up, if it is still the one in use, and makes another. */
+  /** Destroys `connection` and reconnects. Does nothing if it has already been replaced. */
   drop(connection: Connection, failure: RedisFailure): void {
     if (connection !== this.#current) return
-    const wasUp = this.live === connection
+    const wasOpen = this.live === connection
     this.#clear()
     connection.destroy()
-    if (wasUp) this.#restart(failure)
-    else this.#refused(failure)
+    if (wasOpen) this.#handleLoss(failure)
+    else this.#handleConnectError(failure)
   }
 
-  /** The failure of an attempt, or of whatever waited for it, that took too long. */
-  noConnection(timeoutMs: number): RedisFailure {
-    const awaits = this.#current?.awaits
-    const problem = `no connection within ${timeoutMs} ms${awaits === undefined ? '' : `; ${awaits}`}`
+  connectTimeoutFailure(timeoutMs: number): RedisFailure {
+    const step = this.#current?.pendingStep
+    const problem = `no connection within ${timeoutMs} ms${step === undefined ? '' : `; ${step}`}`
     return new RedisFailure('connection', false, problem)
   }
 
-  /** How long the connection in use has been up. */
-  get upMs(): number {
-    return this.#options.clock.now() - this.#upSince
+  get uptimeMs(): number {
+    return this.#options.clock.now() - this.#connectedAt
   }
 
   stop(): void {
@@ -89,69 +87,67 @@ export class Reconnector {
     this.live = undefined
   }
 
-  #attempt(): void {
+  #connect(): void {
     const { clock, connectTimeoutMs } = this.#options
     let connection: Connection
     try {
       connection = this.#dial({
-        lost: (error) => this.drop(connection, failureOf(error, true)),
-        message: (channel, text) => {
-          if (connection === this.#current) this.#course.message(channel, text)
+        onLost: (error) => this.drop(connection, toFailure(error, true)),
+        onMessage: (channel, text) => {
+          if (connection === this.#current) this.#listener.onMessage(channel, text)
         },
       })
     } catch (error) {
-      this.#refused(failureOf(error, false))
+      this.#handleConnectError(toFailure(error, false))
       return
     }
     this.#current = connection
-    this.#timer = limit(
+    this.#timer = startIoTimeout(
       clock,
-      () => this.drop(connection, this.noConnection(connectTimeoutMs)),
+      () => this.drop(connection, this.connectTimeoutFailure(connectTimeoutMs)),
       connectTimeoutMs,
     )
     connection.open().then(
-      () => this.#opened(connection),
-      (error: unknown) => this.drop(connection, failureOf(error, false)),
+      () => this.#handleOpen(connection),
+      (error: unknown) => this.drop(connection, toFailure(error, false)),
     )
   }
 
-  #opened(connection: Connection): void {
+  #handleOpen(connection: Connection): void {
     if (connection !== this.#current) return
     this.#timer?.cancel()
     this.#timer = undefined
     this.live = connection
     this.failure = undefined
-    this.#upSince = this.#options.clock.now()
-    this.#course.up(connection)
+    this.#connectedAt = this.#options.clock.now()
+    this.#listener.onConnect(connection)
   }
 
-  #restart(failure: RedisFailure): void {
-    const stable = this.upMs >= STABLE_MS
+  #handleLoss(failure: RedisFailure): void {
+    const stable = this.uptimeMs >= STABLE_MS
     if (stable) this.#attempts = 0
-    const pauseMs = stable ? 0 : this.#pauseMs(failure)
-    this.#course.lost(failure)
-    this.#later(pauseMs)
+    const delayMs = stable ? 0 : this.#nextDelayMs(failure)
+    this.#listener.onLost(failure)
+    this.#scheduleConnect(delayMs)
   }
 
-  #refused(failure: RedisFailure): void {
+  #handleConnectError(failure: RedisFailure): void {
     this.failure = failure
-    const pauseMs = this.#pauseMs(failure)
-    this.#course.refused(failure)
-    this.#later(pauseMs)
+    const delayMs = this.#nextDelayMs(failure)
+    this.#listener.onConnectError(failure)
+    this.#scheduleConnect(delayMs)
   }
 
-  /** The listener just called may have stopped it all, or stopped it and started it anew. */
-  #later(pauseMs: number): void {
+  /** The listener that was just called may have stopped or restarted this reconnector. */
+  #scheduleConnect(delayMs: number): void {
     if (!this.#running || this.#current || this.#timer) return
-    if (pauseMs === 0) this.#attempt()
-    else this.#timer = this.#options.clock.setTimer(() => this.#attempt(), pauseMs)
+    if (delayMs === 0) this.#connect()
+    else this.#timer = this.#options.clock.setTimer(() => this.#connect(), delayMs)
   }
 
-  /** Twice as long each time, and unequal, so that a fleet does not come back in one instant. */
-  #pauseMs(failure: RedisFailure): number {
-    const longestMs =
-      failure.kind === 'permission' ? LONGEST_PAUSE_AFTER_REFUSAL_MS : LONGEST_PAUSE_MS
-    const fullMs = Math.min(longestMs, FIRST_PAUSE_MS * 2 ** Math.min(this.#attempts, 20))
+  #nextDelayMs(failure: RedisFailure): number {
+    const maxMs = failure.kind === 'permission' ? MAX_AUTH_DELAY_MS : MAX_DELAY_MS
+    const fullMs = Math.min(maxMs, INITIAL_DELAY_MS * 2 ** Math.min(this.#attempts, 20))
     this.#attempts += 1
     return fullMs * (0.5 + Math.random() / 2)
   }

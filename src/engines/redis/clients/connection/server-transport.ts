@@ -4,31 +4,31 @@ import { Anchor } from './anchor.ts'
 import { withPrefix } from './prefix.ts'
 import { ServerConnections } from './server-connections.ts'
 
-/** What a client library has to say about itself to become a port. */
-export interface ClientProfile {
+/** How to connect to the server, derived from a URL or the user's client. */
+export interface ServerProfile {
   readonly client: string
   readonly topology: 'single' | 'sentinel'
   readonly keyPrefix: string
   readonly dialCommands: Dial
   readonly dialSubscriptions: Dial
   readonly reconnectsInSilence?: boolean
-  /** Ends what the connections have in common. */
+  /** Releases resources that the connections share, such as a Sentinel monitor. */
   close?(): void
 }
 
-/** The port to one server, the same one or the one that Sentinels name. */
-export class ClientPort implements RedisPort {
+/** The transport for a standalone server or a Sentinel-managed primary. */
+export class ServerTransport implements RedisPort {
   readonly client: string
   readonly topology: RedisPort['topology']
   readonly keyPrefix: string
   readonly reconnectsInSilence: boolean
-  readonly #profile: ClientProfile
+  readonly #profile: ServerProfile
   readonly #server: ServerConnections
   readonly #breakListeners: ((server: string) => void)[] = []
   readonly #endListeners: ((server: string, info: string) => void)[] = []
   readonly #anchor = new Anchor()
 
-  constructor(profile: ClientProfile, options: PortOptions) {
+  constructor(profile: ServerProfile, options: PortOptions) {
     this.#profile = profile
     this.client = profile.client
     this.topology = profile.topology
@@ -41,7 +41,7 @@ export class ClientPort implements RedisPort {
       options,
       { ...route, channelFor: (channel) => channel },
       {
-        lost: () => {
+        onLost: () => {
           for (const listener of this.#breakListeners) listener('')
         },
         get ended() {
@@ -88,7 +88,6 @@ export class ClientPort implements RedisPort {
     this.#endListeners.push(listener)
   }
 
-  /** There is one server, and one channel. */
   onMove(): void {}
 
   async close(): Promise<void> {

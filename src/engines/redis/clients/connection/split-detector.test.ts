@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
 import type { Connection } from '../protocol/connection.ts'
-import { Meeting } from './split-detector.ts'
+import { SplitDetector } from './split-detector.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 /** A waiter whose messages come in on a connection that another one replaces when it is left. */
@@ -16,11 +16,11 @@ function party() {
       return { channel: 'bell', connection }
     },
   } as unknown as Subscriptions
-  const meeting = new Meeting({
+  const meeting = new SplitDetector({
     clock,
     subscriptions,
-    count: async () => heard,
-    part() {
+    countSubscribers: async () => heard,
+    reconnect() {
       partedMs.push(clock.now())
       connection = {} as Connection
       void meeting.check()

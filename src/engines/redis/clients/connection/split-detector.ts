@@ -2,88 +2,87 @@ import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { RedisFailure, type Reply } from '../base/port.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
-/** How often the connections are brought together at once before it is taken for a server's way. */
-const MOST_AT_ONCE = 3
-/** How soon after that it is tried again, as an address may move late. */
-const AGAIN_MS = 250
-/** By how much each pause is longer: however late that is, half as long again is the most lost. */
-const GROWTH = 1.5
-/** An address that leads to a server at random is not reconnected to all the time. */
-const LONGEST_PAUSE_MS = 8000
+const MAX_IMMEDIATE_RECONNECTS = 3
+/** Further reconnects back off, because the address may switch some time after the failover. */
+const INITIAL_DELAY_MS = 250
+/** Less than doubling, so that backoff prolongs a split by at most about half. */
+const DELAY_FACTOR = 1.5
+/** The steady retry interval for an address that picks a random server for each connection. */
+const MAX_DELAY_MS = 8000
 
-/** A message that only counts the listeners: they ignore it. */
-export const NOTHING = ''
+/** Published only to count the subscribers, which ignore it. */
+export const PROBE_MESSAGE = ''
 
-export interface Parties {
+export interface SplitDetectorOptions {
   readonly clock: Clock
   readonly subscriptions: Subscriptions
-  /** Publishes nothing where commands go, and says how many heard; `undefined` without an answer. */
-  count(channel: string): Promise<Reply | undefined>
-  /** Leaves the connection that leads to a server of before. */
-  part(failure: RedisFailure): void
+  /** Publishes a probe on the command connection. Resolves to `undefined` if that fails. */
+  countSubscribers(channel: string): Promise<Reply | undefined>
+  /** Replaces the connection that is presumed to be stale. */
+  reconnect(failure: RedisFailure): void
 }
 
 /**
- * Sees that messages come from where commands go. A grant is published by the server that the
- * commands go to, and it counts only the clients that listen there: a waiter that listens at a
- * server of before is passed over each time it is at the front.
+ * Detects and repairs a split, in which commands and subscriptions reach different servers. The
+ * primary counts only its own subscribers, so it would skip a waiter that is subscribed elsewhere
+ * every time that waiter reaches the front of the queue.
  */
-export class Meeting {
-  readonly #parties: Parties
-  #reunions = 0
-  /** The server was seen to count those who listen. */
-  #counts = false
-  #again: Timer | undefined
-  #pauseMs = AGAIN_MS
+export class SplitDetector {
+  readonly #options: SplitDetectorOptions
+  #reconnects = 0
+  #serverCountsSubscribers = false
+  #retryTimer: Timer | undefined
+  #delayMs = INITIAL_DELAY_MS
   #closed = false
 
-  constructor(parties: Parties) {
-    this.#parties = parties
+  constructor(options: SplitDetectorOptions) {
+    this.#options = options
   }
 
   /**
-   * To be called whenever one of the connections is a new one, and when a waiter is asked to look:
-   * a server of before passes on what the new one says to those whom it does not count.
+   * Call this after either connection is replaced, and on every poll hint. The new primary sends
+   * hints to the waiters that it skips, and replication carries them to the old primary.
    */
   async check(): Promise<void> {
-    const { subscriptions } = this.#parties
+    const { subscriptions } = this.#options
     const { channel, connection } = subscriptions.confirmed ?? {}
     if (channel === undefined) return
-    const heard = await this.#parties.count(channel)
-    const now = subscriptions.confirmed
-    if (heard === undefined || now === undefined || connection !== now.connection) return
-    // The channel was left while its listeners were counted.
-    if (channel !== now.channel) return await this.check()
-    if (heard === 0) return this.#reunite()
-    this.#counts = true
-    this.#reunions = 0
-    this.#pauseMs = AGAIN_MS
+    const subscribers = await this.#options.countSubscribers(channel)
+    const current = subscriptions.confirmed
+    if (subscribers === undefined || current === undefined || connection !== current.connection)
+      return
+    // The channel was unsubscribed during the probe, so the count is meaningless.
+    if (channel !== current.channel) return await this.check()
+    if (subscribers === 0) return this.#reconnect()
+    this.#serverCountsSubscribers = true
+    this.#reconnects = 0
+    this.#delayMs = INITIAL_DELAY_MS
   }
 
   close(): void {
     this.#closed = true
-    this.#again?.cancel()
+    this.#retryTimer?.cancel()
   }
 
-  #reunite(): void {
-    // Some proxies count nobody. One that did before is believed.
-    if (this.#reunions === (this.#counts ? MOST_AT_ONCE : 1)) {
-      if (this.#counts) this.#tryAgainLater()
+  #reconnect(): void {
+    // Some proxies always return 0. Reconnect only once unless a nonzero count has been seen.
+    if (this.#reconnects === (this.#serverCountsSubscribers ? MAX_IMMEDIATE_RECONNECTS : 1)) {
+      if (this.#serverCountsSubscribers) this.#scheduleRetry()
       return
     }
-    this.#reunions += 1
+    this.#reconnects += 1
     const problem = 'commands and messages came from two servers'
-    this.#parties.part(new RedisFailure('connection', true, problem))
+    this.#options.reconnect(new RedisFailure('connection', true, problem))
   }
 
-  #tryAgainLater(): void {
-    if (this.#closed || this.#again) return
-    this.#again = this.#parties.clock.setTimer(() => {
-      this.#again = undefined
-      // Both connections may have to be made anew.
-      this.#reunions = 0
+  #scheduleRetry(): void {
+    if (this.#closed || this.#retryTimer) return
+    this.#retryTimer = this.#options.clock.setTimer(() => {
+      this.#retryTimer = undefined
+      // Allow a full round of reconnects, because both connections may be stale.
+      this.#reconnects = 0
       void this.check()
-    }, this.#pauseMs)
-    this.#pauseMs = Math.min(LONGEST_PAUSE_MS, this.#pauseMs * GROWTH)
+    }, this.#delayMs)
+    this.#delayMs = Math.min(MAX_DELAY_MS, this.#delayMs * DELAY_FACTOR)
   }
 }

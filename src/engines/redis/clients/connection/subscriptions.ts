@@ -1,57 +1,54 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { queueMicrotask } from '../../../../system/timers.ts'
 import { type PortOptions, RedisFailure, type SubscriptionListener } from '../base/port.ts'
-import { ask, type Connection, type Dial } from '../protocol/connection.ts'
-import { failureOf } from '../protocol/failure.ts'
-import { limit } from './io-timeout.ts'
+import { type Connection, type Dial, request } from '../protocol/connection.ts'
+import { toFailure } from '../protocol/failure.ts'
+import { startIoTimeout } from './io-timeout.ts'
 import { Reconnector } from './reconnector.ts'
 
-/** Nobody sends on a subscribed connection, so a half-open one is found only by asking. */
-const BEAT_MS = 5000
+/** A subscriber sends nothing, so it needs PINGs to detect a half-open connection. */
+const HEARTBEAT_MS = 5000
 
-/** What becomes of the connection. Neither may throw. */
-export interface SubscriptionCourse {
-  /** The server refused to serve a channel. */
-  refused?(failure: RedisFailure): void
-  /** The connection that was up is gone. */
-  lost?(): void
-  /** The server serves a channel. */
-  confirmed?(): void
-  /** A server asks a waiter to look, and may have done so because it counts nobody here. */
-  asked?(): void
+/** The callbacks must not throw. */
+export interface SubscriptionHooks {
+  /** A subscribe command or a heartbeat failed. */
+  onRejected?(failure: RedisFailure): void
+  /** An open connection was lost. */
+  onLost?(): void
+  onSubscribed?(): void
+  /** The server asked a waiter to poll, possibly because it does not see this subscriber. */
+  onPollHint?(): void
 }
 
 interface Channel {
   readonly listeners: Set<SubscriptionListener>
-  /** Confirmed by the server on the connection in use. */
-  up: boolean
+  /** Whether the server has confirmed the subscription on the current connection. */
+  isConfirmed: boolean
 }
 
-/** The connection that messages come in on, kept only while somebody listens. */
+/** The subscription connection to one server. It is open only while there are listeners. */
 export class Subscriptions {
   readonly #options: PortOptions
-  readonly #connector: Reconnector
+  readonly #reconnector: Reconnector
   readonly #server: string | undefined
-  readonly #course: SubscriptionCourse
+  readonly #hooks: SubscriptionHooks
   readonly #channels = new Map<string, Channel>()
-  /** Confirmations and the heartbeat that are under way on the connection in use. */
-  readonly #limits = new Set<Timer>()
-  #beat: Timer | undefined
-  #heard = false
-  /** Whether the server has not refused to forget a channel. */
-  #mayLeave = true
+  readonly #replyTimeouts = new Set<Timer>()
+  #heartbeatTimer: Timer | undefined
+  #sawActivity = false
+  #mayUnsubscribe = true
   #closed = false
 
-  /** `server` is what the listeners are told of who sent a message. */
-  constructor(options: PortOptions, dial: Dial, server?: string, course: SubscriptionCourse = {}) {
+  /** `server` is passed to listeners with each message. */
+  constructor(options: PortOptions, dial: Dial, server?: string, hooks: SubscriptionHooks = {}) {
     this.#options = options
     this.#server = server
-    this.#course = course
-    this.#connector = new Reconnector(options, dial, {
-      up: (connection) => this.#up(connection),
-      lost: () => this.#lost(),
-      refused: () => {},
-      message: (channel, text) => this.#message(channel, text),
+    this.#hooks = hooks
+    this.#reconnector = new Reconnector(options, dial, {
+      onConnect: (connection) => this.#handleConnect(connection),
+      onLost: () => this.#handleLoss(),
+      onConnectError: () => {},
+      onMessage: (channel, text) => this.#handleMessage(channel, text),
     })
   }
 
@@ -62,27 +59,25 @@ export class Subscriptions {
     }
   }
 
-  /** A channel that is up, and the connection on which it and all others are. */
+  /** Any one confirmed channel, with its connection. */
   get confirmed(): { channel: string; connection: Connection } | undefined {
-    const connection = this.#connector.live
+    const connection = this.#reconnector.live
     if (connection === undefined) return undefined
-    for (const [channel, { up }] of this.#channels) if (up) return { channel, connection }
+    for (const [channel, { isConfirmed }] of this.#channels)
+      if (isConfirmed) return { channel, connection }
     return undefined
   }
 
-  /** How long the connection in use has been up. */
-  get upMs(): number {
-    return this.#connector.upMs
+  get uptimeMs(): number {
+    return this.#reconnector.uptimeMs
   }
 
-  /** Makes another connection. */
-  leave(failure: RedisFailure): void {
-    const { live } = this.#connector
-    if (live) this.#connector.drop(live, failure)
+  reconnect(failure: RedisFailure): void {
+    const { live } = this.#reconnector
+    if (live) this.#reconnector.drop(live, failure)
   }
 
-  /** Whether anybody listens. */
-  get listening(): boolean {
+  get hasListeners(): boolean {
     return this.#channels.size > 0
   }
 
@@ -93,26 +88,26 @@ export class Subscriptions {
   }
 
   #add(name: string, listener: SubscriptionListener): void {
-    const { live } = this.#connector
+    const { live } = this.#reconnector
     const channel = this.#channels.get(name)
     if (channel) {
       channel.listeners.add(listener)
-      if (channel.up) queueMicrotask(() => this.#ready(name, listener))
+      if (channel.isConfirmed) queueMicrotask(() => this.#notifyReady(name, listener))
       return
     }
-    this.#channels.set(name, { listeners: new Set([listener]), up: false })
-    if (live) this.#confirm(live, name)
-    else this.#connector.start()
+    this.#channels.set(name, { listeners: new Set([listener]), isConfirmed: false })
+    if (live) this.#subscribe(live, name)
+    else this.#reconnector.start()
   }
 
-  #ready(name: string, listener: SubscriptionListener): void {
+  #notifyReady(name: string, listener: SubscriptionListener): void {
     const channel = this.#channels.get(name)
-    if (channel?.up && channel.listeners.has(listener)) listener.ready()
+    if (channel?.isConfirmed && channel.listeners.has(listener)) listener.ready()
   }
 
   /**
-   * The connection goes with the last channel. Before, the server is told: a program with a
-   * Holdfast for each request would else leave it more and more of them.
+   * Removing the last channel closes the connection. Other channels are unsubscribed, or they would
+   * accumulate in a program that creates a Holdfast instance per request.
    */
   #remove(name: string, listener: SubscriptionListener): void {
     const channel = this.#channels.get(name)
@@ -120,98 +115,102 @@ export class Subscriptions {
     if (channel?.listeners.size !== 0) return
     this.#channels.delete(name)
     if (this.#channels.size === 0) return this.#stop()
-    if (this.#mayLeave) this.#leave(name)
+    if (this.#mayUnsubscribe) this.#unsubscribe(name)
   }
 
-  #leave(name: string): void {
-    // A user whose rights were written for earlier versions may not. One refusal is enough: each
-    // stands in the server's log.
-    this.#connector.live?.unsubscribe(name).catch((error: unknown) => {
-      if (failureOf(error, true).kind === 'permission') this.#mayLeave = false
+  #unsubscribe(name: string): void {
+    // ACL rules written for earlier Holdfast versions deny UNSUBSCRIBE. Stop after the first
+    // denial, because the server logs each one.
+    this.#reconnector.live?.unsubscribe(name).catch((error: unknown) => {
+      if (toFailure(error, true).kind === 'permission') this.#mayUnsubscribe = false
     })
   }
 
   #stop(): void {
-    this.#quiet()
-    this.#connector.stop()
+    this.#cancelTimers()
+    this.#reconnector.stop()
   }
 
-  #up(connection: Connection): void {
-    this.#heard = true
-    this.#beat = this.#options.clock.setTimer(() => this.#heartbeat(connection), BEAT_MS)
-    for (const name of this.#channels.keys()) this.#confirm(connection, name)
+  #handleConnect(connection: Connection): void {
+    this.#sawActivity = true
+    this.#heartbeatTimer = this.#options.clock.setTimer(
+      () => this.#heartbeat(connection),
+      HEARTBEAT_MS,
+    )
+    for (const name of this.#channels.keys()) this.#subscribe(connection, name)
   }
 
-  #confirm(connection: Connection, name: string): void {
-    this.#expect(connection, connection.subscribe(name), () => {
+  #subscribe(connection: Connection, name: string): void {
+    this.#expectReply(connection, connection.subscribe(name), () => {
       const channel = this.#channels.get(name)
       if (!channel) return
-      channel.up = true
+      channel.isConfirmed = true
       for (const listener of channel.listeners) listener.ready()
-      this.#course.confirmed?.()
+      this.#hooks.onSubscribed?.()
     })
   }
 
   #heartbeat(connection: Connection): void {
-    if (!this.#heard) this.#expect(connection, ask(connection, 'ping'), () => {})
-    this.#heard = false
-    this.#beat = this.#options.clock.setTimer(() => this.#heartbeat(connection), BEAT_MS)
+    if (!this.#sawActivity) this.#expectReply(connection, request(connection, 'ping'), () => {})
+    this.#sawActivity = false
+    this.#heartbeatTimer = this.#options.clock.setTimer(
+      () => this.#heartbeat(connection),
+      HEARTBEAT_MS,
+    )
   }
 
-  /**
-   * Waits for an answer no longer than a connection may take; without it the connection is dead.
-   */
-  #expect(connection: Connection, answer: Promise<unknown>, then: () => void): void {
+  /** Drops the connection if `reply` rejects or takes longer than the connect timeout. */
+  #expectReply(connection: Connection, reply: Promise<unknown>, onReply: () => void): void {
     const { clock, connectTimeoutMs } = this.#options
-    const timer = limit(
+    const timer = startIoTimeout(
       clock,
       () => {
         const problem = `no answer on the subscription within ${connectTimeoutMs} ms`
-        this.#connector.drop(connection, new RedisFailure('timeout', true, problem))
+        this.#reconnector.drop(connection, new RedisFailure('timeout', true, problem))
       },
       connectTimeoutMs,
     )
-    this.#limits.add(timer)
-    answer.then(
+    this.#replyTimeouts.add(timer)
+    reply.then(
       () => {
         timer.cancel()
-        this.#limits.delete(timer)
-        if (connection !== this.#connector.live) return
-        this.#heard = true
-        then()
+        this.#replyTimeouts.delete(timer)
+        if (connection !== this.#reconnector.live) return
+        this.#sawActivity = true
+        onReply()
       },
       (error: unknown) => {
-        const failure = failureOf(error, true)
-        if (connection === this.#connector.live) this.#course.refused?.(failure)
-        this.#connector.drop(connection, failure)
+        const failure = toFailure(error, true)
+        if (connection === this.#reconnector.live) this.#hooks.onRejected?.(failure)
+        this.#reconnector.drop(connection, failure)
       },
     )
   }
 
-  #message(name: string, text: string): void {
-    this.#heard = true
-    // Only a question who hears it.
+  #handleMessage(name: string, text: string): void {
+    this.#sawActivity = true
+    // An empty message is a probe that counts subscribers.
     if (text === '') return
-    // A grant has several words.
-    if (!text.includes(' ')) this.#course.asked?.()
+    // A grant has several space-separated fields; a poll hint has one.
+    if (!text.includes(' ')) this.#hooks.onPollHint?.()
     const channel = this.#channels.get(name)
     if (channel) for (const listener of channel.listeners) listener.message(text, this.#server)
   }
 
-  #lost(): void {
-    this.#quiet()
-    this.#course.lost?.()
+  #handleLoss(): void {
+    this.#cancelTimers()
+    this.#hooks.onLost?.()
     for (const channel of this.#channels.values()) {
-      if (!channel.up) continue
-      channel.up = false
+      if (!channel.isConfirmed) continue
+      channel.isConfirmed = false
       for (const listener of channel.listeners) listener.broken()
     }
   }
 
-  #quiet(): void {
-    this.#beat?.cancel()
-    this.#beat = undefined
-    for (const timer of this.#limits) timer.cancel()
-    this.#limits.clear()
+  #cancelTimers(): void {
+    this.#heartbeatTimer?.cancel()
+    this.#heartbeatTimer = undefined
+    for (const timer of this.#replyTimeouts) timer.cancel()
+    this.#replyTimeouts.clear()
   }
 }

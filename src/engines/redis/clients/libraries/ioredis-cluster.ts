@@ -6,14 +6,14 @@ import { NotSent } from '../protocol/failure.ts'
 import type { IoredisOptions } from './ioredis.ts'
 
 type StartupNode = string | number | (Partial<Address> & IoredisOptions)
-type Done<T> = (error: Error | null | undefined, found?: T) => void
+type Callback<T> = (error: Error | null | undefined, resolved?: T) => void
 
-/** What is read of a Cluster client of ioredis, at each connection anew. */
+/** The members of an ioredis `Cluster` that are read for each new connection. */
 export interface IoredisCluster {
   readonly options: IoredisOptions & {
     readonly redisOptions?: IoredisOptions
-    readonly dnsLookup?: (host: string, done: Done<string>) => void
-    readonly resolveSrv?: (host: string, done: Done<SrvRecord[]>) => void
+    readonly dnsLookup?: (host: string, done: Callback<string>) => void
+    readonly resolveSrv?: (host: string, done: Callback<SrvRecord[]>) => void
     readonly useSRVRecords?: boolean
   }
   readonly startupNodes?: readonly StartupNode[]
@@ -26,99 +26,101 @@ interface NodeClient {
   readonly options: Partial<Address> & IoredisOptions
 }
 
-/** A startup node: where it is, and what it was given for itself. */
-interface Start extends Address {
-  readonly own: IoredisOptions
+/** A parsed startup node and its per-node options. */
+interface Seed extends Address {
+  readonly overrides: IoredisOptions
 }
 
-/** Where the client begins to ask for the nodes, and those that it knows. */
-export async function seedsOf(client: IoredisCluster): Promise<readonly Address[]> {
-  const starts = startsOf(client)
-  const found = client.options.useSRVRecords
-    ? (await Promise.all(starts.map((start) => addressesOf(client, start)))).flat()
-    : starts
+/** The startup nodes, followed by the nodes that the client has discovered. */
+export async function seedAddresses(client: IoredisCluster): Promise<readonly Address[]> {
+  const seeds = parseSeeds(client)
+  const resolved = client.options.useSRVRecords
+    ? (await Promise.all(seeds.map((seed) => resolveSeed(client, seed)))).flat()
+    : seeds
   const known = client.nodes().map(({ options: { host = '127.0.0.1', port = 6379 } }) => ({
     host,
     port,
   }))
-  return [...found, ...known].map(({ host, port }) => ({ host, port }))
+  return [...resolved, ...known].map(({ host, port }) => ({ host, port }))
 }
 
-/** The options of a connection to one node: those of its startup node win over `redisOptions`. */
+/** The connection options for `node`. A matching startup node overrides `redisOptions`. */
 export async function nodeOptions(client: IoredisCluster, node: Address): Promise<IoredisOptions> {
   const { redisOptions = {} } = client.options
-  const own = (await startAt(client, node))?.own ?? {}
-  const given = Object.entries(own).filter(([, value]) => value !== undefined)
-  const options: IoredisOptions = { ...redisOptions, ...Object.fromEntries(given) }
-  return { ...options, tls: withoutProfile(client, node, options.tls || undefined) }
+  const overrides = (await findSeed(client, node))?.overrides ?? {}
+  const defined = Object.entries(overrides).filter(([, value]) => value !== undefined)
+  const options: IoredisOptions = { ...redisOptions, ...Object.fromEntries(defined) }
+  return { ...options, tls: expandTlsProfile(client, node, options.tls || undefined) }
 }
 
-/** Where a startup node's name leads by the user's own `dnsLookup`. */
-export async function lookedUp(client: IoredisCluster, node: Address): Promise<Address> {
+/** Resolves a startup node's host name with the user's custom `dnsLookup`, if there is one. */
+export async function applyDnsLookup(client: IoredisCluster, node: Address): Promise<Address> {
   const { dnsLookup, useSRVRecords } = client.options
-  const isStart = startsOf(client).some((start) => isSame(start, node))
-  if (!isStart || useSRVRecords || !dnsLookup || dnsLookup === lookup || isIP(node.host) !== 0) {
+  const isSeed = parseSeeds(client).some((seed) => isSameAddress(seed, node))
+  if (!isSeed || useSRVRecords || !dnsLookup || dnsLookup === lookup || isIP(node.host) !== 0) {
     return node
   }
-  return { host: await ask<string>((done) => dnsLookup(node.host, done)), port: node.port }
+  return { host: await awaitLookup<string>((done) => dnsLookup(node.host, done)), port: node.port }
 }
 
-/** The Cluster tells addresses, where startup nodes have names. */
-async function startAt(client: IoredisCluster, node: Address): Promise<Start | undefined> {
-  const starts = startsOf(client)
-  const same = starts.find((start) => isSame(start, node))
-  if (same) return same
-  for (const start of starts) {
-    if (isIP(start.host) !== 0 || Object.keys(start.own).length === 0) continue
-    const found = await addressesOf(client, start).catch(() => [])
-    if (found.some((each) => isSame(each, node))) return start
+/** May need DNS, because the Cluster announces IP addresses while seeds often use host names. */
+async function findSeed(client: IoredisCluster, node: Address): Promise<Seed | undefined> {
+  const seeds = parseSeeds(client)
+  const exact = seeds.find((seed) => isSameAddress(seed, node))
+  if (exact) return exact
+  for (const seed of seeds) {
+    if (isIP(seed.host) !== 0 || Object.keys(seed.overrides).length === 0) continue
+    const resolved = await resolveSeed(client, seed).catch(() => [])
+    if (resolved.some((address) => isSameAddress(address, node))) return seed
   }
   return undefined
 }
 
-async function addressesOf({ options }: IoredisCluster, start: Start): Promise<Address[]> {
+async function resolveSeed({ options }: IoredisCluster, seed: Seed): Promise<Address[]> {
   const { useSRVRecords, resolveSrv, dnsLookup = lookup } = options
-  if (isIP(start.host) !== 0) return [start]
+  if (isIP(seed.host) !== 0) return [seed]
   if (useSRVRecords && resolveSrv) {
-    const records = await ask<SrvRecord[]>((done) => resolveSrv(start.host, done))
+    const records = await awaitLookup<SrvRecord[]>((done) => resolveSrv(seed.host, done))
     const sorted = [...records].sort((a, b) => a.priority - b.priority || b.weight - a.weight)
     const hosts = sorted.map(async ({ name, port }) => ({
-      host: await ask<string>((done) => dnsLookup(name, done)),
+      host: await awaitLookup<string>((done) => dnsLookup(name, done)),
       port,
     }))
     return await Promise.all(hosts)
   }
   if (dnsLookup !== lookup) {
-    return [{ host: await ask<string>((done) => dnsLookup(start.host, done)), port: start.port }]
+    return [
+      { host: await awaitLookup<string>((done) => dnsLookup(seed.host, done)), port: seed.port },
+    ]
   }
-  const all = await lookupAll(start.host, { all: true })
-  return all.map(({ address }) => ({ host: address, port: start.port }))
+  const results = await lookupAll(seed.host, { all: true })
+  return results.map(({ address }) => ({ host: address, port: seed.port }))
 }
 
-function ask<T>(question: (done: Done<T>) => void): Promise<T> {
+function awaitLookup<T>(start: (done: Callback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
-    question((error, found) => {
+    start((error, resolved) => {
       if (error) reject(error)
-      else if (found === undefined) reject(new NotSent('a name of the Cluster leads nowhere'))
-      else resolve(found)
+      else if (resolved === undefined) reject(new NotSent('a name of the Cluster leads nowhere'))
+      else resolve(resolved)
     })
   })
 }
 
-function startsOf({ startupNodes }: IoredisCluster): Start[] {
-  return Array.isArray(startupNodes) ? startupNodes.map(startOf) : []
+function parseSeeds({ startupNodes }: IoredisCluster): Seed[] {
+  return Array.isArray(startupNodes) ? startupNodes.map(parseSeed) : []
 }
 
-/** `{ host, port }`, a port, or text: a URL, `host:port`, a port, a host. */
-function startOf(node: StartupNode): Start {
-  const { host, port, ...own } = typeof node === 'object' ? node : fromText(String(node))
-  return { host: host || '127.0.0.1', port: Number(port || 6379), own }
+/** Accepts `{ host, port }`, a URL, `host:port`, a port or a host. */
+function parseSeed(node: StartupNode): Seed {
+  const { host, port, ...overrides } = typeof node === 'object' ? node : parseSeedText(String(node))
+  return { host: host || '127.0.0.1', port: Number(port || 6379), overrides }
 }
 
-function fromText(text: string): Partial<Address> & IoredisOptions {
+function parseSeedText(text: string): Partial<Address> & IoredisOptions {
   if (/^\d+$/.test(text)) return { port: Number(text) }
   const url = /^rediss?:\/\//i.test(text) ? text : `redis://${text.replace(/^\/\//, '')}`
-  // The error of the URL itself would repeat it, with its password.
+  // The error from `new URL` would include the password.
   if (!URL.canParse(url)) throw new NotSent('a startup node of the Cluster client cannot be read')
   const { protocol, hostname, port, username, password, searchParams } = new URL(url)
   return {
@@ -132,25 +134,25 @@ function fromText(text: string): Partial<Address> & IoredisOptions {
   }
 }
 
-function isSame(one: Address, other: Address): boolean {
-  return one.host === other.host && one.port === other.port
+function isSameAddress(a: Address, b: Address): boolean {
+  return a.host === b.host && a.port === b.port
 }
 
 /**
- * A profile is a name for certificates that only the library has. It puts them in place of the name
- * when it makes a client for one node. A second Cluster client makes one; neither ever connects.
+ * A TLS profile names certificates that are bundled with ioredis, which expands it only when it
+ * creates a node client. A duplicate Cluster client creates one here; neither client connects.
  */
-function withoutProfile(
+function expandTlsProfile(
   client: IoredisCluster,
   { host, port }: Address,
   tls: IoredisOptions['tls'],
 ): IoredisOptions['tls'] {
   if (typeof tls !== 'string' && !(typeof tls === 'object' && 'profile' in tls)) return tls
-  // Said to both: a `lazyConnect: false` among the user's `redisOptions` is for the nodes as well.
+  // Set on both clients, or the node would inherit `lazyConnect: false` from `redisOptions`.
   const lazyConnect = true
   const { connectionPool } = client.duplicate([], { lazyConnect })
-  const made = connectionPool?.findOrCreate({ host, port, tls, lazyConnect })
-  if (made) return made.options.tls
+  const nodeClient = connectionPool?.findOrCreate({ host, port, tls, lazyConnect })
+  if (nodeClient) return nodeClient.options.tls
   throw new NotSent(
     'the TLS profile of the Cluster client cannot be read: give it the certificate by tls: { ca }',
   )

@@ -1,15 +1,25 @@
 import type { Socket } from 'node:net'
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
-import { addressOf, nameOf } from '../cluster/slot-map.ts'
-import { ClusterPort } from '../cluster/transport.ts'
-import { ClientPort } from '../connection/server-transport.ts'
+import { formatAddress, parseAddress } from '../cluster/slot-map.ts'
+import { ClusterTransport } from '../cluster/transport.ts'
+import { ServerTransport } from '../connection/server-transport.ts'
 import { withAccess, withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
-import { dialBy, type Find, named, type ServerTarget } from '../protocol/wire.ts'
-import { SwitchNews } from '../sentinel/monitor.ts'
-import { type IoredisCluster, lookedUp, nodeOptions, seedsOf } from './ioredis-cluster.ts'
+import {
+  createDial,
+  type ResolveTarget,
+  type ServerTarget,
+  withServerName,
+} from '../protocol/wire.ts'
+import { SentinelMonitor } from '../sentinel/monitor.ts'
+import {
+  applyDnsLookup,
+  type IoredisCluster,
+  nodeOptions,
+  seedAddresses,
+} from './ioredis-cluster.ts'
 
-/** What is needed of a `Redis` or `Cluster` of ioredis 5 or 6. */
+/** A `Redis` or `Cluster` client from ioredis 5 or 6. */
 export interface IoredisClient {
   readonly isCluster: boolean
   readonly options: object
@@ -19,12 +29,11 @@ export interface IoredisClient {
 }
 
 /**
- * What a user gives to make the client's sockets, and how the library uses it. Each is a `Socket`:
- * to say so here would make every program that uses Holdfast need the types of Node.
+ * A custom socket factory. The socket is typed as `object` so that Holdfast's declarations do not
+ * require @types/node.
  */
 type Connector = new (options: object) => { connect(onError: () => void): Promise<object> }
 
-/** What is read of a client's options. */
 export interface IoredisOptions {
   readonly Connector?: Connector | undefined
   readonly host?: string | undefined
@@ -55,120 +64,123 @@ type NatMap = Readonly<Record<string, Address>> | ((name: string) => Address | n
 interface Redis {
   readonly options: IoredisOptions
   readonly condition?: Condition | null
-  /** That of the connection before, while the client makes another one. */
+  /** The previous connection's state, while the client reconnects. */
   readonly prevCondition?: Condition | null
 }
 
-/** The state of one connection. */
+/** ioredis's name for per-connection state. */
 interface Condition {
   readonly select?: number
 }
 
-/**
- * A port on connections of its own, made after the pattern of the user's client, which is neither
- * used nor changed.
- */
-export function ioredisPort(client: IoredisClient, options: PortOptions): RedisPort {
-  return client.isCluster ? clusterPort(client, options) : singlePort(client, options)
+/** Creates a transport from the client's options. The client itself is not used or modified. */
+export function ioredisTransport(client: IoredisClient, options: PortOptions): RedisPort {
+  return client.isCluster ? clusterTransport(client, options) : serverTransport(client, options)
 }
 
-function singlePort(client: IoredisClient, options: PortOptions): RedisPort {
-  const pattern = client as unknown as Redis
-  const isSentinel = (pattern.options.sentinels ?? []).length > 0
-  const news = isSentinel ? switchNews(pattern.options, options) : undefined
-  // Where the first connection was, the locks are. Another database would let a second holder in.
-  let chosen: number | undefined
-  const db = (): number => (chosen ??= databaseOf(pattern))
-  const find: Find = withAccess(
-    news?.find((name) => ({ ...primaryAt(name, pattern.options), db: db() })) ??
-      (() => ({ ...targetOf(pattern.options), db: db() })),
+function serverTransport(client: IoredisClient, options: PortOptions): RedisPort {
+  const userClient = client as unknown as Redis
+  const isSentinel = (userClient.options.sentinels ?? []).length > 0
+  const monitor = isSentinel ? createSentinelMonitor(userClient.options, options) : undefined
+  // Pin the database on first connect. Following a later SELECT would allow a second holder.
+  let pinnedDb: number | undefined
+  const db = (): number => (pinnedDb ??= databaseOf(userClient))
+  const resolveTarget: ResolveTarget = withAccess(
+    monitor?.resolver((name) => ({ ...primaryTarget(name, userClient.options), db: db() })) ??
+      (() => ({ ...targetOf(userClient.options), db: db() })),
     options.access,
   )
-  return new ClientPort(
+  return new ServerTransport(
     {
       client: 'ioredis',
       topology: isSentinel ? 'sentinel' : 'single',
       keyPrefix: ioredisPrefix(client),
-      dialCommands: dialBy(find, 'commands'),
-      dialSubscriptions: dialBy(find, 'subscriptions'),
-      close: () => news?.close(),
+      dialCommands: createDial(resolveTarget, 'commands'),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions'),
+      close: () => monitor?.close(),
     },
     options,
   )
 }
 
 /**
- * What the user selected last is seen on the connection, not in the options. A new connection
- * begins with the options, and gets there when it is ready.
+ * ioredis records SELECT in the connection state, not in the options. During a reconnect, only the
+ * previous state has the selected database.
  */
 function databaseOf({ prevCondition, condition, options }: Redis): number {
   return prevCondition?.select ?? condition?.select ?? options.db ?? 0
 }
 
-/** The database that a client of ioredis has selected; 0 for any other. */
+/** The selected database of an ioredis client; 0 for other libraries. */
 export function selectedDatabase(client: unknown): number {
   const { options = {}, condition = null, prevCondition = null } = (client ?? {}) as Partial<Redis>
   return databaseOf({ options, condition, prevCondition })
 }
 
-/** Where and how a client with these options connects. */
 function targetOf(options: IoredisOptions): ServerTarget {
   const { host, port, path, family, tls, Connector, username, password, connectionName } = options
-  const there = path ? { path } : { host, port, family }
+  const destination = path ? { path } : { host, port, family }
   return {
-    socket: { ...there, ...(typeof tls === 'object' ? tls : {}) },
+    socket: { ...destination, ...(typeof tls === 'object' ? tls : {}) },
     tls: Boolean(tls),
-    makeSocket: Connector && (() => new Connector(options).connect(() => {}) as Promise<Socket>),
+    createSocket: Connector && (() => new Connector(options).connect(() => {}) as Promise<Socket>),
     credentials: () => ({ username, password }),
     name: connectionName,
   }
 }
 
-function primaryAt(name: string, own: IoredisOptions): ServerTarget {
-  const { host, port } = translate(own.natMap, name) ?? addressOf(name)
-  const tls = own.enableTLSForSentinelMode ? own.tls : undefined
-  return targetOf({ ...own, path: undefined, host, port, tls })
+function primaryTarget(name: string, clientOptions: IoredisOptions): ServerTarget {
+  const { host, port } = applyNatMap(clientOptions.natMap, name) ?? parseAddress(name)
+  const tls = clientOptions.enableTLSForSentinelMode ? clientOptions.tls : undefined
+  return targetOf({ ...clientOptions, path: undefined, host, port, tls })
 }
 
-function switchNews(
-  own: IoredisOptions,
+function createSentinelMonitor(
+  clientOptions: IoredisOptions,
   options: PortOptions,
-): SwitchNews<Partial<SentinelAddress>> {
-  return new SwitchNews(options, {
-    name: own.name ?? '',
-    sentinels: own.sentinels ?? [],
-    dial: ({ host, port = 26_379, family = own.family }) => {
-      const find: Find = () => {
-        const { sentinelUsername: username, sentinelPassword: password, sentinelTLS: tls } = own
+): SentinelMonitor<Partial<SentinelAddress>> {
+  return new SentinelMonitor(options, {
+    name: clientOptions.name ?? '',
+    sentinels: clientOptions.sentinels ?? [],
+    dial: ({ host, port = 26_379, family = clientOptions.family }) => {
+      const resolveTarget: ResolveTarget = () => {
+        const {
+          sentinelUsername: username,
+          sentinelPassword: password,
+          sentinelTLS: tls,
+        } = clientOptions
         const credentials = { username: username ?? null, password: password ?? null }
         return targetOf({ host, port, family, tls, ...credentials })
       }
-      return dialBy(withAddress(find, options.access), 'subscriptions')
+      return createDial(withAddress(resolveTarget, options.access), 'subscriptions')
     },
   })
 }
 
-function clusterPort(client: IoredisClient, options: PortOptions): RedisPort {
-  const pattern = client as unknown as IoredisCluster
-  const { natMap } = pattern.options
-  const find = async (node: Address): Promise<ServerTarget> => {
-    const own = await nodeOptions(pattern, node)
-    const { host, port } = await lookedUp(pattern, node)
-    const tls = typeof own.tls === 'object' ? named(own.tls, host) : own.tls
-    return targetOf({ ...own, host, port, path: undefined, tls })
+function clusterTransport(client: IoredisClient, options: PortOptions): RedisPort {
+  const userClient = client as unknown as IoredisCluster
+  const { natMap } = userClient.options
+  const resolveTarget = async (node: Address): Promise<ServerTarget> => {
+    const clientOptions = await nodeOptions(userClient, node)
+    const { host, port } = await applyDnsLookup(userClient, node)
+    const tls =
+      typeof clientOptions.tls === 'object'
+        ? withServerName(clientOptions.tls, host)
+        : clientOptions.tls
+    return targetOf({ ...clientOptions, host, port, path: undefined, tls })
   }
   const dial = (node: Address, purpose: Purpose): Dial =>
-    dialBy(
-      withAccess(() => find(node), options.access),
+    createDial(
+      withAccess(() => resolveTarget(node), options.access),
       purpose,
     )
-  return new ClusterPort(
+  return new ClusterTransport(
     {
       client: 'ioredis',
       keyPrefix: ioredisPrefix(client),
-      seeds: () => seedsOf(pattern),
+      seeds: () => seedAddresses(userClient),
       translate(address) {
-        const mapped = translate(natMap, nameOf(address))
+        const mapped = applyNatMap(natMap, formatAddress(address))
         return mapped ? { host: mapped.host, port: Number(mapped.port) } : address
       },
       dial,
@@ -177,11 +189,11 @@ function clusterPort(client: IoredisClient, options: PortOptions): RedisPort {
   )
 }
 
-function translate(natMap: NatMap | null | undefined, name: string): Address | null {
+function applyNatMap(natMap: NatMap | null | undefined, name: string): Address | null {
   return (typeof natMap === 'function' ? natMap(name) : natMap?.[name]) ?? null
 }
 
-/** What the client puts in front of every key. A Cluster client takes it from its nodes as well. */
+/** The client's key prefix. A Cluster client also accepts it in `redisOptions`. */
 export function ioredisPrefix(client: IoredisClient): string {
   const { options } = client as unknown as IoredisCluster
   const { keyPrefix = '' }: IoredisOptions = { ...options.redisOptions, ...options }

@@ -1,12 +1,12 @@
 import type { Address } from '../cluster/slot-map.ts'
-import type { Watcher } from '../protocol/connection.ts'
+import type { ConnectionListener } from '../protocol/connection.ts'
 import { NotSent } from '../protocol/failure.ts'
 
 interface TopologyChange {
   readonly type: string
 }
 
-/** A Sentinel client of node-redis, and what its connections are. */
+/** A node-redis Sentinel client. `Client` is the type of its per-server clients. */
 export interface SentinelClient<Client> {
   readonly isOpen: boolean
   readonly _keyPrefix?: string
@@ -17,38 +17,38 @@ export interface SentinelClient<Client> {
   getMasterNode(): Address | undefined
   on(event: string, listener: (change: TopologyChange) => void): unknown
   off(event: string, listener: (change: TopologyChange) => void): unknown
-  /** Runs a function with the connection to the primary that the client has itself. */
+  /** Calls `use` with the internal client for the primary. */
   _execute<T>(isReadonly: boolean, use: (client: Client) => Promise<T>): Promise<T>
 }
 
-/** Knows who is the primary: the user's Sentinel client while it is open, else one like it. */
-export class Guide<Client> {
-  readonly #pattern: SentinelClient<Client>
-  #own: { client: SentinelClient<Client>; connected: Promise<unknown> } | undefined
+/** Provides an open Sentinel client: the user's if it is open, otherwise a duplicate. */
+export class SentinelClientProvider<Client> {
+  readonly #userClient: SentinelClient<Client>
+  #duplicate: { client: SentinelClient<Client>; connected: Promise<unknown> } | undefined
   #closed = false
 
-  constructor(pattern: SentinelClient<Client>) {
-    this.#pattern = pattern
+  constructor(userClient: SentinelClient<Client>) {
+    this.#userClient = userClient
   }
 
   async open(): Promise<SentinelClient<Client>> {
-    if (this.#pattern.isOpen || this.#closed) return this.#pattern
-    if (!this.#own) {
-      if (!this.#pattern.duplicate) {
+    if (this.#userClient.isOpen || this.#closed) return this.#userClient
+    if (!this.#duplicate) {
+      if (!this.#userClient.duplicate) {
         throw new NotSent(
           'a Sentinel client of node-redis 5 cannot be duplicated: connect it before its first ' +
             'use by Holdfast, and keep it open',
         )
       }
-      const client = this.#pattern.duplicate({ commandOptions: undefined })
+      const client = this.#userClient.duplicate({ commandOptions: undefined })
       client.on('error', () => {})
-      this.#own = { client, connected: client.connect() }
+      this.#duplicate = { client, connected: client.connect() }
     }
-    const { client, connected } = this.#own
+    const { client, connected } = this.#duplicate
     try {
       await connected
     } catch (error) {
-      this.#forget()
+      this.#destroyDuplicate()
       throw error
     }
     return client
@@ -56,35 +56,37 @@ export class Guide<Client> {
 
   close(): void {
     this.#closed = true
-    this.#forget()
+    this.#destroyDuplicate()
   }
 
-  #forget(): void {
-    const own = this.#own
-    this.#own = undefined
-    if (own) settle(() => own.client.destroy())
+  #destroyDuplicate(): void {
+    const duplicate = this.#duplicate
+    this.#duplicate = undefined
+    if (duplicate) ignoreErrors(() => duplicate.client.destroy())
   }
 }
 
 /**
- * Tells a connection's watcher as soon as the guide hears of another primary, and not only when the
- * connection's own server dies or follows: it may come back as a second primary. Returns what ends
- * that.
+ * Reports the connection as lost as soon as the primary changes. Waiting for the old server to fail
+ * is unsafe, because it may continue as a second primary. Returns a function that stops watching.
  */
-export function heed(guide: SentinelClient<unknown>, watcher: Watcher): () => void {
-  const changed = ({ type }: TopologyChange): void => {
-    if (type === 'MASTER_CHANGE') watcher.lost(new Error('the Sentinels have another primary now'))
+export function watchPrimary(
+  client: SentinelClient<unknown>,
+  listener: ConnectionListener,
+): () => void {
+  const onChange = ({ type }: TopologyChange): void => {
+    if (type === 'MASTER_CHANGE')
+      listener.onLost(new Error('the Sentinels have another primary now'))
   }
-  guide.on('topology-change', changed)
-  return () => void guide.off('topology-change', changed)
+  client.on('topology-change', onChange)
+  return () => void client.off('topology-change', onChange)
 }
 
-/** Ends something whatever state it is in. */
-function settle(end: () => unknown): void {
+function ignoreErrors(action: () => unknown): void {
   try {
-    const ending = end()
-    if (ending instanceof Promise) ending.catch(() => {})
+    const result = action()
+    if (result instanceof Promise) result.catch(() => {})
   } catch {
-    // Version 5 throws when the connection has ended already.
+    // node-redis 5 throws if the client is already closed.
   }
 }

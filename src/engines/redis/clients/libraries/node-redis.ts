@@ -1,14 +1,19 @@
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
-import { nameOf } from '../cluster/slot-map.ts'
-import { ClusterPort } from '../cluster/transport.ts'
-import { ClientPort } from '../connection/server-transport.ts'
+import { formatAddress } from '../cluster/slot-map.ts'
+import { ClusterTransport } from '../cluster/transport.ts'
+import { ServerTransport } from '../connection/server-transport.ts'
 import { withAccess } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
-import { type Credentials, dialBy, type Find, type ServerTarget } from '../protocol/wire.ts'
-import { Guide, heed, type SentinelClient } from './node-redis-sentinel.ts'
+import {
+  type Credentials,
+  createDial,
+  type ResolveTarget,
+  type ServerTarget,
+} from '../protocol/wire.ts'
+import { type SentinelClient, SentinelClientProvider, watchPrimary } from './node-redis-sentinel.ts'
 
-/** What is needed of a client of node-redis 5 or 6: one server, Cluster or Sentinel. */
+/** A standalone, Cluster or Sentinel client from node-redis 5 or 6. */
 export interface NodeRedisClient {
   readonly isOpen: boolean
   sendCommand(...args: never[]): unknown
@@ -20,7 +25,7 @@ interface Options {
   readonly socket?: SocketOptions
   readonly username?: string
   readonly password?: string
-  readonly credentialsProvider?: CredentialsSource
+  readonly credentialsProvider?: CredentialsProvider
   readonly database?: number
   readonly name?: string
   readonly keyPrefix?: string
@@ -31,8 +36,8 @@ interface SocketOptions extends Partial<Address> {
   readonly tls?: boolean
 }
 
-/** Credentials that are asked for, once for each connection or as they change. */
-interface CredentialsSource {
+/** Supplies credentials either once per connection or as a stream of updates. */
+interface CredentialsProvider {
   credentials?(): Promise<Credentials>
   subscribe?(listener: {
     onNext(credentials: Credentials): void
@@ -46,7 +51,7 @@ interface Client {
   duplicate(overrides: object): Client
 }
 
-/** Both versions keep the options of a Cluster client here, as given. */
+/** Versions 5 and 6 both store these unchanged in `_options`. */
 interface ClusterOptions {
   readonly rootNodes?: readonly { readonly url?: string; readonly socket?: Partial<Address> }[]
   readonly defaults?: Options
@@ -62,27 +67,26 @@ interface ClusterClient {
 }
 
 /**
- * A port on connections of its own, made after the pattern of the user's client, which is neither
- * changed nor used, but that a Sentinel client in use is asked who is the primary.
+ * Creates a transport from the client's options. The client itself is not modified, and is used
+ * only for Sentinel discovery.
  */
-export function nodeRedisPort(client: NodeRedisClient, options: PortOptions): RedisPort {
-  if ('nodeClient' in client) return clusterPort(client, options)
-  if ('getMasterNode' in client) return sentinelPort(client, options)
-  const pattern = client as unknown as Client
-  const find = withAccess(() => targetOf(pattern.options), options.access)
-  return new ClientPort(
+export function nodeRedisTransport(client: NodeRedisClient, options: PortOptions): RedisPort {
+  if ('nodeClient' in client) return clusterTransport(client, options)
+  if ('getMasterNode' in client) return sentinelTransport(client, options)
+  const userClient = client as unknown as Client
+  const resolveTarget = withAccess(() => targetOf(userClient.options), options.access)
+  return new ServerTransport(
     {
       client: 'node-redis',
       topology: 'single',
       keyPrefix: nodeRedisPrefix(client),
-      dialCommands: dialBy(find, 'commands'),
-      dialSubscriptions: dialBy(find, 'subscriptions'),
+      dialCommands: createDial(resolveTarget, 'commands'),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions'),
     },
     options,
   )
 }
 
-/** What the client puts in front of every key. */
 export function nodeRedisPrefix(client: NodeRedisClient): string {
   if ('nodeClient' in client) {
     const { defaults, keyPrefix } = (client as unknown as ClusterClient)._options ?? {}
@@ -93,20 +97,24 @@ export function nodeRedisPrefix(client: NodeRedisClient): string {
   return (client as unknown as Client).options?.keyPrefix ?? ''
 }
 
-function clusterPort(client: NodeRedisClient, options: PortOptions): RedisPort {
-  const pattern = client as unknown as ClusterClient
+function clusterTransport(client: NodeRedisClient, options: PortOptions): RedisPort {
+  const userClient = client as unknown as ClusterClient
   const dial = (node: Address, purpose: Purpose): Dial => {
-    const find: Find = () => targetOf(at(node, pattern._options?.defaults))
-    return dialBy(withAccess(find, options.access), purpose)
+    const resolveTarget: ResolveTarget = () =>
+      targetOf(optionsForNode(node, userClient._options?.defaults))
+    return createDial(withAccess(resolveTarget, options.access), purpose)
   }
-  return new ClusterPort(
+  return new ClusterTransport(
     {
       client: 'node-redis',
       keyPrefix: nodeRedisPrefix(client),
-      seeds: () => [...(pattern._options?.rootNodes ?? []).map(rootAddress), ...pattern.masters],
+      seeds: () => [
+        ...(userClient._options?.rootNodes ?? []).map(rootAddress),
+        ...userClient.masters,
+      ],
       translate(address) {
-        const name = nameOf(address)
-        const map = pattern._options?.nodeAddressMap
+        const name = formatAddress(address)
+        const map = userClient._options?.nodeAddressMap
         return (typeof map === 'function' ? map(name) : map?.[name]) ?? address
       },
       dial,
@@ -123,85 +131,85 @@ function rootAddress({ url, socket = {} }: { url?: string; socket?: Partial<Addr
   }
 }
 
-function sentinelPort(client: NodeRedisClient, options: PortOptions): RedisPort {
-  const pattern = client as unknown as SentinelClient<Client>
-  const guide = new Guide(pattern)
-  const like = once(async () => {
-    const found = await guide.open()
-    // Nothing is sent: the function only gets hold of a connection to make others like it.
-    return await found._execute(false, async (connection) => connection.duplicate({}))
+function sentinelTransport(client: NodeRedisClient, options: PortOptions): RedisPort {
+  const userClient = client as unknown as SentinelClient<Client>
+  const provider = new SentinelClientProvider(userClient)
+  const loadTemplate = memoize(async () => {
+    const sentinel = await provider.open()
+    // Sends no command. This only copies the options of the client for the primary.
+    return await sentinel._execute(false, async (connection) => connection.duplicate({}))
   })
-  const find: Find = async (watcher) => {
-    const model = await like()
-    const found = await guide.open()
-    const target = targetOf(model.options)
-    // Nothing is waited for from here on: a change must not come in between.
-    const primary = found.getMasterNode()
-    const left = heed(found, watcher)
+  const resolveTarget: ResolveTarget = async (listener) => {
+    const template = await loadTemplate()
+    const sentinel = await provider.open()
+    const target = targetOf(template.options)
+    // No await from here on, or a failover between the lookup and the watch would be missed.
+    const primary = sentinel.getMasterNode()
+    const dispose = watchPrimary(sentinel, listener)
     if (!primary) {
-      left()
+      dispose()
       throw new NotSent('the Sentinels know no primary')
     }
     const { host, port } = primary
     const socket = { ...target.socket, host, port, path: undefined }
-    return { ...target, socket, isPrimary: true, left }
+    return { ...target, socket, requirePrimary: true, dispose }
   }
-  return new ClientPort(
+  return new ServerTransport(
     {
       client: 'node-redis',
       topology: 'sentinel',
       keyPrefix: nodeRedisPrefix(client),
-      dialCommands: dialBy(withAccess(find, options.access), 'commands'),
-      dialSubscriptions: dialBy(withAccess(find, options.access), 'subscriptions'),
-      close: () => guide.close(),
+      dialCommands: createDial(withAccess(resolveTarget, options.access), 'commands'),
+      dialSubscriptions: createDial(withAccess(resolveTarget, options.access), 'subscriptions'),
+      close: () => provider.close(),
     },
     options,
   )
 }
 
-/** Remembers what was made, but no failure. */
-function once<T>(make: () => Promise<T>): () => Promise<T> {
-  let made: Promise<T> | undefined
+/** Caches the result, but retries after a rejection. */
+function memoize<T>(create: () => Promise<T>): () => Promise<T> {
+  let cached: Promise<T> | undefined
   return () => {
-    made ??= make().catch((error: unknown) => {
-      made = undefined
+    cached ??= create().catch((error: unknown) => {
+      cached = undefined
       throw error
     })
-    return made
+    return cached
   }
 }
 
-/** The options of a client, for another server. */
-function at({ host, port }: Address, like: Options = {}): Options {
-  return { ...like, socket: { ...like.socket, host, port, path: undefined } }
+function optionsForNode({ host, port }: Address, defaults: Options = {}): Options {
+  return { ...defaults, socket: { ...defaults.socket, host, port, path: undefined } }
 }
 
-/** Where and how a client with these options connects. */
-function targetOf({ socket = {}, database = 0, name, ...own }: Options = {}): ServerTarget {
-  const { tls = false, ...to } = socket
+function targetOf({ socket = {}, database = 0, name, ...rest }: Options = {}): ServerTarget {
+  const { tls = false, ...destination } = socket
   return {
-    socket: to.path ? to : { ...to, port: to.port ?? 6379 },
+    socket: destination.path ? destination : { ...destination, port: destination.port ?? 6379 },
     tls,
     db: database,
     name,
-    credentials: loginBy(own),
+    credentials: credentialsOf(rest),
   }
 }
 
-function loginBy({ credentialsProvider: source, ...own }: Options): ServerTarget['credentials'] {
+function credentialsOf({
+  credentialsProvider: provider,
+  ...rest
+}: Options): ServerTarget['credentials'] {
   return async (authenticate) => {
-    if (source?.credentials) return await source.credentials()
-    if (!source?.subscribe) return own
-    // No news, or wrong ones, are no reason to give up what works: the library keeps its own
-    // connections as well.
+    if (provider?.credentials) return await provider.credentials()
+    if (!provider?.subscribe) return rest
+    // Like node-redis, report a failed credential update but keep the working connection.
     const report = (problem: string) => (error: unknown) =>
-      source.onReAuthenticationError?.(
+      provider.onReAuthenticationError?.(
         new Error(`${problem}: ${messageOf(error)}`, { cause: error }),
       )
-    const [credentials, subscription] = await source.subscribe({
+    const [credentials, subscription] = await provider.subscribe({
       onNext: (next) => void authenticate(next).catch(report('the server refused new credentials')),
       onError: report('no new credentials came'),
     })
-    return { ...credentials, left: () => subscription.dispose() }
+    return { ...credentials, dispose: () => subscription.dispose() }
   }
 }

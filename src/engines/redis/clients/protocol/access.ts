@@ -1,108 +1,116 @@
 import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { AccessOptions, Address } from '../base/port.ts'
-import { Explained, messageOf } from './failure.ts'
-import type { Credentials, Find, Login, ServerTarget } from './wire.ts'
+import { ErrorWithAdvice, messageOf } from './failure.ts'
+import type { Credentials, Login, ResolveTarget, ServerTarget } from './wire.ts'
 
-const OWN = 'one of the functions that redis() or connect() was given for its connections failed'
+const CALLBACK_ADVICE =
+  'one of the functions that redis() or connect() was given for its connections failed'
 
-/** Lets what the user said about all connections win over what the client or the URL says. */
-export function withAccess(find: Find, access: AccessOptions | undefined): Find {
-  if (access === undefined || Object.keys(access).length === 0) return find
+/** Applies the access options on top of the settings from the client or URL. */
+export function withAccess(
+  resolveTarget: ResolveTarget,
+  access: AccessOptions | undefined,
+): ResolveTarget {
+  if (access === undefined || Object.keys(access).length === 0) return resolveTarget
   const { username, password, database, address } = access
-  return async (watcher) => {
-    const found = await find(watcher)
+  return async (listener) => {
+    const original = await resolveTarget(listener)
     const target = {
-      ...found,
+      ...original,
       credentials:
         username === undefined && password === undefined
-          ? found.credentials
-          : loginBy(access, found.credentials),
+          ? original.credentials
+          : overrideCredentials(access, original.credentials),
       ...(database === undefined ? {} : { db: database }),
     }
     if (address === undefined) return target
     try {
-      return await elsewhere(target, address)
+      return await redirectTarget(target, address)
     } catch (error) {
-      found.left?.()
+      original.dispose?.()
       throw error
     }
   }
 }
 
-/** Only the address, for the Sentinels: they have users of their own. */
-export function withAddress(find: Find, access: AccessOptions | undefined): Find {
+/** Applies only the `address` option. Used for Sentinels, which have their own credentials. */
+export function withAddress(
+  resolveTarget: ResolveTarget,
+  access: AccessOptions | undefined,
+): ResolveTarget {
   const { address } = access ?? {}
-  return withAccess(find, address === undefined ? undefined : { address })
+  return withAccess(resolveTarget, address === undefined ? undefined : { address })
 }
 
-/** What the option `password` says now. */
-export async function passwordOf({ password }: AccessOptions): Promise<string | undefined> {
+export async function resolvePassword({ password }: AccessOptions): Promise<string | undefined> {
   if (typeof password !== 'function') return password
-  const given: unknown = await own('password', password)
-  if (typeof given === 'string' && given !== '') return given
-  throw new Explained(`password() gave ${given === '' ? 'an empty text' : typeof given}`, OWN)
-}
-
-/** Where the option `address` leads. */
-export async function addressBy(
-  address: NonNullable<AccessOptions['address']>,
-  announced: Address,
-): Promise<Address> {
-  const { host, port } = await own('address', () => address(announced))
-  if (typeof host === 'string' && host !== '' && Number.isInteger(port)) return { host, port }
-  throw new Explained(
-    `address() gave no { host, port } for ${announced.host}:${announced.port}`,
-    OWN,
+  const result: unknown = await callOption('password', password)
+  if (typeof result === 'string' && result !== '') return result
+  throw new ErrorWithAdvice(
+    `password() gave ${result === '' ? 'an empty text' : typeof result}`,
+    CALLBACK_ADVICE,
   )
 }
 
-async function own<T>(name: string, call: () => T | Promise<T>): Promise<T> {
+export async function mapAddress(
+  address: NonNullable<AccessOptions['address']>,
+  announced: Address,
+): Promise<Address> {
+  const { host, port } = await callOption('address', () => address(announced))
+  if (typeof host === 'string' && host !== '' && Number.isInteger(port)) return { host, port }
+  throw new ErrorWithAdvice(
+    `address() gave no { host, port } for ${announced.host}:${announced.port}`,
+    CALLBACK_ADVICE,
+  )
+}
+
+async function callOption<T>(name: string, call: () => T | Promise<T>): Promise<T> {
   try {
     return await call()
   } catch (error) {
-    throw new Explained(`${name}() failed: ${messageOf(error)}`, OWN, error)
+    throw new ErrorWithAdvice(`${name}() failed: ${messageOf(error)}`, CALLBACK_ADVICE, error)
   }
 }
 
-function loginBy(
+function overrideCredentials(
   access: AccessOptions,
-  theirs: ServerTarget['credentials'],
+  clientCredentials: ServerTarget['credentials'],
 ): ServerTarget['credentials'] {
   return async (authenticate) => {
     const { username } = access
-    const password = await passwordOf(access)
-    // The client's own source is not asked in vain: it may be what does not work.
+    const password = await resolvePassword(access)
+    // Skip the client's provider if it is not needed: it may be broken.
     if (username !== undefined && password !== undefined) return { username, password }
-    const changed = (next: Credentials) => authenticate({ ...next, ...given })
-    const given = {
+    const onChange = (next: Credentials) => authenticate({ ...next, ...overrides })
+    const overrides = {
       ...(username === undefined ? {} : { username }),
       ...(password === undefined ? {} : { password }),
     }
-    const login: Login | undefined = await theirs?.(changed)
-    return { ...login, ...given }
+    const login: Login | undefined = await clientCredentials?.(onChange)
+    return { ...login, ...overrides }
   }
 }
 
-interface To extends Partial<Address> {
+interface SocketOptions extends Partial<Address> {
   readonly path?: string | undefined
   readonly servername?: string
 }
 
-async function elsewhere(
+async function redirectTarget(
   target: ServerTarget,
   address: NonNullable<AccessOptions['address']>,
 ): Promise<ServerTarget> {
-  const { servername, ...socket } = target.socket as To
+  const { servername, ...socket } = target.socket as SocketOptions
   const { path, host = 'localhost', port = 6379 } = socket
-  if (path || target.makeSocket) return target
-  const to = await addressBy(address, { host, port })
-  const identity = servername ? { servername } : target.tls ? identityOf(host) : {}
-  return { ...target, socket: { ...identity, ...socket, ...to } }
+  if (path || target.createSocket) return target
+  const mapped = await mapAddress(address, { host, port })
+  const identity = servername ? { servername } : target.tls ? tlsIdentity(host) : {}
+  return { ...target, socket: { ...identity, ...socket, ...mapped } }
 }
 
-/** The certificate is that of the server, whatever leads to it. */
-function identityOf(host: string): object {
+/** Verifies the certificate against the original host instead of the mapped address. */
+function tlsIdentity(host: string): object {
   if (isIP(host) === 0) return { servername: host }
   return {
     checkServerIdentity: (_: string, certificate: PeerCertificate) =>

@@ -1,7 +1,7 @@
 import { lookup as resolve } from 'node:dns'
 import { BlockList, isIP, type LookupFunction } from 'node:net'
 
-/** What `node:net` is told to connect to. */
+/** The `net.connect` options that determine the remote address. */
 export interface Destination {
   readonly host?: string | undefined
   readonly port?: number | string | undefined
@@ -10,8 +10,8 @@ export interface Destination {
   readonly lookup?: LookupFunction | undefined
 }
 
-/** All addresses of a host now; none where there is no answer. */
-export function addressesOf({
+/** Resolves a host to all its IP addresses, or to none if the lookup fails. */
+export function lookupAddresses({
   host = 'localhost',
   family,
   lookup = resolve,
@@ -19,27 +19,29 @@ export function addressesOf({
   if (isIP(host) !== 0) return Promise.resolve([host])
   const options = { all: true, family: Number(family) || 0 }
   return new Promise((resolve) => {
-    lookup(host, options, (error, found) => resolve(error ? [] : textsOf(found)))
+    lookup(host, options, (error, result) => resolve(error ? [] : toAddressList(result)))
   })
 }
 
-/** A `lookup` of the user's may give one address where all were asked for. */
-function textsOf(found: string | readonly { readonly address: string }[]): readonly string[] {
-  return typeof found === 'string' ? [found] : found.map(({ address }) => address)
+/** A custom `lookup` may ignore `all` and return a single address. */
+function toAddressList(
+  result: string | readonly { readonly address: string }[],
+): readonly string[] {
+  return typeof result === 'string' ? [result] : result.map(({ address }) => address)
 }
 
-/** An address has many spellings, and one of version 4 may come as one of version 6. */
-export function includesAny(addresses: readonly string[], wanted: readonly string[]): boolean {
+/** Compares with a BlockList, which handles equivalent IPv6 forms and IPv4-mapped addresses. */
+export function includesAny(addresses: readonly string[], candidates: readonly string[]): boolean {
   const list = new BlockList()
-  for (const each of addresses) if (isIP(each)) list.addAddress(bare(each), versionOf(each))
-  return wanted.some((each) => isIP(each) !== 0 && list.check(bare(each), versionOf(each)))
+  for (const ip of addresses) if (isIP(ip)) list.addAddress(withoutZone(ip), familyOf(ip))
+  return candidates.some((ip) => isIP(ip) !== 0 && list.check(withoutZone(ip), familyOf(ip)))
 }
 
-/** Without the name of a network card behind it. */
-function bare(address: string): string {
+/** Removes an IPv6 zone ID such as `%eth0`. */
+function withoutZone(address: string): string {
   return address.replace(/%.*/, '')
 }
 
-function versionOf(address: string): 'ipv4' | 'ipv6' {
+function familyOf(address: string): 'ipv4' | 'ipv6' {
   return isIP(address) === 4 ? 'ipv4' : 'ipv6'
 }

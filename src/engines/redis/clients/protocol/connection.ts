@@ -1,66 +1,58 @@
 import type { Reply } from '../base/port.ts'
 
-/** What a connection tells its maker. Neither call may throw. */
-export interface Watcher {
-  /**
-   * The connection is of no use any more. Said at least once when it ends by itself after `open`.
-   */
-  lost(error: unknown): void
-  message(channel: string, text: string): void
+/** The callbacks must not throw. */
+export interface ConnectionListener {
+  /** The connection is unusable. Called at least once if it ends unexpectedly after `open`. */
+  onLost(error: unknown): void
+  onMessage(channel: string, text: string): void
 }
 
-/**
- * A command that hears of its answer. By calls and not by a promise: commands come by the ten
- * thousand a second.
- */
+/** Uses callbacks instead of a promise to save allocations on the hot path. */
 export interface Command {
   readonly name: string
   readonly args: readonly (string | number)[]
-  /** An ASKING goes right before it. */
+  /** Send ASKING immediately before this command. */
   readonly asking: boolean
-  answered(reply: Reply): void
-  /** Told what went wrong: `NotSent` only when nothing was written. */
-  refused(error: unknown): void
-  /** The next command on its connection, which alone reads and writes it. */
-  follower?: Command | undefined
+  onReply(reply: Reply): void
+  /** The error is a `NotSent` only if nothing was written. */
+  onError(error: unknown): void
+  /** Links the commands that await replies. Private to the connection. */
+  nextInFlight?: Command | undefined
 }
 
 /**
- * One connection, used until it is lost and then thrown away. The reconnecting is done outside, for
- * all alike: a client library parks, re-sends or forgets commands in its own way when it does so.
+ * A single-use connection, discarded when it is lost. `Reconnector` replaces it, because client
+ * libraries each queue, resend or drop commands differently when they reconnect.
  */
 export interface Connection {
-  /** Resolves when commands can be sent, rejects when there will be no connection. Called once. */
+  /** Resolves when commands can be sent. Call it only once. */
   open(): Promise<void>
-  /** What `open` waits for now, as a sentence for messages, where more is known than that. */
-  readonly awaits?: string | undefined
+  /** Describes what `open` is waiting for, if known. Used in timeout messages. */
+  readonly pendingStep?: string | undefined
   /** Never throws. */
   send(command: Command): void
-  /** Resolves when the server confirmed. Asking twice for one channel does no harm. */
+  /** Resolves when the server confirms the subscription. Idempotent. */
   subscribe(channel: string): Promise<unknown>
   unsubscribe(channel: string): Promise<unknown>
-  /**
-   * Whether the address that it was made for is that of other servers now. Missing where that
-   * cannot be seen without another connection.
-   */
-  leadsElsewhere?(): Promise<boolean>
-  /** Ends it at once, whatever is under way; allowed in every state and more than once. */
+  /** Whether the configured address no longer resolves to this connection's peer. */
+  hasAddressChanged?(): Promise<boolean>
+  /** Closes the connection without waiting for replies. Idempotent, and allowed in any state. */
   destroy(): void
 }
 
-/** What a connection is made for. `shard` is for the subscriptions of one node of a Cluster. */
+/** `shard` means sharded subscriptions on one Cluster node. */
 export type Purpose = 'commands' | 'subscriptions' | 'shard'
 
-/** Makes a connection, which is not yet open. */
-export type Dial = (watcher: Watcher) => Connection
+/** Creates a connection without opening it. */
+export type Dial = (listener: ConnectionListener) => Connection
 
-/** Sends a command, and resolves to its answer. */
-export function ask(
+/** A promise wrapper for `Connection.send`, without a timeout. */
+export function request(
   connection: Connection,
   name: string,
   args: readonly (string | number)[] = [],
 ): Promise<Reply> {
-  return new Promise((answered, refused) => {
-    connection.send({ name, args, asking: false, answered, refused })
+  return new Promise((onReply, onError) => {
+    connection.send({ name, args, asking: false, onReply, onError })
   })
 }

@@ -1,20 +1,19 @@
 type CommandArguments = readonly (string | number)[]
 
 /**
- * A command as the protocol has it, one character for each byte: to be written as latin1. To encode
- * every argument takes longer than to put the frame together, so the frame as a whole is asked
- * whether there is anything to encode.
+ * Encodes a command as RESP, one character per byte, to be written as latin1. Encoding each
+ * argument is slow, so the frame is built as if it were ASCII and rebuilt only if it is not.
  */
-export function frameOf(name: string, args: CommandArguments): string {
-  const frame = framed(name, args)
+export function encodeCommand(name: string, args: CommandArguments): string {
+  const frame = buildFrame(name, args)
   if (Buffer.byteLength(frame) === frame.length) return frame
-  return framed(
+  return buildFrame(
     name,
     args.map((arg) => Buffer.from(`${arg}`).toString('latin1')),
   )
 }
 
-function framed(name: string, args: CommandArguments): string {
+function buildFrame(name: string, args: CommandArguments): string {
   let frame = `*${args.length + 1}\r\n$${name.length}\r\n${name}\r\n`
   for (const arg of args) {
     const text = typeof arg === 'string' ? arg : `${arg}`

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { RedisFailure } from '../base/port.ts'
-import { failureOf, NotSent, notSent, timeoutFailure, underWay } from './failure.ts'
+import { asInFlight, asNotSent, NotSent, timeoutFailure, toFailure } from './failure.ts'
 
 class ReplyError extends Error {
   override readonly name = 'ReplyError'
@@ -61,7 +61,7 @@ describe('what a server said', () => {
     ],
   ] as const)('%s', (message, kind, mayHaveRun) => {
     for (const error of [new ReplyError(message), new SimpleError(message), new Error(message)]) {
-      const failure = failureOf(error, true)
+      const failure = toFailure(error, true)
       expect(failure).toMatchObject({ kind, mayHaveRun })
       expect(failure.message.startsWith(message)).toBe(true)
       expect(failure.cause).toBeUndefined()
@@ -69,7 +69,7 @@ describe('what a server said', () => {
   })
 
   it('a client for one server on a node of a Cluster is told so', () => {
-    const { message } = failureOf(new ReplyError('MOVED 1 h:1'), true)
+    const { message } = toFailure(new ReplyError('MOVED 1 h:1'), true)
     expect(message).toMatch(/hand in a Cluster client/)
   })
 })
@@ -85,12 +85,12 @@ describe('what a client library said', () => {
     [new NotSent('the connection is connecting'), false],
     ['a text', true],
   ])('%s', (error, mayHaveRun) => {
-    expect(failureOf(error, true)).toMatchObject({ kind: 'connection', mayHaveRun, cause: error })
-    expect(failureOf(error, false)).toMatchObject({ kind: 'connection', mayHaveRun: false })
+    expect(toFailure(error, true)).toMatchObject({ kind: 'connection', mayHaveRun, cause: error })
+    expect(toFailure(error, false)).toMatchObject({ kind: 'connection', mayHaveRun: false })
   })
 
   it('a wrong argument is no matter of the connection', () => {
-    const failure = failureOf(
+    const failure = toFailure(
       new TypeError('"arguments[1]" must be of type "string | Buffer"'),
       true,
     )
@@ -99,13 +99,13 @@ describe('what a client library said', () => {
 
   it('an error without a message is named by its code', () => {
     const error = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })
-    expect(failureOf(error, true).message).toBe('ECONNREFUSED')
-    expect(failureOf(new SimpleError(), true).message).toBe('SimpleError')
+    expect(toFailure(error, true).message).toBe('ECONNREFUSED')
+    expect(toFailure(new SimpleError(), true).message).toBe('SimpleError')
   })
 
   it('shows no credentials of a URL', () => {
     const error = new Error('cannot reach redis://worker:tops@3cret@db:6379/0 or so')
-    expect(failureOf(error, true).message).toBe('cannot reach redis://***@db:6379/0 or so')
+    expect(toFailure(error, true).message).toBe('cannot reach redis://***@db:6379/0 or so')
   })
 })
 
@@ -113,12 +113,12 @@ describe('one failure in other circumstances', () => {
   const failure = new RedisFailure('permission', true, 'NOAUTH', new Error('cause'))
 
   it('stays what it is', () => {
-    expect(failureOf(failure, false)).toBe(failure)
+    expect(toFailure(failure, false)).toBe(failure)
   })
 
   it('did not run when the command was not sent', () => {
     const { cause, message } = failure
-    expect(notSent(failure)).toMatchObject({
+    expect(asNotSent(failure)).toMatchObject({
       kind: 'permission',
       mayHaveRun: false,
       cause,
@@ -127,7 +127,7 @@ describe('one failure in other circumstances', () => {
   })
 
   it('may have run when the command was under way', () => {
-    expect(underWay(failure)).toMatchObject({ kind: 'connection', mayHaveRun: true })
+    expect(asInFlight(failure)).toMatchObject({ kind: 'connection', mayHaveRun: true })
     expect(timeoutFailure('get', 5)).toMatchObject({ kind: 'timeout', mayHaveRun: true })
   })
 })

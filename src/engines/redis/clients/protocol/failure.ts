@@ -1,12 +1,12 @@
 import { type FailureKind, RedisFailure } from '../base/port.ts'
 
-/** The library refused a command before a byte of it was written. */
+/** A command failed before any of it was written. */
 export class NotSent extends Error {
   override readonly name = 'NotSent'
 }
 
-/** What went wrong with a connection, and what its user can do about it. */
-export class Explained extends Error {
+/** A connection error with advice, which the engine includes in its error message. */
+export class ErrorWithAdvice extends Error {
   readonly advice: string
 
   constructor(message: string, advice: string, cause?: unknown) {
@@ -15,7 +15,7 @@ export class Explained extends Error {
   }
 }
 
-const KIND_OF_CODE: ReadonlyMap<string, FailureKind> = new Map([
+const KIND_BY_CODE: ReadonlyMap<string, FailureKind> = new Map([
   ['NOSCRIPT', 'noscript'],
   ['OOM', 'memory'],
   ['NOPERM', 'permission'],
@@ -35,41 +35,35 @@ const KIND_OF_CODE: ReadonlyMap<string, FailureKind> = new Map([
   ['UNBLOCKED', 'unavailable'],
 ])
 
-/** For so long, a connection to a server that loads its data is not made anew. */
-const LONGEST_START_MS = 1000
+/** On a connection younger than this, LOADING means that the server is starting up. */
+const STARTUP_GRACE_MS = 1000
 
-const SAID_BY_REPLICAS: ReadonlySet<string> = new Set(['READONLY', 'MASTERDOWN', 'UNBLOCKED'])
+const REPLICA_CODES: ReadonlySet<string> = new Set(['READONLY', 'MASTERDOWN', 'UNBLOCKED'])
 
-/** Said with the general code `ERR`, which says nothing. */
-const KIND_OF_TEXT: readonly (readonly [RegExp, FailureKind])[] = [
+/** For errors that have only the generic code `ERR`. */
+const KIND_BY_MESSAGE: readonly (readonly [RegExp, FailureKind])[] = [
   [/^ERR (invalid password|operation not permitted)/i, 'permission'],
   [
     /The user executing the script can't (run this command|access at least one|publish)/i,
     'permission',
   ],
   [/^ERR (user_script:\d+: ERR )?ACL failure in script/i, 'permission'],
-  // A node of a Cluster says "clients + cluster connections".
+  // The message of a Cluster node continues with "+ cluster connections".
   [/^ERR max number of clients\b/i, 'unavailable'],
 ]
 
-/**
- * Where a script raises again what a command said, and before Redis 7 always, it stands behind the
- * place in the script.
- */
+/** The code follows the script location if a script rethrows an error, and before Redis 7. */
 const CODE_INSIDE_SCRIPT = /user_script:\s*\d+:\s*-?([A-Z]{2,})\b/
 
-/** Names of the classes that stand for an answer of the server; bundlers may change them. */
+/** Class names of error replies. Bundlers may rename them, so the message is checked too. */
 const SERVER_ERRORS = new Set(['ReplyError', 'SimpleError', 'BlobError', 'ErrorReply'])
 
 const NOT_SENT_ERRORS = new Set(['NotSent', 'ClientClosedError', 'ClientOfflineError'])
 
 const NOT_SENT_TEXT = /^(Stream isn't writeable|The client is (closed|offline))/
 
-/**
- * Puts what a client library rejected with into the words of the port. `sent` says whether the
- * command may have reached the library's socket.
- */
-export function failureOf(error: unknown, sent: boolean): RedisFailure {
+/** Classifies any error. `sent` is whether the command may have reached the socket. */
+export function toFailure(error: unknown, sent: boolean): RedisFailure {
   if (error instanceof RedisFailure) return error
   const text = messageOf(error)
   if (isServerError(error, text)) return serverFailure(text)
@@ -80,34 +74,30 @@ export function failureOf(error: unknown, sent: boolean): RedisFailure {
   return new RedisFailure('connection', mayHaveRun, text, error)
 }
 
-/** The failure of a command that was not answered in time. */
 export function timeoutFailure(name: string, timeoutMs: number): RedisFailure {
   return new RedisFailure('timeout', true, `no answer to ${name} within ${timeoutMs} ms`)
 }
 
-/** The same failure for a command that never left this process. */
-export function notSent(failure: RedisFailure): RedisFailure {
+/** Copies a failure for a command that was never sent. */
+export function asNotSent(failure: RedisFailure): RedisFailure {
   return new RedisFailure(failure.kind, false, failure.message, failure.cause)
 }
 
-/** The same failure for a command that was under way when the connection was given up. */
-export function underWay(failure: RedisFailure): RedisFailure {
+/** Copies a failure for a command that was in flight when its connection was dropped. */
+export function asInFlight(failure: RedisFailure): RedisFailure {
   return new RedisFailure('connection', true, failure.message, failure.cause)
 }
 
-/** Takes credentials out of whatever URL stands in a text. */
+/** Masks the credentials of every URL in `text`. */
 export function withoutCredentials(text: string): string {
   return text.replace(/(:\/\/)[^\s]*@/g, '$1***@')
 }
 
-/**
- * The library's error is left out as a cause: it carries the arguments of the command, and those of
- * AUTH and HELLO are passwords.
- */
+/** Omits the cause, because a library's error can hold the password passed to AUTH or HELLO. */
 function serverFailure(text: string): RedisFailure {
   const kind = kindOf(text)
   const fromScript = /user_script|\bscript\b/i.test(text)
-  // A refusal comes before anything ran; only a script can fail half-way, by what it calls.
+  // A rejected command has no effect. Only a script can fail partway through.
   const mayHaveRun = fromScript && (kind === 'other' || kind === 'permission')
   const hint = text.startsWith('MOVED ')
     ? ' (the server is a node of a Cluster: hand in a Cluster client)'
@@ -116,33 +106,33 @@ function serverFailure(text: string): RedisFailure {
 }
 
 function kindOf(text: string): FailureKind {
-  const kind = KIND_OF_CODE.get(codeOf(text) ?? '')
-  return kind ?? KIND_OF_TEXT.find(([pattern]) => pattern.test(text))?.[1] ?? 'other'
+  const kind = KIND_BY_CODE.get(codeOf(text) ?? '')
+  return kind ?? KIND_BY_MESSAGE.find(([pattern]) => pattern.test(text))?.[1] ?? 'other'
 }
 
-/** The word that says what it is: the first one, or the one behind the place in a script. */
+/** The known error code at the start of the message or after the script location. */
 function codeOf(text: string): string | undefined {
   const outer = /^[A-Z]+/.exec(text)?.[0]
   const inner = CODE_INSIDE_SCRIPT.exec(text)?.[1]
-  return [outer, inner].find((code) => code !== undefined && KIND_OF_CODE.has(code))
+  return [outer, inner].find((code) => code !== undefined && KIND_BY_CODE.has(code))
 }
 
 /**
- * Whether a replica said so, to a connection that has been up for so long. The server may have been
- * the primary when the connection was made: it cuts none when it is told to follow another.
+ * Whether the failure shows that the server is a replica. A demoted primary keeps its connections
+ * open, so this can happen at any time.
  */
-export function isFromReplica({ kind, message }: RedisFailure, upMs: number): boolean {
+export function isFromReplica({ kind, message }: RedisFailure, uptimeMs: number): boolean {
   if (kind !== 'unavailable') return false
   const code = codeOf(message) ?? ''
-  // It copies the data of the new primary. Where a server loads its own, it was started just now.
-  return SAID_BY_REPLICAS.has(code) || (code === 'LOADING' && upMs > LONGEST_START_MS)
+  // LOADING on an established connection means a full resync from the new primary.
+  return REPLICA_CODES.has(code) || (code === 'LOADING' && uptimeMs > STARTUP_GRACE_MS)
 }
 
 function isServerError(error: unknown, text: string): boolean {
-  // An error of the user's own function may begin with any word.
-  if (!(error instanceof Error) || error instanceof Explained) return false
+  // An error from a user's callback could resemble an error reply.
+  if (!(error instanceof Error) || error instanceof ErrorWithAdvice) return false
   if (SERVER_ERRORS.has(error.name) || SERVER_ERRORS.has(error.constructor.name)) return true
-  // Errors of the operating system carry a code; the server's begin with a word in capitals.
+  // System errors have a `code` property; error replies start with an uppercase word.
   return !('code' in error) && /^(ERR|EXECABORT|(?!E)[A-Z]{2,}) /.test(text)
 }
 
@@ -155,10 +145,10 @@ function isNotSent(error: unknown, text: string): boolean {
   )
 }
 
-/** What an error says, without credentials. */
+/** The error's message, with URL credentials masked. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return withoutCredentials(String(error))
-  // Several addresses were tried: the message is empty and the code says it.
+  // The AggregateError from trying several addresses has a code but no message.
   const { code } = error as { code?: string }
   return withoutCredentials(error.message || (code ?? error.constructor.name))
 }

@@ -1,7 +1,6 @@
 import type { Reply } from '../base/port.ts'
-import { Explained } from './failure.ts'
+import { ErrorWithAdvice } from './failure.ts'
 
-/** What the server answers when it refuses a command. */
 export class ErrorReply extends Error {
   override readonly name = 'ErrorReply'
 }
@@ -13,116 +12,123 @@ const SIMPLE_STRING = 43
 const ERROR = 45
 
 const TYPES: ReadonlySet<number> = new Set([INTEGER, BULK_STRING, ARRAY, SIMPLE_STRING, ERROR])
-/** How a message of TLS begins that says what is wrong. */
+/** The first byte of a TLS alert record. */
 const TLS_ALERT = 21
-/** No server says more in one line: something else sends without an end. */
-const LONGEST_LINE = 65_536
+/** Bounds the buffer if the peer is not Redis and never ends a line. */
+const MAX_LINE_BYTES = 65_536
 
-interface OpenArray {
+interface PartialArray {
   readonly values: Reply[]
   readonly length: number
 }
 
-/**
- * Reads the answers of a server in version 2 of its protocol (redis.io, "Redis serialization
- * protocol specification"), in whatever pieces they arrive.
- */
+/** An incremental RESP2 parser. See "Redis serialization protocol specification" on redis.io. */
 export class ReplyReader {
   readonly #onReply: (reply: Reply | ErrorReply) => void
-  /** One character for each byte: lengths are told in bytes. */
-  #text = ''
-  /** Less than this is not worth another look. */
-  #needed = 0
-  /** Arrays that are not whole yet, the outermost first. */
-  #open: OpenArray[] = []
+  /** Unparsed input as latin1, so that string offsets match RESP's byte lengths. */
+  #buffered = ''
+  /** The buffer length at which an incomplete bulk string can be parsed. */
+  #neededBytes = 0
+  /** Outermost first. */
+  #partialArrays: PartialArray[] = []
 
   constructor(onReply: (reply: Reply | ErrorReply) => void) {
     this.#onReply = onReply
   }
 
-  /** Throws where the bytes are not of the protocol: nothing behind them can be told apart. */
+  /** Throws on invalid input, after which the stream cannot be resynchronized. */
   read(bytes: Buffer, length: number): void {
-    const more = bytes.toString('latin1', 0, length)
-    const text = this.#text === '' ? more : this.#text + more
-    this.#text = text
-    if (text.length < this.#needed) return
-    this.#needed = 0
-    let at = 0
-    for (let end = text.indexOf('\r\n'); end !== -1; end = text.indexOf('\r\n', at)) {
-      const next = this.#value(text, at, end)
+    const chunk = bytes.toString('latin1', 0, length)
+    const text = this.#buffered === '' ? chunk : this.#buffered + chunk
+    this.#buffered = text
+    if (text.length < this.#neededBytes) return
+    this.#neededBytes = 0
+    let offset = 0
+    for (let end = text.indexOf('\r\n'); end !== -1; end = text.indexOf('\r\n', offset)) {
+      const next = this.#parseValue(text, offset, end)
       if (next === 0) break
-      at = next
+      offset = next
     }
-    // Told by its first byte: a line that never ends would be looked through at each piece.
-    if (at < text.length && !TYPES.has(text.charCodeAt(at))) throw foreign(text.charCodeAt(at))
-    if (this.#needed === 0 && text.length - at > LONGEST_LINE) throw foreign()
-    this.#text = at === text.length ? '' : text.slice(at)
-    this.#needed = Math.max(0, this.#needed - at)
+    // Reject an invalid type byte now, instead of rescanning an endless line for every chunk.
+    if (offset < text.length && !TYPES.has(text.charCodeAt(offset)))
+      throw protocolError(text.charCodeAt(offset))
+    if (this.#neededBytes === 0 && text.length - offset > MAX_LINE_BYTES) throw protocolError()
+    this.#buffered = offset === text.length ? '' : text.slice(offset)
+    this.#neededBytes = Math.max(0, this.#neededBytes - offset)
   }
 
-  /** Reads what begins at `at`, whose first line ends at `end`, and returns where the next begins. */
-  #value(text: string, at: number, end: number): number {
-    const type = text.charCodeAt(at)
-    const head = text.slice(at + 1, end)
+  /**
+   * Parses the value whose first line spans `offset` to `end`. Returns the offset of the next
+   * value, or 0 if more input is needed.
+   */
+  #parseValue(text: string, offset: number, end: number): number {
+    const type = text.charCodeAt(offset)
+    const head = text.slice(offset + 1, end)
     const next = end + 2
     switch (type) {
       case INTEGER:
-        this.#found(Number(head))
+        this.#emit(Number(head))
         return next
       case BULK_STRING: {
         if (head === '-1') break
-        const last = next + lengthOf(head)
+        const last = next + parseLength(head)
         if (text.length < last + 2) {
-          this.#needed = last + 2
+          this.#neededBytes = last + 2
           return 0
         }
-        this.#found(decoded(text.slice(next, last)))
+        this.#emit(decodeUtf8(text.slice(next, last)))
         return last + 2
       }
       case ARRAY:
         if (head === '-1') break
-        if (head === '0') this.#found([])
-        else this.#open.push({ values: [], length: lengthOf(head) })
+        if (head === '0') this.#emit([])
+        else this.#partialArrays.push({ values: [], length: parseLength(head) })
         return next
       case SIMPLE_STRING:
-        this.#found(decoded(head))
+        this.#emit(decodeUtf8(head))
         return next
       case ERROR:
-        this.#found(this.#open.length > 0 ? decoded(head) : new ErrorReply(decoded(head)))
+        this.#emit(
+          this.#partialArrays.length > 0 ? decodeUtf8(head) : new ErrorReply(decodeUtf8(head)),
+        )
         return next
       default:
-        throw foreign(type)
+        throw protocolError(type)
     }
-    this.#found(null)
+    this.#emit(null)
     return next
   }
 
-  #found(value: Reply | ErrorReply): void {
-    let whole = value
-    for (let array = this.#open.at(-1); array !== undefined; array = this.#open.at(-1)) {
-      array.values.push(whole as Reply)
+  #emit(value: Reply | ErrorReply): void {
+    let complete = value
+    for (
+      let array = this.#partialArrays.at(-1);
+      array !== undefined;
+      array = this.#partialArrays.at(-1)
+    ) {
+      array.values.push(complete as Reply)
       if (array.values.length < array.length) return
-      this.#open.pop()
-      whole = array.values
+      this.#partialArrays.pop()
+      complete = array.values
     }
-    this.#onReply(whole)
+    this.#onReply(complete)
   }
 }
 
-function foreign(type?: number): Error {
+function protocolError(type?: number): Error {
   const advice =
     type === TLS_ALERT
       ? "the server speaks TLS at this port; use rediss:// or the client's tls"
       : 'what answers there is no Redis or Valkey; check host and port'
-  return new Explained('the server answered with bytes that are not of its protocol', advice)
+  return new ErrorWithAdvice('the server answered with bytes that are not of its protocol', advice)
 }
 
-function lengthOf(head: string): number {
-  if (!/^\d+$/.test(head)) throw foreign()
+function parseLength(head: string): number {
+  if (!/^\d+$/.test(head)) throw protocolError()
   return Number(head)
 }
 
-function decoded(bytes: string): string {
-  // Mostly there is nothing to decode.
+function decodeUtf8(bytes: string): string {
+  // Most replies are ASCII and need no decoding.
   return /[\x80-\xff]/.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes
 }

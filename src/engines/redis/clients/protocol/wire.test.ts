@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { engineError } from '../../errors.ts'
-import { ask, type Command } from './connection.ts'
-import { failureOf } from './failure.ts'
-import { dialBy, type Find, type ServerTarget } from './wire.ts'
+import { type Command, request } from './connection.ts'
+import { toFailure } from './failure.ts'
+import { createDial, type ResolveTarget, type ServerTarget } from './wire.ts'
 
 /** What a server says to a command, by its first word; `+OK` to all others. */
 type Script = Readonly<Record<string, string>>
@@ -42,10 +42,10 @@ async function scripted(script: Script, welcome = '') {
   return { told, port: (server.address() as AddressInfo).port }
 }
 
-function open(find: Find) {
+function open(find: ResolveTarget) {
   const lost: string[] = []
-  const watcher = { lost: (error: unknown) => void lost.push(String(error)), message() {} }
-  const connection = dialBy(find, 'commands')(watcher)
+  const watcher = { onLost: (error: unknown) => void lost.push(String(error)), onMessage() {} }
+  const connection = createDial(find, 'commands')(watcher)
   ends.push(() => connection.destroy())
   return { connection, lost }
 }
@@ -100,15 +100,15 @@ describe('a connection greets its server', () => {
   it('over a socket that somebody else makes', async () => {
     const { port, told } = await scripted({ get: '$3\r\nabc' })
     const made: Socket[] = []
-    const makeSocket = async (): Promise<Socket> => {
+    const createSocket = async (): Promise<Socket> => {
       const socket = connect(port, '127.0.0.1')
       made.push(socket)
       await once(socket, 'connect')
       return socket
     }
-    const { connection } = open(() => at(1, { makeSocket }))
+    const { connection } = open(() => at(1, { createSocket }))
     await connection.open()
-    expect(await ask(connection, 'get', ['x'])).toBe('abc')
+    expect(await request(connection, 'get', ['x'])).toBe('abc')
     expect(told).toEqual(['hello 2', 'get x'])
     connection.destroy()
     expect(made.map(({ destroyed }) => destroyed)).toEqual([true])
@@ -127,7 +127,7 @@ describe('a connection that is not made says why, and shows no password:', () =>
       (refusal: unknown) => refusal,
     )
     expect(error, 'the connection was made').toBeDefined()
-    const { message } = engineError('connect', failureOf(error, false))
+    const { message } = engineError('connect', toFailure(error, false))
     expect(message).not.toContain('hunter2')
     return message
   }
@@ -199,7 +199,7 @@ it.each([
   const { port, told } = await scripted({ hello, get: '$3\r\nabc' })
   const { connection } = open(() => at(port))
   await connection.open()
-  expect(await ask(connection, 'get', ['x'])).toBe('abc')
+  expect(await request(connection, 'get', ['x'])).toBe('abc')
   expect(told).toEqual(['hello 2', 'ping', 'get x'])
 })
 
@@ -207,17 +207,17 @@ it('a connection says what it waits for', async () => {
   const { connection } = open(() => at(1, { credentials: () => new Promise(() => {}) }))
   connection.open().catch(() => {})
   await new Promise((resolve) => setImmediate(resolve))
-  expect(connection.awaits).toMatch(/credentials for it were asked for/)
+  expect(connection.pendingStep).toMatch(/credentials for it were asked for/)
 })
 
 it('a connection ends when an answer cannot be read, and tells everybody who waits', async () => {
   const { port } = await scripted({ get: '$x' })
   const { connection, lost } = open(() => at(port))
   await connection.open()
-  const answers = await Promise.allSettled([1, 2].map(() => ask(connection, 'get', ['x'])))
+  const answers = await Promise.allSettled([1, 2].map(() => request(connection, 'get', ['x'])))
   expect(answers.map(({ status }) => status)).toEqual(['rejected', 'rejected'])
   expect(lost).toEqual([expect.stringContaining('not of its protocol')])
-  await expect(ask(connection, 'get', ['x'])).rejects.toThrow('the connection is closed')
+  await expect(request(connection, 'get', ['x'])).rejects.toThrow('the connection is closed')
 })
 
 it('a command that was answered holds on to none behind it', async () => {
@@ -228,12 +228,18 @@ it('a command that was answered holds on to none behind it', async () => {
   const answers = [1, 2, 3].map(
     () =>
       new Promise((answered, refused) => {
-        const command: Command = { name: 'get', args: [], asking: false, answered, refused }
+        const command: Command = {
+          name: 'get',
+          args: [],
+          asking: false,
+          onReply: answered,
+          onError: refused,
+        }
         sent.push(command)
         connection.send(command)
       }),
   )
-  expect(sent[0]?.follower).toBe(sent[1])
+  expect(sent[0]?.nextInFlight).toBe(sent[1])
   await Promise.all(answers)
-  expect(sent.map(({ follower }) => follower)).toEqual([undefined, undefined, undefined])
+  expect(sent.map(({ nextInFlight }) => nextInFlight)).toEqual([undefined, undefined, undefined])
 })

@@ -1,64 +1,66 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import { limit } from '../connection/io-timeout.ts'
+import { startIoTimeout } from '../connection/io-timeout.ts'
 
-/** How long others are waited for after the first answer. */
-export interface AnswerPatience {
-  /** When most have answered. */
-  readonly forFewMs: number
-  /** In any case. */
-  readonly mostMs: number
+/** How long to wait for more replies, measured from the first one. */
+export interface ReplyWindow {
+  /** Applies once a majority has replied. */
+  readonly withMajorityMs: number
+  readonly maxMs: number
 }
 
 /**
- * Asks all servers at once and gives the answers that come soon after the first one, so that a
- * silent server holds nobody up. What comes after that goes to `tooLate`. Rejects with the last
- * failure where none answers, or with `nobody` where there is none to ask.
+ * Queries all servers in parallel and resolves to the replies within the window, so that an
+ * unresponsive server cannot block the caller. Later replies go to `onLateReply`. Rejects with the
+ * last error if every query fails, or with `emptyError` if there are no servers.
  */
-export function soonAnswers<T, A>(
+export function collectReplies<T, R>(
   clock: Clock,
-  all: readonly T[],
-  ask: (one: T) => Promise<A>,
-  tooLate: (one: T, answer: A) => void,
-  nobody: Error,
-  { forFewMs, mostMs }: AnswerPatience,
-): Promise<Map<T, A>> {
+  servers: readonly T[],
+  query: (server: T) => Promise<R>,
+  onLateReply: (server: T, reply: R) => void,
+  emptyError: Error,
+  { withMajorityMs, maxMs }: ReplyWindow,
+): Promise<Map<T, R>> {
   return new Promise((resolve, reject) => {
-    const answers = new Map<T, A>()
-    let open = all.length
-    let isOver = false
-    let isLate = false
+    const replies = new Map<T, R>()
+    let pending = servers.length
+    let isFinished = false
+    let majoritySuffices = false
     let timers: readonly Timer[] | undefined
-    let failure: unknown = nobody
-    const end = (): void => {
-      if (isOver) return
-      isOver = true
+    let failure: unknown = emptyError
+    const finish = (): void => {
+      if (isFinished) return
+      isFinished = true
       for (const timer of timers ?? []) timer.cancel()
-      if (answers.size > 0) resolve(answers)
+      if (replies.size > 0) resolve(replies)
       else reject(failure)
     }
-    const endIfEnough = (): void => {
-      if (open === 0 || (isLate && answers.size > all.length / 2)) end()
+    const finishIfEnough = (): void => {
+      if (pending === 0 || (majoritySuffices && replies.size > servers.length / 2)) finish()
     }
-    const settled = (): void => {
-      open -= 1
-      endIfEnough()
+    const onSettled = (): void => {
+      pending -= 1
+      finishIfEnough()
     }
-    const late = (): void => {
-      isLate = true
-      endIfEnough()
+    const acceptMajority = (): void => {
+      majoritySuffices = true
+      finishIfEnough()
     }
-    endIfEnough()
-    for (const one of all) {
-      ask(one).then(
-        (answer) => {
-          if (isOver) return tooLate(one, answer)
-          answers.set(one, answer)
-          timers ??= [limit(clock, late, forFewMs), limit(clock, end, mostMs)]
-          settled()
+    finishIfEnough()
+    for (const server of servers) {
+      query(server).then(
+        (reply) => {
+          if (isFinished) return onLateReply(server, reply)
+          replies.set(server, reply)
+          timers ??= [
+            startIoTimeout(clock, acceptMajority, withMajorityMs),
+            startIoTimeout(clock, finish, maxMs),
+          ]
+          onSettled()
         },
         (error: unknown) => {
           failure = error
-          settled()
+          onSettled()
         },
       )
     }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/simulated-clock.ts'
-import type { Command, Watcher } from '../protocol/connection.ts'
+import type { Command, ConnectionListener } from '../protocol/connection.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
-import { SwitchNews } from './monitor.ts'
+import { SentinelMonitor } from './monitor.ts'
 
 const OLD = '10.0.0.1:6379'
 const NEW = '10.0.0.2:6379'
@@ -24,7 +24,7 @@ async function settle(): Promise<void> {
 /** Sentinels, whose answers and messages the test gives. */
 function world(sentinels: readonly string[] = ['a', 'b']) {
   const clock = new SimulatedClock()
-  const watchers = new Map<string, Watcher>()
+  const watchers = new Map<string, ConnectionListener>()
   const answers = new Map<string, Answer>(sentinels.map((each) => [each, { primary: OLD }]))
   const rights = { details: true }
   const asked: string[] = []
@@ -34,14 +34,14 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
     const { name, args } = command
     const { primary, epoch = 0, runId = '' } = answers.get(sentinel) ?? { primary: null }
     const [ip = '', port = ''] = primary?.split(':') ?? []
-    if (name === 'ping') return command.answered('PONG')
+    if (name === 'ping') return command.onReply('PONG')
     asked.push(`${sentinel} ${args[0]}`)
-    if (args[0] !== 'master') return command.answered(primary === null ? null : [ip, port])
-    if (!rights.details) return command.refused(new ErrorReply('NOPERM no permissions to run it'))
+    if (args[0] !== 'master') return command.onReply(primary === null ? null : [ip, port])
+    if (!rights.details) return command.onError(new ErrorReply('NOPERM no permissions to run it'))
     const details = { name: 'main', ip, port, runid: runId, 'config-epoch': String(epoch) }
-    command.answered(Object.entries(details).flat())
+    command.onReply(Object.entries(details).flat())
   }
-  const news = new SwitchNews(
+  const news = new SentinelMonitor(
     { clock, connectTimeoutMs: 1000 },
     {
       name: 'main',
@@ -64,7 +64,7 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
           destroy() {
             open -= isOpen ? 1 : 0
             isOpen = false
-            for (const command of waiting) command.refused(new Error('the connection was closed'))
+            for (const command of waiting) command.onError(new Error('the connection was closed'))
             waiting.clear()
           },
         }
@@ -72,7 +72,10 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
     },
   )
   const lost: string[] = []
-  const watcher: Watcher = { lost: (error) => lost.push(String(error)), message() {} }
+  const watcher: ConnectionListener = {
+    onLost: (error) => lost.push(String(error)),
+    onMessage() {},
+  }
   return {
     clock,
     news,
@@ -83,17 +86,17 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
     lost,
     primary: async () => {
       let name = ''
-      const target = await news.find((found) => {
+      const target = await news.resolver((found) => {
         name = found
         return { socket: {}, tls: false }
       })(watcher)
-      return { name, left: () => target.left?.() }
+      return { name, left: () => target.dispose?.() }
     },
     say: (sentinel: string, text: string) =>
-      watchers.get(sentinel)?.message('+switch-master', text),
+      watchers.get(sentinel)?.onMessage('+switch-master', text),
     /** The Sentinel is listened to anew, as after a break of the connection. */
     rejoin: async (sentinel: string) => {
-      watchers.get(sentinel)?.lost(new Error('the connection was closed'))
+      watchers.get(sentinel)?.onLost(new Error('the connection was closed'))
       await clock.advance(1000)
       await settle()
     },

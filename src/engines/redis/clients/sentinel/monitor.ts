@@ -1,63 +1,67 @@
 import { type PortOptions, RedisFailure } from '../base/port.ts'
-import { limit } from '../connection/io-timeout.ts'
+import { startIoTimeout } from '../connection/io-timeout.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
-import { ask, type Connection, type Dial, type Watcher } from '../protocol/connection.ts'
-import { failureOf, NotSent } from '../protocol/failure.ts'
+import {
+  type Connection,
+  type ConnectionListener,
+  type Dial,
+  request,
+} from '../protocol/connection.ts'
+import { NotSent, toFailure } from '../protocol/failure.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
-import type { Find, ServerTarget } from '../protocol/wire.ts'
-import { type AnswerPatience, soonAnswers } from './collect-replies.ts'
+import type { ResolveTarget, ServerTarget } from '../protocol/wire.ts'
+import { collectReplies, type ReplyWindow } from './collect-replies.ts'
 import {
   addressName,
-  believed,
-  readDetails,
-  type SentinelVerdict,
-  type SentinelWord,
+  choosePrimary,
+  type PrimaryChoice,
+  parseDetails,
+  type SentinelReport,
 } from './reports.ts'
 
 const CHANNEL = '+switch-master'
 
-/** Sentinels tell one another of a failover every 2 s; one that is busy takes longer. */
-const BEHIND_MS = 10_000
+/** Sentinels exchange their configuration every 2 s, but a busy Sentinel takes longer. */
+const MAX_SENTINEL_LAG_MS = 10_000
 
-/** Somebody waits for a connection. A single Sentinel that is quick may be behind. */
-const HASTE: AnswerPatience = { forFewMs: 50, mostMs: 250 }
-/** Nobody waits, and a connection that is left for no reason costs its holders their leases. */
-const CARE: AnswerPatience = { forFewMs: 1000, mostMs: 1000 }
+/** Short because a caller is waiting, but not zero because the fastest Sentinel may be stale. */
+const CONNECT_WINDOW: ReplyWindow = { withMajorityMs: 50, maxMs: 250 }
+/** Longer, because no caller is waiting and a needless disconnect can cost holders their leases. */
+const RECHECK_WINDOW: ReplyWindow = { withMajorityMs: 1000, maxMs: 1000 }
 
-/** What is needed of a client library to hear its Sentinels. */
+/** How to reach the Sentinels, derived from a URL or the user's client. */
 export interface SentinelProfile<Sentinel> {
-  /** What the Sentinels call the primary. */
+  /** The master name. */
   readonly name: string
   readonly sentinels: readonly Sentinel[]
-  /** A connection to one of the Sentinels. */
   dial(sentinel: Sentinel): Dial
 }
 
-/** A connection to the primary, as it was when the connection was made. */
-interface GuardedConnection {
-  readonly watcher: Watcher
-  readonly server: SentinelVerdict
-  readonly foundAt: number
+/** A connection and the primary that was chosen for it. */
+interface TrackedConnection {
+  readonly listener: ConnectionListener
+  readonly server: PrimaryChoice
+  readonly resolvedAt: number
 }
 
 /**
- * Hears of every Sentinel when the primary changes. A connection to another server is then lost at
- * once, and not only when that server dies or follows: it may come back as a second primary. Each
- * Sentinel learns of a failover at a time of its own, so each is asked and listened to, and a
- * server that one of them has left is not gone back to because another does not know yet.
+ * Discovers the primary, and drops connections to the old one as soon as a failover is announced.
+ * Waiting for the old server to fail is unsafe, because it may continue as a second primary.
+ *
+ * Sentinels learn of a failover at different times. The monitor therefore queries and subscribes to
+ * all of them, and ignores a Sentinel that still reports a recently demoted server.
  */
-export class SwitchNews<Sentinel> {
+export class SentinelMonitor<Sentinel> {
   readonly #options: PortOptions
   readonly #profile: SentinelProfile<Sentinel>
-  readonly #guarded = new Set<GuardedConnection>()
-  /** When Sentinels left a server. */
-  readonly #left = new Map<string, number>()
-  readonly #asking = new Set<Connection>()
-  #finding: Promise<SentinelVerdict> | undefined
-  /** The address that last led to no primary. */
-  #failed: string | undefined
-  #mayAskDetails = true
-  #listening: Subscriptions[] = []
+  readonly #tracked = new Set<TrackedConnection>()
+  /** When each address was last reported to have been replaced as primary. */
+  readonly #demotedAt = new Map<string, number>()
+  readonly #queries = new Set<Connection>()
+  #discovery: Promise<PrimaryChoice> | undefined
+  #lastFailedAddress: string | undefined
+  #mayQueryDetails = true
+  #subscriptions: Subscriptions[] = []
   #closed = false
 
   constructor(options: PortOptions, profile: SentinelProfile<Sentinel>) {
@@ -66,97 +70,106 @@ export class SwitchNews<Sentinel> {
   }
 
   /**
-   * Finds the primary for each connection, whose watcher is told when the Sentinels have another
-   * one. `at` gets the address as the Sentinels know it, `host:port`. Rejects when no Sentinel
-   * names one that none of them has left.
+   * Returns a function that discovers the primary for a connection and reports that connection as
+   * lost on failover. `targetAt` receives the `host:port` that the Sentinels announce.
    */
-  find(at: (primary: string) => ServerTarget): Find {
-    return async (watcher) => {
-      // The commands and the messages get their connections at about the same time.
-      this.#finding ??= this.#primary().finally(() => {
-        this.#finding = undefined
+  resolver(targetAt: (primary: string) => ServerTarget): ResolveTarget {
+    return async (listener) => {
+      // The command and subscription connections open at about the same time and share a query.
+      this.#discovery ??= this.#discover().finally(() => {
+        this.#discovery = undefined
       })
-      const server = await this.#finding
-      // Nothing is waited for from here on: a change must not come in between.
-      const target = at(server.primary)
-      const guarded = { watcher, server, foundAt: this.#options.clock.now() }
-      this.#guarded.add(guarded)
-      return { ...target, isPrimary: true, left: () => this.#givenUp(guarded) }
+      const server = await this.#discovery
+      // No await from here on, or a failover could be missed before the connection is tracked.
+      const target = targetAt(server.primary)
+      const tracked = { listener, server, resolvedAt: this.#options.clock.now() }
+      this.#tracked.add(tracked)
+      return { ...target, requirePrimary: true, dispose: () => this.#untrack(tracked) }
     }
   }
 
   close(): void {
     this.#closed = true
-    for (const each of this.#listening) each.close()
-    for (const each of this.#asking) each.destroy()
+    for (const subscription of this.#subscriptions) subscription.close()
+    for (const each of this.#queries) each.destroy()
   }
 
   /**
-   * Where the Sentinels disagree and none is known to be behind, the next connection tries another
-   * address. One that stood for longer had reached a primary, and one beside it does so now.
+   * Marks the address as failed if the connection ended early and no other connection uses it. If
+   * the Sentinels disagree within one epoch, the next attempt then prefers another address.
    */
-  #givenUp(guarded: GuardedConnection): void {
-    this.#guarded.delete(guarded)
+  #untrack(tracked: TrackedConnection): void {
+    this.#tracked.delete(tracked)
     const { clock, connectTimeoutMs } = this.#options
-    const { primary } = guarded.server
-    if (clock.now() - guarded.foundAt > connectTimeoutMs) return
-    if ([...this.#guarded].some(({ server }) => server.primary === primary)) return
-    this.#failed = primary
+    const { primary } = tracked.server
+    if (clock.now() - tracked.resolvedAt > connectTimeoutMs) return
+    if ([...this.#tracked].some(({ server }) => server.primary === primary)) return
+    this.#lastFailedAddress = primary
   }
 
-  async #primary(): Promise<SentinelVerdict> {
+  async #discover(): Promise<PrimaryChoice> {
     try {
-      return await this.#decide(HASTE, (sentinel, word) => void this.#review(sentinel, word))
+      return await this.#decide(
+        CONNECT_WINDOW,
+        (sentinel, report) => void this.#recheck(sentinel, report),
+      )
     } catch (error) {
-      const { kind, message, cause } = failureOf(error, false)
+      const { kind, message, cause } = toFailure(error, false)
       throw new RedisFailure(kind, false, `no Sentinel names the primary: ${message}`, cause)
     } finally {
-      // Not before: its connections would keep the first caller waiting.
-      this.#listen()
+      // Subscribe afterwards, so that the extra connections do not delay the first caller.
+      this.#subscribe()
     }
   }
 
-  /** Asks all Sentinels, and those that disagree also for what tells who is behind. */
+  /** Queries all Sentinels. If they disagree, fetches their epochs to find the stale ones. */
   async #decide(
-    patience: AnswerPatience,
-    tooLate: (sentinel: Sentinel, word: SentinelWord) => void,
-    heard: Iterable<[Sentinel, SentinelWord]> = [],
-  ): Promise<SentinelVerdict> {
+    replyWindow: ReplyWindow,
+    onLateReply: (sentinel: Sentinel, report: SentinelReport) => void,
+    known: Iterable<[Sentinel, SentinelReport]> = [],
+  ): Promise<PrimaryChoice> {
     const { sentinels } = this.#profile
-    const nobody = new NotSent('none is known')
-    const asked = (each: Sentinel) => this.#ask(each)
-    const told = await soonAnswers(this.#options.clock, sentinels, asked, tooLate, nobody, patience)
-    const all = new Map([...heard, ...told])
-    let words = [...all.values()]
-    if (new Set(words.map(({ primary }) => primary)).size > 1) {
-      words = await this.#details([...all.keys()])
-    } else {
-      this.#failed = undefined
-    }
-    // Meanwhile a Sentinel may have left one of them.
-    const verdict = believed(
-      words.filter(({ primary }) => !this.#isLeft(primary)),
-      this.#failed,
+    const emptyError = new NotSent('none is known')
+    const query = (sentinel: Sentinel) => this.#query(sentinel)
+    const replies = await collectReplies(
+      this.#options.clock,
+      sentinels,
+      query,
+      onLateReply,
+      emptyError,
+      replyWindow,
     )
-    if (verdict === undefined) throw new NotSent('they have another one now')
+    const bySentinel = new Map([...known, ...replies])
+    let reports = [...bySentinel.values()]
+    if (new Set(reports.map(({ primary }) => primary)).size > 1) {
+      reports = await this.#queryAllDetails([...bySentinel.keys()])
+    } else {
+      this.#lastFailedAddress = undefined
+    }
+    // A failover may have been announced during the queries.
+    const choice = choosePrimary(
+      reports.filter(({ primary }) => !this.#isDemoted(primary)),
+      this.#lastFailedAddress,
+    )
+    if (choice === undefined) throw new NotSent('they have another one now')
     const now = this.#options.clock.now()
-    for (const primary of verdict.outdated) this.#left.set(primary, now)
-    return verdict
+    for (const primary of choice.outdated) this.#demotedAt.set(primary, now)
+    return choice
   }
 
-  /** These have just answered, so each is waited for: the one that knows may be the slowest. */
-  async #details(sentinels: readonly Sentinel[]): Promise<SentinelWord[]> {
-    const asked = sentinels.map((each) => this.#ask(each, this.#mayAskDetails))
-    const answers = await Promise.allSettled(asked)
-    return answers.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
+  /** Waits for all of them: they have just responded, and the slowest may be the most current. */
+  async #queryAllDetails(sentinels: readonly Sentinel[]): Promise<SentinelReport[]> {
+    const queries = sentinels.map((sentinel) => this.#query(sentinel, this.#mayQueryDetails))
+    const results = await Promise.allSettled(queries)
+    return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   }
 
-  #listen(): void {
-    if (this.#closed || this.#listening.length > 0) return
-    this.#listening = this.#profile.sentinels.map((sentinel) => {
+  #subscribe(): void {
+    if (this.#closed || this.#subscriptions.length > 0) return
+    this.#subscriptions = this.#profile.sentinels.map((sentinel) => {
       const subscriptions = new Subscriptions(this.#options, this.#profile.dial(sentinel))
       subscriptions.add(CHANNEL, {
-        message: (text) => this.#heard(text, sentinel),
+        message: (text) => this.#handleSwitch(text, sentinel),
         ready: () => void this.#catchUp(sentinel),
         broken: () => {},
       })
@@ -165,95 +178,103 @@ export class SwitchNews<Sentinel> {
   }
 
   /** `<name> <old host> <old port> <new host> <new port>` */
-  #heard(text: string, sentinel: Sentinel): void {
+  #handleSwitch(text: string, sentinel: Sentinel): void {
     const [name, oldHost = '', oldPort = '', host = '', port = ''] = text.split(' ')
     if (name !== this.#profile.name) return
     const old = addressName(oldHost, oldPort)
     const primary = addressName(host, port)
-    this.#left.set(old, this.#options.clock.now())
-    this.#left.delete(primary)
-    for (const guarded of this.#guarded) {
-      const { names } = guarded.server
-      if (names.has(old) && !names.has(primary)) this.#leave(guarded, primary)
+    this.#demotedAt.set(old, this.#options.clock.now())
+    this.#demotedAt.delete(primary)
+    for (const tracked of this.#tracked) {
+      const { aliases: names } = tracked.server
+      if (names.has(old) && !names.has(primary)) this.#disconnect(tracked, primary)
     }
-    void this.#review(sentinel, { primary })
+    void this.#recheck(sentinel, { primary })
   }
 
-  /** What a Sentinel said before it was listened to was missed. */
+  /** Covers announcements that were missed while the subscription was down. */
   async #catchUp(sentinel: Sentinel): Promise<void> {
     try {
-      await this.#review(sentinel, await this.#ask(sentinel))
+      await this.#recheck(sentinel, await this.#query(sentinel))
     } catch {
-      // It is asked again when it is listened to again.
+      // The next resubscription retries the query.
     }
   }
 
   /**
-   * A Sentinel names a primary. Where connections are at another server, either it is behind or
-   * they are, or it only spells the address in another way: the others are asked.
+   * Queries all Sentinels if a report does not match the open connections. The report may be stale,
+   * the connections may be stale, or the two addresses may be aliases.
    */
-  async #review(sentinel: Sentinel, word: SentinelWord): Promise<void> {
-    // A connection whose server is being decided on without this word is to hear of it.
-    await this.#finding?.catch(() => {})
-    const isKnown = ({ server }: GuardedConnection) => server.names.has(word.primary)
-    if ([...this.#guarded].every(isKnown)) return
+  async #recheck(sentinel: Sentinel, report: SentinelReport): Promise<void> {
+    // A discovery in progress may not include this report, so its result must be checked too.
+    await this.#discovery?.catch(() => {})
+    const isKnown = ({ server }: TrackedConnection) => server.aliases.has(report.primary)
+    if ([...this.#tracked].every(isKnown)) return
     try {
-      const { primary, names, others } = await this.#decide(CARE, () => {}, [[sentinel, word]])
-      for (const guarded of this.#guarded) {
-        const { server } = guarded
-        if (names.has(server.primary) || server.names.has(primary)) continue
-        // Those who name it may be the first to answer again, and would lead back to it.
-        if (others.has(server.primary)) this.#left.set(server.primary, this.#options.clock.now())
-        this.#leave(guarded, primary)
+      const {
+        primary,
+        aliases: names,
+        others,
+      } = await this.#decide(RECHECK_WINDOW, () => {}, [[sentinel, report]])
+      for (const tracked of this.#tracked) {
+        const { server } = tracked
+        if (names.has(server.primary) || server.aliases.has(primary)) continue
+        // Otherwise the stale Sentinels could reply first and send the reconnect to the old server.
+        if (others.has(server.primary))
+          this.#demotedAt.set(server.primary, this.#options.clock.now())
+        this.#disconnect(tracked, primary)
       }
     } catch {
-      // Nobody names another one any more.
+      // No other primary was confirmed, so keep the connections.
     }
   }
 
-  #leave(guarded: GuardedConnection, primary: string): void {
-    this.#guarded.delete(guarded)
-    guarded.watcher.lost(new Error(`the Sentinels have made ${primary} the primary`))
+  #disconnect(tracked: TrackedConnection, primary: string): void {
+    this.#tracked.delete(tracked)
+    tracked.listener.onLost(new Error(`the Sentinels have made ${primary} the primary`))
   }
 
-  /** Rejects with what went wrong, and where the Sentinel is behind the others. */
-  async #ask(sentinel: Sentinel, withDetails = false): Promise<SentinelWord> {
+  /** Rejects if the Sentinel is unreachable, or reports no primary or a demoted one. */
+  async #query(sentinel: Sentinel, withDetails = false): Promise<SentinelReport> {
     if (this.#closed) throw new NotSent('the connection was closed by close()')
     const { name } = this.#profile
-    const connection = this.#profile.dial(sentinel)({ lost() {}, message() {} })
+    const connection = this.#profile.dial(sentinel)({ onLost() {}, onMessage() {} })
     const { clock, connectTimeoutMs } = this.#options
-    const timer = limit(clock, () => connection.destroy(), connectTimeoutMs)
-    this.#asking.add(connection)
+    const timer = startIoTimeout(clock, () => connection.destroy(), connectTimeoutMs)
+    this.#queries.add(connection)
     try {
       await connection.open()
-      const reply = await ask(connection, 'sentinel', ['get-master-addr-by-name', name])
+      const reply = await request(connection, 'sentinel', ['get-master-addr-by-name', name])
       if (!Array.isArray(reply)) throw new NotSent(`it knows none named ${name}`)
       const primary = addressName(String(reply[0]), String(reply[1]))
-      if (this.#isLeft(primary))
+      if (this.#isDemoted(primary))
         throw new NotSent(`it still names ${primary}, which another has left`)
-      return withDetails ? await this.#detailed(connection, primary) : { primary }
+      return withDetails ? await this.#queryDetails(connection, primary) : { primary }
     } finally {
       timer.cancel()
-      this.#asking.delete(connection)
+      this.#queries.delete(connection)
       connection.destroy()
     }
   }
 
-  async #detailed(connection: Connection, primary: string): Promise<SentinelWord> {
+  async #queryDetails(connection: Connection, primary: string): Promise<SentinelReport> {
     try {
-      return readDetails(primary, await ask(connection, 'sentinel', ['master', this.#profile.name]))
+      return parseDetails(
+        primary,
+        await request(connection, 'sentinel', ['master', this.#profile.name]),
+      )
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error
-      // A user whose rights were written for earlier versions may not. One refusal is enough: each
-      // stands in the Sentinel's log.
-      if (failureOf(error, true).kind === 'permission') this.#mayAskDetails = false
+      // ACL rules written for earlier Holdfast versions deny SENTINEL MASTER. Stop after the first
+      // denial, because the Sentinel logs each one.
+      if (toFailure(error, true).kind === 'permission') this.#mayQueryDetails = false
       return { primary }
     }
   }
 
-  /** For a while only: it may be the primary again, and that news lost. */
-  #isLeft(address: string): boolean {
-    const leftAt = this.#left.get(address)
-    return leftAt !== undefined && this.#options.clock.now() - leftAt < BEHIND_MS
+  /** The mark expires, because the server may be promoted again and that announcement missed. */
+  #isDemoted(address: string): boolean {
+    const demotedAt = this.#demotedAt.get(address)
+    return demotedAt !== undefined && this.#options.clock.now() - demotedAt < MAX_SENTINEL_LAG_MS
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { believed, readDetails } from './reports.ts'
+import { choosePrimary, parseDetails } from './reports.ts'
 
 const details = ['name', 'runid', 'ip', '10.0.0.1', 'port', '6379', 'runid', 'one']
 
@@ -7,18 +7,18 @@ describe('the answer of SENTINEL MASTER', () => {
   it('tells which server it is, and of which failover the Sentinel knows', () => {
     const reply = [...details, 'config-epoch', '7']
     const word = { primary: '10.0.0.1:6379', epoch: 7, runId: 'one' }
-    expect(readDetails('10.0.0.1:6379', reply)).toEqual(word)
+    expect(parseDetails('10.0.0.1:6379', reply)).toEqual(word)
   })
 
   it('is not taken for the new primary while it is still about the old one', () => {
     const reply = [...details, 'config-epoch', '8']
     const word = { primary: '10.0.0.2:6379', epoch: 8, runId: undefined }
-    expect(readDetails('10.0.0.2:6379', reply)).toEqual(word)
+    expect(parseDetails('10.0.0.2:6379', reply)).toEqual(word)
   })
 
   it('may be of a kind that tells nothing', () => {
     const word = { primary: 'a:1', epoch: undefined, runId: undefined }
-    for (const reply of [null, 'OK', []]) expect(readDetails('a:1', reply)).toEqual(word)
+    for (const reply of [null, 'OK', []]) expect(parseDetails('a:1', reply)).toEqual(word)
   })
 })
 
@@ -32,13 +32,13 @@ describe('the words of several Sentinels', () => {
       { primary: 'c:1', epoch: 2, runId: 'two' },
       { primary: 'c:1', epoch: 2, runId: 'two' },
     ]
-    expect(believed(words)).toEqual({
+    expect(choosePrimary(words)).toEqual({
       primary: 'c:1',
-      names: new Set(['c:1']),
+      aliases: new Set(['c:1']),
       others: new Set(['a:1', 'b:1']),
       outdated: new Set(['a:1']),
     })
-    expect(believed(words, 'c:1')?.primary).toBe('b:1')
-    expect(believed([])).toBeUndefined()
+    expect(choosePrimary(words, 'c:1')?.primary).toBe('b:1')
+    expect(choosePrimary([])).toBeUndefined()
   })
 })

@@ -1,60 +1,59 @@
 import type { Reply } from '../base/port.ts'
-import { type Address, nameOf } from '../cluster/slot-map.ts'
+import { type Address, formatAddress } from '../cluster/slot-map.ts'
 
-/** What one Sentinel says of the primary. */
-export interface SentinelWord {
-  /** `host:port`, as this Sentinel spells it. */
+/** One Sentinel's view of the primary. */
+export interface SentinelReport {
+  /** `host:port`, as this Sentinel announces it. */
   readonly primary: string
-  /** Grows with every failover. Missing where the Sentinel was not asked, or does not tell it. */
+  /** The configuration epoch, if known. It increases with every failover. */
   readonly epoch?: number | undefined
-  /** Which server it is, however its address is spelled; missing where that is not known. */
+  /** Identifies the server regardless of its address, if known. */
   readonly runId?: string | undefined
 }
 
-/** What the words of several Sentinels come to. */
-export interface SentinelVerdict {
+export interface PrimaryChoice {
   readonly primary: string
-  /** All addresses that mean the primary, its own among them. */
-  readonly names: ReadonlySet<string>
-  /** The addresses of other servers that a Sentinel names. */
+  /** All reported addresses of the chosen server, including `primary`. */
+  readonly aliases: ReadonlySet<string>
+  /** The reported addresses of other servers. */
   readonly others: ReadonlySet<string>
-  /** Those of them that a later failover has left. */
+  /** The subset of `others` that was reported with an older epoch. */
   readonly outdated: ReadonlySet<string>
 }
 
 /**
- * Reads the answer of SENTINEL MASTER, a list of names and values. A Sentinel that leads a failover
- * names the new primary already while it still tells the details of the old one.
+ * Parses a SENTINEL MASTER reply. The leader of a failover announces the new primary while this
+ * reply still describes the old one, so the run ID is used only if the addresses match.
  */
-export function readDetails(primary: string, reply: Reply): SentinelWord {
-  const all: readonly Reply[] = Array.isArray(reply) ? reply : []
-  const told = (name: string): string | undefined => {
-    const at = all.findIndex((each, index) => index % 2 === 0 && each === name)
-    return at === -1 ? undefined : String(all[at + 1])
+export function parseDetails(primary: string, reply: Reply): SentinelReport {
+  const fields: readonly Reply[] = Array.isArray(reply) ? reply : []
+  const field = (name: string): string | undefined => {
+    const position = fields.findIndex((value, index) => index % 2 === 0 && value === name)
+    return position === -1 ? undefined : String(fields[position + 1])
   }
-  const epoch = told('config-epoch')
-  const isOfPrimary = addressName(told('ip') ?? '', told('port') ?? '') === primary
+  const epoch = field('config-epoch')
+  const describesPrimary = addressName(field('ip') ?? '', field('port') ?? '') === primary
   return {
     primary,
     epoch: epoch === undefined ? undefined : Number(epoch),
-    // A Sentinel that has not reached the server yet tells an empty one.
-    runId: (isOfPrimary && told('runid')) || undefined,
+    // The run ID is empty until the Sentinel has reached the server.
+    runId: (describesPrimary && field('runid')) || undefined,
   }
 }
 
 /**
- * Whom to believe: the Sentinels that know of the latest failover. Where that does not decide, most
- * Sentinels do, and then the address itself: processes that list the same Sentinels in different
- * orders must not go to different servers. `failed` is an address that just led to no primary.
+ * Chooses among the reports with the highest epoch. Prefers an address other than `failed`, then
+ * the most votes, then the lowest address. The last rule makes processes agree even if they list
+ * the Sentinels in different orders.
  */
-export function believed(
-  words: readonly SentinelWord[],
+export function choosePrimary(
+  reports: readonly SentinelReport[],
   failed?: string,
-): SentinelVerdict | undefined {
-  const latest = Math.max(...words.map(epochOf))
-  const current = words.filter((word) => epochOf(word) === latest)
-  const votes = ({ primary }: SentinelWord): number =>
-    current.filter((word) => word.primary === primary).length
+): PrimaryChoice | undefined {
+  const latest = Math.max(...reports.map(epochOf))
+  const current = reports.filter((report) => epochOf(report) === latest)
+  const votes = ({ primary }: SentinelReport): number =>
+    current.filter((report) => report.primary === primary).length
   const [best] = current.sort(
     (a, b) =>
       Number(a.primary === failed) - Number(b.primary === failed) ||
@@ -62,28 +61,33 @@ export function believed(
       (a.primary < b.primary ? -1 : 1),
   )
   if (best === undefined) return undefined
-  const names = addresses(current.filter((word) => isSame(word, best)))
-  const others = words.filter(({ primary }) => !names.has(primary))
+  const aliases = addresses(current.filter((report) => isSameServer(report, best)))
+  const others = reports.filter(({ primary }) => !aliases.has(primary))
   const outdated = others.filter(({ epoch = latest }) => epoch < latest)
-  return { primary: best.primary, names, others: addresses(others), outdated: addresses(outdated) }
+  return {
+    primary: best.primary,
+    aliases,
+    others: addresses(others),
+    outdated: addresses(outdated),
+  }
 }
 
 export function addressName(host: string, port: string): string {
-  return nameOf({ host, port: Number(port) } satisfies Address)
+  return formatAddress({ host, port: Number(port) } satisfies Address)
 }
 
-function addresses(words: readonly SentinelWord[]): ReadonlySet<string> {
-  return new Set(words.map(({ primary }) => primary))
+function addresses(reports: readonly SentinelReport[]): ReadonlySet<string> {
+  return new Set(reports.map(({ primary }) => primary))
 }
 
-function epochOf({ epoch = -1 }: SentinelWord): number {
+function epochOf({ epoch = -1 }: SentinelReport): number {
   return epoch
 }
 
-/** Some Sentinels tell the hostname of a server, where others tell its address. */
-function isSame(one: SentinelWord, other: SentinelWord): boolean {
-  if (one.primary === other.primary) return true
-  if (one.epoch === undefined || one.epoch !== other.epoch) return false
-  // Sentinels that were set up by hand begin with one epoch, whichever server each was given.
-  return one.runId === undefined || other.runId === undefined || one.runId === other.runId
+/** One Sentinel may announce a host name and another the IP address of the same server. */
+function isSameServer(a: SentinelReport, b: SentinelReport): boolean {
+  if (a.primary === b.primary) return true
+  if (a.epoch === undefined || a.epoch !== b.epoch) return false
+  // Newly configured Sentinels share an epoch even if they monitor different servers.
+  return a.runId === undefined || b.runId === undefined || a.runId === b.runId
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { replyOf } from './reply.ts'
+import { toReply } from './reply.ts'
 
 it.each([
   ['held', 'held'],
@@ -24,10 +24,10 @@ it.each([
   [new Error('ERR inside'), 'ERR inside'],
   [Symbol('x'), null],
 ])('%o becomes %o', (value, reply) => {
-  expect(replyOf(value)).toEqual(reply)
+  expect(toReply(value)).toEqual(reply)
 })
 
 it('a plain list is passed on as it is', () => {
   const list = ['held', 7]
-  expect(replyOf(list)).toBe(list)
+  expect(toReply(list)).toBe(list)
 })

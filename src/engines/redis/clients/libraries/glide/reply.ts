@@ -1,7 +1,7 @@
 import type { Reply } from '../../base/port.ts'
 
-/** Brings what a client made of an answer, in either version of the protocol, into one form. */
-export function replyOf(value: unknown): Reply {
+/** Converts a decoded RESP2 or RESP3 value to a `Reply`. */
+export function toReply(value: unknown): Reply {
   switch (typeof value) {
     case 'string':
     case 'number':
@@ -11,24 +11,24 @@ export function replyOf(value: unknown): Reply {
     case 'bigint':
       return Number(value)
     case 'object':
-      return replyOfObject(value)
+      return objectToReply(value)
     default:
       return null
   }
 }
 
-function replyOfObject(value: object | null): Reply {
+function objectToReply(value: object | null): Reply {
   if (value === null) return null
-  if (Array.isArray(value)) return replyOfArray(value)
+  if (Array.isArray(value)) return arrayToReply(value)
   if (value instanceof Uint8Array) return Buffer.from(value).toString()
   if (value instanceof Error) return value.message
-  if (value instanceof Set) return replyOfArray([...value])
+  if (value instanceof Set) return arrayToReply([...value])
   const pairs = value instanceof Map ? [...value] : Object.entries(value)
-  return replyOfArray(pairs.flat(1))
+  return arrayToReply(pairs.flat(1))
 }
 
-function replyOfArray(values: readonly unknown[]): Reply {
-  // The usual answer of a script is words and numbers: then the client's own array will do.
-  const plain = values.every((value) => typeof value === 'string' || typeof value === 'number')
-  return plain ? (values as readonly Reply[]) : values.map(replyOf)
+function arrayToReply(values: readonly unknown[]): Reply {
+  // Most script replies contain only strings and numbers and need no copy.
+  const isFlat = values.every((value) => typeof value === 'string' || typeof value === 'number')
+  return isFlat ? (values as readonly Reply[]) : values.map(toReply)
 }

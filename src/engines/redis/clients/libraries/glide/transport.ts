@@ -2,17 +2,17 @@ import type { Timer } from '../../../../../core/contract/clock.ts'
 import { loadPackage } from '../../../../../system/packages.ts'
 import { queueMicrotask } from '../../../../../system/timers.ts'
 import type { Address, PortOptions, RedisPort } from '../../base/port.ts'
-import { ClusterPort } from '../../cluster/transport.ts'
-import { limit } from '../../connection/io-timeout.ts'
-import { ClientPort } from '../../connection/server-transport.ts'
-import { passwordOf } from '../../protocol/access.ts'
-import { addressesOf, includesAny } from '../../protocol/address-lookup.ts'
-import type { Command, Connection, Dial, Watcher } from '../../protocol/connection.ts'
+import { ClusterTransport } from '../../cluster/transport.ts'
+import { startIoTimeout } from '../../connection/io-timeout.ts'
+import { ServerTransport } from '../../connection/server-transport.ts'
+import { resolvePassword } from '../../protocol/access.ts'
+import { includesAny, lookupAddresses } from '../../protocol/address-lookup.ts'
+import type { Command, Connection, ConnectionListener, Dial } from '../../protocol/connection.ts'
 import { NotSent } from '../../protocol/failure.ts'
-import { readHello } from '../../protocol/hello.ts'
-import { replyOf } from './reply.ts'
+import { parseHello } from '../../protocol/hello.ts'
+import { toReply } from './reply.ts'
 
-/** What is needed of a `GlideClient` or `GlideClusterClient` of Valkey GLIDE 2.3 or newer. */
+/** A `GlideClient` or `GlideClusterClient` from Valkey GLIDE 2.3 or newer. */
 export interface GlideLikeClient {
   customCommand(...args: never[]): unknown
   close(...args: never[]): unknown
@@ -49,32 +49,29 @@ interface Library {
 }
 
 /**
- * The library reconnects without a word, and a waiter that was to be told meanwhile has lost its
- * place in the line. It takes that again within a second, a new connection included.
+ * GLIDE reconnects silently, and a waiter whose turn comes during the gap loses its queue entry.
+ * This interval lets the waiter reconnect and rejoin within a second.
  */
-const BEAT_MS = 500
-const MOST_SILENCE_MS = 5000
-/** How soon it subscribes again where it has lost that; 3 s by its own default. */
+const HEARTBEAT_MS = 500
+const HEARTBEAT_TIMEOUT_MS = 5000
+/** How soon GLIDE restores a lost subscription. Its default is 3 s. */
 const RESUBSCRIBE_MS = 250
-/** How long it may take to end what a client is subscribed to before it is closed. */
-const LEAVE_MS = 500
-const LONGEST_MS = 2_147_483_647
+const RESET_TIMEOUT_MS = 500
+const UNLIMITED = 2_147_483_647
 
-/**
- * A port on connections of its own, made from the configuration that the user's client was made
- * from. The client itself is neither used nor changed.
- */
-export function glidePort(client: GlideLikeClient, options: PortOptions): RedisPort {
-  refuseAddress(options)
+/** Creates a transport on new GLIDE clients, with the configuration of the user's client. */
+export function glideTransport(client: GlideLikeClient, options: PortOptions): RedisPort {
+  rejectAddressOption(options)
   configOf(client)
   const config = async (): Promise<Config> => await withAccess(configOf(client), options)
   const { constructor } = client
-  const own = constructor as unknown as Factory
+  const Client = constructor as unknown as Factory
   if (!('ssubscribe' in client)) {
-    // Its own class is at hand also where a bundler has renamed the library.
-    const find = () => ({ Client: own, ...loadBatch() })
-    const dial: Dial = (watcher) => new GlideConnection(watcher, options, config, find, 'subscribe')
-    return new ClientPort(
+    // The client's constructor is available even if bundling prevents importing the package.
+    const loadClasses = () => ({ Client, ...loadBatch() })
+    const dial: Dial = (listener) =>
+      new GlideConnection(listener, options, config, loadClasses, 'subscribe')
+    return new ServerTransport(
       {
         client: 'valkey-glide',
         topology: 'single',
@@ -86,31 +83,31 @@ export function glidePort(client: GlideLikeClient, options: PortOptions): RedisP
       options,
     )
   }
-  // A client for one node: the Cluster client hides which of them is down.
-  const single = () => {
+  // Use a standalone client per node, because the Cluster client hides which node is down.
+  const loadStandalone = () => {
     const { GlideClient, Batch } = loadLibrary()
     return { Client: GlideClient, Batch }
   }
-  return new ClusterPort(
+  return new ClusterTransport(
     {
       client: 'valkey-glide',
       keyPrefix: '',
       reconnectsInSilence: true,
       seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
       translate: (address) => address,
-      dial: (node: Address) => (watcher) => {
-        const own = async (): Promise<Config> => ({ ...(await config()), addresses: [node] })
-        return new GlideConnection(watcher, options, own, single)
+      dial: (node: Address) => (listener) => {
+        const nodeConfig = async (): Promise<Config> => ({ ...(await config()), addresses: [node] })
+        return new GlideConnection(listener, options, nodeConfig, loadStandalone)
       },
-      // A client for one node sends no SSUBSCRIBE.
-      dialSubscriptions: (watcher) =>
-        new GlideConnection(watcher, options, config, () => ({ Client: own }), 'ssubscribe'),
+      // The standalone client does not support SSUBSCRIBE.
+      dialSubscriptions: (listener) =>
+        new GlideConnection(listener, options, config, () => ({ Client }), 'ssubscribe'),
     },
     options,
   )
 }
 
-function refuseAddress({ access }: PortOptions): void {
+function rejectAddressOption({ access }: PortOptions): void {
   if (access?.address === undefined) return
   throw new TypeError(
     'The option address is not for a client of Valkey GLIDE, which makes its connections itself. ' +
@@ -118,10 +115,10 @@ function refuseAddress({ access }: PortOptions): void {
   )
 }
 
-/** What the user said about all connections wins over the client's configuration. */
+/** Overrides the client's configuration with the access options. */
 async function withAccess(config: Config, { access = {} }: PortOptions): Promise<Config> {
   const { username, database } = access
-  const password = await passwordOf(access)
+  const password = await resolvePassword(access)
   const credentials =
     username === undefined && password === undefined
       ? config.credentials
@@ -162,126 +159,126 @@ function loadLibrary(): Library {
   return loadPackage('@valkey/valkey-glide') as Library
 }
 
-/** A command that somebody waits for. */
 interface GlideCommand {
-  readonly words: readonly string[]
+  readonly argv: readonly string[]
   readonly resolve: (reply: unknown) => void
   readonly reject: (error: unknown) => void
 }
 
-/** What the connection is made with; `Batch` only where commands may have to go together. */
+/** `Batch` is needed only for commands that are pipelined with WAIT or ASKING. */
 interface GlideClasses {
   readonly Client: Factory
   readonly Batch?: Library['Batch']
 }
 
 class GlideConnection implements Connection {
-  readonly #watcher: Watcher
+  readonly #listener: ConnectionListener
   readonly #options: PortOptions
   readonly #config: () => Promise<Config>
-  readonly #find: () => GlideClasses
-  readonly #verb: 'subscribe' | 'ssubscribe' | undefined
+  readonly #loadClasses: () => GlideClasses
+  readonly #subscribeCommand: 'subscribe' | 'ssubscribe' | undefined
   readonly #channels = new Set<string>()
-  /** What the server calls the connection, by the channel whose node was asked. */
-  readonly #ids = new Map<string, unknown>()
-  #turn: GlideCommand[] = []
-  #means: GlideClasses | undefined
+  /** The server-assigned client ID for each channel's node. A standalone client uses the key ''. */
+  readonly #clientIds = new Map<string, unknown>()
+  #queued: GlideCommand[] = []
+  #classes: GlideClasses | undefined
   #client: Glide | undefined
-  /** Where the library connects to, and where the names of that led when it did. */
-  #places: Config['addresses'] = []
-  #ledTo: Promise<readonly string[]> = Promise.resolve([])
-  #beat: Timer | undefined
-  #silence: Timer | undefined
+  #addresses: Config['addresses'] = []
+  #initialIps: Promise<readonly string[]> = Promise.resolve([])
+  #heartbeatTimer: Timer | undefined
+  #heartbeatTimeout: Timer | undefined
   #destroyed = false
-  awaits: string | undefined
+  pendingStep: string | undefined
 
   constructor(
-    watcher: Watcher,
+    listener: ConnectionListener,
     options: PortOptions,
     config: () => Promise<Config>,
-    find: () => GlideClasses,
-    verb?: 'subscribe' | 'ssubscribe',
+    loadClasses: () => GlideClasses,
+    subscribeCommand?: 'subscribe' | 'ssubscribe',
   ) {
-    this.#watcher = watcher
+    this.#listener = listener
     this.#options = options
     this.#config = config
-    this.#find = find
-    this.#verb = verb
+    this.#loadClasses = loadClasses
+    this.#subscribeCommand = subscribeCommand
   }
 
   async open(): Promise<void> {
-    this.#means = this.#find()
-    this.awaits = 'the credentials for it were asked for and have not come'
+    this.#classes = this.#loadClasses()
+    this.pendingStep = 'the credentials for it were asked for and have not come'
     const config = await this.#config()
-    this.awaits = undefined
-    this.#places = config.addresses
-    this.#ledTo = allAddressesOf(config.addresses)
+    this.pendingStep = undefined
+    this.#addresses = config.addresses
+    this.#initialIps = lookupAll(config.addresses)
     let client: Glide
     try {
-      client = await this.#means.Client.createClient(this.#safeConfig(config))
+      client = await this.#classes.Client.createClient(this.#overrideConfig(config))
     } catch (error) {
-      throw hinted(refusalOf(error))
+      throw withPasswordHint(toConnectError(error))
     }
     if (this.#destroyed) {
       client.close()
       throw new NotSent('the connection was given up')
     }
     this.#client = client
-    if (this.#verb !== 'ssubscribe') await this.#compare('')
-    this.#beatLater()
+    if (this.#subscribeCommand !== 'ssubscribe') await this.#checkConnection('')
+    this.#scheduleHeartbeat()
   }
 
   send(command: Command): void {
     this.#run(command).then(
-      (reply) => command.answered(replyOf(reply)),
-      (error: unknown) => command.refused(error),
+      (reply) => command.onReply(toReply(reply)),
+      (error: unknown) => command.onError(error),
     )
   }
 
   async #run({ name, args, asking }: Command): Promise<unknown> {
     const client = this.#client
     if (!client) throw new NotSent('the connection is not open')
-    const words = [name, ...args.map(String)]
+    const argv = [name, ...args.map(String)]
     try {
-      if (asking) return await this.#ask(client, words)
-      return plain(await this.#sendTogether(client, words))
+      if (asking) return await this.#runWithAsking(client, argv)
+      return toResp2(await this.#enqueue(client, argv))
     } catch (error) {
-      throw this.#failureOf(error)
+      throw this.#handleError(error)
     }
   }
 
-  /** Commands of one turn of the event loop go out one after the other, or as one pipeline. */
-  #sendTogether(client: Glide, words: readonly string[]): Promise<unknown> {
+  /** Collects commands until the next microtask, to find out whether a WAIT follows them. */
+  #enqueue(client: Glide, argv: readonly string[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      if (this.#turn.push({ words, resolve, reject }) > 1) return
+      if (this.#queued.push({ argv, resolve, reject }) > 1) return
       queueMicrotask(() => {
-        const turn = this.#turn
-        this.#turn = []
-        // The library may reconnect between two commands, and WAIT speaks of its own connection.
-        if (turn.some((each) => each.words[0] === 'wait')) void this.#pipeline(client, turn)
+        const commands = this.#queued
+        this.#queued = []
+        // WAIT covers only writes on its own connection, and GLIDE may reconnect between two
+        // commands unless they are pipelined.
+        if (commands.some(({ argv }) => argv[0] === 'wait')) void this.#pipeline(client, commands)
         else
-          for (const each of turn) client.customCommand(each.words).then(each.resolve, each.reject)
+          for (const queued of commands)
+            client.customCommand(queued.argv).then(queued.resolve, queued.reject)
       })
     })
   }
 
-  async #pipeline(client: Glide, turn: readonly GlideCommand[]): Promise<void> {
+  async #pipeline(client: Glide, commands: readonly GlideCommand[]): Promise<void> {
     try {
       const batch = this.#newBatch()
-      for (const { words } of turn) batch.customCommand(words)
+      for (const { argv } of commands) batch.customCommand(argv)
       const replies = (await client.exec(batch, false)) ?? []
-      for (const [at, { resolve, reject }] of turn.entries()) {
-        const reply = replies[at]
+      for (const [index, { resolve, reject }] of commands.entries()) {
+        const reply = replies[index]
         if (reply instanceof Error) reject(reply)
         else resolve(reply)
       }
     } catch (error) {
-      for (const { reject } of turn) reject(error)
+      for (const { reject } of commands) reject(error)
     }
   }
 
   #newBatch(): Batch {
-    const { Batch } = this.#means ?? {}
+    const { Batch } = this.#classes ?? {}
     if (!Batch) throw new NotSent('@valkey/valkey-glide cannot be imported by this name')
     return new Batch(false)
   }
@@ -291,172 +288,175 @@ class GlideConnection implements Connection {
     if (!client) throw new NotSent('the connection is not open')
     const { connectTimeoutMs } = this.#options
     try {
-      // Before it is confirmed: who leaves meanwhile has to end it too.
+      // Record the channel first, so that `destroy` also resets an unconfirmed subscription.
       this.#channels.add(channel)
-      if (this.#verb === 'ssubscribe') await client.ssubscribe(new Set([channel]), connectTimeoutMs)
+      if (this.#subscribeCommand === 'ssubscribe')
+        await client.ssubscribe(new Set([channel]), connectTimeoutMs)
       else await client.subscribe(new Set([channel]), connectTimeoutMs)
-      if (this.#verb === 'ssubscribe') await this.#compare(channel)
+      if (this.#subscribeCommand === 'ssubscribe') await this.#checkConnection(channel)
     } catch (error) {
-      throw this.#failureOf(error)
+      throw this.#handleError(error)
     }
     return undefined
   }
 
   async unsubscribe(channel: string): Promise<void> {
-    const gone = new Set([channel])
+    const channels = new Set([channel])
     this.#channels.delete(channel)
-    this.#ids.delete(channel)
-    if (this.#verb === 'ssubscribe') await this.#client?.sunsubscribeLazy(gone)
-    else await this.#client?.unsubscribeLazy(gone)
+    this.#clientIds.delete(channel)
+    if (this.#subscribeCommand === 'ssubscribe') await this.#client?.sunsubscribeLazy(channels)
+    else await this.#client?.unsubscribeLazy(channels)
   }
 
-  async leadsElsewhere(): Promise<boolean> {
-    const [before, now] = await Promise.all([this.#ledTo, allAddressesOf(this.#places)])
+  async hasAddressChanged(): Promise<boolean> {
+    const [before, now] = await Promise.all([this.#initialIps, lookupAll(this.#addresses)])
     return before.length > 0 && now.length > 0 && !includesAny(now, before)
   }
 
   destroy(): void {
     this.#destroyed = true
-    this.#beat?.cancel()
-    this.#silence?.cancel()
-    if (this.#client !== undefined) void this.#leave(this.#client)
+    this.#heartbeatTimer?.cancel()
+    this.#heartbeatTimeout?.cancel()
+    if (this.#client !== undefined) void this.#resetAndClose(this.#client)
   }
 
   /**
-   * The library keeps the connection of a closed client for three seconds. A server that counted it
-   * among those who listen would grant a lock to a waiter that hears nothing. RESET ends all that a
-   * connection is subscribed to, also what is still on its way there, and needs no right. The
-   * library subscribes again to whatever it is still to listen to, so it is told first that there
-   * is nothing.
+   * GLIDE keeps a closed client's socket open for three seconds, during which the server would
+   * count it as a subscriber and grant locks to its waiters. RESET ends all subscriptions,
+   * including those in flight, and needs no ACL permission. The lazy unsubscribe before it stops
+   * GLIDE from restoring them.
    */
-  async #leave(client: Glide): Promise<void> {
-    const asked = this.#verb === 'ssubscribe' ? [...this.#channels] : ['']
+  async #resetAndClose(client: Glide): Promise<void> {
+    const channels = this.#subscribeCommand === 'ssubscribe' ? [...this.#channels] : ['']
     let timer: Timer | undefined
     try {
       if (this.#channels.size === 0) return
-      const silence = new Promise<void>((resolve) => {
-        timer = this.#options.clock.setTimer(resolve, LEAVE_MS)
+      const timeout = new Promise<void>((resolve) => {
+        timer = this.#options.clock.setTimer(resolve, RESET_TIMEOUT_MS)
       })
       const reset = async (): Promise<void> => {
-        if (this.#verb === 'ssubscribe') await client.sunsubscribeLazy(null)
+        if (this.#subscribeCommand === 'ssubscribe') await client.sunsubscribeLazy(null)
         else await client.unsubscribeLazy(null)
-        await Promise.all(asked.map((channel) => client.customCommand(['reset'], routeTo(channel))))
+        await Promise.all(
+          channels.map((channel) => client.customCommand(['reset'], routeTo(channel))),
+        )
       }
-      await Promise.race([reset(), silence])
+      await Promise.race([reset(), timeout])
     } catch {
-      // The connection is dead, and the server sees that by itself.
+      // The connection is already dead, so the server drops its subscriptions anyway.
     } finally {
       timer?.cancel()
       client.close()
     }
   }
 
-  /** ASKING counts only for what is right behind it, which a pipeline makes certain. */
-  async #ask(client: Glide, words: readonly string[]): Promise<unknown> {
-    const batch = this.#newBatch().customCommand(['asking']).customCommand(words)
+  /** ASKING applies only to the next command, so the two must be pipelined. */
+  async #runWithAsking(client: Glide, argv: readonly string[]): Promise<unknown> {
+    const batch = this.#newBatch().customCommand(['asking']).customCommand(argv)
     const replies = await client.exec(batch, true)
-    return plain(replies?.[1])
+    return toResp2(replies?.[1])
   }
 
-  /** The time limits of Holdfast are the only ones, and nothing is read but from the primary. */
-  #safeConfig(config: Config): Config {
+  /** Disables GLIDE's own limits, replica reads and features that change replies. */
+  #overrideConfig(config: Config): Config {
     const { connectTimeoutMs } = this.#options
     const subscriptions = {
       channelsAndPatterns: {},
       callback: ({ channel, message }: { channel: unknown; message: unknown }) =>
-        this.#watcher.message(String(channel), String(message)),
+        this.#listener.onMessage(String(channel), String(message)),
       context: undefined,
     }
-    const changes = {
-      requestTimeout: LONGEST_MS,
-      inflightRequestsLimit: LONGEST_MS,
+    const overrides = {
+      requestTimeout: UNLIMITED,
+      inflightRequestsLimit: UNLIMITED,
       readFrom: 'primary',
       readOnly: false,
       lazyConnect: false,
-      // The newer protocol, which the library needs in order to listen.
+      // Defaults to RESP3, which GLIDE requires for subscriptions.
       protocol: undefined,
       defaultDecoder: undefined,
       clientSideCache: undefined,
-      // It would refuse renewals for a while because other commands failed.
+      // A circuit breaker would reject renewals because unrelated commands failed.
       clientCircuitBreaker: undefined,
       compression: undefined,
-      pubsubSubscriptions: this.#verb === undefined ? undefined : subscriptions,
+      pubsubSubscriptions: this.#subscribeCommand === undefined ? undefined : subscriptions,
       advancedConfiguration: {
         ...config.advancedConfiguration,
         connectionTimeout: connectTimeoutMs,
         pubsubReconciliationIntervalMs: RESUBSCRIBE_MS,
       },
     }
-    return { ...config, ...changes }
+    return { ...config, ...overrides }
   }
 
-  #beatLater(): void {
+  #scheduleHeartbeat(): void {
     if (this.#destroyed) return
-    this.#beat = this.#options.clock.setTimer(() => {
-      const asked = this.#verb === 'ssubscribe' ? [...this.#channels] : ['']
-      // While it reconnects, it answers nothing.
-      this.#silence = limit(
+    this.#heartbeatTimer = this.#options.clock.setTimer(() => {
+      const channels = this.#subscribeCommand === 'ssubscribe' ? [...this.#channels] : ['']
+      // GLIDE does not respond while it reconnects.
+      this.#heartbeatTimeout = startIoTimeout(
         this.#options.clock,
-        () => this.#watcher.lost(new Error(`no sign of life for ${MOST_SILENCE_MS} ms`)),
-        MOST_SILENCE_MS,
+        () => this.#listener.onLost(new Error(`no sign of life for ${HEARTBEAT_TIMEOUT_MS} ms`)),
+        HEARTBEAT_TIMEOUT_MS,
       )
-      Promise.all(asked.map((channel) => this.#compare(channel))).then(
+      Promise.all(channels.map((channel) => this.#checkConnection(channel))).then(
         () => {
-          this.#silence?.cancel()
-          this.#beatLater()
+          this.#heartbeatTimeout?.cancel()
+          this.#scheduleHeartbeat()
         },
-        (error: unknown) => this.#watcher.lost(error),
+        (error: unknown) => this.#listener.onLost(error),
       )
-    }, BEAT_MS)
+    }, HEARTBEAT_MS)
   }
 
   /**
-   * The library may have reconnected: then the server knows the connection by another id. And it
-   * stays with a node of a Cluster that has become a replica, which drops all who listen there.
+   * Detects a silent reconnect by a change of client ID. Also detects a demoted Cluster node, which
+   * drops its subscribers while GLIDE stays connected to it.
    */
-  async #compare(channel: string): Promise<void> {
+  async #checkConnection(channel: string): Promise<void> {
     const route = routeTo(channel)
     let id: unknown
     try {
       if (channel === '') id = await this.#client?.customCommand(['client', 'id'])
       else {
-        const told = readHello(plain(await this.#client?.customCommand(['hello'], route)))
-        if (told.isReplica) this.#watcher.lost(new Error('the server is a replica now'))
-        id = told.id
+        const hello = parseHello(toResp2(await this.#client?.customCommand(['hello'], route)))
+        if (hello.isReplica) this.#listener.onLost(new Error('the server is a replica now'))
+        id = hello.id
       }
     } catch (error) {
-      // A user without the right to ask for the number does without it.
-      if (replyErrorOf(error)) return
+      // Skip the check if the server denies the command.
+      if (toReplyError(error)) return
       throw error
     }
-    const known = this.#ids.get(channel)
-    this.#ids.set(channel, id)
-    if (known !== undefined && known !== id) this.#watcher.lost(new Error('the connection was cut'))
+    const known = this.#clientIds.get(channel)
+    this.#clientIds.set(channel, id)
+    if (known !== undefined && known !== id)
+      this.#listener.onLost(new Error('the connection was cut'))
   }
 
-  #failureOf(error: unknown): unknown {
-    const said = replyErrorOf(error)
-    if (said) return said
-    if (!(error instanceof NotSent)) this.#watcher.lost(error)
+  #handleError(error: unknown): unknown {
+    const replyError = toReplyError(error)
+    if (replyError) return replyError
+    if (!(error instanceof NotSent)) this.#listener.onLost(error)
     return error
   }
 }
 
-/** To the node that serves a channel; on one server there is nothing to choose. */
+/** Routes a command to the owner of a sharded channel. The empty name means no routing. */
 function routeTo(channel: string): object | undefined {
   return channel === '' ? undefined : { route: { type: 'primarySlotKey', key: channel } }
 }
 
-async function allAddressesOf(places: Config['addresses']): Promise<readonly string[]> {
-  return (await Promise.all(places.map(({ host }) => addressesOf({ host })))).flat()
+async function lookupAll(addresses: Config['addresses']): Promise<readonly string[]> {
+  return (await Promise.all(addresses.map(({ host }) => lookupAddresses({ host })))).flat()
 }
 
-/** An answer of the server that says no. */
+/** An error reply. `toFailure` recognizes it by this class name. */
 class ReplyError extends Error {
   override readonly name = 'ReplyError'
 }
 
-/** Names that the library gives to the first word of an answer. */
+/** Maps GLIDE's error names back to Redis error codes. */
 const CODES: ReadonlyMap<string, string> = new Map([
   ['ResponseError', 'ERR'],
   ['NoScriptError', 'NOSCRIPT'],
@@ -472,27 +472,26 @@ const CODES: ReadonlyMap<string, string> = new Map([
   ['Ask', 'ASK'],
 ])
 
-/** An answer whose first word the library renamed, or left as it was. */
-const RENAMED = /^An error was signalled by the server: - ([A-Za-z]+): ?([^]*)$/
-const LEFT = /^([A-Z]{2,}): ?([^]*)$/
+/** GLIDE formats error replies in two ways, depending on whether it renames the code. */
+const RENAMED_CODE = /^An error was signalled by the server: - ([A-Za-z]+): ?([^]*)$/
+const ORIGINAL_CODE = /^([A-Z]{2,}): ?([^]*)$/
 
-/** What the server said, in its own words; `undefined` when it did not say anything. */
+/** Restores the server's original error text; `undefined` if this is not an error reply. */
 function serverText(message: string): string | undefined {
-  const [, word, text] = RENAMED.exec(message) ?? LEFT.exec(message) ?? []
-  if (word === undefined) return undefined
-  return `${CODES.get(word) ?? word.toUpperCase()} ${text}`
+  const [, code, text] = RENAMED_CODE.exec(message) ?? ORIGINAL_CODE.exec(message) ?? []
+  if (code === undefined) return undefined
+  return `${CODES.get(code) ?? code.toUpperCase()} ${text}`
 }
 
-function replyErrorOf(error: unknown): ReplyError | undefined {
+function toReplyError(error: unknown): ReplyError | undefined {
   if (!(error instanceof Error)) return undefined
-  // Only errors of these names stand for an answer.
   if (error.name !== 'RequestError' && error.name !== 'ExecAbortError') return undefined
   const text = serverText(error.message)
   return text === undefined ? undefined : new ReplyError(text)
 }
 
-/** Why there was no connection: what the server said stands in the middle of a longer text. */
-function refusalOf(error: unknown): unknown {
+/** Extracts the server's error reply, if any, from GLIDE's longer connection error. */
+function toConnectError(error: unknown): unknown {
   if (!(error instanceof Error)) return error
   if (error.message.includes('No primary node found')) {
     return new ReplyError('READONLY no primary listens there')
@@ -502,20 +501,20 @@ function refusalOf(error: unknown): unknown {
   return text === undefined ? error : new ReplyError(text)
 }
 
-/** The library keeps to itself what `updateConnectionPassword()` was given. */
-function hinted(error: unknown): unknown {
+/** GLIDE does not expose a password set by `updateConnectionPassword()`, so it cannot be copied. */
+function withPasswordHint(error: unknown): unknown {
   if (!(error instanceof ReplyError && error.message.startsWith('WRONGPASS'))) return error
   const hint = 'where GLIDE was told another by updateConnectionPassword(), give redis() the option'
   return new ReplyError(`${error.message} (${hint} password as well)`)
 }
 
-/** Fractions as text and records as flat lists, as the older protocol has them. */
-function plain(value: unknown): unknown {
+/** Converts doubles to strings and GLIDE's key-value records to flat arrays. */
+function toResp2(value: unknown): unknown {
   if (typeof value === 'number') return Number.isInteger(value) ? value : String(value)
   if (!Array.isArray(value)) return value
-  return value.flatMap((each: unknown) => {
-    if (isPair(each)) return [plain(each.key), plain(each.value)]
-    return [plain(each)]
+  return value.flatMap((item: unknown) => {
+    if (isPair(item)) return [toResp2(item.key), toResp2(item.value)]
+    return [toResp2(item)]
   })
 }
 
