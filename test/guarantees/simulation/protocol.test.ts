@@ -2,11 +2,11 @@ import type { Socket } from 'node:net'
 import { SimulatedClock, seededRandom } from 'holdfast/testing'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type {
+  Address,
   RedisFailure,
   RedisPort,
   Reply,
 } from '../../../src/engines/redis/clients/base/port.ts'
-import type { Address } from '../../../src/engines/redis/clients/cluster/slot-map.ts'
 import { ClusterTransport } from '../../../src/engines/redis/clients/cluster/transport.ts'
 import { ServerTransport } from '../../../src/engines/redis/clients/connection/server-transport.ts'
 import type { Dial } from '../../../src/engines/redis/clients/protocol/connection.ts'

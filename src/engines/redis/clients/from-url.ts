@@ -1,13 +1,14 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
+import { parseAddress } from './base/address.ts'
 import type { Address, PortOptions, RedisPort } from './base/port.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
-import { parseAddress } from './cluster/slot-map.ts'
 import { ClusterTransport } from './cluster/transport.ts'
 import { ServerTransport } from './connection/server-transport.ts'
 import { withAccess, withAddress } from './protocol/access.ts'
 import type { Dial, Purpose } from './protocol/connection.ts'
-import { type Credentials, createDial, type ServerTarget, withServerName } from './protocol/wire.ts'
+import { type Credentials, type ServerTarget, withServerName } from './protocol/target.ts'
+import { createDial } from './protocol/wire.ts'
 import { SentinelMonitor } from './sentinel/monitor.ts'
 
 /** Shown in error messages and CLIENT LIST. */

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { formatAddress, parseAddress } from '../base/address.ts'
 import { RedisFailure } from '../base/port.ts'
-import { formatAddress, parseAddress, parseRedirection, parseSlots } from './slot-map.ts'
+import { parseRedirection, parseSlots } from './slot-map.ts'
 
 const asked = { host: 'seed', port: 7000 }
 const same = (address: { host: string; port: number }) => address

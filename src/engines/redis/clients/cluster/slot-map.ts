@@ -1,6 +1,5 @@
+import { formatAddress, parseAddress } from '../base/address.ts'
 import { type Address, RedisFailure, type Reply } from '../base/port.ts'
-
-export type { Address }
 
 /** The last known owner of each slot. Nodes are named `host:port`. */
 export class SlotMap {
@@ -92,13 +91,4 @@ export function parseRedirection(failure: RedisFailure, sender: string): Redirec
   if (host === '?') return undefined
   const to = { host: host || parseAddress(sender).host, port: Number(port) }
   return { ask: code === 'ASK', slot: Number(slot), to }
-}
-
-export function formatAddress({ host, port }: Address): string {
-  return `${host}:${port}`
-}
-
-export function parseAddress(name: string): Address {
-  const colon = name.lastIndexOf(':')
-  return { host: name.slice(0, colon), port: Number(name.slice(colon + 1)) }
 }

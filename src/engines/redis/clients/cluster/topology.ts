@@ -1,9 +1,10 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
-import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
+import { formatAddress, parseAddress } from '../base/address.ts'
+import { type Address, type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import { startIoTimeout } from '../connection/io-timeout.ts'
 import { toFailure } from '../protocol/failure.ts'
 import { hedgedRequest } from './hedged-request.ts'
-import { type Address, formatAddress, parseAddress, parseSlots, type SlotMap } from './slot-map.ts'
+import { parseSlots, type SlotMap } from './slot-map.ts'
 
 /** Limits the refresh rate when many commands fail. */
 const MIN_REFRESH_INTERVAL_MS = 200

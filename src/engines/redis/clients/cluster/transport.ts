@@ -1,6 +1,8 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
+import { formatAddress, parseAddress } from '../base/address.ts'
 import {
+  type Address,
   type PortOptions,
   RedisFailure,
   type RedisPort,
@@ -15,13 +17,7 @@ import { SplitDetector } from '../connection/split-detector.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { ClusterNode } from './node.ts'
-import {
-  type Address,
-  formatAddress,
-  parseAddress,
-  parseRedirection,
-  type Redirection,
-} from './slot-map.ts'
+import { parseRedirection, type Redirection } from './slot-map.ts'
 import { Topology } from './topology.ts'
 
 /** A command for a migrating slot can be redirected more than once. */

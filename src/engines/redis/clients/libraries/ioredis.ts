@@ -1,16 +1,12 @@
 import type { Socket } from 'node:net'
+import { formatAddress, parseAddress } from '../base/address.ts'
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
-import { formatAddress, parseAddress } from '../cluster/slot-map.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
 import { withAccess, withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
-import {
-  createDial,
-  type ResolveTarget,
-  type ServerTarget,
-  withServerName,
-} from '../protocol/wire.ts'
+import { type ResolveTarget, type ServerTarget, withServerName } from '../protocol/target.ts'
+import { createDial } from '../protocol/wire.ts'
 import { SentinelMonitor } from '../sentinel/monitor.ts'
 import {
   applyDnsLookup,

@@ -1,16 +1,12 @@
+import { formatAddress } from '../base/address.ts'
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
-import { formatAddress } from '../cluster/slot-map.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
 import { withAccess } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
-import {
-  type Credentials,
-  createDial,
-  type ResolveTarget,
-  type ServerTarget,
-} from '../protocol/wire.ts'
+import type { Credentials, ResolveTarget, ServerTarget } from '../protocol/target.ts'
+import { createDial } from '../protocol/wire.ts'
 import { type SentinelClient, SentinelClientProvider, watchPrimary } from './node-redis-sentinel.ts'
 
 /** A standalone, Cluster or Sentinel client from node-redis 5 or 6. */

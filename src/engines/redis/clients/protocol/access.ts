@@ -2,7 +2,7 @@ import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { AccessOptions, Address } from '../base/port.ts'
 import { ErrorWithAdvice, messageOf } from './failure.ts'
-import type { Credentials, Login, ResolveTarget, ServerTarget } from './wire.ts'
+import type { Credentials, Login, ResolveTarget, ServerTarget } from './target.ts'
 
 const CALLBACK_ADVICE =
   'one of the functions that redis() or connect() was given for its connections failed'

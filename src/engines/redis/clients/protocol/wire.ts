@@ -1,5 +1,5 @@
-import { isIP, type NetConnectOpts, connect as overTcp, type Socket } from 'node:net'
-import { type ConnectionOptions, connect as overTls } from 'node:tls'
+import { connect as connectTcp, type NetConnectOpts, type Socket } from 'node:net'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
 import type { Reply } from '../base/port.ts'
 import { type Destination, includesAny, lookupAddresses } from './address-lookup.ts'
@@ -14,42 +14,9 @@ import {
 } from './connection.ts'
 import { encodeCommand } from './encode.ts'
 import { ErrorWithAdvice, messageOf, NotSent } from './failure.ts'
+import { Handshake } from './handshake.ts'
 import { ErrorReply, ReplyReader } from './reply-reader.ts'
-
-export interface Credentials {
-  readonly username?: string | null | undefined
-  readonly password?: string | null | undefined
-}
-
-/** Credentials for one connection. */
-export interface Login extends Credentials {
-  /** Stops credential updates. Called once, when the connection is destroyed. */
-  readonly dispose?: () => void
-}
-
-/** Applies new credentials to a connection. Rejects if the server refuses them. */
-export type Authenticate = (credentials: Credentials) => Promise<void>
-
-/** The address and handshake settings for one connection. */
-export interface ServerTarget {
-  /** Options for `net.connect`, or for `tls.connect` if `tls` is set. */
-  readonly socket: object
-  readonly tls: boolean
-  /** A custom socket factory, such as a tunnel. Takes precedence over `socket`. */
-  readonly createSocket?: (() => Promise<Socket>) | undefined
-  /** Called for each connection, because tokens expire. */
-  readonly credentials?: ((authenticate: Authenticate) => Login | Promise<Login>) | undefined
-  readonly db?: number
-  /** The connection's name in CLIENT LIST. */
-  readonly name?: string | null | undefined
-  /** Fail the handshake unless ROLE reports a primary. */
-  readonly requirePrimary?: boolean
-  /** Called once, when the connection is destroyed. */
-  readonly dispose?: () => void
-}
-
-/** Called for each new connection. It may keep `listener` to report a later failover. */
-export type ResolveTarget = (listener: ConnectionListener) => ServerTarget | Promise<ServerTarget>
+import type { Authenticate, Login, ResolveTarget, ServerTarget } from './target.ts'
 
 /** Counts the commands sent on all connections, for `holdfast bench`. */
 export const traffic: { commands: number } = { commands: 0 }
@@ -64,20 +31,6 @@ const READ_BUFFER_BYTES = 65_536
 /** Small batches let the server process one write while this process prepares the next. */
 const MAX_COMMANDS_PER_WRITE = 8
 
-/**
- * HELLO is optional, because a proxy may reject it with any error. Only these errors mean that all
- * other commands will fail too.
- */
-const AUTH_REQUIRED = /^(NOAUTH|WRONGPASS|DENIED|ERR (invalid password|operation not permitted))/i
-/** The server needs no password or has renamed AUTH. The HELLO reply shows whether that matters. */
-const AUTH_UNSUPPORTED = new RegExp(
-  '^ERR (unknown command|unsupported command|' +
-    '.*(no (username-)?password( pair)? is set|without any password configured))',
-  'i',
-)
-/** Redis allows only printable ASCII without spaces. */
-const VALID_CLIENT_NAME = /^[!-~]+$/
-
 export function createDial(resolveTarget: ResolveTarget, purpose: Purpose): Dial {
   return (listener) => new RespConnection(resolveTarget, listener, purpose)
 }
@@ -91,17 +44,14 @@ class RespConnection implements Connection {
   readonly #listener: ConnectionListener
   readonly #purpose: Purpose
   readonly #reader = new ReplyReader((reply) => this.#handleReply(reply))
+  readonly #handshake = new Handshake(this)
   #target: ServerTarget | undefined
   #socket: Socket | undefined
   #destroyed = false
   #socketError: unknown
   #login: Login | undefined
-  #credentials: Credentials | undefined
-  #isGreeted = false
   #isFlushScheduled = false
   #hasReceivedData = false
-  /** A tolerated error reply. It is reported only if the server then closes the connection. */
-  #remark: Error | undefined
   #pendingStep: string | undefined
   /** The queue of in-flight commands. Replies arrive in the same order. */
   #head: Command | undefined
@@ -131,13 +81,16 @@ class RespConnection implements Connection {
       this.#pendingStep = 'the credentials for it were asked for and have not come'
       this.#login = await fetchCredentials(target.credentials, this.#authenticate)
       // The provider may already have pushed newer credentials.
-      this.#credentials ??= this.#login
+      this.#handshake.credentials ??= this.#login
       this.#throwIfDestroyed()
     }
     this.#pendingStep = undefined
     await this.#connect(target)
     this.#pendingStep = 'the server took the connection and has not answered'
-    await this.#greet(target)
+    // Send the handshake in one write. If the server rejects this client and closes the socket, a
+    // second write would fail before the server's error was read.
+    this.#writeImmediately = false
+    await this.#handshake.run(target)
     this.#pendingStep = undefined
   }
 
@@ -207,7 +160,9 @@ class RespConnection implements Connection {
       readBuffer ??= Buffer.allocUnsafeSlow(READ_BUFFER_BYTES)
       const onread = { buffer: readBuffer, callback: this.#receive }
       const options: unknown = { ...destination, onread }
-      socket = tls ? overTls(options as ConnectionOptions) : overTcp(options as NetConnectOpts)
+      socket = tls
+        ? connectTls(options as ConnectionOptions)
+        : connectTcp(options as NetConnectOpts)
     } else {
       socket = await createSocket()
       socket.on('data', (bytes: Buffer) => this.#receive(bytes.length, bytes))
@@ -231,81 +186,22 @@ class RespConnection implements Connection {
       socket.once('close', () => {
         const progress = {
           tls,
-          handshakeSent: this.#isGreeted,
+          handshakeSent: this.#handshake.isSent,
           hasReceivedData: this.#hasReceivedData,
         }
-        const reason = this.#remark ?? explainClose(this.#socketError, progress)
+        const reason = this.#handshake.toleratedError ?? explainClose(this.#socketError, progress)
         reject(reason)
         this.#handleClose(reason)
       })
     })
   }
 
-  /** Always waits for a reply, because a suspended server still accepts TCP connections. */
-  async #greet({ db = 0, name, requirePrimary }: ServerTarget): Promise<void> {
-    this.#isGreeted = true
-    this.#writeImmediately = false
-    const { username, password } = this.#credentials ?? {}
-    const greetings: Promise<unknown>[] = []
-    if (password || (username && username !== 'default')) greetings.push(this.#identify())
-    greetings.push(this.#hello(name))
-    if (db !== 0) greetings.push(request(this, 'select', [db]))
-    if (requirePrimary) greetings.push(this.#assertPrimary())
-    for (const greeting of greetings) greeting.catch(() => {})
-    // Await in order, because the first error is the cause of the others.
-    for (const greeting of greetings) await greeting
-    this.#remark = undefined
-  }
-
-  async #hello(name: string | null | undefined): Promise<void> {
-    const words = name && VALID_CLIENT_NAME.test(name) ? [2, 'setname', name] : [2]
-    if (await this.#isAnswered('hello', words)) return
-    // The server may be about to close the connection, so check that it still responds.
-    await this.#isAnswered('ping')
-  }
-
-  /** Resolves to whether the command succeeded. Rejects on authentication and connection errors. */
-  async #isAnswered(name: string, args: readonly (string | number)[] = []): Promise<boolean> {
-    try {
-      await request(this, name, args)
-      return true
-    } catch (error) {
-      if (!(error instanceof ErrorReply)) throw error
-      const remark = this.#remark?.message
-      this.#remark ??= error
-      if (!AUTH_REQUIRED.test(error.message)) return false
-      if (remark === undefined) throw error
-      throw new ErrorReply(`${error.message} (${remark})`)
-    }
-  }
-
   readonly #authenticate: Authenticate = async (credentials) => {
-    this.#credentials = credentials
-    if (!this.#isGreeted) return
+    this.#handshake.credentials = credentials
+    if (!this.#handshake.isSent) return
     // RESP2 does not allow AUTH on a subscribed connection, so reconnect instead.
-    if (this.#messageType === undefined) await this.#identify()
+    if (this.#messageType === undefined) await this.#handshake.authenticate()
     else this.#listener.onLost(new Error('there are new credentials'))
-  }
-
-  async #identify(): Promise<void> {
-    const { username, password } = this.#credentials ?? {}
-    // Servers before Redis 6 do not accept a username.
-    const named = username && username !== 'default'
-    const words = named ? [username, password ?? ''] : [password ?? '']
-    try {
-      await request(this, 'auth', words)
-    } catch (error) {
-      if (!(error instanceof ErrorReply)) throw error
-      const refusal = redactPassword(error, password)
-      if (!AUTH_UNSUPPORTED.test(refusal.message)) throw refusal
-      this.#remark = new ErrorReply(`AUTH was refused: ${refusal.message}`)
-    }
-  }
-
-  async #assertPrimary(): Promise<void> {
-    const reply = await request(this, 'role')
-    const role = Array.isArray(reply) ? reply[0] : reply
-    if (role !== 'master') throw new NotSent(`the server is a ${role} now`)
   }
 
   /**
@@ -378,14 +274,6 @@ class RespConnection implements Connection {
   }
 }
 
-/** Fills an empty `servername` with the host name. Servers use SNI to choose a certificate. */
-export function withServerName<T extends { readonly servername?: string }>(
-  tls: T,
-  host: string,
-): T {
-  return tls.servername === '' && isIP(host) === 0 ? { ...tls, servername: host } : tls
-}
-
 async function fetchCredentials(
   credentials: NonNullable<ServerTarget['credentials']>,
   authenticate: Authenticate,
@@ -397,10 +285,4 @@ async function fetchCredentials(
     const advice = 'the credentials for the connection could not be had; the server was not asked'
     throw new ErrorWithAdvice(messageOf(error), advice, error)
   }
-}
-
-/** A server or proxy that does not know AUTH echoes all or part of its arguments. */
-function redactPassword(error: ErrorReply, password: string | null | undefined): ErrorReply {
-  const unquoted = error.message.replace(/['"`][^]*$/, '…')
-  return new ErrorReply(password ? unquoted.replaceAll(password, '***') : unquoted)
 }

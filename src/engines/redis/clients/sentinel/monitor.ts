@@ -9,7 +9,7 @@ import {
 } from '../protocol/connection.ts'
 import { NotSent, toFailure } from '../protocol/failure.ts'
 import { ErrorReply } from '../protocol/reply-reader.ts'
-import type { ResolveTarget, ServerTarget } from '../protocol/wire.ts'
+import type { ResolveTarget, ServerTarget } from '../protocol/target.ts'
 import { collectReplies, type ReplyWindow } from './collect-replies.ts'
 import {
   addressName,

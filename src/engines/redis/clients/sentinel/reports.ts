@@ -1,5 +1,5 @@
+import { formatAddress } from '../base/address.ts'
 import type { Reply } from '../base/port.ts'
-import { type Address, formatAddress } from '../cluster/slot-map.ts'
 
 /** One Sentinel's view of the primary. */
 export interface SentinelReport {
@@ -73,7 +73,7 @@ export function choosePrimary(
 }
 
 export function addressName(host: string, port: string): string {
-  return formatAddress({ host, port: Number(port) } satisfies Address)
+  return formatAddress({ host, port: Number(port) })
 }
 
 function addresses(reports: readonly SentinelReport[]): ReadonlySet<string> {

@@ -32,3 +32,17 @@ function arrayToReply(values: readonly unknown[]): Reply {
   const isFlat = values.every((value) => typeof value === 'string' || typeof value === 'number')
   return isFlat ? (values as readonly Reply[]) : values.map(toReply)
 }
+
+/** Converts doubles to strings and GLIDE's key-value records to flat arrays. */
+export function toResp2(value: unknown): unknown {
+  if (typeof value === 'number') return Number.isInteger(value) ? value : String(value)
+  if (!Array.isArray(value)) return value
+  return value.flatMap((item: unknown) => {
+    if (isPair(item)) return [toResp2(item.key), toResp2(item.value)]
+    return [toResp2(item)]
+  })
+}
+
+function isPair(value: unknown): value is { key: unknown; value: unknown } {
+  return typeof value === 'object' && value !== null && 'key' in value && 'value' in value
+}

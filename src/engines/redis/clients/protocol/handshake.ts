@@ -1,0 +1,95 @@
+import { type Connection, request } from './connection.ts'
+import { NotSent } from './failure.ts'
+import { ErrorReply } from './reply-reader.ts'
+import type { Credentials, ServerTarget } from './target.ts'
+
+/**
+ * HELLO is optional, because a proxy may reject it with any error. Only these errors mean that all
+ * other commands will fail too.
+ */
+const AUTH_REQUIRED = /^(NOAUTH|WRONGPASS|DENIED|ERR (invalid password|operation not permitted))/i
+/** The server needs no password or has renamed AUTH. The HELLO reply shows whether that matters. */
+const AUTH_UNSUPPORTED = new RegExp(
+  '^ERR (unknown command|unsupported command|' +
+    '.*(no (username-)?password( pair)? is set|without any password configured))',
+  'i',
+)
+/** Redis allows only printable ASCII without spaces. */
+const VALID_CLIENT_NAME = /^[!-~]+$/
+
+/** Authenticates a new connection, names it, selects the database and checks the server's role. */
+export class Handshake {
+  credentials: Credentials | undefined
+  isSent = false
+  /** A non-fatal error reply. It is reported only if the connection then fails. */
+  toleratedError: Error | undefined
+  readonly #connection: Connection
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+  }
+
+  /** Always waits for a reply, because a suspended server still accepts TCP connections. */
+  async run({ db = 0, name, requirePrimary }: ServerTarget): Promise<void> {
+    this.isSent = true
+    const { username, password } = this.credentials ?? {}
+    const steps: Promise<unknown>[] = []
+    if (password || (username && username !== 'default')) steps.push(this.authenticate())
+    steps.push(this.#hello(name))
+    if (db !== 0) steps.push(request(this.#connection, 'select', [db]))
+    if (requirePrimary) steps.push(this.#assertPrimary())
+    for (const step of steps) step.catch(() => {})
+    // Await in order, because the first error is the cause of the others.
+    for (const step of steps) await step
+    this.toleratedError = undefined
+  }
+
+  async #hello(name: string | null | undefined): Promise<void> {
+    const args = name && VALID_CLIENT_NAME.test(name) ? [2, 'setname', name] : [2]
+    if (await this.#tryCommand('hello', args)) return
+    // The server may be about to close the connection, so check that it still responds.
+    await this.#tryCommand('ping')
+  }
+
+  /** Resolves to whether the command succeeded. Rejects on authentication and connection errors. */
+  async #tryCommand(name: string, args: readonly (string | number)[] = []): Promise<boolean> {
+    try {
+      await request(this.#connection, name, args)
+      return true
+    } catch (error) {
+      if (!(error instanceof ErrorReply)) throw error
+      const previous = this.toleratedError?.message
+      this.toleratedError ??= error
+      if (!AUTH_REQUIRED.test(error.message)) return false
+      if (previous === undefined) throw error
+      throw new ErrorReply(`${error.message} (${previous})`)
+    }
+  }
+
+  async authenticate(): Promise<void> {
+    const { username, password } = this.credentials ?? {}
+    // Servers before Redis 6 do not accept a username.
+    const hasUsername = username && username !== 'default'
+    const args = hasUsername ? [username, password ?? ''] : [password ?? '']
+    try {
+      await request(this.#connection, 'auth', args)
+    } catch (error) {
+      if (!(error instanceof ErrorReply)) throw error
+      const redacted = redactPassword(error, password)
+      if (!AUTH_UNSUPPORTED.test(redacted.message)) throw redacted
+      this.toleratedError = new ErrorReply(`AUTH was refused: ${redacted.message}`)
+    }
+  }
+
+  async #assertPrimary(): Promise<void> {
+    const reply = await request(this.#connection, 'role')
+    const role = Array.isArray(reply) ? reply[0] : reply
+    if (role !== 'master') throw new NotSent(`the server is a ${role} now`)
+  }
+}
+
+/** A server or proxy that does not know AUTH echoes all or part of its arguments. */
+function redactPassword(error: ErrorReply, password: string | null | undefined): ErrorReply {
+  const unquoted = error.message.replace(/['"`][^]*$/, '…')
+  return new ErrorReply(password ? unquoted.replaceAll(password, '***') : unquoted)
+}
