@@ -5,7 +5,7 @@ import type { Address, PortOptions, RedisPort } from './base/port.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
 import { ClusterTransport } from './cluster/transport.ts'
 import { ServerTransport } from './connection/server-transport.ts'
-import { withAccess, withAddress } from './protocol/access.ts'
+import { withAddress } from './protocol/access.ts'
 import type { Dial, Purpose } from './protocol/connection.ts'
 import { type Credentials, type ServerTarget, withServerName } from './protocol/target.ts'
 import { createDial } from './protocol/wire.ts'
@@ -55,10 +55,7 @@ export async function portFromUrl(
   const keyPrefix = ''
   if (url.topology === 'cluster') {
     const dial = (node: Address, purpose: Purpose): Dial =>
-      createDial(
-        withAccess(() => targetAt(node), options.access),
-        purpose,
-      )
+      createDial(() => targetAt(node), purpose, options.access)
     const translate = (address: Address): Address => address
     return new ClusterTransport(
       { client: CLIENT_NAME, keyPrefix, seeds: () => url.addresses, translate, dial },
@@ -73,17 +70,15 @@ export async function portFromUrl(
   })
   const monitor =
     url.topology === 'sentinel' ? createSentinelMonitor(url, options, targetAt) : undefined
-  const resolveTarget = withAccess(
-    monitor?.resolver((name) => ({ ...targetAt(parseAddress(name)), db })) ?? server,
-    options.access,
-  )
+  const resolveTarget =
+    monitor?.resolver((name) => ({ ...targetAt(parseAddress(name)), db })) ?? server
   return new ServerTransport(
     {
       client: CLIENT_NAME,
       topology: url.topology,
       keyPrefix,
-      dialCommands: createDial(resolveTarget, 'commands'),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions'),
+      dialCommands: createDial(resolveTarget, 'commands', options.access),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
       close: () => monitor?.close(),
     },
     options,

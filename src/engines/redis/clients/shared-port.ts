@@ -1,13 +1,8 @@
-import {
-  type PortOptions,
-  RedisFailure,
-  type RedisPort,
-  type Reply,
-  type Routing,
-  type SubscriptionListener,
-} from './base/port.ts'
+import { TransportEvents } from './base/events.ts'
+import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from './base/port.ts'
 import { type RedisClient, transportFor } from './detect.ts'
 import { selectedDatabase } from './libraries/ioredis.ts'
+import { closedFailure } from './protocol/failure.ts'
 
 const activeGroups = new WeakMap<RedisClient, ConnectionGroup[]>()
 
@@ -23,10 +18,10 @@ class ConnectionGroup {
     this.transport = transport
     this.key = key
     transport.onBreak((server) => {
-      for (const user of this.users) user.broke(server)
+      for (const user of this.users) user.emitDisconnect(server)
     })
     transport.onMove(() => {
-      for (const user of this.users) user.moved()
+      for (const user of this.users) user.emitTopologyChange()
     })
   }
 
@@ -35,7 +30,7 @@ class ConnectionGroup {
     if (this.#forwardsDemotions) return
     this.#forwardsDemotions = true
     this.transport.onEnd((server, info) => {
-      for (const user of this.users) user.ended(server, info)
+      for (const user of this.users) user.emitDemotion(server, info)
     })
   }
 }
@@ -46,7 +41,7 @@ class ConnectionGroup {
  * connections. They open on first use and close with their last user, so an unused transport does
  * not keep the process running.
  */
-export class SharedPort implements RedisPort {
+export class SharedPort extends TransportEvents implements RedisPort {
   readonly client: string
   readonly topology: RedisPort['topology']
   readonly keyPrefix: string
@@ -56,13 +51,11 @@ export class SharedPort implements RedisPort {
   #group: ConnectionGroup
   #hasJoined = false
   #closed = false
-  readonly #breakListeners: ((server: string) => void)[] = []
-  readonly #endListeners: ((server: string, info: string) => void)[] = []
-  readonly #moveListeners: (() => void)[] = []
   readonly #subscriptions = new Set<{ close(): Promise<void> }>()
 
   /** Sharing also requires equal `extraKey` values. Throws TypeError for an unsupported client. */
   constructor(client: RedisClient, options: PortOptions, extraKey: readonly unknown[]) {
+    super()
     this.#userClient = client
     this.#options = options
     this.#extraKey = extraKey
@@ -115,29 +108,9 @@ export class SharedPort implements RedisPort {
     }
   }
 
-  onBreak(listener: (server: string) => void): void {
-    this.#breakListeners.push(listener)
-  }
-
-  onEnd(listener: (server: string, info: string) => void): void {
-    this.#endListeners.push(listener)
+  override onEnd(listener: (server: string, info: string) => void): void {
+    super.onEnd(listener)
     this.#group.forwardDemotions()
-  }
-
-  onMove(listener: () => void): void {
-    this.#moveListeners.push(listener)
-  }
-
-  broke(server: string): void {
-    for (const listener of this.#breakListeners) listener(server)
-  }
-
-  ended(server: string, info: string): void {
-    for (const listener of this.#endListeners) listener(server, info)
-  }
-
-  moved(): void {
-    for (const listener of this.#moveListeners) listener()
   }
 
   async close(): Promise<void> {
@@ -166,7 +139,7 @@ export class SharedPort implements RedisPort {
         ])
       }
       users.add(this)
-      if (this.#endListeners.length > 0) this.#group.forwardDemotions()
+      if (this.hasDemotionListeners) this.#group.forwardDemotions()
     }
     return this.#group.transport
   }
@@ -202,8 +175,4 @@ export class SharedPort implements RedisPort {
       ...this.#extraKey,
     ]
   }
-}
-
-function closedFailure(): RedisFailure {
-  return new RedisFailure('connection', false, 'the connection was closed by close()')
 }

@@ -1,23 +1,22 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
+import { RedisFailure } from '../base/port.ts'
 
 const STAGGER_MS = 250
 
 /**
  * Queries the servers in order and resolves to the first successful reply. The next query starts
- * when one fails or after `STAGGER_MS`. Rejects with the last error, or with `emptyError` if there
- * are no servers.
+ * when one fails or after `STAGGER_MS`. Rejects with the last error if none succeeds.
  */
 export function hedgedRequest<T, R>(
   clock: Clock,
   servers: readonly T[],
   query: (server: T) => Promise<R>,
-  emptyError: Error,
 ): Promise<R> {
   return new Promise((resolve, reject) => {
     let next = 0
     let pending = 0
     let timer: Timer | undefined
-    let failure: unknown = emptyError
+    let failure: unknown = new RedisFailure('connection', false, 'no node of the Cluster is known')
     const startNext = (): void => {
       timer?.cancel()
       const server = servers[next]

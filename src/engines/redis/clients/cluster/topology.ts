@@ -2,7 +2,7 @@ import type { Timer } from '../../../../core/contract/clock.ts'
 import { formatAddress, parseAddress } from '../base/address.ts'
 import { type Address, type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import { startIoTimeout } from '../connection/io-timeout.ts'
-import { toFailure } from '../protocol/failure.ts'
+import { closedFailure, toFailure } from '../protocol/failure.ts'
 import { hedgedRequest } from './hedged-request.ts'
 import { parseSlots, type SlotMap } from './slot-map.ts'
 
@@ -35,20 +35,10 @@ export class Topology {
   /** Returns the cached map or fetches the first one. Rejects with `RedisFailure`. */
   async load(timeoutMs: number): Promise<SlotMap> {
     if (this.map) return this.map
-    const { clock } = this.#context.options
-    let timer: Timer | undefined
-    const late = new Promise<never>((_, reject) => {
-      const problem = `no node of the Cluster said within ${timeoutMs} ms who serves what`
-      const failure = new RedisFailure('connection', false, problem)
-      timer = startIoTimeout(clock, () => reject(failure), timeoutMs)
-    })
-    try {
-      await Promise.race([this.refresh(), late])
-    } finally {
-      timer?.cancel()
-    }
+    const problem = `no node of the Cluster said within ${timeoutMs} ms who serves what`
+    await this.#withTimeout(() => this.refresh(), timeoutMs, problem)
     if (this.map) return this.map
-    throw new RedisFailure('connection', false, 'the connection was closed by close()')
+    throw closedFailure()
   }
 
   /** Fetches the map now. Concurrent calls share one fetch. */
@@ -91,7 +81,7 @@ export class Topology {
     const nodes = [...known].map((name) => () => this.#fetchFromNode(name))
     // Seeds come last because they may need DNS, and a DNS outage must not delay a failover.
     const queries = [...nodes, () => this.#fetchFromSeeds(known)]
-    const map = await hedgedRequest(options.clock, queries, (query) => query(), noNodesFailure())
+    const map = await hedgedRequest(options.clock, queries, (query) => query())
     if (this.#closed) return
     this.map = map
     onUpdate()
@@ -109,31 +99,32 @@ export class Topology {
     const names = new Set((await this.#resolveSeeds()).map(formatAddress))
     const others = [...names].filter((name) => !queried.has(name))
     const { clock } = this.#context.options
-    return await hedgedRequest(clock, others, (name) => this.#fetchFromNode(name), noNodesFailure())
+    return await hedgedRequest(clock, others, (name) => this.#fetchFromNode(name))
   }
 
   /** Needs a timeout, because a lookup that hangs would block every later refresh. */
   async #resolveSeeds(): Promise<readonly Address[]> {
     const { options, seeds } = this.#context
-    const { clock, connectTimeoutMs } = options
-    let timer: Timer | undefined
-    const late = new Promise<never>((_, reject) => {
-      const problem = `no name of the Cluster was looked up within ${connectTimeoutMs} ms`
-      const failure = new RedisFailure('connection', false, problem)
-      timer = startIoTimeout(clock, () => reject(failure), connectTimeoutMs)
-    })
+    const problem = `no name of the Cluster was looked up within ${options.connectTimeoutMs} ms`
     try {
-      return await Promise.race([seeds(), late])
+      return await this.#withTimeout(seeds, options.connectTimeoutMs, problem)
     } catch (error) {
       throw toFailure(error, false)
+    }
+  }
+
+  async #withTimeout<T>(run: () => T | Promise<T>, timeoutMs: number, problem: string): Promise<T> {
+    let timer: Timer | undefined
+    const timeout = new Promise<never>((_, reject) => {
+      const failure = new RedisFailure('connection', false, problem)
+      timer = startIoTimeout(this.#context.options.clock, () => reject(failure), timeoutMs)
+    })
+    try {
+      return await Promise.race([run(), timeout])
     } finally {
       timer?.cancel()
     }
   }
-}
-
-function noNodesFailure(): RedisFailure {
-  return new RedisFailure('connection', false, 'no node of the Cluster is known')
 }
 
 function shuffled(names: string[]): string[] {

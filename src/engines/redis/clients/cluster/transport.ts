@@ -1,6 +1,8 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
+import { ProcessRef } from '../../../../system/process-ref.ts'
 import { formatAddress, parseAddress } from '../base/address.ts'
+import { TransportEvents } from '../base/events.ts'
 import {
   type Address,
   type PortOptions,
@@ -11,11 +13,11 @@ import {
   type SubscriptionListener,
 } from '../base/port.ts'
 import { slotOfKey, tagOfSlot } from '../base/slots.ts'
-import { Anchor } from '../connection/anchor.ts'
 import { withPrefix } from '../connection/prefix.ts'
+import type { ServerRoute } from '../connection/server-connections.ts'
 import { SplitDetector } from '../connection/split-detector.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
-import type { Dial, Purpose } from '../protocol/connection.ts'
+import { type Dial, type Purpose, waitForSocketsToClose } from '../protocol/connection.ts'
 import { ClusterNode } from './node.ts'
 import { parseRedirection, type Redirection } from './slot-map.ts'
 import { Topology } from './topology.ts'
@@ -54,7 +56,7 @@ interface ClusterSubscription {
  * affects only its own slots. Routing and redirections are handled here, because the libraries'
  * Cluster clients each retry, queue and distribute commands differently.
  */
-export class ClusterTransport implements RedisPort {
+export class ClusterTransport extends TransportEvents implements RedisPort {
   readonly client: string
   readonly topology = 'cluster'
   readonly keyPrefix: string
@@ -68,14 +70,13 @@ export class ClusterTransport implements RedisPort {
   readonly #splitDetector: SplitDetector | undefined
   /** For each node, the slot that its channel's hash tag maps to. */
   readonly #channelSlots = new Map<string, number>()
-  readonly #breakListeners: ((server: string) => void)[] = []
-  readonly #endListeners: ((server: string, info: string) => void)[] = []
-  readonly #moveListeners: (() => void)[] = []
-  readonly #anchor = new Anchor()
+  /** Keeps the process running between reconnect attempts, when no socket does. */
+  readonly #processRef = new ProcessRef()
   #refreshTimer: Timer | undefined
   #closed = false
 
   constructor(profile: ClusterProfile, options: PortOptions) {
+    super()
     validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
       throw new TypeError('A Cluster has one database: leave out database')
@@ -136,7 +137,7 @@ export class ClusterTransport implements RedisPort {
     args: readonly (string | number)[],
     options: Routing,
   ): Promise<Reply> {
-    this.#anchor.hold()
+    this.#processRef.set(!this.#closed)
     const { clock } = this.#options
     const deadline = responsiveNow(clock) + options.timeoutMs
     let prefixed = withPrefix(this.keyPrefix, name, args, options.key)
@@ -167,7 +168,7 @@ export class ClusterTransport implements RedisPort {
         asking = redirection.ask
         timeoutMs = Math.max(1, deadline - responsiveNow(clock))
         // MOVED can mean that the node was demoted.
-        if (!asking) void this.#nodes.get(node)?.askEnd()
+        if (!asking) void this.#nodes.get(node)?.reportDemotion()
         node = this.#follow(redirection)
         const rebuilt = options.argsFor?.(node)
         if (rebuilt !== undefined) prefixed = withPrefix(this.keyPrefix, name, rebuilt, options.key)
@@ -176,7 +177,7 @@ export class ClusterTransport implements RedisPort {
   }
 
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {
-    this.#anchor.hold()
+    this.#processRef.set(!this.#closed)
     if (!this.#closed) this.#refreshPeriodically()
     if (this.#clusterWideSubscriptions) return this.#clusterWideSubscriptions.add(channel, listener)
     const subscription: ClusterSubscription = {
@@ -199,18 +200,6 @@ export class ClusterTransport implements RedisPort {
     }
   }
 
-  onBreak(listener: (server: string) => void): void {
-    this.#breakListeners.push(listener)
-  }
-
-  onEnd(listener: (server: string, info: string) => void): void {
-    this.#endListeners.push(listener)
-  }
-
-  onMove(listener: () => void): void {
-    this.#moveListeners.push(listener)
-  }
-
   async close(): Promise<void> {
     this.#closed = true
     this.#refreshTimer?.cancel()
@@ -219,7 +208,8 @@ export class ClusterTransport implements RedisPort {
     this.#clusterWideSubscriptions?.close()
     this.#splitDetector?.close()
     for (const node of this.#nodes.values()) node.close()
-    await this.#anchor.letGo()
+    this.#processRef.clear()
+    await waitForSocketsToClose()
   }
 
   /** Waits for the slot map and returns the key's owner, or any primary if there is no key. */
@@ -249,37 +239,31 @@ export class ClusterTransport implements RedisPort {
   }
 
   #node(name: string): ClusterNode {
-    let node = this.#nodes.get(name)
-    if (!node) {
-      const dial = (purpose: Purpose): Dial => this.#profile.dial(parseAddress(name), purpose)
-      const endListeners = this.#endListeners
-      node = new ClusterNode(name, dial, this.#options, {
-        broke: this.#broke,
-        up: () => void this.#splitDetector?.check(),
-        get ended() {
-          if (endListeners.length === 0) return undefined
-          return (server: string, info: string) => {
-            for (const listener of endListeners) listener(server, info)
-          }
-        },
-        refused: (_, failure) => this.#refreshAfter(failure),
-        channelAt: (node, channel) => {
-          const slot = this.#topology.map?.firstSlotOf(node)
-          return slot === undefined ? undefined : `${channel}:{${tagOfSlot(slot)}}`
-        },
-        isCircular: (node, failure) => {
-          const to = parseRedirection(failure, node)?.to
-          return to !== undefined && formatAddress(this.#profile.translate(to)) === node
-        },
-      })
-      if (this.#closed) node.close()
-      this.#nodes.set(name, node)
-    }
-    return node
+    return this.#nodes.get(name) ?? this.#addNode(name)
   }
 
-  readonly #broke = (node: string): void => {
-    for (const listener of this.#breakListeners) listener(node)
+  #addNode(name: string): ClusterNode {
+    const route: ServerRoute = {
+      dialCommands: this.#profile.dial(parseAddress(name), 'commands'),
+      dialSubscriptions: this.#profile.dial(parseAddress(name), 'shard'),
+      publish: 'spublish',
+      name,
+      channelFor: (channel) => {
+        const slot = this.firstSlotOf(name)
+        return slot === undefined ? undefined : `${channel}:{${tagOfSlot(slot)}}`
+      },
+      isSelfRedirect: (failure) => {
+        const to = parseRedirection(failure, name)?.to
+        return to !== undefined && formatAddress(this.#profile.translate(to)) === name
+      },
+    }
+    const node = new ClusterNode(this.#options, route, this, {
+      onConnect: () => void this.#splitDetector?.check(),
+      onRejected: (failure) => this.#refreshAfter(failure),
+    })
+    if (this.#closed) node.close()
+    this.#nodes.set(name, node)
+    return node
   }
 
   /** An unreachable or unavailable node may have lost its slots. */
@@ -293,19 +277,19 @@ export class ClusterTransport implements RedisPort {
     const primaries = this.#topology.map?.primaries ?? new Set()
     for (const subscription of this.#subscriptions) this.#subscribeAtOwner(subscription)
     for (const [name, node] of this.#nodes) {
-      if (primaries.has(name) || !node.idle) continue
+      if (primaries.has(name) || !node.isIdle) continue
       this.#nodes.delete(name)
       node.close()
       // If this address returns to the map, it may belong to a different server.
-      this.#broke(name)
+      this.emitDisconnect(name)
     }
-    for (const listener of this.#moveListeners) listener()
+    this.emitTopologyChange()
     void this.#splitDetector?.check()
   }
 
   async #countSubscribers(channel: string): Promise<Reply | undefined> {
     const owner = this.#topology.map?.owner(slotOfKey(channel))
-    return owner === undefined ? undefined : await this.#nodes.get(owner)?.count(channel)
+    return owner === undefined ? undefined : await this.#nodes.get(owner)?.countSubscribers(channel)
   }
 
   /** Moves the subscription to the current owner of its slot. */

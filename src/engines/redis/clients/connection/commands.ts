@@ -3,6 +3,7 @@ import type { Connection, Dial } from '../protocol/connection.ts'
 import {
   asInFlight,
   asNotSent,
+  closedFailure,
   isFromReplica,
   timeoutFailure,
   toFailure,
@@ -20,11 +21,13 @@ export interface CommandsListener {
   /** An open connection was lost. */
   onLost(): void
   /** Called after the first connect and every reconnect. */
-  onConnect?(): void
-  /** Returns the callback for a demoted server's INFO replication output, if it is needed. */
-  readonly ended?: ((info: string) => void) | undefined
+  onConnect(): void
+  /** Whether to spend an INFO command on `onDemotion`. */
+  wantsDemotionInfo(): boolean
+  /** Receives the INFO replication output of a server that may have been demoted. */
+  onDemotion(info: string): void
   /** Whether `failure` redirects to the address in use, which then belongs to another server. */
-  isSelfRedirect?(failure: RedisFailure): boolean
+  isSelfRedirect(failure: RedisFailure): boolean
 }
 
 const DEMOTION_INFO_TIMEOUT_MS = 200
@@ -91,18 +94,17 @@ export class Commands implements ReplyHandler {
   /** Like `reconnect`, but first reports the old primary's replication state. */
   async reconnectAfterDemotion(failure: RedisFailure): Promise<void> {
     const { live } = this.#reconnector
-    if (this.#listener.ended !== undefined) await this.reportDemotion()
+    if (this.#listener.wantsDemotionInfo()) await this.reportDemotion()
     if (live) this.#reconnector.drop(live, failure)
   }
 
   /** Passes the server's INFO replication output to the listener. Best effort: never rejects. */
   reportDemotion(): Promise<void> {
-    const { ended } = this.#listener
-    if (ended === undefined || this.live === undefined) return Promise.resolve()
+    if (!this.#listener.wantsDemotionInfo() || this.live === undefined) return Promise.resolve()
     this.#demotionReport ??= this.run('info', ['replication'], {
       timeoutMs: DEMOTION_INFO_TIMEOUT_MS,
     })
-      .then((info) => ended(String(info)))
+      .then((info) => this.#listener.onDemotion(String(info)))
       .catch(() => {})
       .finally(() => {
         this.#demotionReport = undefined
@@ -123,7 +125,7 @@ export class Commands implements ReplyHandler {
     const unsent = this.#unsent
     this.#unsent = []
     for (const command of unsent) if (command.group) this.#send(connection, command)
-    this.#listener.onConnect?.()
+    this.#listener.onConnect()
   }
 
   #send(connection: Connection, command: PendingCommand): void {
@@ -144,7 +146,7 @@ export class Commands implements ReplyHandler {
     // After a failover, only a new connection can reach the new primary. Do not wait for in-flight
     // commands to drain: under steady load they never do.
     const isDemoted =
-      isFromReplica(failure, this.#reconnector.uptimeMs) || this.#listener.isSelfRedirect?.(failure)
+      isFromReplica(failure, this.#reconnector.uptimeMs) || this.#listener.isSelfRedirect(failure)
     if (!command.connection || !isDemoted) return
     if (command.connection === this.live) void this.reconnectAfterDemotion(failure)
     else this.#reconnector.drop(command.connection, failure)
@@ -183,8 +185,4 @@ export class Commands implements ReplyHandler {
       command.reject(command.connection ? asInFlight(failure) : asNotSent(failure))
     }
   }
-}
-
-function closedFailure(): RedisFailure {
-  return new RedisFailure('connection', false, 'the connection was closed by close()')
 }

@@ -1,4 +1,6 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
+import { backoffMs, withJitter } from '../../../../core/timing/backoff.ts'
+import { systemRandom } from '../../../../system/random.ts'
 import { type PortOptions, RedisFailure } from '../base/port.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { toFailure } from '../protocol/failure.ts'
@@ -147,8 +149,8 @@ export class Reconnector {
 
   #nextDelayMs(failure: RedisFailure): number {
     const maxMs = failure.kind === 'permission' ? MAX_AUTH_DELAY_MS : MAX_DELAY_MS
-    const fullMs = Math.min(maxMs, INITIAL_DELAY_MS * 2 ** Math.min(this.#attempts, 20))
+    const delayMs = backoffMs(this.#attempts, INITIAL_DELAY_MS, maxMs)
     this.#attempts += 1
-    return fullMs * (0.5 + Math.random() / 2)
+    return withJitter(delayMs, systemRandom)
   }
 }

@@ -1,14 +1,15 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { systemRandom } from '../../../../system/random.ts'
+import type { TransportEvents } from '../base/events.ts'
 import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
 import { type Connection, type Dial, request } from '../protocol/connection.ts'
 import { toFailure } from '../protocol/failure.ts'
 import { parseHello } from '../protocol/hello.ts'
 import { Commands } from './commands.ts'
-import { startIoTimeout } from './io-timeout.ts'
 import type { CommandOptions } from './pending-commands.ts'
 import { PROBE_MESSAGE, SplitDetector } from './split-detector.ts'
 import { Subscriptions } from './subscriptions.ts'
+import { TemporaryConnections } from './temporary-connections.ts'
 
 /** The health check interval. Waiters send too few commands to detect a failover from errors. */
 const TICK_MS = 500
@@ -26,7 +27,7 @@ export interface ServerRoute {
   readonly dialCommands: Dial
   readonly dialSubscriptions: Dial
   readonly publish: 'publish' | 'spublish'
-  /** The server name that is passed to subscription listeners. */
+  /** The server name that is passed to listeners. */
   readonly name: string
   /** A channel based on `name` that this server owns; `undefined` if it has no known slots. */
   channelFor(name: string): string | undefined
@@ -36,12 +37,8 @@ export interface ServerRoute {
 
 /** The callbacks must not throw. */
 export interface ServerListener {
-  /** The command connection or the subscription connection was lost. */
-  onLost(): void
   /** The command connection opened. */
   onConnect?(): void
-  /** See `CommandsListener`. */
-  readonly ended?: ((info: string) => void) | undefined
   /** The server rejected a subscription or failed a health check. */
   onRejected?(failure: RedisFailure): void
 }
@@ -58,7 +55,7 @@ export class ServerConnections {
   readonly #route: ServerRoute
   readonly #listener: ServerListener
   readonly #splitDetector: SplitDetector
-  readonly #probes = new Set<Connection>()
+  readonly #probes: TemporaryConnections
   #timer: Timer | undefined
   #ticks = 0
   #idleTicks = 0
@@ -68,12 +65,18 @@ export class ServerConnections {
   #aliasedConnection: Connection | undefined
   #closed = false
 
-  constructor(options: PortOptions, route: ServerRoute, listener: ServerListener) {
+  constructor(
+    options: PortOptions,
+    route: ServerRoute,
+    events: TransportEvents,
+    listener: ServerListener = {},
+  ) {
     this.#options = options
+    this.#probes = new TemporaryConnections(options)
     this.#route = route
     this.#listener = listener
     this.commands = new Commands(options, route.dialCommands, {
-      onLost: () => listener.onLost(),
+      onLost: () => events.emitDisconnect(route.name),
       onConnect: () => {
         this.#timer ??= this.#scheduleTick()
         this.#lastReplyCount = 0
@@ -81,12 +84,11 @@ export class ServerConnections {
         listener.onConnect?.()
       },
       isSelfRedirect: (failure) => route.isSelfRedirect?.(failure) ?? false,
-      get ended() {
-        return listener.ended
-      },
+      wantsDemotionInfo: () => events.hasDemotionListeners,
+      onDemotion: (info) => events.emitDemotion(route.name, info),
     })
     this.subscriptions = new Subscriptions(options, route.dialSubscriptions, route.name, {
-      onLost: () => listener.onLost(),
+      onLost: () => events.emitDisconnect(route.name),
       onRejected: (failure) => listener.onRejected?.(failure),
       onSubscribed: () => void this.#splitDetector.check(),
       onPollHint: () => void this.#splitDetector.check(),
@@ -97,6 +99,7 @@ export class ServerConnections {
       subscriptions,
       countSubscribers: (channel) => this.countSubscribers(channel),
       reconnect: (failure) => {
+        // The older connection is the one that predates the failover.
         if (commands.uptimeMs < subscriptions.uptimeMs) subscriptions.reconnect(failure)
         else void commands.reconnectAfterDemotion(failure)
       },
@@ -106,7 +109,7 @@ export class ServerConnections {
   close(): void {
     this.#closed = true
     this.#timer?.cancel()
-    for (const scout of this.#probes) scout.destroy()
+    this.#probes.destroyAll()
     this.commands.close()
     this.subscriptions.close()
     this.#splitDetector.close()
@@ -183,7 +186,7 @@ export class ServerConnections {
     const channel = this.#route.channelFor(PROBE_CHANNEL_PREFIX + systemRandom.identity())
     if (channel === undefined) return undefined
     const { publish, dialCommands, dialSubscriptions } = this.#route
-    return await this.#scout(dialSubscriptions, async (subscriber) => {
+    return await this.#probes.use(dialSubscriptions, async (subscriber) => {
       if (parseHello(await request(subscriber, 'hello').catch(() => undefined)).isReplica)
         return false
       try {
@@ -194,25 +197,10 @@ export class ServerConnections {
       const subscribers = await this.#tryCommand(publish, [channel, PROBE_MESSAGE])
       if (subscribers !== 0) return subscribers === undefined ? undefined : false
       // Some proxies always return 0, so confirm that a new connection does count the subscriber.
-      return await this.#scout(dialCommands, async (publisher) => {
+      return await this.#probes.use(dialCommands, async (publisher) => {
         return (await request(publisher, publish, [channel, PROBE_MESSAGE])) !== 0
       })
     })
-  }
-
-  async #scout<T>(dial: Dial, use: (connection: Connection) => Promise<T>): Promise<T> {
-    const connection = dial({ onLost() {}, onMessage() {} })
-    const { clock, connectTimeoutMs } = this.#options
-    const timer = startIoTimeout(clock, () => connection.destroy(), connectTimeoutMs)
-    this.#probes.add(connection)
-    try {
-      await connection.open()
-      return await use(connection)
-    } finally {
-      timer.cancel()
-      this.#probes.delete(connection)
-      connection.destroy()
-    }
   }
 
   /** Resolves to `undefined` if the command fails. */

@@ -1,8 +1,9 @@
+import { ProcessRef } from '../../../../system/process-ref.ts'
+import { TransportEvents } from '../base/events.ts'
 import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from '../base/port.ts'
-import type { Dial } from '../protocol/connection.ts'
-import { Anchor } from './anchor.ts'
+import { type Dial, waitForSocketsToClose } from '../protocol/connection.ts'
 import { withPrefix } from './prefix.ts'
-import { ServerConnections } from './server-connections.ts'
+import { ServerConnections, type ServerRoute } from './server-connections.ts'
 
 /** How to connect to the server, derived from a URL or the user's client. */
 export interface ServerProfile {
@@ -17,41 +18,33 @@ export interface ServerProfile {
 }
 
 /** The transport for a standalone server or a Sentinel-managed primary. */
-export class ServerTransport implements RedisPort {
+export class ServerTransport extends TransportEvents implements RedisPort {
   readonly client: string
   readonly topology: RedisPort['topology']
   readonly keyPrefix: string
   readonly reconnectsInSilence: boolean
   readonly #profile: ServerProfile
   readonly #server: ServerConnections
-  readonly #breakListeners: ((server: string) => void)[] = []
-  readonly #endListeners: ((server: string, info: string) => void)[] = []
-  readonly #anchor = new Anchor()
+  /** Keeps the process running between reconnect attempts, when no socket does. */
+  readonly #processRef = new ProcessRef()
+  #closed = false
 
   constructor(profile: ServerProfile, options: PortOptions) {
+    super()
     this.#profile = profile
     this.client = profile.client
     this.topology = profile.topology
     this.reconnectsInSilence = profile.reconnectsInSilence ?? false
     this.keyPrefix = profile.keyPrefix
     const { dialCommands, dialSubscriptions } = profile
-    const route = { dialCommands, dialSubscriptions, publish: 'publish', name: '' } as const
-    const endListeners = this.#endListeners
-    this.#server = new ServerConnections(
-      options,
-      { ...route, channelFor: (channel) => channel },
-      {
-        onLost: () => {
-          for (const listener of this.#breakListeners) listener('')
-        },
-        get ended() {
-          if (endListeners.length === 0) return undefined
-          return (info: string) => {
-            for (const listener of endListeners) listener('', info)
-          }
-        },
-      },
-    )
+    const route: ServerRoute = {
+      dialCommands,
+      dialSubscriptions,
+      publish: 'publish',
+      name: '',
+      channelFor: (channel) => channel,
+    }
+    this.#server = new ServerConnections(options, route, this)
   }
 
   serverOf(): string {
@@ -69,30 +62,22 @@ export class ServerTransport implements RedisPort {
   firstSlotOf(): undefined {}
 
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {
-    this.#anchor.hold()
+    this.#processRef.set(!this.#closed)
     options.answered?.('')
     const prefixed = withPrefix(this.keyPrefix, name, args, options.key)
     return this.#server.commands.run(name, prefixed, options)
   }
 
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {
-    this.#anchor.hold()
+    this.#processRef.set(!this.#closed)
     return this.#server.subscriptions.add(channel, listener)
   }
 
-  onBreak(listener: (server: string) => void): void {
-    this.#breakListeners.push(listener)
-  }
-
-  onEnd(listener: (server: string, info: string) => void): void {
-    this.#endListeners.push(listener)
-  }
-
-  onMove(): void {}
-
   async close(): Promise<void> {
+    this.#closed = true
     this.#server.close()
     this.#profile.close?.()
-    await this.#anchor.letGo()
+    this.#processRef.clear()
+    await waitForSocketsToClose()
   }
 }

@@ -3,7 +3,7 @@ import { formatAddress, parseAddress } from '../base/address.ts'
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
-import { withAccess, withAddress } from '../protocol/access.ts'
+import { withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { type ResolveTarget, type ServerTarget, withServerName } from '../protocol/target.ts'
 import { createDial } from '../protocol/wire.ts'
@@ -81,18 +81,16 @@ function serverTransport(client: IoredisClient, options: PortOptions): RedisPort
   // Pin the database on first connect. Following a later SELECT would allow a second holder.
   let pinnedDb: number | undefined
   const db = (): number => (pinnedDb ??= databaseOf(userClient))
-  const resolveTarget: ResolveTarget = withAccess(
+  const resolveTarget: ResolveTarget =
     monitor?.resolver((name) => ({ ...primaryTarget(name, userClient.options), db: db() })) ??
-      (() => ({ ...targetOf(userClient.options), db: db() })),
-    options.access,
-  )
+    (() => ({ ...targetOf(userClient.options), db: db() }))
   return new ServerTransport(
     {
       client: 'ioredis',
       topology: isSentinel ? 'sentinel' : 'single',
       keyPrefix: ioredisPrefix(client),
-      dialCommands: createDial(resolveTarget, 'commands'),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions'),
+      dialCommands: createDial(resolveTarget, 'commands', options.access),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
       close: () => monitor?.close(),
     },
     options,
@@ -166,10 +164,7 @@ function clusterTransport(client: IoredisClient, options: PortOptions): RedisPor
     return targetOf({ ...clientOptions, host, port, path: undefined, tls })
   }
   const dial = (node: Address, purpose: Purpose): Dial =>
-    createDial(
-      withAccess(() => resolveTarget(node), options.access),
-      purpose,
-    )
+    createDial(() => resolveTarget(node), purpose, options.access)
   return new ClusterTransport(
     {
       client: 'ioredis',

@@ -2,7 +2,6 @@ import { formatAddress } from '../base/address.ts'
 import type { Address, PortOptions, RedisPort } from '../base/port.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
-import { withAccess } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
 import type { Credentials, ResolveTarget, ServerTarget } from '../protocol/target.ts'
@@ -70,14 +69,14 @@ export function nodeRedisTransport(client: NodeRedisClient, options: PortOptions
   if ('nodeClient' in client) return clusterTransport(client, options)
   if ('getMasterNode' in client) return sentinelTransport(client, options)
   const userClient = client as unknown as Client
-  const resolveTarget = withAccess(() => targetOf(userClient.options), options.access)
+  const resolveTarget = () => targetOf(userClient.options)
   return new ServerTransport(
     {
       client: 'node-redis',
       topology: 'single',
       keyPrefix: nodeRedisPrefix(client),
-      dialCommands: createDial(resolveTarget, 'commands'),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions'),
+      dialCommands: createDial(resolveTarget, 'commands', options.access),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
     },
     options,
   )
@@ -98,7 +97,7 @@ function clusterTransport(client: NodeRedisClient, options: PortOptions): RedisP
   const dial = (node: Address, purpose: Purpose): Dial => {
     const resolveTarget: ResolveTarget = () =>
       targetOf(optionsForNode(node, userClient._options?.defaults))
-    return createDial(withAccess(resolveTarget, options.access), purpose)
+    return createDial(resolveTarget, purpose, options.access)
   }
   return new ClusterTransport(
     {
@@ -155,8 +154,8 @@ function sentinelTransport(client: NodeRedisClient, options: PortOptions): Redis
       client: 'node-redis',
       topology: 'sentinel',
       keyPrefix: nodeRedisPrefix(client),
-      dialCommands: createDial(withAccess(resolveTarget, options.access), 'commands'),
-      dialSubscriptions: createDial(withAccess(resolveTarget, options.access), 'subscriptions'),
+      dialCommands: createDial(resolveTarget, 'commands', options.access),
+      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
       close: () => provider.close(),
     },
     options,

@@ -1,3 +1,4 @@
+import { setImmediate } from '../../../../system/timers.ts'
 import type { Reply } from '../base/port.ts'
 
 /** The callbacks must not throw. */
@@ -55,4 +56,9 @@ export function request(
   return new Promise((onReply, onError) => {
     connection.send({ name, args, asking: false, onReply, onError })
   })
+}
+
+/** Destroyed sockets keep the process running until the event loop's close phase has passed. */
+export async function waitForSocketsToClose(): Promise<void> {
+  for (let turn = 0; turn < 2; turn += 1) await new Promise((resolve) => setImmediate(resolve))
 }

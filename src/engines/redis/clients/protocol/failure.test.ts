@@ -12,11 +12,6 @@ class SocketClosedUnexpectedlyError extends Error {
     super('Socket closed unexpectedly')
   }
 }
-class ClientOfflineError extends Error {
-  constructor() {
-    super('The client is offline')
-  }
-}
 
 describe('what a server said', () => {
   it.each([
@@ -80,8 +75,6 @@ describe('what a client library said', () => {
     [new Error('Connection is closed.'), true],
     [Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' }), true],
     [new Error('ECONNRESET'), true],
-    [new ClientOfflineError(), false],
-    [new Error("Stream isn't writeable and enableOfflineQueue options is false"), false],
     [new NotSent('the connection is connecting'), false],
     ['a text', true],
   ])('%s', (error, mayHaveRun) => {

@@ -58,10 +58,6 @@ const CODE_INSIDE_SCRIPT = /user_script:\s*\d+:\s*-?([A-Z]{2,})\b/
 /** Class names of error replies. Bundlers may rename them, so the message is checked too. */
 const SERVER_ERRORS = new Set(['ReplyError', 'SimpleError', 'BlobError', 'ErrorReply'])
 
-const NOT_SENT_ERRORS = new Set(['NotSent', 'ClientClosedError', 'ClientOfflineError'])
-
-const NOT_SENT_TEXT = /^(Stream isn't writeable|The client is (closed|offline))/
-
 /** Classifies any error. `sent` is whether the command may have reached the socket. */
 export function toFailure(error: unknown, sent: boolean): RedisFailure {
   if (error instanceof RedisFailure) return error
@@ -70,8 +66,12 @@ export function toFailure(error: unknown, sent: boolean): RedisFailure {
   if (error instanceof TypeError || error instanceof RangeError) {
     return new RedisFailure('other', false, text, error)
   }
-  const mayHaveRun = sent && !isNotSent(error, text)
+  const mayHaveRun = sent && !(error instanceof NotSent)
   return new RedisFailure('connection', mayHaveRun, text, error)
+}
+
+export function closedFailure(): RedisFailure {
+  return new RedisFailure('connection', false, 'the connection was closed by close()')
 }
 
 export function timeoutFailure(name: string, timeoutMs: number): RedisFailure {
@@ -134,15 +134,6 @@ function isServerError(error: unknown, text: string): boolean {
   if (SERVER_ERRORS.has(error.name) || SERVER_ERRORS.has(error.constructor.name)) return true
   // System errors have a `code` property; error replies start with an uppercase word.
   return !('code' in error) && /^(ERR|EXECABORT|(?!E)[A-Z]{2,}) /.test(text)
-}
-
-function isNotSent(error: unknown, text: string): boolean {
-  return (
-    error instanceof Error &&
-    (NOT_SENT_ERRORS.has(error.name) ||
-      NOT_SENT_ERRORS.has(error.constructor.name) ||
-      NOT_SENT_TEXT.test(text))
-  )
 }
 
 /** The error's message, with URL credentials masked. */

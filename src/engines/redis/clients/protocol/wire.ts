@@ -1,7 +1,8 @@
 import { connect as connectTcp, type NetConnectOpts, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
-import type { Reply } from '../base/port.ts'
+import type { AccessOptions, Reply } from '../base/port.ts'
+import { withAccess } from './access.ts'
 import { type Destination, includesAny, lookupAddresses } from './address-lookup.ts'
 import { explainClose } from './close-reason.ts'
 import {
@@ -31,7 +32,9 @@ const READ_BUFFER_BYTES = 65_536
 /** Small batches let the server process one write while this process prepares the next. */
 const MAX_COMMANDS_PER_WRITE = 8
 
-export function createDial(resolveTarget: ResolveTarget, purpose: Purpose): Dial {
+/** `access` overrides the settings that `resolve` returns. */
+export function createDial(resolve: ResolveTarget, purpose: Purpose, access?: AccessOptions): Dial {
+  const resolveTarget = withAccess(resolve, access)
   return (listener) => new RespConnection(resolveTarget, listener, purpose)
 }
 

@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { startIoTimeout } from '../connection/io-timeout.ts'
+import { NotSent } from '../protocol/failure.ts'
 
 /** How long to wait for more replies, measured from the first one. */
 export interface ReplyWindow {
@@ -11,14 +12,13 @@ export interface ReplyWindow {
 /**
  * Queries all servers in parallel and resolves to the replies within the window, so that an
  * unresponsive server cannot block the caller. Later replies go to `onLateReply`. Rejects with the
- * last error if every query fails, or with `emptyError` if there are no servers.
+ * last error if every query fails, or with `NotSent` if there are no servers.
  */
 export function collectReplies<T, R>(
   clock: Clock,
   servers: readonly T[],
   query: (server: T) => Promise<R>,
   onLateReply: (server: T, reply: R) => void,
-  emptyError: Error,
   { withMajorityMs, maxMs }: ReplyWindow,
 ): Promise<Map<T, R>> {
   return new Promise((resolve, reject) => {
@@ -27,7 +27,7 @@ export function collectReplies<T, R>(
     let isFinished = false
     let majoritySuffices = false
     let timers: readonly Timer[] | undefined
-    let failure: unknown = emptyError
+    let failure: unknown = new NotSent('none is known')
     const finish = (): void => {
       if (isFinished) return
       isFinished = true

@@ -1,6 +1,6 @@
 import { type PortOptions, RedisFailure } from '../base/port.ts'
-import { startIoTimeout } from '../connection/io-timeout.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
+import { TemporaryConnections } from '../connection/temporary-connections.ts'
 import {
   type Connection,
   type ConnectionListener,
@@ -57,7 +57,7 @@ export class SentinelMonitor<Sentinel> {
   readonly #tracked = new Set<TrackedConnection>()
   /** When each address was last reported to have been replaced as primary. */
   readonly #demotedAt = new Map<string, number>()
-  readonly #queries = new Set<Connection>()
+  readonly #queries: TemporaryConnections
   #discovery: Promise<PrimaryChoice> | undefined
   #lastFailedAddress: string | undefined
   #mayQueryDetails = true
@@ -66,6 +66,7 @@ export class SentinelMonitor<Sentinel> {
 
   constructor(options: PortOptions, profile: SentinelProfile<Sentinel>) {
     this.#options = options
+    this.#queries = new TemporaryConnections(options)
     this.#profile = profile
   }
 
@@ -91,7 +92,7 @@ export class SentinelMonitor<Sentinel> {
   close(): void {
     this.#closed = true
     for (const subscription of this.#subscriptions) subscription.close()
-    for (const each of this.#queries) each.destroy()
+    this.#queries.destroyAll()
   }
 
   /**
@@ -128,17 +129,10 @@ export class SentinelMonitor<Sentinel> {
     onLateReply: (sentinel: Sentinel, report: SentinelReport) => void,
     known: Iterable<[Sentinel, SentinelReport]> = [],
   ): Promise<PrimaryChoice> {
+    const { clock } = this.#options
     const { sentinels } = this.#profile
-    const emptyError = new NotSent('none is known')
     const query = (sentinel: Sentinel) => this.#query(sentinel)
-    const replies = await collectReplies(
-      this.#options.clock,
-      sentinels,
-      query,
-      onLateReply,
-      emptyError,
-      replyWindow,
-    )
+    const replies = await collectReplies(clock, sentinels, query, onLateReply, replyWindow)
     const bySentinel = new Map([...known, ...replies])
     let reports = [...bySentinel.values()]
     if (new Set(reports.map(({ primary }) => primary)).size > 1) {
@@ -152,7 +146,7 @@ export class SentinelMonitor<Sentinel> {
       this.#lastFailedAddress,
     )
     if (choice === undefined) throw new NotSent('they have another one now')
-    const now = this.#options.clock.now()
+    const now = clock.now()
     for (const primary of choice.outdated) this.#demotedAt.set(primary, now)
     return choice
   }
@@ -186,8 +180,8 @@ export class SentinelMonitor<Sentinel> {
     this.#demotedAt.set(old, this.#options.clock.now())
     this.#demotedAt.delete(primary)
     for (const tracked of this.#tracked) {
-      const { aliases: names } = tracked.server
-      if (names.has(old) && !names.has(primary)) this.#disconnect(tracked, primary)
+      const { aliases } = tracked.server
+      if (aliases.has(old) && !aliases.has(primary)) this.#disconnect(tracked, primary)
     }
     void this.#recheck(sentinel, { primary })
   }
@@ -211,14 +205,11 @@ export class SentinelMonitor<Sentinel> {
     const isKnown = ({ server }: TrackedConnection) => server.aliases.has(report.primary)
     if ([...this.#tracked].every(isKnown)) return
     try {
-      const {
-        primary,
-        aliases: names,
-        others,
-      } = await this.#decide(RECHECK_WINDOW, () => {}, [[sentinel, report]])
+      const choice = await this.#decide(RECHECK_WINDOW, () => {}, [[sentinel, report]])
+      const { primary, aliases, others } = choice
       for (const tracked of this.#tracked) {
         const { server } = tracked
-        if (names.has(server.primary) || server.aliases.has(primary)) continue
+        if (aliases.has(server.primary) || server.aliases.has(primary)) continue
         // Otherwise the stale Sentinels could reply first and send the reconnect to the old server.
         if (others.has(server.primary))
           this.#demotedAt.set(server.primary, this.#options.clock.now())
@@ -238,31 +229,20 @@ export class SentinelMonitor<Sentinel> {
   async #query(sentinel: Sentinel, withDetails = false): Promise<SentinelReport> {
     if (this.#closed) throw new NotSent('the connection was closed by close()')
     const { name } = this.#profile
-    const connection = this.#profile.dial(sentinel)({ onLost() {}, onMessage() {} })
-    const { clock, connectTimeoutMs } = this.#options
-    const timer = startIoTimeout(clock, () => connection.destroy(), connectTimeoutMs)
-    this.#queries.add(connection)
-    try {
-      await connection.open()
+    return await this.#queries.use(this.#profile.dial(sentinel), async (connection) => {
       const reply = await request(connection, 'sentinel', ['get-master-addr-by-name', name])
       if (!Array.isArray(reply)) throw new NotSent(`it knows none named ${name}`)
       const primary = addressName(String(reply[0]), String(reply[1]))
       if (this.#isDemoted(primary))
         throw new NotSent(`it still names ${primary}, which another has left`)
       return withDetails ? await this.#queryDetails(connection, primary) : { primary }
-    } finally {
-      timer.cancel()
-      this.#queries.delete(connection)
-      connection.destroy()
-    }
+    })
   }
 
   async #queryDetails(connection: Connection, primary: string): Promise<SentinelReport> {
     try {
-      return parseDetails(
-        primary,
-        await request(connection, 'sentinel', ['master', this.#profile.name]),
-      )
+      const reply = await request(connection, 'sentinel', ['master', this.#profile.name])
+      return parseDetails(primary, reply)
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error
       // ACL rules written for earlier Holdfast versions deny SENTINEL MASTER. Stop after the first
