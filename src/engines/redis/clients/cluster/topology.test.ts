@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/time/simulated-clock.ts'
 import type { Address, Reply } from '../base/port.ts'
-import { Topology } from './cluster-topology.ts'
+import { Topology } from './topology.ts'
 
 const slots = (primary: string, ...replicas: readonly string[]): Reply => [
   [0, 16_383, ...[primary, ...replicas].map((host) => [host, 7000, host])],
@@ -23,12 +23,12 @@ function world() {
       return dns.answer()
     },
     translate: (address) => address,
-    async ask(name) {
+    async querySlots(name) {
       const reply = nodes.get(name)
       if (reply === undefined) throw new Error(`${name} is gone`)
       return reply
     },
-    learnt() {},
+    onUpdate() {},
   })
   return { clock, dns, nodes, topology, owner: () => topology.map?.owner(0) }
 }

@@ -1,0 +1,83 @@
+import { ProcessRef } from '../../../../system/process-ref.ts'
+import { TransportEvents } from '../base/events.ts'
+import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from '../base/port.ts'
+import { type Dial, waitForSocketsToClose } from '../protocol/connection.ts'
+import { withPrefix } from './prefix.ts'
+import { ServerConnections, type ServerRoute } from './server-connections.ts'
+
+/** How to connect to the server, derived from a URL or the user's client. */
+export interface ServerProfile {
+  readonly client: string
+  readonly topology: 'single' | 'sentinel'
+  readonly keyPrefix: string
+  readonly dialCommands: Dial
+  readonly dialSubscriptions: Dial
+  readonly reconnectsInSilence?: boolean
+  /** Releases resources that the connections share, such as a Sentinel monitor. */
+  close?(): void
+}
+
+/** The transport for a standalone server or a Sentinel-managed primary. */
+export class ServerTransport extends TransportEvents implements RedisPort {
+  readonly client: string
+  readonly topology: RedisPort['topology']
+  readonly keyPrefix: string
+  readonly reconnectsInSilence: boolean
+  readonly #profile: ServerProfile
+  readonly #server: ServerConnections
+  /** Keeps the process running between reconnect attempts, when no socket does. */
+  readonly #processRef = new ProcessRef()
+  #closed = false
+
+  constructor(profile: ServerProfile, options: PortOptions) {
+    super()
+    this.#profile = profile
+    this.client = profile.client
+    this.topology = profile.topology
+    this.reconnectsInSilence = profile.reconnectsInSilence ?? false
+    this.keyPrefix = profile.keyPrefix
+    const { dialCommands, dialSubscriptions } = profile
+    const route: ServerRoute = {
+      dialCommands,
+      dialSubscriptions,
+      publish: 'publish',
+      name: '',
+      channelFor: (channel) => channel,
+    }
+    this.#server = new ServerConnections(options, route, this)
+  }
+
+  serverOf(): string {
+    return ''
+  }
+
+  async servers(): Promise<readonly string[]> {
+    return ['']
+  }
+
+  channelFor(name: string): string {
+    return name
+  }
+
+  firstSlotOf(): undefined {}
+
+  command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {
+    this.#processRef.set(!this.#closed)
+    options.answered?.('')
+    const prefixed = withPrefix(this.keyPrefix, name, args, options.key)
+    return this.#server.commands.run(name, prefixed, options)
+  }
+
+  subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {
+    this.#processRef.set(!this.#closed)
+    return this.#server.subscriptions.add(channel, listener)
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true
+    this.#server.close()
+    this.#profile.close?.()
+    this.#processRef.clear()
+    await waitForSocketsToClose()
+  }
+}

@@ -1,0 +1,114 @@
+import { loadPackage } from '../../../../../system/packages.ts'
+import type { Address, PortOptions, RedisPort } from '../../base/port.ts'
+import { ClusterTransport } from '../../cluster/transport.ts'
+import { ServerTransport } from '../../connection/server-transport.ts'
+import { resolvePassword } from '../../protocol/access.ts'
+import type { Dial } from '../../protocol/connection.ts'
+import { GlideConnection } from './connection.ts'
+import type { Config, Factory, Library } from './types.ts'
+
+/** A `GlideClient` or `GlideClusterClient` from Valkey GLIDE 2.3 or newer. */
+export interface GlideLikeClient {
+  customCommand(...args: never[]): unknown
+  close(...args: never[]): unknown
+}
+
+/** Creates a transport on new GLIDE clients, with the configuration of the user's client. */
+export function glideTransport(client: GlideLikeClient, options: PortOptions): RedisPort {
+  rejectAddressOption(options)
+  configOf(client)
+  const config = async (): Promise<Config> => await withAccess(configOf(client), options)
+  const { constructor } = client
+  const Client = constructor as unknown as Factory
+  if (!('ssubscribe' in client)) {
+    // The client's constructor is available even if bundling prevents importing the package.
+    const loadClasses = () => ({ Client, ...loadBatch() })
+    const dial: Dial = (listener) =>
+      new GlideConnection(listener, options, config, loadClasses, 'subscribe')
+    return new ServerTransport(
+      {
+        client: 'valkey-glide',
+        topology: 'single',
+        keyPrefix: '',
+        reconnectsInSilence: true,
+        dialCommands: dial,
+        dialSubscriptions: dial,
+      },
+      options,
+    )
+  }
+  // Use a standalone client per node, because the Cluster client hides which node is down.
+  const loadStandalone = () => {
+    const { GlideClient, Batch } = loadLibrary()
+    return { Client: GlideClient, Batch }
+  }
+  return new ClusterTransport(
+    {
+      client: 'valkey-glide',
+      keyPrefix: '',
+      reconnectsInSilence: true,
+      seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
+      translate: (address) => address,
+      dial: (node: Address) => (listener) => {
+        const nodeConfig = async (): Promise<Config> => ({ ...(await config()), addresses: [node] })
+        return new GlideConnection(listener, options, nodeConfig, loadStandalone)
+      },
+      // The standalone client does not support SSUBSCRIBE.
+      dialSubscriptions: (listener) =>
+        new GlideConnection(listener, options, config, () => ({ Client }), 'ssubscribe'),
+    },
+    options,
+  )
+}
+
+function rejectAddressOption({ access }: PortOptions): void {
+  if (access?.address === undefined) return
+  throw new TypeError(
+    'The option address is not for a client of Valkey GLIDE, which makes its connections itself. ' +
+      'Give the GLIDE client an addressResolver instead.',
+  )
+}
+
+/** Overrides the client's configuration with the access options. */
+async function withAccess(config: Config, { access = {} }: PortOptions): Promise<Config> {
+  const { username, database } = access
+  const password = await resolvePassword(access)
+  const credentials =
+    username === undefined && password === undefined
+      ? config.credentials
+      : {
+          ...config.credentials,
+          ...(username === undefined ? {} : { username }),
+          ...(password === undefined ? {} : { password }),
+        }
+  return { ...config, credentials, databaseId: database ?? config.databaseId }
+}
+
+function loadBatch(): Partial<Pick<Library, 'Batch'>> {
+  try {
+    return { Batch: loadLibrary().Batch }
+  } catch {
+    return {}
+  }
+}
+
+function configOf(client: GlideLikeClient): Config {
+  const { config } = client as { config?: Partial<Config> }
+  if (!Array.isArray(config?.addresses)) {
+    throw new TypeError(
+      'redis() was given a client of Valkey GLIDE whose configuration cannot be read, so no ' +
+        'connection like it can be made. Use @valkey/valkey-glide 2.3 or newer.',
+    )
+  }
+  if (!('subscribe' in client)) {
+    throw new TypeError(
+      'redis() was given a client of Valkey GLIDE that cannot subscribe once it is made. Use ' +
+        '@valkey/valkey-glide 2.3 or newer.',
+    )
+  }
+  return config as Config
+}
+
+function loadLibrary(): Library {
+  return loadPackage('@valkey/valkey-glide') as Library
+}

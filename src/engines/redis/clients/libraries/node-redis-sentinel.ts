@@ -1,0 +1,92 @@
+import type { Address } from '../base/port.ts'
+import type { ConnectionListener } from '../protocol/connection.ts'
+import { NotSent } from '../protocol/failure.ts'
+
+interface TopologyChange {
+  readonly type: string
+}
+
+/** A node-redis Sentinel client. `Client` is the type of its per-server clients. */
+export interface SentinelClient<Client> {
+  readonly isOpen: boolean
+  readonly _keyPrefix?: string
+  connect(): Promise<unknown>
+  destroy(): unknown
+  /** Since version 6. */
+  duplicate?(overrides: object): SentinelClient<Client>
+  getMasterNode(): Address | undefined
+  on(event: string, listener: (change: TopologyChange) => void): unknown
+  off(event: string, listener: (change: TopologyChange) => void): unknown
+  /** Calls `use` with the internal client for the primary. */
+  _execute<T>(isReadonly: boolean, use: (client: Client) => Promise<T>): Promise<T>
+}
+
+/** Provides an open Sentinel client: the user's if it is open, otherwise a duplicate. */
+export class SentinelClientProvider<Client> {
+  readonly #userClient: SentinelClient<Client>
+  #duplicate: { client: SentinelClient<Client>; connected: Promise<unknown> } | undefined
+  #closed = false
+
+  constructor(userClient: SentinelClient<Client>) {
+    this.#userClient = userClient
+  }
+
+  async open(): Promise<SentinelClient<Client>> {
+    if (this.#userClient.isOpen || this.#closed) return this.#userClient
+    if (!this.#duplicate) {
+      if (!this.#userClient.duplicate) {
+        throw new NotSent(
+          'a Sentinel client of node-redis 5 cannot be duplicated: connect it before its first ' +
+            'use by Holdfast, and keep it open',
+        )
+      }
+      const client = this.#userClient.duplicate({ commandOptions: undefined })
+      client.on('error', () => {})
+      this.#duplicate = { client, connected: client.connect() }
+    }
+    const { client, connected } = this.#duplicate
+    try {
+      await connected
+    } catch (error) {
+      this.#destroyDuplicate()
+      throw error
+    }
+    return client
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#destroyDuplicate()
+  }
+
+  #destroyDuplicate(): void {
+    const duplicate = this.#duplicate
+    this.#duplicate = undefined
+    if (duplicate) ignoreErrors(() => duplicate.client.destroy())
+  }
+}
+
+/**
+ * Reports the connection as lost as soon as the primary changes. Waiting for the old server to fail
+ * is unsafe, because it may continue as a second primary. Returns a function that stops watching.
+ */
+export function watchPrimary(
+  client: SentinelClient<unknown>,
+  listener: ConnectionListener,
+): () => void {
+  const onChange = ({ type }: TopologyChange): void => {
+    if (type === 'MASTER_CHANGE')
+      listener.onLost(new Error('the Sentinels have another primary now'))
+  }
+  client.on('topology-change', onChange)
+  return () => void client.off('topology-change', onChange)
+}
+
+function ignoreErrors(action: () => unknown): void {
+  try {
+    const result = action()
+    if (result instanceof Promise) result.catch(() => {})
+  } catch {
+    // node-redis 5 throws if the client is already closed.
+  }
+}

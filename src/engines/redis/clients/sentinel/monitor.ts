@@ -1,0 +1,260 @@
+import { type PortOptions, RedisFailure } from '../base/port.ts'
+import { Subscriptions } from '../connection/subscriptions.ts'
+import { TemporaryConnections } from '../connection/temporary-connections.ts'
+import {
+  type Connection,
+  type ConnectionListener,
+  type Dial,
+  request,
+} from '../protocol/connection.ts'
+import { NotSent, toFailure } from '../protocol/failure.ts'
+import { ErrorReply } from '../protocol/reply-reader.ts'
+import type { ResolveTarget, ServerTarget } from '../protocol/target.ts'
+import { collectReplies, type ReplyWindow } from './collect-replies.ts'
+import {
+  addressName,
+  choosePrimary,
+  type PrimaryChoice,
+  parseDetails,
+  type SentinelReport,
+} from './reports.ts'
+
+const CHANNEL = '+switch-master'
+
+/** Sentinels exchange their configuration every 2 s, but a busy Sentinel takes longer. */
+const MAX_SENTINEL_LAG_MS = 10_000
+
+/** Short because a caller is waiting, but not zero because the fastest Sentinel may be stale. */
+const CONNECT_WINDOW: ReplyWindow = { withMajorityMs: 50, maxMs: 250 }
+/** Longer, because no caller is waiting and a needless disconnect can cost holders their leases. */
+const RECHECK_WINDOW: ReplyWindow = { withMajorityMs: 1000, maxMs: 1000 }
+
+/** How to reach the Sentinels, derived from a URL or the user's client. */
+export interface SentinelProfile<Sentinel> {
+  /** The master name. */
+  readonly name: string
+  readonly sentinels: readonly Sentinel[]
+  dial(sentinel: Sentinel): Dial
+}
+
+/** A connection and the primary that was chosen for it. */
+interface TrackedConnection {
+  readonly listener: ConnectionListener
+  readonly server: PrimaryChoice
+  readonly resolvedAt: number
+}
+
+/**
+ * Discovers the primary, and drops connections to the old one as soon as a failover is announced.
+ * Waiting for the old server to fail is unsafe, because it may continue as a second primary.
+ *
+ * Sentinels learn of a failover at different times. The monitor therefore queries and subscribes to
+ * all of them, and ignores a Sentinel that still reports a recently demoted server.
+ */
+export class SentinelMonitor<Sentinel> {
+  readonly #options: PortOptions
+  readonly #profile: SentinelProfile<Sentinel>
+  readonly #tracked = new Set<TrackedConnection>()
+  /** When each address was last reported to have been replaced as primary. */
+  readonly #demotedAt = new Map<string, number>()
+  readonly #queries: TemporaryConnections
+  #discovery: Promise<PrimaryChoice> | undefined
+  #lastFailedAddress: string | undefined
+  #mayQueryDetails = true
+  #subscriptions: Subscriptions[] = []
+  #closed = false
+
+  constructor(options: PortOptions, profile: SentinelProfile<Sentinel>) {
+    this.#options = options
+    this.#queries = new TemporaryConnections(options)
+    this.#profile = profile
+  }
+
+  /**
+   * Returns a function that discovers the primary for a connection and reports that connection as
+   * lost on failover. `targetAt` receives the `host:port` that the Sentinels announce.
+   */
+  resolver(targetAt: (primary: string) => ServerTarget): ResolveTarget {
+    return async (listener) => {
+      // The command and subscription connections open at about the same time and share a query.
+      this.#discovery ??= this.#discover().finally(() => {
+        this.#discovery = undefined
+      })
+      const server = await this.#discovery
+      // No await from here on, or a failover could be missed before the connection is tracked.
+      const target = targetAt(server.primary)
+      const tracked = { listener, server, resolvedAt: this.#options.clock.now() }
+      this.#tracked.add(tracked)
+      return { ...target, requirePrimary: true, dispose: () => this.#untrack(tracked) }
+    }
+  }
+
+  close(): void {
+    this.#closed = true
+    for (const subscription of this.#subscriptions) subscription.close()
+    this.#queries.destroyAll()
+  }
+
+  /**
+   * Marks the address as failed if the connection ended early and no other connection uses it. If
+   * the Sentinels disagree within one epoch, the next attempt then prefers another address.
+   */
+  #untrack(tracked: TrackedConnection): void {
+    this.#tracked.delete(tracked)
+    const { clock, connectTimeoutMs } = this.#options
+    const { primary } = tracked.server
+    if (clock.now() - tracked.resolvedAt > connectTimeoutMs) return
+    if ([...this.#tracked].some(({ server }) => server.primary === primary)) return
+    this.#lastFailedAddress = primary
+  }
+
+  async #discover(): Promise<PrimaryChoice> {
+    try {
+      return await this.#decide(
+        CONNECT_WINDOW,
+        (sentinel, report) => void this.#recheck(sentinel, report),
+      )
+    } catch (error) {
+      const { kind, message, cause } = toFailure(error, false)
+      throw new RedisFailure(kind, false, `no Sentinel names the primary: ${message}`, cause)
+    } finally {
+      // Subscribe afterwards, so that the extra connections do not delay the first caller.
+      this.#subscribe()
+    }
+  }
+
+  /** Queries all Sentinels. If they disagree, fetches their epochs to find the stale ones. */
+  async #decide(
+    replyWindow: ReplyWindow,
+    onLateReply: (sentinel: Sentinel, report: SentinelReport) => void,
+    known: Iterable<[Sentinel, SentinelReport]> = [],
+  ): Promise<PrimaryChoice> {
+    const { clock } = this.#options
+    const { sentinels } = this.#profile
+    const query = (sentinel: Sentinel) => this.#query(sentinel)
+    const replies = await collectReplies(clock, sentinels, query, onLateReply, replyWindow)
+    const bySentinel = new Map([...known, ...replies])
+    let reports = [...bySentinel.values()]
+    if (new Set(reports.map(({ primary }) => primary)).size > 1) {
+      reports = await this.#queryAllDetails([...bySentinel.keys()])
+    } else {
+      this.#lastFailedAddress = undefined
+    }
+    // A failover may have been announced during the queries.
+    const choice = choosePrimary(
+      reports.filter(({ primary }) => !this.#isDemoted(primary)),
+      this.#lastFailedAddress,
+    )
+    if (choice === undefined) throw new NotSent('they have another one now')
+    const now = clock.now()
+    for (const primary of choice.outdated) this.#demotedAt.set(primary, now)
+    return choice
+  }
+
+  /** Waits for all of them: they have just responded, and the slowest may be the most current. */
+  async #queryAllDetails(sentinels: readonly Sentinel[]): Promise<SentinelReport[]> {
+    const queries = sentinels.map((sentinel) => this.#query(sentinel, this.#mayQueryDetails))
+    const results = await Promise.allSettled(queries)
+    return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+  }
+
+  #subscribe(): void {
+    if (this.#closed || this.#subscriptions.length > 0) return
+    this.#subscriptions = this.#profile.sentinels.map((sentinel) => {
+      const subscriptions = new Subscriptions(this.#options, this.#profile.dial(sentinel))
+      subscriptions.add(CHANNEL, {
+        message: (text) => this.#handleSwitch(text, sentinel),
+        ready: () => void this.#catchUp(sentinel),
+        broken: () => {},
+      })
+      return subscriptions
+    })
+  }
+
+  /** `<name> <old host> <old port> <new host> <new port>` */
+  #handleSwitch(text: string, sentinel: Sentinel): void {
+    const [name, oldHost = '', oldPort = '', host = '', port = ''] = text.split(' ')
+    if (name !== this.#profile.name) return
+    const old = addressName(oldHost, oldPort)
+    const primary = addressName(host, port)
+    this.#demotedAt.set(old, this.#options.clock.now())
+    this.#demotedAt.delete(primary)
+    for (const tracked of this.#tracked) {
+      const { aliases } = tracked.server
+      if (aliases.has(old) && !aliases.has(primary)) this.#disconnect(tracked, primary)
+    }
+    void this.#recheck(sentinel, { primary })
+  }
+
+  /** Covers announcements that were missed while the subscription was down. */
+  async #catchUp(sentinel: Sentinel): Promise<void> {
+    try {
+      await this.#recheck(sentinel, await this.#query(sentinel))
+    } catch {
+      // The next resubscription retries the query.
+    }
+  }
+
+  /**
+   * Queries all Sentinels if a report does not match the open connections. The report may be stale,
+   * the connections may be stale, or the two addresses may be aliases.
+   */
+  async #recheck(sentinel: Sentinel, report: SentinelReport): Promise<void> {
+    // A discovery in progress may not include this report, so its result must be checked too.
+    await this.#discovery?.catch(() => {})
+    const isKnown = ({ server }: TrackedConnection) => server.aliases.has(report.primary)
+    if ([...this.#tracked].every(isKnown)) return
+    try {
+      const choice = await this.#decide(RECHECK_WINDOW, () => {}, [[sentinel, report]])
+      const { primary, aliases, others } = choice
+      for (const tracked of this.#tracked) {
+        const { server } = tracked
+        if (aliases.has(server.primary) || server.aliases.has(primary)) continue
+        // Otherwise the stale Sentinels could reply first and send the reconnect to the old server.
+        if (others.has(server.primary))
+          this.#demotedAt.set(server.primary, this.#options.clock.now())
+        this.#disconnect(tracked, primary)
+      }
+    } catch {
+      // No other primary was confirmed, so keep the connections.
+    }
+  }
+
+  #disconnect(tracked: TrackedConnection, primary: string): void {
+    this.#tracked.delete(tracked)
+    tracked.listener.onLost(new Error(`the Sentinels have made ${primary} the primary`))
+  }
+
+  /** Rejects if the Sentinel is unreachable, or reports no primary or a demoted one. */
+  async #query(sentinel: Sentinel, withDetails = false): Promise<SentinelReport> {
+    if (this.#closed) throw new NotSent('the connection was closed by close()')
+    const { name } = this.#profile
+    return await this.#queries.use(this.#profile.dial(sentinel), async (connection) => {
+      const reply = await request(connection, 'sentinel', ['get-master-addr-by-name', name])
+      if (!Array.isArray(reply)) throw new NotSent(`it knows none named ${name}`)
+      const primary = addressName(String(reply[0]), String(reply[1]))
+      if (this.#isDemoted(primary))
+        throw new NotSent(`it still names ${primary}, which another has left`)
+      return withDetails ? await this.#queryDetails(connection, primary) : { primary }
+    })
+  }
+
+  async #queryDetails(connection: Connection, primary: string): Promise<SentinelReport> {
+    try {
+      const reply = await request(connection, 'sentinel', ['master', this.#profile.name])
+      return parseDetails(primary, reply)
+    } catch (error) {
+      if (!(error instanceof ErrorReply)) throw error
+      // ACL rules written for earlier Holdfast versions deny SENTINEL MASTER. Stop after the first
+      // denial, because the Sentinel logs each one.
+      if (toFailure(error, true).kind === 'permission') this.#mayQueryDetails = false
+      return { primary }
+    }
+  }
+
+  /** The mark expires, because the server may be promoted again and that announcement missed. */
+  #isDemoted(address: string): boolean {
+    const demotedAt = this.#demotedAt.get(address)
+    return demotedAt !== undefined && this.#options.clock.now() - demotedAt < MAX_SENTINEL_LAG_MS
+  }
+}
