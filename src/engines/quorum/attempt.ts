@@ -3,11 +3,9 @@ import { sleep } from '../../core/contract/clock.ts'
 import type { Absent, Claim, EntryStatus, Held, Waiting } from '../../core/contract/engine.ts'
 import { EngineError, QuorumError } from '../../core/contract/errors.ts'
 import { retryDelayMs } from '../../core/timing/retry.ts'
-import type { Node } from './node.ts'
-import type { Parts } from './parts.ts'
-import { ask, firstFailure, HURRY, mayHaveRun, type NodeAnswer, type Round } from './round.ts'
-import { type Seat, withoutRest } from './seat.ts'
-import { decideGrant, decideRaise, type GrantDecision, majorityDeadline } from './tally.ts'
+import type { Parts } from './context.ts'
+import { type Seat, withoutRest } from './records/entry-record.ts'
+import type { Node } from './voting/node.ts'
 import {
   anyOccupant,
   countAnswered,
@@ -18,7 +16,16 @@ import {
   plainVotes,
   shapeErrorIn,
   waitingIn,
-} from './votes.ts'
+} from './voting/replies.ts'
+import {
+  ask,
+  firstFailure,
+  HURRY,
+  mayHaveRun,
+  type NodeAnswer,
+  type Round,
+} from './voting/round.ts'
+import { decideGrant, decideRaise, type GrantDecision, majorityDeadline } from './voting/tally.ts'
 
 /** Rounds that one attempt makes at most, before it waits for news or says that it was beaten. */
 const MOST_ROUNDS = 6

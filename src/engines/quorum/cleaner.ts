@@ -2,7 +2,7 @@ import { type Clock, type Random, sleep } from '../../core/contract/clock.ts'
 import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
 import { closedError } from '../../core/contract/errors.ts'
 import { RetryQueue, retry } from '../../core/timing/retry.ts'
-import type { Node } from './node.ts'
+import type { Node } from './voting/node.ts'
 
 /** How much longer than the place itself could last its give-back is tried. */
 const GRACE_MS = 5_000

@@ -1,8 +1,8 @@
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
-import type { Parts } from './parts.ts'
-import { ask, type NodeAnswer } from './round.ts'
-import { refused } from './view.ts'
-import { countAnswered } from './votes.ts'
+import type { Parts } from './context.ts'
+import { refused } from './inspection.ts'
+import { countAnswered } from './voting/replies.ts'
+import { ask, type NodeAnswer } from './voting/round.ts'
 
 /** What every node says of its surroundings, by the name of the node. */
 export async function diagnoseAll(

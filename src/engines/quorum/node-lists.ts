@@ -1,8 +1,8 @@
 import type { NodeRegistration } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
-import type { Node } from './node.ts'
-import type { Parts } from './parts.ts'
-import { ask } from './round.ts'
+import type { Parts } from './context.ts'
+import type { Node } from './voting/node.ts'
+import { ask } from './voting/round.ts'
 
 /** How often a list in use is noted again, at the next call. */
 const AGAIN_MS = 15_000

@@ -1,8 +1,8 @@
 import type { EntryStatus, QueueEntry, ReleaseOptions } from '../../core/contract/engine.ts'
 import { QuorumError } from '../../core/contract/errors.ts'
-import type { Parts } from './parts.ts'
-import { ask, firstFailure, type NodeAnswer, silentVote } from './round.ts'
-import type { Seat } from './seat.ts'
+import type { Parts } from './context.ts'
+import type { Seat } from './records/entry-record.ts'
+import { ask, firstFailure, type NodeAnswer, silentVote } from './voting/round.ts'
 
 /**
  * Leaves on all nodes at once, and resolves as soon as a majority has answered. Nodes that do not

@@ -1,4 +1,8 @@
-import { decideGrant, type GrantVote, majorityOf } from '../../../src/engines/quorum/tally.ts'
+import {
+  decideGrant,
+  type GrantVote,
+  majorityOf,
+} from '../../../src/engines/quorum/voting/tally.ts'
 import type { LeaseFlaw, LeaseMachine, LeaseState, LeaseStep } from './leases-explore.ts'
 
 /**

@@ -3,7 +3,7 @@ import {
   decideRaise,
   type GrantVote,
   majorityOf,
-} from '../../../src/engines/quorum/tally.ts'
+} from '../../../src/engines/quorum/voting/tally.ts'
 
 /**
  * The protocol of the quorum engine as a machine with few states. Clients decide by the engine's

@@ -1,9 +1,9 @@
 import type { HolderState, ListQuery, LockPage, LockState } from '../../core/contract/engine.ts'
 import { QuorumError, ShapeError } from '../../core/contract/errors.ts'
-import type { Parts } from './parts.ts'
-import { ask, firstFailure, type NodeAnswer, silentVote } from './round.ts'
-import { majorityDeadline, majorityValue } from './tally.ts'
-import { countAnswered } from './votes.ts'
+import type { Parts } from './context.ts'
+import { countAnswered } from './voting/replies.ts'
+import { ask, firstFailure, type NodeAnswer, silentVote } from './voting/round.ts'
+import { majorityDeadline, majorityValue } from './voting/tally.ts'
 
 type Seen = NodeAnswer<LockState | null>
 

@@ -1,9 +1,9 @@
-import type { Clock } from '../../core/contract/clock.ts'
-import type { Claim, QueueEntry } from '../../core/contract/engine.ts'
-import { onAbort } from '../../core/util/abort.ts'
-import { LinkedList } from '../../core/util/linked-list.ts'
-import { IdentityMap } from '../shared/identity-map.ts'
-import { LATE_MS, Seat, seatOf } from './seat.ts'
+import type { Clock } from '../../../core/contract/clock.ts'
+import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
+import { onAbort } from '../../../core/util/abort.ts'
+import { LinkedList } from '../../../core/util/linked-list.ts'
+import { IdentityMap } from '../../shared/identity-map.ts'
+import { LATE_MS, Seat, seatOf } from './entry-record.ts'
 
 /** How long a lease that nobody ended is remembered after its deadline. */
 const KEEP_MS = 60_000

@@ -1,7 +1,7 @@
 import type { Random } from '../../core/contract/clock.ts'
 import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
-import type { Node } from './node.ts'
-import type { RoundLimits } from './round.ts'
+import type { Node } from './voting/node.ts'
+import type { RoundLimits } from './voting/round.ts'
 
 /** What all parts of one quorum share. */
 export interface Parts extends RoundLimits {

@@ -1,9 +1,9 @@
-import type { Claim, EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
-import type { ListNode } from '../../core/util/linked-list.ts'
-import type { IdentityMapNode } from '../shared/identity-map.ts'
-import { ByNode } from './by-node.ts'
-import type { Node } from './node.ts'
-import type { Round } from './round.ts'
+import type { Claim, EntryStatus, QueueEntry } from '../../../core/contract/engine.ts'
+import type { ListNode } from '../../../core/util/linked-list.ts'
+import type { IdentityMapNode } from '../../shared/identity-map.ts'
+import type { Node } from '../voting/node.ts'
+import { ByNode } from '../voting/node-map.ts'
+import type { Round } from '../voting/round.ts'
 
 /** Digits of an identity that count its fresh starts. */
 const MARK_DIGITS = 4

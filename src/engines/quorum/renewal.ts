@@ -8,12 +8,12 @@ import type {
 import { EngineError, type NodeVote, QuorumError, ShapeError } from '../../core/contract/errors.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
-import { ByNode } from './by-node.ts'
-import type { Node } from './node.ts'
-import type { Parts } from './parts.ts'
-import { ask, firstFailure, type NodeAnswer, silentVote } from './round.ts'
-import { type Seat, withoutRest } from './seat.ts'
-import { decideRenewal, majorityDeadline, majorityValue, type RenewalVote } from './tally.ts'
+import type { Parts } from './context.ts'
+import { type Seat, withoutRest } from './records/entry-record.ts'
+import type { Node } from './voting/node.ts'
+import { ByNode } from './voting/node-map.ts'
+import { ask, firstFailure, type NodeAnswer, silentVote } from './voting/round.ts'
+import { decideRenewal, majorityDeadline, majorityValue, type RenewalVote } from './voting/tally.ts'
 
 /** A place to renew, and what this process knows of it. */
 export interface Seated {

@@ -1,5 +1,5 @@
-import type { EntryStatus, Held, Occupant, Waiting } from '../../core/contract/engine.ts'
-import { type NodeVote, ShapeError } from '../../core/contract/errors.ts'
+import type { EntryStatus, Held, Occupant, Waiting } from '../../../core/contract/engine.ts'
+import { type NodeVote, ShapeError } from '../../../core/contract/errors.ts'
 import type { Node } from './node.ts'
 import { type NodeAnswer, silentVote } from './round.ts'
 import { type GrantVote, majorityOf } from './tally.ts'

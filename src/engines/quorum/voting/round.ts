@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../core/contract/clock.ts'
-import { EngineError, type NodeVote } from '../../core/contract/errors.ts'
-import { startTimeout } from '../../core/timing/timeout.ts'
+import type { Clock, Timer } from '../../../core/contract/clock.ts'
+import { EngineError, type NodeVote } from '../../../core/contract/errors.ts'
+import { startTimeout } from '../../../core/timing/timeout.ts'
 import type { Node } from './node.ts'
 
 /** What became of the call to one node. */

@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/contract/clock.ts'
-import type { Engine } from '../../core/contract/engine.ts'
-import { EngineError } from '../../core/contract/errors.ts'
-import { responsiveNow } from '../../core/timing/timeout.ts'
+import type { Clock } from '../../../core/contract/clock.ts'
+import type { Engine } from '../../../core/contract/engine.ts'
+import { EngineError } from '../../../core/contract/errors.ts'
+import { responsiveNow } from '../../../core/timing/timeout.ts'
 
 /** One of the engines that a quorum is made of. */
 export class Node {

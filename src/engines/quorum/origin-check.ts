@@ -1,7 +1,7 @@
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
-import type { Node } from './node.ts'
-import type { Parts } from './parts.ts'
-import { ask, HURRY } from './round.ts'
+import type { Parts } from './context.ts'
+import type { Node } from './voting/node.ts'
+import { ask, HURRY } from './voting/round.ts'
 
 /** How often a node that did not tell is asked again, in limits of a node. */
 const AGAIN_AFTER = 10
