@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { createClock, ownClock, steadyCalendar, systemClock, wallMicros } from './clock.ts'
+import { createClock, inProcessClock, steadyWallClock, systemClock, wallMicros } from './clock.ts'
 import { systemRandom } from './random.ts'
 
 const HOUR_MS = 3_600_000
@@ -87,7 +87,7 @@ describe('the clock of a machine whose locks are its own', () => {
   const start = () => {
     const machine = new Machine()
     let asleepMs = 0
-    const wall = steadyCalendar({
+    const wall = steadyWallClock({
       monotonicUs: () => machine.monotonicMs * 1000,
       uptimeUs: () => (machine.monotonicMs + asleepMs) * 1000,
       wallMs: () => machine.wallMs,
@@ -132,10 +132,10 @@ describe('the clock of the program', () => {
   })
 
   it('ignores a calendar that jumps ahead', () => {
-    const startMs = ownClock.now()
+    const startMs = inProcessClock.now()
     const { now } = Date
     vi.spyOn(Date, 'now').mockImplementation(() => now() + HOUR_MS)
-    expect(ownClock.now() - startMs).toBeLessThan(HOUR_MS / 2)
+    expect(inProcessClock.now() - startMs).toBeLessThan(HOUR_MS / 2)
   })
 
   it.each([
@@ -143,11 +143,11 @@ describe('the clock of the program', () => {
     ['the calendar and the timers', ['Date', 'setTimeout', 'clearTimeout'] as const],
   ])('goes on with a test that advances %s', (_, toFake) => {
     vi.useFakeTimers(toFake && { toFake: [...toFake] })
-    const startMs = ownClock.now()
+    const startMs = inProcessClock.now()
     const action = vi.fn()
-    ownClock.setTimer(action, HOUR_MS)
+    inProcessClock.setTimer(action, HOUR_MS)
     vi.advanceTimersByTime(HOUR_MS + 100)
-    expect(ownClock.now() - startMs).toBeGreaterThanOrEqual(HOUR_MS)
+    expect(inProcessClock.now() - startMs).toBeGreaterThanOrEqual(HOUR_MS)
     expect(action).toHaveBeenCalledTimes(1)
   })
 })

@@ -4,43 +4,41 @@ import { withLoopMonitor } from './loop-monitor.ts'
 import { type SuspendSources, Suspends } from './suspends.ts'
 import { clearTimeout, monotonicMs, setTimeout, wallClockMs } from './timers.ts'
 
-/** The clocks of a machine, each in milliseconds from a zero of its own. */
+/** Time sources in milliseconds, each with its own origin. */
 export interface ClockSources {
-  /** Never set, never goes back; may stand still while the machine is suspended. */
+  /** Never goes back, but may stop while the machine is suspended. */
   readonly monotonic: () => number
-  /** The calendar: anybody may set it. */
+  /** Can be set forwards or backwards at any time. */
   readonly wall: () => number
 }
 
 type Timers = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'>
 
-/** The largest delay that setTimeout takes; it fires a longer one at once. */
-const TIMEOUT_MAX_MS = 2_147_483_647
+/** `setTimeout` fires immediately if the delay is larger than this. */
+const MAX_TIMEOUT_MS = 2_147_483_647
 
-/** How far wall and monotonic clock may drift apart before it counts. */
-const SUSPICIOUS_MS = 50
+/** Clock jumps and timer delays up to this size are treated as noise. */
+const TOLERANCE_MS = 50
 
 /**
- * A clock that counts the time a machine was suspended.
+ * Creates a monotonic clock that includes time spent suspended.
  *
- * The monotonic clock stands still in a suspend; so does every other clock of a machine that a
- * hypervisor paused, but for the wall clock, which is corrected afterwards. A wall clock that jumps
- * ahead therefore counts as time that went by. That is wrong where somebody only set it, and then a
- * lease is given up early, which harms nobody. One that is set back changes nothing.
+ * After a suspend or a hypervisor pause, only the wall clock reliably shows the gap, so its forward
+ * jumps count as elapsed time. If it was merely set forward, a lease is given up early, which is
+ * safe. Backward jumps are ignored.
  */
 export function createClock(
   { monotonic, wall }: ClockSources,
   timers: Timers = { setTimeout, clearTimeout },
 ): Clock {
   let suspendedMs = 0
-  /** How far the wall clock is ahead of the monotonic clock. */
-  let leadMs = wall() - monotonic()
+  let wallOffsetMs = wall() - monotonic()
 
   const now = () => {
     const monotonicMs = monotonic()
-    const jumpMs = wall() - monotonicMs - leadMs
-    if (jumpMs > SUSPICIOUS_MS || jumpMs < -SUSPICIOUS_MS) {
-      leadMs += jumpMs
+    const jumpMs = wall() - monotonicMs - wallOffsetMs
+    if (jumpMs > TOLERANCE_MS || jumpMs < -TOLERANCE_MS) {
+      wallOffsetMs += jumpMs
       suspendedMs += Math.max(0, jumpMs)
     }
     return monotonicMs + suspendedMs
@@ -53,16 +51,13 @@ export function createClock(
   }
 }
 
-/** The clock of this machine. */
+/** The default clock, for locks stored on a server. */
 export const systemClock: Clock = withLoopMonitor(
   createClock({ monotonic: monotonicMs, wall: wallClockMs }),
 )
 
-/**
- * What a calendar would show that nobody can set, from a zero of its own: it jumps only when the
- * machine was suspended.
- */
-export function steadyCalendar(sources: SuspendSources): () => number {
+/** A substitute wall clock that cannot be set: it jumps only after a suspend. */
+export function steadyWallClock(sources: SuspendSources): () => number {
   const suspends = new Suspends(sources)
   let suspendedUs = 0
   return () => {
@@ -72,14 +67,13 @@ export function steadyCalendar(sources: SuspendSources): () => number {
 }
 
 /**
- * The clock of those whose locks are on this machine too, in a file. A hypervisor that pauses the
- * machine pauses the locks as well, so that only suspends count: a calendar that the time service
- * sets ahead after the boot would end leases that everybody else respects.
+ * The clock for locks stored in a local file. A hypervisor pause stops the locks too, so only
+ * suspends count. Otherwise an NTP step after boot would end leases that are still valid.
  */
 export const machineClock: Clock = withLoopMonitor(
   createClock({
     monotonic: monotonicMs,
-    wall: steadyCalendar({
+    wall: steadyWallClock({
       monotonicUs: () => monotonicMs() * 1000,
       uptimeUs: () => uptime() * 1_000_000,
       wallMs: wallClockMs,
@@ -88,23 +82,23 @@ export const machineClock: Clock = withLoopMonitor(
 )
 
 /**
- * A clock whose time stands still while a timer is late. Where the event loop was blocked, nobody
- * could renew a lease: to count that time would let a second caller in beside one who works.
+ * Stops the clock while a timer is overdue. A holder cannot renew while the event loop is blocked,
+ * so counting that time would grant the lock to a second caller while the first is still working.
  */
-export function patientClock(clock: Clock): Clock {
+function withoutBlockedTime(clock: Clock): Clock {
   const pending = new Set<{ readonly dueMs: number }>()
-  let missedMs = 0
+  let skippedMs = 0
   let lastMs = clock.now()
 
   const now = () => {
-    let nowMs = clock.now() - missedMs
-    // Timers are searched only after a pause. Who asks again and again sees time go by.
-    if (nowMs - lastMs > SUSPICIOUS_MS) {
+    let nowMs = clock.now() - skippedMs
+    // Scan the timers only after a gap. Code that reads the clock in a loop still sees it advance.
+    if (nowMs - lastMs > TOLERANCE_MS) {
       let dueMs = Number.POSITIVE_INFINITY
       for (const timer of pending) dueMs = Math.min(dueMs, timer.dueMs)
       const lateMs = nowMs - Math.max(dueMs, lastMs)
-      if (lateMs > SUSPICIOUS_MS) {
-        missedMs += lateMs
+      if (lateMs > TOLERANCE_MS) {
+        skippedMs += lateMs
         nowMs -= lateMs
       }
     }
@@ -115,21 +109,21 @@ export function patientClock(clock: Clock): Clock {
   return {
     now,
     setTimer(action, delayMs, awaited) {
-      const own = { dueMs: now() + (delayMs > 0 ? delayMs : 0) }
-      const arm = () => clock.setTimer(onTimer, own.dueMs - now(), awaited)
+      const scheduled = { dueMs: now() + (delayMs > 0 ? delayMs : 0) }
+      const arm = () => clock.setTimer(onTimer, scheduled.dueMs - now(), awaited)
       const onTimer = () => {
-        if (now() < own.dueMs) {
+        if (now() < scheduled.dueMs) {
           timer = arm()
           return
         }
-        pending.delete(own)
+        pending.delete(scheduled)
         action()
       }
-      pending.add(own)
+      pending.add(scheduled)
       let timer = arm()
       return {
         cancel() {
-          pending.delete(own)
+          pending.delete(scheduled)
           timer.cancel()
         },
       }
@@ -137,54 +131,49 @@ export function patientClock(clock: Clock): Clock {
   }
 }
 
-const programTimers: Timers = {
+const globalTimers: Timers = {
   setTimeout: ((action: () => void, ms: number) =>
     globalThis.setTimeout(action, ms)) as typeof globalThis.setTimeout,
   clearTimeout: (timeout) => globalThis.clearTimeout(timeout),
 }
 
 /**
- * The clock that the program itself sees, which a test may have put in place of the machine's.
- * Engines in memory go by it, also as nodes of a quorum, which goes by the clock of the system.
+ * Follows the global timers and clocks, including a test's fakes. It is the default of `memory()`,
+ * and counts time like `systemClock` so that memory engines can be the nodes of a quorum.
  */
 export const programClock: Clock = createClock(
   { monotonic: () => globalThis.performance.now(), wall: () => Date.now() },
-  programTimers,
+  globalTimers,
 )
 
 /**
- * The same for locks in which nobody but the program has a part. Of the calendar counts only what a
- * test makes of it. A holder cannot renew in a suspend, nor in the moment in which somebody sets
- * the machine's calendar: if that were time gone by, a second caller would be let in beside it.
+ * The clock of the process-wide memory store. It follows fake timers, but ignores suspends and real
+ * wall-clock jumps: the holder had no chance to renew, and would lose the lock mid-work.
  */
-export const ownClock: Clock = patientClock(
+export const inProcessClock: Clock = withoutBlockedTime(
   createClock(
     {
       monotonic: () => globalThis.performance.now(),
       wall: () => monotonicMs() + Date.now() - wallClockMs(),
     },
-    programTimers,
+    globalTimers,
   ),
 )
 
-/**
- * Fences begin at the calendar's microseconds and must stay whole numbers for ever after, so a
- * clock that is further ahead than this is not believed.
- */
+/** Caps the wall clock, so that fencing tokens derived from it remain safe integers. */
 export const LAST_WALL_MICROS: number = Date.UTC(2200, 0) * 1000
 
-/** Microseconds since 1970 by the wall clock, for fences. */
+/** Microseconds since the Unix epoch, for fencing tokens. */
 export function wallMicros(): number {
   return Math.floor(Math.min(wallClockMs() * 1000, LAST_WALL_MICROS))
 }
 
 /**
- * How long a timer sleeps before it reads the clock again, and as a share of what is left. Timers
- * stand still while the machine is suspended: without a look in between, a lease that ended in that
- * time would be told of its end, and others be renewed, as late as the machine had slept.
+ * Native timers stop during a suspend, which would delay renewals and expiry by its length. So a
+ * timer rechecks the clock after 1 s or 1% of its remaining time, whichever is longer.
  */
-const NAP_MS = 1000
-const NAP_SHARE = 0.01
+const MIN_RECHECK_MS = 1000
+const RECHECK_SHARE = 0.01
 
 function startTimer(
   now: () => number,
@@ -194,15 +183,15 @@ function startTimer(
 ): Timer {
   const dueMs = now() + (delayMs > 0 ? delayMs : 0)
   const arm = () => {
-    const leftMs = Math.ceil(Math.max(0, dueMs - now()))
-    const napMs = Math.max(NAP_MS, Math.ceil(leftMs * NAP_SHARE))
-    const timeout = timers.setTimeout(onTimeout, Math.min(leftMs, napMs, TIMEOUT_MAX_MS))
-    // A page's timer is a number.
+    const remainingMs = Math.ceil(Math.max(0, dueMs - now()))
+    const recheckMs = Math.max(MIN_RECHECK_MS, Math.ceil(remainingMs * RECHECK_SHARE))
+    const timeout = timers.setTimeout(onTimeout, Math.min(remainingMs, recheckMs, MAX_TIMEOUT_MS))
+    // DOM timers are numbers and have no `unref`.
     if (!awaited) (timeout as Partial<NodeJS.Timeout>).unref?.()
     return timeout
   }
   const onTimeout = () => {
-    // The event loop counts whole milliseconds and may be early by a part of one.
+    // Either a recheck, or the native timer fired a fraction of a millisecond early.
     if (now() < dueMs) timeout = arm()
     else action()
   }

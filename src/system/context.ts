@@ -4,21 +4,20 @@ import type { Context } from '../core/contract/context.ts'
 const storage = new AsyncLocalStorage<unknown>()
 
 /**
- * What asynchronous work of this process carries along, the same for every Holdfast: each storage
- * that was ever entered costs every promise of the program something, for ever. So only one kind of
- * thing may be carried, and who carries it has to tell its own from that of others.
+ * The async context that all Holdfast instances share, because each `AsyncLocalStorage` that was
+ * ever entered slows down every promise in the process. It can carry only one type of value, and
+ * each instance must recognise its own.
  */
 export function asyncContext<T>(): Context<T> {
   return storage as Context<T>
 }
 
 /**
- * Runs something apart from the call that it is for. Some libraries keep the transaction of a
- * request in its asynchronous context, and run in it whatever is asked of them there.
+ * Runs `work` outside the caller's async context. Some database libraries store the current
+ * transaction there, and would run Holdfast's queries inside it.
  */
-export const runOutsideContext = <R>(work: () => R): R => outside.runInAsyncScope(work)
+export const runOutsideContext = <R>(work: () => R): R => moduleScope.runInAsyncScope(work)
 
-/** The context in which the module was loaded. */
-const outside = new AsyncResource('Holdfast', { requireManualDestroy: true })
-// It goes on working, and jest does not take it for a handle that somebody forgot to close.
-outside.emitDestroy()
+const moduleScope = new AsyncResource('Holdfast', { requireManualDestroy: true })
+// The scope remains usable, and Jest no longer reports it as an open handle.
+moduleScope.emitDestroy()

@@ -1,6 +1,6 @@
 /**
- * The value of an environment variable as its user means it: a file may end it with a newline, and
- * docker keeps the quotes that a file of variables has around it.
+ * Reads an environment variable without surrounding whitespace and quotes. Values from files often
+ * end in a newline, and Docker's `--env-file` keeps quotes.
  */
 export function readEnv(name: string, env: NodeJS.ProcessEnv = process.env): string | undefined {
   return env[name]

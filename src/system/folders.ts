@@ -2,20 +2,20 @@ import { mkdirSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 
 /**
- * Makes a folder that only this user may enter, and those above it; gives the first that was not
- * there. Node's own way never ends below a folder that takes no others, such as `/proc`.
+ * Creates a directory and its parents with mode 0700, and returns the first one created. Node's
+ * recursive `mkdir` loops forever under a directory that allows no children, such as `/proc`.
  */
 export function makeFolder(folder: string): string | undefined {
   if (isFolder(folder)) return undefined
-  const above = dirname(folder) === folder ? undefined : makeFolder(dirname(folder))
+  const firstCreated = dirname(folder) === folder ? undefined : makeFolder(dirname(folder))
   try {
     mkdirSync(folder, { mode: 0o700 })
   } catch (error) {
-    // Another process may have been faster.
-    if (isFolder(folder)) return above
+    // Another process may have created it meanwhile.
+    if (isFolder(folder)) return firstCreated
     throw error
   }
-  return above ?? folder
+  return firstCreated ?? folder
 }
 
 function isFolder(path: string): boolean {

@@ -2,59 +2,55 @@ import { UnsupportedError } from '../core/contract/errors.ts'
 import { loadPackage } from './packages.ts'
 import { hrtime } from './timers.ts'
 
-/** What Bun and Deno offer to call a function of the C library. */
-interface ForeignFunctions {
+/** The foreign function interface of Bun or Deno. */
+interface Ffi {
   clockGettime(library: string): (clock: number, time: BigInt64Array<ArrayBuffer>) => number
 }
 
-/** The C library by the names that systems give it. */
 const C_LIBRARIES: Readonly<Record<string, readonly string[]>> = {
   linux: ['libc.so.6', `libc.musl-${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}.so.1`],
   darwin: ['libSystem.B.dylib'],
 }
 
 /** The clock that Node reads: `CLOCK_MONOTONIC`, on macOS `CLOCK_MONOTONIC_RAW`. */
-const CLOCKS: Readonly<Record<string, number>> = { linux: 1, darwin: 4 }
+const CLOCK_IDS: Readonly<Record<string, number>> = { linux: 1, darwin: 4 }
 
-let clock: (() => number) | undefined
+let readClock: (() => number) | undefined
 
 /**
- * Microseconds of the machine's monotonic clock, which has one zero for all processes, whatever
- * runtime they are of. Throws `UnsupportedError` where this runtime cannot read it.
+ * Microseconds on the machine's monotonic clock, which is comparable between processes and
+ * runtimes. Throws `UnsupportedError` if this runtime cannot read it.
  */
 export function machineMicros(): number {
-  clock ??= openClock()
-  return clock()
+  readClock ??= openClock()
+  return readClock()
 }
 
-/** The same in milliseconds, with fractions. */
+/** `machineMicros` in fractional milliseconds. */
 export function machineMs(): number {
   return machineMicros() / 1000
 }
 
 function openClock(): () => number {
-  const functions = foreignFunctions()
-  if (functions === undefined) {
+  const ffi = detectFfi()
+  if (ffi === undefined) {
     return () => {
       const [seconds, nanoseconds] = hrtime()
       return seconds * 1_000_000 + Math.floor(nanoseconds / 1000)
     }
   }
-  // Their own `process.hrtime` begins with the process.
-  return foreignClock(functions)
+  // In Bun and Deno, `process.hrtime` counts from the start of the process.
+  return openFfiClock(ffi)
 }
 
-/** Exported for its test. */
-export function foreignClock(
-  functions: ForeignFunctions,
-  platform: string = process.platform,
-): () => number {
+function openFfiClock(ffi: Ffi): () => number {
+  const { platform } = process
   const time = new BigInt64Array(2)
-  const id = CLOCKS[platform]
+  const id = CLOCK_IDS[platform]
   let cause: unknown
   for (const library of C_LIBRARIES[platform] ?? []) {
     try {
-      const read = functions.clockGettime(library)
+      const read = ffi.clockGettime(library)
       if (id === undefined || read(id, time) !== 0) continue
       return () => {
         read(id, time)
@@ -84,21 +80,21 @@ function runtimeName(): string {
   return bun === undefined ? `Deno ${deno}` : `Bun ${bun}`
 }
 
-type Open = (
+type Dlopen = (
   library: string,
   symbols: object,
 ) => { readonly symbols: Readonly<Record<string, (...args: unknown[]) => number>> }
 
 interface BunFfi {
-  readonly dlopen: Open
+  readonly dlopen: Dlopen
   readonly ptr: (memory: BigInt64Array) => unknown
 }
 
 interface DenoGlobal {
-  readonly dlopen: Open
+  readonly dlopen: Dlopen
 }
 
-function foreignFunctions(): ForeignFunctions | undefined {
+function detectFfi(): Ffi | undefined {
   const { bun, deno } = process.versions as Readonly<Record<string, string | undefined>>
   if (bun !== undefined) {
     return {

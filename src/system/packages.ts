@@ -1,34 +1,33 @@
 import { Module } from 'node:module'
 
 /**
- * Loads a package that the user has installed beside this one, or throws as `require` does. The
- * name reaches `require` as a value: a bundler that saw it would look for the package, and fail or
- * warn where it is not installed. For the same reason `createRequire` is not imported by its name:
- * webpack would read its argument, and warn that it cannot.
+ * Loads an optional peer dependency, or throws as `require` does. The name is a variable so that
+ * bundlers do not try to resolve it. `createRequire` is not imported by name because webpack would
+ * warn that it cannot analyse the argument.
  */
 export function loadPackage(name: string): unknown {
-  let failure: unknown
-  for (const place of places()) {
+  let firstError: unknown
+  for (const base of resolutionBases()) {
     try {
-      return Module.createRequire(place)(name)
+      return Module.createRequire(base)(name)
     } catch (error) {
-      failure ??= error
+      firstError ??= error
     }
   }
-  throw failure
+  throw firstError
 }
 
 /**
- * Files to look from. In a bundle the address of this module may be missing, or be the one that the
- * source had where the bundle was made; then the bundle itself or the program knows the packages.
+ * The files to resolve from. In a bundle, this module's URL may be missing or refer to the build
+ * machine, so the bundle and the main script are fallbacks.
  */
-function places(): string[] {
+function resolutionBases(): string[] {
   const bundle = typeof __filename === 'string' ? __filename : undefined
-  return [ownAddress(), bundle, process.argv[1]].filter((place) => place !== undefined)
+  return [moduleUrl(), bundle, process.argv[1]].filter((base) => base !== undefined)
 }
 
-/** As CommonJS this goes by `__filename`, which is not there in a bundle of ES modules. */
-function ownAddress(): string | undefined {
+/** The CommonJS build derives this from `__filename`, which an ES module bundle does not define. */
+function moduleUrl(): string | undefined {
   try {
     return import.meta.url
   } catch {

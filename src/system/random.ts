@@ -5,32 +5,31 @@ import type { Random } from '../core/contract/clock.ts'
 const IDENTITY_BYTES = 16
 const POOL_BYTES = 256 * IDENTITY_BYTES
 
-/** What a short command needs: no more, since systems before Linux 5.6 have little of it. */
-const FIRST_BYTES = 3 * IDENTITY_BYTES
+/** Enough for a short CLI command. Before Linux 5.6, `/dev/random` is easily depleted. */
+const INITIAL_POOL_BYTES = 3 * IDENTITY_BYTES
 
 let pool: Buffer | undefined
-let used = 0
+let offset = 0
 
-/** Chance from the operating system. */
 export const systemRandom: Random = {
   identity() {
-    // One call for many: asking the generator costs ten times as much as the bytes.
-    if (pool === undefined || used >= pool.length) {
-      pool = (pool === undefined && fromDevice(FIRST_BYTES)) || randomBytes(POOL_BYTES)
-      used = 0
+    // Pooled, because a call to the generator costs ten times as much as the bytes.
+    if (pool === undefined || offset >= pool.length) {
+      pool = (pool === undefined && readRandomDevice(INITIAL_POOL_BYTES)) || randomBytes(POOL_BYTES)
+      offset = 0
     }
-    used += IDENTITY_BYTES
-    return pool.toString('hex', used - IDENTITY_BYTES, used)
+    offset += IDENTITY_BYTES
+    return pool.toString('hex', offset - IDENTITY_BYTES, offset)
   },
   fraction: () => Math.random(),
 }
 
 /**
- * The bytes without `node:crypto`, which the command line would load for nothing else: that takes a
- * tenth of its start. Gives none where the system has too few that nobody can foresee, as it may
- * just after it was started: two machines that were made from one image must not draw the same.
+ * Avoids loading `node:crypto`, which would take a tenth of the CLI's startup time. Returns
+ * `undefined` if the kernel lacks entropy, as it may just after boot: two machines cloned from one
+ * image must not generate the same identities.
  */
-function fromDevice(count: number): Buffer | undefined {
+function readRandomDevice(count: number): Buffer | undefined {
   try {
     const device = openSync('/dev/random', constants.O_RDONLY | constants.O_NONBLOCK)
     try {

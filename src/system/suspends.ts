@@ -1,22 +1,21 @@
-/** What tells how long a machine was suspended. */
 export interface SuspendSources {
-  /** Microseconds of a monotonic clock, which may stand still in a suspend. */
+  /** Monotonic microseconds; may stop during a suspend. */
   readonly monotonicUs: () => number
-  /** Microseconds since boot, suspended time included. May be coarse; may throw. */
+  /** Microseconds since boot, including suspends. May be coarse, and may throw. */
   readonly uptimeUs: () => number
-  /** Milliseconds of the calendar clock: only to suspect that something happened. */
+  /** Wall-clock milliseconds. A jump only triggers a new measurement. */
   readonly wallMs: () => number
 }
 
-/** How far the clocks may part before it counts as a suspend; above what their reading costs. */
-const SUSPEND_US = 50_000
+/** Smaller differences between the clocks are measurement noise. */
+const MIN_SUSPEND_US = 50_000
 
-/** Asking for the uptime costs a file read, so it is asked for this often unless in doubt. */
-const CHECK_US = 1_000_000
+/** Reading the uptime costs a file read, so it is cached this long unless the wall clock jumps. */
+const CHECK_INTERVAL_US = 1_000_000
 
 /**
- * How far the uptime is ahead of the monotonic clock. Nobody sets either of them, so that a
- * calendar that is set is not taken for a suspend.
+ * Measures suspended time as uptime minus monotonic time. Neither can be set, so a wall-clock
+ * change is never mistaken for a suspend.
  */
 export class Suspends {
   readonly #sources: SuspendSources
@@ -28,25 +27,26 @@ export class Suspends {
     this.#sources = sources
   }
 
-  /** What to raise the monotonic clock by: what is known, or more after a suspend. */
+  /** The offset to add to the monotonic clock: `knownUs`, or more after a new suspend. */
   suspendedUs(knownUs: number): number {
     const measured = this.measure()
-    return measured !== undefined && measured > knownUs + SUSPEND_US ? measured : knownUs
+    return measured !== undefined && measured > knownUs + MIN_SUSPEND_US ? measured : knownUs
   }
 
-  /** The same as it was measured last, `undefined` where that cannot be done. */
+  /** The latest measurement, or `undefined` if the uptime is unavailable. */
   protected measure(): number | undefined {
     const { monotonicUs, wallMs, uptimeUs } = this.#sources
     const nowUs = monotonicUs()
-    const sinceUs = nowUs - this.#checkedUs
-    const wallUs = (wallMs() - this.#checkedWallMs) * 1000
-    if (sinceUs < CHECK_US && Math.abs(wallUs - sinceUs) < SUSPEND_US) return this.#measuredUs
+    const elapsedUs = nowUs - this.#checkedUs
+    const wallElapsedUs = (wallMs() - this.#checkedWallMs) * 1000
+    if (elapsedUs < CHECK_INTERVAL_US && Math.abs(wallElapsedUs - elapsedUs) < MIN_SUSPEND_US)
+      return this.#measuredUs
     this.#checkedUs = nowUs
     this.#checkedWallMs = wallMs()
     try {
-      // The uptime first: whatever goes by in between makes the difference smaller, never larger.
-      const upUs = uptimeUs()
-      this.#measuredUs = Math.floor(upUs - monotonicUs())
+      // Read the uptime first, so that a delay between the reads can only cause an underestimate.
+      const sinceBootUs = uptimeUs()
+      this.#measuredUs = Math.floor(sinceBootUs - monotonicUs())
     } catch {
       this.#measuredUs = undefined
     }

@@ -2,9 +2,8 @@ import { performance } from 'node:perf_hooks'
 import * as timers from 'node:timers'
 
 /*
- * The timers and clocks of the process, whatever stands in their place. Fake timers of a test stop
- * the program's own, while locks live on by real time; and a page's timers, as in jsdom or Electron,
- * are numbers, which keep a process alive.
+ * The real timers and clocks, even if the globals were replaced. Leases expire in real time under a
+ * test's fake timers, and the DOM timers of jsdom or Electron have no `unref`.
  */
 
 export const clearInterval: typeof timers.clearInterval = original(
@@ -31,18 +30,17 @@ export const nextTick: (action: () => void) => void = original(
 )
 export const hrtime: () => [number, number] = original('hrtime', process.hrtime).bind(process)
 
-/** Milliseconds of this process's monotonic clock. */
 export const monotonicMs: () => number = performance.now.bind(performance)
 
-const Calendar = original('Date', Date)
+const RealDate = original('Date', Date)
 
-/** Milliseconds since 1970 by the calendar clock, which anybody may set. */
+/** Milliseconds since the Unix epoch. Not monotonic. */
 export function wallClockMs(): number {
-  return Calendar.now()
+  return RealDate.now()
 }
 
-/** What was there before fake timers came, which keep it with their clock. */
-function original<T extends object>(name: string, found: T): T {
-  const { clock } = found as { clock?: Readonly<Record<string, T | undefined>> }
-  return clock?.[`_${name}`] ?? found
+/** Unwraps a fake from `@sinonjs/fake-timers`, which keeps the original as `clock._<name>`. */
+function original<T extends object>(name: string, current: T): T {
+  const { clock } = current as { clock?: Readonly<Record<string, T | undefined>> }
+  return clock?.[`_${name}`] ?? current
 }

@@ -1,16 +1,16 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Trace, Traces } from '../core/lease/traces.ts'
 
-/** The channels of this process, by Node's conventions for tracing channels. */
+/** Publishes core's traces on `node:diagnostics_channel`. */
 export const traces: Traces = {
-  acquire: tracing('holdfast:acquire'),
-  hold: tracing('holdfast:hold'),
-  renew: tracing('holdfast:renew'),
-  waiting: publisher('holdfast:waiting'),
+  acquire: createTrace('holdfast:acquire'),
+  hold: createTrace('holdfast:hold'),
+  renew: createTrace('holdfast:renew'),
+  waiting: createPublisher('holdfast:waiting'),
 }
 
-function tracing<T extends object>(name: string): Trace<T> {
-  // Kept here: a channel that nobody refers to may be collected, with those who bound to it.
+function createTrace<T extends object>(name: string): Trace<T> {
+  // Keep a reference, or the channels could be garbage-collected along with their subscribers.
   const channels = tracingChannel<unknown, T>(name)
   return {
     get watched(): boolean {
@@ -31,7 +31,7 @@ function tracing<T extends object>(name: string): Trace<T> {
   }
 }
 
-function publisher<T extends object>(name: string): (message: T) => void {
-  const named = channel(name)
-  return (message) => named.publish(message)
+function createPublisher<T extends object>(name: string): (message: T) => void {
+  const target = channel(name)
+  return (message) => target.publish(message)
 }

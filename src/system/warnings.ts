@@ -2,7 +2,7 @@ import type { Finding } from '../core/contract/finding.ts'
 
 const warned = new Set<string>()
 
-/** Says what was found through `process.emitWarning`, once in a process. */
+/** Emits a finding as a `HoldfastWarning`, once per distinct message. */
 export function warn({ code, seen, endangers, advice }: Finding): void {
   const text = `${seen} ${endangers} ${advice}`
   if (warned.has(text)) return

@@ -15,14 +15,15 @@ import type {
 import { closedError, ShapeError } from '../../core/contract/errors.ts'
 import { ProcessRef } from '../../system/process-ref.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
-import type { LineNotice, Spot } from './queue.ts'
-import { MemoryStore, type WaitingProcess } from './store.ts'
+import type { QueueStatus } from '../shared/queue-status.ts'
+import type { QueueNotification } from './queue.ts'
+import { MemoryStore, type QueueListener } from './store.ts'
 
-/** What a memory engine is made of. */
+/** Options for `memory()`. */
 export interface MemoryOptions {
-  /** Clock of this process: deadlines are moments of it. Default: the store's. */
+  /** The clock for lease deadlines. Default: the store's clock. */
   readonly clock?: Clock | undefined
-  /** Engines with the same store see the same locks. Default: a store of its own. */
+  /** Engines with the same store share their locks. Default: a new, private store. */
   readonly store?: MemoryStore | undefined
 }
 
@@ -34,52 +35,51 @@ const GUARANTEES: Guarantees = {
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 
-/** The weighted line in this process: for tests, for single processes, and as the definition. */
+/** Adapts a `MemoryStore` to the `Engine` contract. The locking rules are in `LockQueue`. */
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
   readonly guarantees: Guarantees = GUARANTEES
   readonly #store: MemoryStore
-  /** Core goes by it too: another copy of Holdfast may have made the store, with its own clock. */
+  /** Core uses this clock too, because the store may come from another copy of the package. */
   readonly clock: Clock
-  readonly #left: () => void
-  readonly #mailboxes = new Mailboxes((waits) => this.#attend(waits))
-  readonly #listener: WaitingProcess & { closed: boolean }
-  /** Keeps the process alive while a call waits: else it would end without an answer. */
+  readonly #onClose: () => void
+  readonly #mailboxes = new Mailboxes((waits) => this.#updateProcessRef(waits))
+  readonly #listener: QueueListener & { closed: boolean }
+  /** A pending `wait` has no socket or timer that would keep the process alive. */
   readonly #processRef = new ProcessRef()
 
-  /** `left` is called once, when the engine is closed. */
-  constructor(options: MemoryOptions = {}, left: () => void = () => undefined) {
-    this.#left = left
+  constructor(options: MemoryOptions = {}, onClose: () => void = () => undefined) {
+    this.#onClose = onClose
     this.#store = options.store ?? new MemoryStore(options.clock ? { clock: options.clock } : {})
     this.clock = options.clock ?? this.#store.clock
-    this.#listener = { closed: false, tell: (news) => this.#receive(news) }
+    this.#listener = { closed: false, tell: (notification) => this.#receive(notification) }
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
     this.#assertOpen(claim.name)
     const sentAt = this.clock.now()
-    const spot = this.#store.take(claim, this.#listener)
-    if (spot.state === 'misfit') throw new ShapeError(claim.name, claim.shape, spot.shape)
-    return this.#standing(claim, spot, sentAt)
+    const status = this.#store.take(claim, this.#listener)
+    if (status.state === 'misfit') throw new ShapeError(claim.name, claim.shape, status.shape)
+    return this.#recordStatus(claim, status, sentAt)
   }
 
-  async wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    this.#assertOpen(place.name)
-    return await this.#mailboxes.next(place, signal)
+  async wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+    this.#assertOpen(entry.name)
+    return await this.#mailboxes.next(entry, signal)
   }
 
-  async renew(places: readonly QueueEntry[]): Promise<readonly EntryStatus[]> {
+  async renew(entries: readonly QueueEntry[]): Promise<readonly EntryStatus[]> {
     this.#assertOpen()
-    return places.map((place) => {
+    return entries.map((entry) => {
       const sentAt = this.clock.now()
-      return this.#standing(place, this.#store.renew(place, this.#listener), sentAt)
+      return this.#recordStatus(entry, this.#store.renew(entry, this.#listener), sentAt)
     })
   }
 
-  async release(place: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
-    this.#assertOpen(place.name)
-    const released = this.#store.release(place, options.force)
-    this.#mailboxes.left(place)
+  async release(entry: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
+    this.#assertOpen(entry.name)
+    const released = this.#store.release(entry, options.force)
+    this.#mailboxes.left(entry)
     return released
   }
 
@@ -101,14 +101,14 @@ export class MemoryEngine implements Engine {
     return this.#store.origin
   }
 
-  async enlist(entry: NodeList): Promise<NodeRegistration> {
+  async enlist(list: NodeList): Promise<NodeRegistration> {
     this.#assertOpen()
-    return this.#store.nodeLists.enlist(entry)
+    return this.#store.nodeLists.enlist(list)
   }
 
   async close(): Promise<void> {
     if (this.#listener.closed) return
-    this.#left()
+    this.#onClose()
     this.#listener.closed = true
     this.#mailboxes.close()
   }
@@ -117,31 +117,31 @@ export class MemoryEngine implements Engine {
     if (this.#listener.closed) throw closedError(lock)
   }
 
-  #attend(waits: number): void {
+  #updateProcessRef(waits: number): void {
     if (waits > 0) this.#processRef.set(true)
     else this.#processRef.clear()
   }
 
-  #standing(place: QueueEntry, spot: Spot, sentAt: number): EntryStatus {
-    if (spot.state === 'waiting') {
-      this.#mailboxes.waiting(place)
-      return spot
+  /** Updates the entry's mailbox, and converts a lease's remaining TTL to a deadline. */
+  #recordStatus(entry: QueueEntry, status: QueueStatus, sentAt: number): EntryStatus {
+    if (status.state === 'waiting') {
+      this.#mailboxes.waiting(entry)
+      return status
     }
-    if (spot.state === 'absent') {
-      this.#mailboxes.settled(place)
-      return spot
+    if (status.state === 'absent') {
+      this.#mailboxes.settled(entry)
+      return status
     }
-    const { state, fence, ttlMs } = spot
+    const { state, fence, ttlMs } = status
     const held = { state, fence, deadline: sentAt + ttlMs }
-    this.#mailboxes.settled(place, held)
+    this.#mailboxes.settled(entry, held)
     return held
   }
 
-  #receive({ place, grant }: LineNotice): void {
-    // The message arrives within the grant itself, so that this is the moment of the grant.
-    const now = this.clock.now()
-    const held =
-      grant && ({ state: 'held', fence: grant.fence, deadline: now + grant.ttlMs } as const)
-    this.#mailboxes.notify(place, held ?? undefined)
+  #receive({ place: entry, grant }: QueueNotification): void {
+    if (grant === null) return this.#mailboxes.notify(entry)
+    // Delivery is synchronous, so the lease starts now.
+    const deadline = this.clock.now() + grant.ttlMs
+    this.#mailboxes.notify(entry, { state: 'held', fence: grant.fence, deadline })
   }
 }

@@ -6,10 +6,19 @@ import { MemoryEngine, type MemoryOptions } from './engine.ts'
 export type { MemoryOptions } from './engine.ts'
 export { MemoryStore, type MemoryStoreOptions } from './store.ts'
 
-const NAMES = optionNames<MemoryOptions>('memory', { clock: true, store: true })
+const OPTION_NAMES = optionNames<MemoryOptions>('memory', { clock: true, store: true })
 
-/** An engine that keeps its locks in this process. Every call makes a process of its own. */
+/**
+ * Creates an engine that stores its locks in this process, for tests and single-process programs.
+ * Two engines share locks only if they are given the same `store`.
+ *
+ * @example
+ * ```ts
+ * const holdfast = createHoldfast({ engine: memory() })
+ * await holdfast.mutex('report').run(() => buildReport())
+ * ```
+ */
 export function memory(options: MemoryOptions = {}): Engine {
-  warnUnknownOptions(options, NAMES, warn)
+  warnUnknownOptions(options, OPTION_NAMES, warn)
   return new MemoryEngine(options)
 }

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../testing/index.ts'
 import { memory } from './index.ts'
-import { NotedLists } from './node-lists.ts'
+import { NodeListRegistry } from './node-lists.ts'
 
 const entry = { list: 'a b c', by: 'host:1', node: 'a', keepMs: 100 }
 
 describe('the lists of nodes that a store was counted among', () => {
   it('are told to those who use another, the latest first, for as long as they count', async () => {
     const clock = new SimulatedClock()
-    const lists = new NotedLists(clock)
+    const lists = new NodeListRegistry(clock)
     expect(lists.enlist(entry)).toEqual({ node: 'a', nodeMs: 0, others: [] })
     await clock.advance(60)
     const other = { ...entry, list: 'a b d', by: 'host:2', node: 'z' }

@@ -1,21 +1,20 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { NodeList, NodeRegistration } from '../../core/contract/engine.ts'
 
-/** Other lists that are told of. */
-const SHOWN = 8
+const MAX_LISTS_REPORTED = 8
 
-interface Use {
+interface Registration {
   readonly by: string
-  readonly atMs: number
+  readonly registeredAt: number
   readonly keepMs: number
 }
 
-/** Which lists of nodes this store was counted among lately. See `Engine.enlist`. */
-export class NotedLists {
+/** The node lists of the quorums that recently used this store. See `Engine.enlist`. */
+export class NodeListRegistry {
   readonly #clock: Clock
-  /** By list, the latest use last. */
-  readonly #uses = new Map<string, Use>()
-  #node: { readonly name: string; readonly atMs: number } | undefined
+  /** By list, oldest first. */
+  readonly #registrations = new Map<string, Registration>()
+  #node: { readonly name: string; readonly registeredAt: number } | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -23,20 +22,21 @@ export class NotedLists {
 
   enlist({ list, by, node, keepMs }: NodeList): NodeRegistration {
     const nowMs = this.#clock.now()
-    this.#node ??= { name: node, atMs: nowMs }
-    for (const [each, use] of this.#uses) {
-      if (nowMs - use.atMs > use.keepMs) this.#uses.delete(each)
+    this.#node ??= { name: node, registeredAt: nowMs }
+    for (const [otherList, registration] of this.#registrations) {
+      if (nowMs - registration.registeredAt > registration.keepMs)
+        this.#registrations.delete(otherList)
     }
-    this.#uses.delete(list)
-    const others = [...this.#uses].reverse().slice(0, SHOWN)
-    if (list !== '') this.#uses.set(list, { by, atMs: nowMs, keepMs })
+    this.#registrations.delete(list)
+    const others = [...this.#registrations].reverse().slice(0, MAX_LISTS_REPORTED)
+    if (list !== '') this.#registrations.set(list, { by, registeredAt: nowMs, keepMs })
     return {
       node: this.#node.name,
-      nodeMs: nowMs - this.#node.atMs,
-      others: others.map(([each, use]) => ({
-        list: each,
-        by: use.by,
-        agoMs: nowMs - use.atMs,
+      nodeMs: nowMs - this.#node.registeredAt,
+      others: others.map(([otherList, registration]) => ({
+        list: otherList,
+        by: registration.by,
+        agoMs: nowMs - registration.registeredAt,
       })),
     }
   }

@@ -7,410 +7,339 @@ import type {
   QueueEntry,
   Shape,
 } from '../../core/contract/engine.ts'
+import type { QueueStatus } from '../shared/queue-status.ts'
+import { type Waiter, WaiterList } from './waiter-list.ts'
 
-/** What the store can tell at one look. */
-export interface Moment {
-  /** The store's clock. */
+/** Everything that an operation needs from outside. The queue reads no clock and does no I/O. */
+export interface QueueContext {
+  /** The store's clock. All times named `...At` are on this clock. */
   readonly nowMs: number
-  /** Microseconds of a calendar clock: fences and tickets are drawn from it. */
+  /** Wall-clock microseconds: the lower bound for new fencing tokens and tickets. */
   readonly nowMicros: number
-  /** Whether a grant that is pushed now would reach this waiter's process. */
-  readonly reaches: (identity: string) => boolean
+  /** Whether a notification would reach this waiter's process. */
+  readonly isReachable: (identity: string) => boolean
 }
 
-/** Where a place stands, in durations: the line knows no clock of any caller. */
-export type Spot =
-  | { readonly state: 'held'; readonly fence: number; readonly ttlMs: number }
-  | {
-      readonly state: 'waiting'
-      readonly ahead: number
-      readonly ticket: number
-      readonly lookMs: number
-      readonly occupant?: Occupant
-    }
-  | { readonly state: 'absent'; readonly occupant?: Occupant }
-
-/**
- * What a waiter learns without asking: that it was granted, or (`grant` is null) that a look is
- * due.
- */
-export interface LineNotice {
+/** A message for a waiter. Other copies of the package read it, so the field names are fixed. */
+export interface QueueNotification {
+  /** The waiter's entry. */
   readonly place: QueueEntry
+  /** The lease that was granted, or `null` to make the waiter poll. */
   readonly grant: { readonly fence: number; readonly ttlMs: number } | null
-  /** Whether it still stands in the line. */
+  /** Whether the entry is still waiting. */
   readonly stays: boolean
 }
 
 interface Holder {
-  readonly place: QueueEntry
+  readonly entry: QueueEntry
+  readonly grantedAt: number
   fence: number
-  readonly grantedMs: number
-  /** The lease is over from this moment on. */
-  endsMs: number
+  expiresAt: number
 }
 
-/** Permits that stay taken by nobody, after a short hold or after a holder that vanished. */
-interface Rest {
-  readonly holder: Holder
-  readonly endsMs: number
-}
+/** A former holder whose permits are still taken because of its minimum hold or lock delay. */
+type Cooldown = Readonly<Holder>
 
-interface Waiter {
-  readonly place: QueueEntry
-  readonly ticket: number
-  endsMs: number
-}
-
-const WAITERS_SHOWN = 100
+const MAX_WAITERS_REPORTED = 100
+const NO_NOTIFICATIONS: readonly QueueNotification[] = []
 
 /**
- * One weighted line of places: the definition that every engine is compared with.
+ * The weighted FIFO queue of one lock: the specification that every engine is tested against.
  *
- * Each operation does the same four steps: places whose time is over go, the caller's place joins,
- * stays or leaves, the front of the line is granted while permits last, and the caller is told
- * where it stands. Nothing happens between operations, however much time goes by.
+ * `acquire`, `renew` and `release` follow the same steps:
+ * 1. Remove whatever has expired.
+ * 2. Add, extend or remove the caller's entry.
+ * 3. Grant waiters from the front while their permits fit.
+ * 4. Report the result to the caller.
+ *
+ * Nothing changes between operations. Call `advance` before reading the state to apply expiry.
  */
-export class Line {
-  /** All who are here came for a lock of this kind; each with a capacity of its own. */
+export class LockQueue {
+  /** All entries have the same kind, but each brings its own capacity. */
   readonly kind: Kind
-  /** Fence of the latest grant, 0 before the first. */
-  fence: number
-  #ticket = 0
-  #taken = 0
-  /** No place ends before this moment, so that a look at a long line need not search it. */
-  #quietUntilMs = Number.POSITIVE_INFINITY
+  /** The next grant gets a larger fencing token than this. */
+  lastFence: number
+  #lastTicket = 0
+  /** By identity. */
   readonly #holders = new Map<string, Holder>()
-  #rests: Rest[] = []
-  readonly #waiters = new Map<string, Waiter>()
-  /** The same waiters by ticket; the first is the front. */
-  #order: Waiter[] = []
-  #news: LineNotice[] = []
+  #cooldowns: Cooldown[] = []
+  readonly #waiters = new WaiterList()
+  /** The sum over holders and cooldowns. */
+  #takenPermits = 0
+  /** Nothing expires before this time, which saves most operations a scan of the queue. */
+  #nextExpiryAt = Number.POSITIVE_INFINITY
+  #notifications: QueueNotification[] = []
 
-  /** An empty line whose first fence will be larger than `fence`. */
-  constructor(kind: Kind, fence = 0) {
+  constructor(kind: Kind, lastFence = 0) {
     this.kind = kind
-    this.fence = fence
+    this.lastFence = lastFence
   }
 
-  /** Whether nobody is here and nothing stays taken, as the last operation left it. */
-  get empty(): boolean {
-    return this.#taken === 0 && this.#order.length === 0
+  get isTaken(): boolean {
+    return this.#takenPermits > 0
   }
 
-  /** Whether permits are taken, as the last operation left it. */
-  get taken(): boolean {
-    return this.#taken > 0
+  get isEmpty(): boolean {
+    return !this.isTaken && this.#waiters.first === undefined
   }
 
-  /**
-   * The lock as who is here sees it. Of the holders the one with the largest capacity counts, since
-   * so many permits may be taken; while nobody holds, the first waiter.
-   */
+  /** The capacity is the largest among holders and cooldowns, or else the first waiter's. */
   get shape(): Shape {
-    const takers = [...this.#holders.values(), ...this.#rests.map(({ holder }) => holder)]
-    const counting = takers.length > 0 ? takers : this.#order.slice(0, 1)
-    const capacity = counting.reduce((most, { place }) => Math.max(most, place.shape.capacity), 0)
+    const members: readonly (Holder | Waiter)[] = this.isTaken
+      ? [...this.#holders.values(), ...this.#cooldowns]
+      : this.#waiters.all.slice(0, 1)
+    const capacity = members.reduce((max, { entry }) => Math.max(max, entry.shape.capacity), 0)
     return { kind: this.kind, capacity }
   }
 
-  /**
-   * The identity gets the place it has, or joins; with `wait: false` it joins only to be granted.
-   */
-  acquire(claim: Claim, moment: Moment): Spot {
-    this.#sweep(moment.nowMs)
-    if (!this.#keepAlive(claim, moment.nowMs)) this.#join(claim, moment)
-    this.#admit(moment, claim.identity)
+  /** Adds the entry, or extends it on a retry. With `wait: false` it stays only if granted. */
+  acquire(claim: Claim, context: QueueContext): QueueStatus {
+    this.#removeExpired(context.nowMs)
+    const isRetry = this.#extend(claim, context.nowMs)
+    if (!isRetry) this.#enqueue(claim, context)
+    this.#admit(context, claim.identity)
     const waiter = this.#waiters.get(claim.identity)
     if (waiter !== undefined && !claim.wait) {
-      this.#leave(waiter)
-      this.#admit(moment)
+      this.#waiters.delete(waiter)
+      this.#admit(context)
     }
-    return this.#spot(claim, moment.nowMs)
+    return this.#statusOf(claim, context.nowMs)
   }
 
-  /** The place lives on, if it is here. */
-  renew(place: QueueEntry, moment: Moment): Spot {
-    if (place.shape.kind !== this.kind) return { state: 'absent' }
-    this.#sweep(moment.nowMs)
-    this.#keepAlive(place, moment.nowMs)
-    if (place.fence !== undefined) this.#raise(place.identity, place.fence)
-    this.#admit(moment, place.identity)
-    return this.#spot(place, moment.nowMs)
+  /** Extends a holder or waiter. It never adds an entry. */
+  renew(entry: QueueEntry, context: QueueContext): QueueStatus {
+    if (entry.shape.kind !== this.kind) return { state: 'absent' }
+    this.#removeExpired(context.nowMs)
+    this.#extend(entry, context.nowMs)
+    if (entry.fence !== undefined) this.#raiseFence(entry.identity, entry.fence)
+    this.#admit(context, entry.identity)
+    return this.#statusOf(entry, context.nowMs)
   }
 
-  /** The place leaves; says whether it was here. With `force` nothing of it stays taken. */
-  release(place: QueueEntry, moment: Moment, force = false): boolean {
-    if (place.shape.kind !== this.kind) return false
-    this.#sweep(moment.nowMs)
-    const holder = this.#holders.get(place.identity)
-    const waiter = this.#waiters.get(place.identity)
-    const untilMs = holder && !force ? holder.grantedMs + place.minHoldMs : moment.nowMs
-    // What the front of the line planned its next look by: when the holder is over, or who it is.
-    const planned = untilMs > moment.nowMs || waiter === this.#order[0]
-    if (holder !== undefined) this.#vacate(holder, untilMs, moment.nowMs)
-    if (waiter !== undefined) this.#leave(waiter)
-    const cleared = force && this.#clear(place)
-    this.#admit(moment)
-    if (planned) this.#tellFront()
-    return holder !== undefined || waiter !== undefined || cleared
+  /** Removes a holder or waiter, and with `force` its cooldown. Returns whether it found any. */
+  release(entry: QueueEntry, context: QueueContext, force = false): boolean {
+    if (entry.shape.kind !== this.kind) return false
+    const { nowMs } = context
+    this.#removeExpired(nowMs)
+    const holder = this.#holders.get(entry.identity)
+    const waiter = this.#waiters.get(entry.identity)
+    const wasFirstWaiter = waiter === this.#waiters.first
+    const freeAt = holder && !force ? holder.grantedAt + entry.minHoldMs : nowMs
+    if (holder !== undefined) this.#removeHolder(holder, freeAt, nowMs)
+    if (waiter !== undefined) this.#waiters.delete(waiter)
+    const hadCooldown = force && this.#cancelCooldowns(entry)
+    this.#admit(context)
+    // The first waiter polls when it expects free permits. Either that time or the waiter changed.
+    if (freeAt > nowMs || wasFirstWaiter) this.#wakeFirstWaiter()
+    return holder !== undefined || waiter !== undefined || hadCooldown
   }
 
-  /** Lets time take effect. */
-  look(moment: Moment): void {
-    this.#sweep(moment.nowMs)
-    this.#admit(moment)
+  /** Applies expiry and grants the permits that this frees. */
+  advance(context: QueueContext): void {
+    this.#removeExpired(context.nowMs)
+    this.#admit(context)
   }
 
-  /** What the line looks like, as the last operation left it; `null` when it is empty. */
+  /** Cooldowns are reported as holders with an empty identity. */
   inspect(name: string, nowMs: number): LockState | null {
-    if (this.empty) return null
-    const state = (holder: Holder, identity: string, endsMs: number): HolderState => ({
-      identity,
+    if (this.isEmpty) return null
+    const describe = ({ entry, fence, grantedAt, expiresAt }: Holder): HolderState => ({
+      identity: entry.identity,
       ours: true,
-      about: holder.place.about,
-      permits: holder.place.permits,
-      fence: holder.fence,
-      ttlMs: endsMs - nowMs,
-      heldMs: nowMs - holder.grantedMs,
+      about: entry.about,
+      permits: entry.permits,
+      fence,
+      ttlMs: expiresAt - nowMs,
+      heldMs: nowMs - grantedAt,
     })
-    return {
-      name,
-      ...this.shape,
-      holders: [
-        ...[...this.#holders.values()].map((each) => state(each, each.place.identity, each.endsMs)),
-        ...this.#rests.map((rest) => state(rest.holder, '', rest.endsMs)),
-      ],
-      waiters: this.#order.slice(0, WAITERS_SHOWN).map(({ place }) => ({
-        identity: place.identity,
-        permits: place.permits,
-        about: place.about,
-      })),
-      waiting: this.#order.length,
-    }
+    const holders = [
+      ...Array.from(this.#holders.values(), describe),
+      ...this.#cooldowns.map((cooldown) => ({ ...describe(cooldown), identity: '' })),
+    ]
+    const waiters = this.#waiters.all
+      .slice(0, MAX_WAITERS_REPORTED)
+      .map(({ entry: { identity, permits, about } }) => ({ identity, permits, about }))
+    return { name, ...this.shape, holders, waiters, waiting: this.#waiters.all.length }
   }
 
-  /** Whether a look at this moment would leave the line empty and grant nobody. */
-  isOver(nowMs: number): boolean {
-    if (nowMs < this.#quietUntilMs) return this.empty
+  /** Whether `advance` would leave the queue empty without granting anything. */
+  isExpired(nowMs: number): boolean {
+    if (nowMs < this.#nextExpiryAt) return this.isEmpty
     return (
-      [...this.#holders.values()].every((holder) => freeMs(holder) <= nowMs) &&
-      [...this.#rests, ...this.#order].every((each) => each.endsMs <= nowMs)
+      [...this.#holders.values()].every((holder) => freeAtIfAbandoned(holder) <= nowMs) &&
+      [...this.#cooldowns, ...this.#waiters.all].every(({ expiresAt }) => expiresAt <= nowMs)
     )
   }
 
-  /** Hands over the news since the last call, oldest first. */
-  takeNews(): readonly LineNotice[] {
-    if (this.#news.length === 0) return NO_NEWS
-    const news = this.#news
-    this.#news = []
-    return news
+  /** Returns the notifications produced since the last call, oldest first. */
+  drainNotifications(): readonly QueueNotification[] {
+    const notifications = this.#notifications
+    if (notifications.length === 0) return NO_NOTIFICATIONS
+    this.#notifications = []
+    return notifications
   }
 
-  /** Otherwise it would look when the lease could be over, or not before its next renewal. */
-  #tellFront(): void {
-    const front = this.#order[0]
-    if (front !== undefined) this.#news.push({ place: front.place, grant: null, stays: true })
-  }
-
-  /** Removes every place whose time is over. */
-  #sweep(nowMs: number): void {
-    if (nowMs < this.#quietUntilMs) return
+  #removeExpired(nowMs: number): void {
+    if (nowMs < this.#nextExpiryAt) return
     for (const holder of this.#holders.values()) {
-      if (holder.endsMs <= nowMs) this.#vacate(holder, freeMs(holder), nowMs)
+      if (holder.expiresAt <= nowMs) this.#removeHolder(holder, freeAtIfAbandoned(holder), nowMs)
     }
-    this.#keepRests((rest) => rest.endsMs > nowMs)
-    this.#order = this.#order.filter((waiter) => {
-      if (waiter.endsMs > nowMs) return true
-      this.#waiters.delete(waiter.place.identity)
-      this.#news.push({ place: waiter.place, grant: null, stays: false })
-      return false
-    })
-    this.#quietUntilMs = Number.POSITIVE_INFINITY
-    for (const holder of this.#holders.values()) this.#expect(holder.endsMs)
-    for (const each of [...this.#rests, ...this.#order]) this.#expect(each.endsMs)
+    this.#removeCooldowns(({ expiresAt }) => expiresAt <= nowMs)
+    for (const { entry } of this.#waiters.deleteExpired(nowMs)) this.#notifyDequeued(entry, null)
+
+    this.#nextExpiryAt = Number.POSITIVE_INFINITY
+    const remaining = [...this.#holders.values(), ...this.#cooldowns, ...this.#waiters.all]
+    for (const { expiresAt } of remaining) this.#trackExpiry(expiresAt)
   }
 
-  /** How many permits a place may still take: it is judged by the capacity that it came with. */
-  #room({ shape }: QueueEntry): number {
-    return shape.capacity - this.#taken
+  #trackExpiry(expiresAt: number): void {
+    this.#nextExpiryAt = Math.min(this.#nextExpiryAt, expiresAt)
   }
 
-  /** Grants from the front while permits last. The first that does not fit blocks the rest. */
-  #admit(moment: Moment, asking?: string): void {
-    let overMs = Number.POSITIVE_INFINITY
-    for (
-      let front = this.#order[0];
-      front !== undefined && front.place.permits <= this.#room(front.place);
-      front = this.#order[0]
-    ) {
-      this.#leave(front)
-      const { place } = front
-      if (place.identity === asking) {
-        overMs = Math.min(overMs, freeMs(this.#grant(place, place.ttlMs, moment)))
-      } else if (moment.reaches(place.identity)) {
-        const holder = this.#grant(place, place.grantTtlMs, moment)
-        const grant = { fence: holder.fence, ttlMs: place.grantTtlMs }
-        this.#news.push({ place, grant, stays: false })
-        overMs = Math.min(overMs, freeMs(holder))
-      } else {
-        // A grant that nobody hears would keep the lock for a whole lease. Should the process be
-        // alive after all, its ticket brings it back to this place.
-        this.#news.push({ place, grant: null, stays: false })
-      }
-    }
-    this.#tellSooner(overMs, moment, asking)
+  /** A claim that brings a ticket returns to its former position. */
+  #enqueue(claim: Claim, { nowMs, nowMicros }: QueueContext): void {
+    const ticket = claim.ticket ?? Math.max(this.#lastTicket + 1, nowMicros)
+    this.#lastTicket = Math.max(this.#lastTicket, ticket)
+    const expiresAt = nowMs + claim.waitTtlMs
+    this.#waiters.add({ entry: claim, ticket, expiresAt })
+    this.#trackExpiry(expiresAt)
   }
 
-  /**
-   * The front looks at least three times while it counts as alive. When somebody was granted who
-   * may be over before that, it is asked to look, and learns when; who asks now learns it anyway.
-   */
-  #tellSooner(overMs: number, { nowMs }: Moment, asking: string | undefined): void {
-    const front = this.#order[0]
-    if (front === undefined || front.place.identity === asking) return
-    if (overMs - nowMs < (front.endsMs - nowMs) / 3) this.#tellFront()
-  }
-
-  #grant(place: QueueEntry, ttlMs: number, moment: Moment): Holder {
-    this.fence = Math.max(this.fence + 1, moment.nowMicros, place.fence ?? 0)
-    const endsMs = moment.nowMs + ttlMs
-    const holder = { place, fence: this.fence, grantedMs: moment.nowMs, endsMs }
-    this.#holders.set(place.identity, holder)
-    this.#taken += place.permits
-    this.#expect(endsMs)
-    return holder
-  }
-
-  /** Takes the holder out. Its permits stay taken until `untilMs`, when that is still to come. */
-  #vacate(holder: Holder, untilMs: number, nowMs: number): void {
-    this.#holders.delete(holder.place.identity)
-    if (untilMs > nowMs) {
-      this.#rests.push({ holder, endsMs: untilMs })
-      this.#expect(untilMs)
-    } else {
-      this.#taken -= holder.place.permits
-    }
-  }
-
-  /**
-   * Ends what stays taken after this identity; where it is empty, after the grant with this fence
-   * or after anybody.
-   */
-  #clear({ identity, fence }: QueueEntry): boolean {
-    const before = this.#rests.length
-    this.#keepRests(({ holder }) =>
-      identity === ''
-        ? fence !== undefined && holder.fence !== fence
-        : holder.place.identity !== identity,
-    )
-    return this.#rests.length < before
-  }
-
-  #keepRests(stays: (rest: Rest) => boolean): void {
-    this.#rests = this.#rests.filter((rest) => {
-      if (stays(rest)) return true
-      this.#taken -= rest.holder.place.permits
-      return false
-    })
-  }
-
-  #raise(identity: string, fence: number): void {
-    const holder = this.#holders.get(identity)
-    if (holder === undefined) return
-    holder.fence = Math.max(holder.fence, fence)
-    this.fence = Math.max(this.fence, holder.fence)
-  }
-
-  /** A place that is here lives on. A life is never cut short by a call that asks for less. */
-  #keepAlive(place: QueueEntry, nowMs: number): boolean {
-    const holder = this.#holders.get(place.identity)
-    const waiter = this.#waiters.get(place.identity)
-    if (holder !== undefined) holder.endsMs = Math.max(holder.endsMs, nowMs + place.ttlMs)
-    if (waiter !== undefined) waiter.endsMs = Math.max(waiter.endsMs, nowMs + place.waitTtlMs)
+  /** Restarts the entry's TTL, but never shortens it. Returns whether the entry exists. */
+  #extend(entry: QueueEntry, nowMs: number): boolean {
+    const holder = this.#holders.get(entry.identity)
+    const waiter = this.#waiters.get(entry.identity)
+    if (holder !== undefined) holder.expiresAt = Math.max(holder.expiresAt, nowMs + entry.ttlMs)
+    if (waiter !== undefined) waiter.expiresAt = Math.max(waiter.expiresAt, nowMs + entry.waitTtlMs)
     return holder !== undefined || waiter !== undefined
   }
 
-  #join(claim: Claim, moment: Moment): void {
-    const ticket = claim.ticket ?? Math.max(this.#ticket + 1, moment.nowMicros)
-    this.#ticket = Math.max(this.#ticket, ticket)
-    const waiter = { place: claim, ticket, endsMs: moment.nowMs + claim.waitTtlMs }
-    this.#waiters.set(claim.identity, waiter)
-    this.#order.splice(this.#countUpTo(ticket), 0, waiter)
-    this.#expect(waiter.endsMs)
+  #raiseFence(identity: string, fence: number): void {
+    const holder = this.#holders.get(identity)
+    if (holder === undefined) return
+    holder.fence = Math.max(holder.fence, fence)
+    this.lastFence = Math.max(this.lastFence, holder.fence)
   }
 
-  #leave(waiter: Waiter): void {
-    this.#waiters.delete(waiter.place.identity)
-    this.#order.splice(this.#position(waiter), 1)
+  /** If `freeAt` is in the future, the holder's permits stay taken until then as a cooldown. */
+  #removeHolder(holder: Holder, freeAt: number, nowMs: number): void {
+    this.#holders.delete(holder.entry.identity)
+    if (freeAt > nowMs) {
+      this.#cooldowns.push({ ...holder, expiresAt: freeAt })
+      this.#trackExpiry(freeAt)
+    } else {
+      this.#takenPermits -= holder.entry.permits
+    }
   }
 
-  #spot(place: QueueEntry, nowMs: number): Spot {
-    const holder = this.#holders.get(place.identity)
+  /** An empty identity matches by fencing token, or matches every cooldown if there is no token. */
+  #cancelCooldowns({ identity, fence }: QueueEntry): boolean {
+    const countBefore = this.#cooldowns.length
+    if (identity !== '') this.#removeCooldowns(({ entry }) => entry.identity === identity)
+    else this.#removeCooldowns((cooldown) => fence === undefined || cooldown.fence === fence)
+    return this.#cooldowns.length < countBefore
+  }
+
+  #removeCooldowns(matches: (cooldown: Cooldown) => boolean): void {
+    const remaining: Cooldown[] = []
+    for (const cooldown of this.#cooldowns) {
+      if (matches(cooldown)) this.#takenPermits -= cooldown.entry.permits
+      else remaining.push(cooldown)
+    }
+    this.#cooldowns = remaining
+  }
+
+  /**
+   * The admission rule: grant waiters in order, and stop at the first whose permits do not fit.
+   * The caller needs no notification, because the operation returns its status.
+   */
+  #admit(context: QueueContext, callerIdentity?: string): void {
+    let earliestFreeAt = Number.POSITIVE_INFINITY
+    let waiter = this.#waiters.first
+    while (waiter !== undefined && waiter.entry.permits <= this.#freePermitsFor(waiter.entry)) {
+      const { entry } = waiter
+      const isCaller = entry.identity === callerIdentity
+      this.#waiters.delete(waiter)
+      if (isCaller || context.isReachable(entry.identity)) {
+        const ttlMs = isCaller ? entry.ttlMs : entry.grantTtlMs
+        const holder = this.#grant(entry, ttlMs, context)
+        if (!isCaller) this.#notifyDequeued(entry, { fence: holder.fence, ttlMs })
+        earliestFreeAt = Math.min(earliestFreeAt, freeAtIfAbandoned(holder))
+      } else {
+        // Skip the waiter: an unnoticed grant would block the lock for a whole TTL. If its process
+        // is alive after all, its ticket restores its position.
+        this.#notifyDequeued(entry, null)
+      }
+      waiter = this.#waiters.first
+    }
+
+    if (waiter === undefined || waiter.entry.identity === callerIdentity) return
+    // A waiter polls at least three times per TTL. Wake it if a new lease could end sooner.
+    const nextPollMs = (waiter.expiresAt - context.nowMs) / 3
+    if (earliestFreeAt - context.nowMs < nextPollMs) this.#wakeFirstWaiter()
+  }
+
+  /** Each entry is checked against its own capacity, so a semaphore can be resized while in use. */
+  #freePermitsFor({ shape }: QueueEntry): number {
+    return shape.capacity - this.#takenPermits
+  }
+
+  #grant(entry: QueueEntry, ttlMs: number, { nowMs, nowMicros }: QueueContext): Holder {
+    this.lastFence = Math.max(this.lastFence + 1, nowMicros, entry.fence ?? 0)
+    const holder = { entry, fence: this.lastFence, grantedAt: nowMs, expiresAt: nowMs + ttlMs }
+    this.#holders.set(entry.identity, holder)
+    this.#takenPermits += entry.permits
+    this.#trackExpiry(holder.expiresAt)
+    return holder
+  }
+
+  #notifyDequeued(entry: QueueEntry, grant: QueueNotification['grant']): void {
+    this.#notifications.push({ place: entry, grant, stays: false })
+  }
+
+  /** Makes the first waiter poll, so that it learns when to poll next. */
+  #wakeFirstWaiter(): void {
+    const { first } = this.#waiters
+    if (first) this.#notifications.push({ place: first.entry, grant: null, stays: true })
+  }
+
+  #statusOf(entry: QueueEntry, nowMs: number): QueueStatus {
+    const holder = this.#holders.get(entry.identity)
     if (holder !== undefined) {
-      return { state: 'held', fence: holder.fence, ttlMs: holder.endsMs - nowMs }
+      return { state: 'held', fence: holder.fence, ttlMs: holder.expiresAt - nowMs }
     }
-    const occupant = this.#occupant()
-    const waiter = this.#waiters.get(place.identity)
-    if (waiter === undefined) return { state: 'absent', ...occupant }
-    const ahead = this.#position(waiter)
-    // Behind the front nothing is due before the next renewal, which looks as well.
-    const lookMs = ahead === 0 ? this.#fitsMs(waiter.place) - nowMs : place.waitTtlMs
-    return { state: 'waiting', ahead, ticket: waiter.ticket, lookMs, ...occupant }
+    const waiter = this.#waiters.get(entry.identity)
+    if (waiter === undefined) return { state: 'absent', ...this.#occupant() }
+    const ahead = this.#waiters.indexOf(waiter)
+    // Only the first waiter polls for expiry. For the others, their regular renewals are enough.
+    const lookMs = ahead === 0 ? this.#earliestGrantAt(waiter.entry) - nowMs : entry.waitTtlMs
+    return { state: 'waiting', ahead, ticket: waiter.ticket, lookMs, ...this.#occupant() }
   }
 
+  /** The oldest holder, or else the oldest cooldown. */
   #occupant(): { occupant?: Occupant } {
-    for (const { place } of this.#holders.values()) {
-      return { occupant: { identity: place.identity, ours: true, about: place.about } }
-    }
-    const rest = this.#rests[0]
-    if (rest === undefined) return {}
-    return { occupant: { identity: '', ours: true, about: rest.holder.place.about } }
+    const [holder] = this.#holders.values()
+    const entry = (holder ?? this.#cooldowns[0])?.entry
+    if (entry === undefined) return {}
+    return { occupant: { identity: holder ? entry.identity : '', ours: true, about: entry.about } }
   }
 
-  /** When there is room for the place at the earliest, if nobody renews and nobody releases. */
-  #fitsMs(place: QueueEntry): number {
-    const ends = [...this.#holders.values()]
-      .map((holder) => ({ atMs: freeMs(holder), permits: holder.place.permits }))
-      .concat(
-        this.#rests.map((rest) => ({ atMs: rest.endsMs, permits: rest.holder.place.permits })),
-      )
-      .sort((a, b) => a.atMs - b.atMs)
-    let free = this.#room(place)
-    for (const end of ends) {
-      free += end.permits
-      if (free >= place.permits) return end.atMs
+  /** When the entry's permits will fit, if no holder renews or releases. */
+  #earliestGrantAt(waiting: QueueEntry): number {
+    const expiries = [...this.#holders.values()]
+      .map((holder) => ({ entry: holder.entry, freeAt: freeAtIfAbandoned(holder) }))
+      .concat(this.#cooldowns.map(({ entry, expiresAt }) => ({ entry, freeAt: expiresAt })))
+      .sort((a, b) => a.freeAt - b.freeAt)
+    let freePermits = this.#freePermitsFor(waiting)
+    for (const { entry, freeAt } of expiries) {
+      freePermits += entry.permits
+      if (freePermits >= waiting.permits) return freeAt
     }
     return Number.POSITIVE_INFINITY
   }
-
-  #expect(endsMs: number): void {
-    this.#quietUntilMs = Math.min(this.#quietUntilMs, endsMs)
-  }
-
-  #position(waiter: Waiter): number {
-    let position = this.#countUpTo(waiter.ticket) - 1
-    // Only tickets that were brought back after a loss of data can be equal.
-    while (this.#order[position] !== waiter) position--
-    return position
-  }
-
-  /** How many waiters have a ticket up to this one. */
-  #countUpTo(ticket: number): number {
-    let low = 0
-    let high = this.#order.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#order[middle] as Waiter).ticket <= ticket) low = middle + 1
-      else high = middle
-    }
-    return low
-  }
 }
 
-const NO_NEWS: readonly LineNotice[] = []
-
-/** When the permits of a holder that is never heard of again are free. */
-function freeMs(holder: Holder): number {
-  const { lockDelayMs, minHoldMs } = holder.place
-  return Math.max(holder.endsMs + lockDelayMs, holder.grantedMs + minHoldMs)
+/** When a holder's permits become free if it neither renews nor releases. */
+function freeAtIfAbandoned({ entry, grantedAt, expiresAt }: Holder): number {
+  return Math.max(expiresAt + entry.lockDelayMs, grantedAt + entry.minHoldMs)
 }

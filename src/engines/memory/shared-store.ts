@@ -1,55 +1,54 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
-import { ownClock, wallMicros } from '../../system/clock.ts'
+import { inProcessClock, wallMicros } from '../../system/clock.ts'
 import { MemoryEngine } from './engine.ts'
 import { MemoryStore } from './store.ts'
 
 /**
- * Under which the stores of a process are found by every copy of Holdfast in it: a bundler or a hot
- * reload loads several, and two that did not share would both grant. The number changes with what
- * an engine asks of a store.
+ * Bundlers and hot reloading can load several copies of the package, which must share their stores
+ * or they would each grant the same lock. The fields below and every store member that
+ * `MemoryEngine` uses are therefore a versioned interface; the number is its version.
  */
-const KEY: symbol = Symbol.for('holdfast.memory.2')
+const REGISTRY_KEY: symbol = Symbol.for('holdfast.memory.2')
 
-/** A store, and how many engines are open on it. */
+/** A store and the number of open engines that use it. */
 interface SharedStore {
   readonly store: MemoryStore
   engines: number
 }
 
-interface Stores {
+interface StoreRegistry {
   plain: SharedStore | undefined
-  /** A test may bring a time of its own. */
+  /** Stores for tests that supply a clock. `plain` is the store for the default clock. */
   readonly byClock: WeakMap<Clock, SharedStore>
-  /** Larger than every fence of a store that is gone. */
+  /** Larger than every fencing token that a discarded store issued. */
   floorMicros: number
 }
 
-/** More grants than a process makes in the millisecond that its calendar counts by. */
-const MOST_GRANTS = 1000
+/** Bounds how far fencing tokens can run ahead of the wall clock, which ticks in milliseconds. */
+const MAX_GRANTS_PER_MS = 1000
 
 /**
- * An engine on the one store of this process, or of those in it who go by this clock. The store
- * goes with the last engine that is closed: what a minimum hold keeps taken in one test must not
- * keep the next one out.
+ * Creates an engine on the process-wide store for this clock. The store is discarded when its last
+ * engine closes, so that a minimum hold from one test does not block the next.
  */
 export function sharedMemory(clock?: Clock): Engine {
-  const global = globalThis as { [KEY]?: Stores }
-  global[KEY] ??= { plain: undefined, byClock: new WeakMap(), floorMicros: 0 }
-  const stores = global[KEY]
-  const nowMicros = () => Math.max(stores.floorMicros, wallMicros())
-  const shared = (clock ? stores.byClock.get(clock) : stores.plain) ?? {
-    store: new MemoryStore({ clock: clock ?? ownClock, nowMicros }),
+  const global = globalThis as { [REGISTRY_KEY]?: StoreRegistry }
+  global[REGISTRY_KEY] ??= { plain: undefined, byClock: new WeakMap(), floorMicros: 0 }
+  const registry = global[REGISTRY_KEY]
+  const nowMicros = () => Math.max(registry.floorMicros, wallMicros())
+  const shared = (clock ? registry.byClock.get(clock) : registry.plain) ?? {
+    store: new MemoryStore({ clock: clock ?? inProcessClock, nowMicros }),
     engines: 0,
   }
-  if (clock === undefined) stores.plain = shared
-  else stores.byClock.set(clock, shared)
+  if (clock === undefined) registry.plain = shared
+  else registry.byClock.set(clock, shared)
   shared.engines += 1
   return new MemoryEngine({ store: shared.store }, () => {
     shared.engines -= 1
     if (shared.engines > 0) return
-    stores.floorMicros = nowMicros() + MOST_GRANTS
-    if (clock === undefined) stores.plain = undefined
-    else stores.byClock.delete(clock)
+    registry.floorMicros = nowMicros() + MAX_GRANTS_PER_MS
+    if (clock === undefined) registry.plain = undefined
+    else registry.byClock.delete(clock)
   })
 }

@@ -12,139 +12,148 @@ import { ShapeError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { programClock, wallMicros } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
-import { NotedLists } from './node-lists.ts'
-import { Line, type LineNotice, type Moment, type Spot } from './queue.ts'
+import type { QueueStatus } from '../shared/queue-status.ts'
+import { NodeListRegistry } from './node-lists.ts'
+import { LockQueue, type QueueContext, type QueueNotification } from './queue.ts'
 
-const NAMES = optionNames<MemoryStoreOptions>('MemoryStore', {
+const OPTION_NAMES = optionNames<MemoryStoreOptions>('MemoryStore', {
   clock: true,
   nowMicros: true,
   keepFenceMs: true,
 })
 
-/** What a store is made of. */
+/** Options for `new MemoryStore()`. */
 export interface MemoryStoreOptions {
-  /** Clock by which leases end. Default: the system's. */
+  /** The clock that expires leases. Default: the system clock, which here follows fake timers. */
   readonly clock?: Clock | undefined
-  /** Microseconds of a calendar clock, from which fences are drawn. Default: the system's. */
+  /** Wall-clock microseconds, the lower bound for fencing tokens. Default: the system time. */
   readonly nowMicros?: (() => number) | undefined
-  /** How long the last fence of a lock that nobody uses is kept. Default: one day. */
+  /** How long an unused lock keeps its own fencing counter. Default: one day. */
   readonly keepFenceMs?: number | undefined
 }
 
-/** A process as the store sees it: where it sends its news. */
-export interface WaitingProcess {
+/** Receives the notifications for the waiters of one engine. */
+export interface QueueListener {
   readonly closed: boolean
-  tell(news: LineNotice): void
+  tell(notification: QueueNotification): void
 }
 
-/** The name is in use as a lock of this other kind. */
-export interface Misfit {
+/** The name is in use by a lock of another kind. */
+export interface KindMismatch {
   readonly state: 'misfit'
   readonly shape: Shape
 }
 
 interface StoredLock {
-  readonly line: Line
-  /** Processes of the waiters, by identity. */
-  readonly listeners: Map<string, WaitingProcess>
-  /** Order of birth, which is also the order in the map. */
-  readonly birth: number
+  readonly queue: LockQueue
+  /** By waiter identity. */
+  readonly listeners: Map<string, QueueListener>
+  /** Creation order, which is also the order of `#locks`. Serves as the cursor of `list`. */
+  readonly sequence: number
 }
 
 interface LastFence {
   readonly fence: number
-  readonly retiredMs: number
+  readonly idleSince: number
 }
 
 const DAY_MS = 86_400_000
 
-/** Most last fences that are kept: a program may take a lock of another name for every order. */
-const FENCES_MAX = 10_000
+/** Bounds memory in programs that use a new lock name for every job. */
+const MAX_LAST_FENCES = 10_000
 
-let stores = 0
+let storeCount = 0
 
 /**
- * The locks themselves. Engines that share a store behave like processes that share a server.
+ * Stores the locks of memory engines. Engines that share a store behave like processes that share a
+ * server. The store has no timers: a lease is removed when a call finds it expired.
  *
- * The store runs no timers: a lease ends when a call finds its time over.
+ * @example
+ * ```ts
+ * const store = new MemoryStore()
+ * const first = createHoldfast({ engine: memory({ store }) })
+ * const second = createHoldfast({ engine: memory({ store }) })
+ * ```
  */
 export class MemoryStore {
   readonly clock: Clock
-  /** Tells stores apart. */
-  readonly origin: string = `memory ${++stores}`
-  readonly nodeLists: NotedLists
+  /** Identifies this store. See `Engine.origin`. */
+  readonly origin: string = `memory ${++storeCount}`
+  readonly nodeLists: NodeListRegistry
   readonly #nowMicros: () => number
   readonly #keepFenceMs: number
-  readonly #entries = new Map<string, StoredLock>()
-  /** Oldest first. */
-  readonly #fences = new Map<string, LastFence>()
-  /** The largest of those that were forgotten: new lines go on from there. */
-  #forgotten = 0
-  #births = 0
-  #patrol: Iterator<[string, StoredLock]> = this.#entries.entries()
+  readonly #locks = new Map<string, StoredLock>()
+  /** The last fencing tokens of unused locks, oldest first. */
+  readonly #lastFences = new Map<string, LastFence>()
+  /** New queues start above this, so that tokens still increase after an eviction. */
+  #maxEvictedFence = 0
+  #lastSequence = 0
+  #cleanupCursor: Iterator<[string, StoredLock]> = this.#locks.entries()
 
   constructor(options: MemoryStoreOptions = {}) {
-    warnUnknownOptions(options, NAMES, warn)
+    warnUnknownOptions(options, OPTION_NAMES, warn)
     this.clock = options.clock ?? programClock
-    this.nodeLists = new NotedLists(this.clock)
+    this.nodeLists = new NodeListRegistry(this.clock)
     this.#nowMicros = options.nowMicros ?? wallMicros
     this.#keepFenceMs = options.keepFenceMs ?? DAY_MS
   }
 
-  /** What the next fence is drawn from. */
+  /** The current lower bound for fencing tokens. */
   nowMicros(): number {
     return this.#nowMicros()
   }
 
-  /** How much the store remembers: locks in use, and last fences of locks that are not. */
+  /** The number of locks in use, and of fencing counters kept for unused locks. */
   get size(): { readonly locks: number; readonly fences: number } {
-    return { locks: this.#entries.size, fences: this.#fences.size }
+    return { locks: this.#locks.size, fences: this.#lastFences.size }
   }
 
-  /** See `Engine.acquire`; news of a place that waits go to `listener`. Throws `ShapeError`. */
-  acquire(claim: Claim, listener: WaitingProcess): Spot {
-    const spot = this.take(claim, listener)
-    if (spot.state === 'misfit') throw new ShapeError(claim.name, claim.shape, spot.shape)
-    return spot
+  /** See `Engine.acquire`. A waiter is notified through `listener`. Throws `ShapeError`. */
+  acquire(claim: Claim, listener: QueueListener): QueueStatus {
+    const status = this.take(claim, listener)
+    if (status.state === 'misfit') throw new ShapeError(claim.name, claim.shape, status.shape)
+    return status
   }
 
-  /** @internal The same for an engine of this copy of Holdfast or another, which throws itself. */
-  take(claim: Claim, listener: WaitingProcess): Spot | Misfit {
-    const entry = this.#fitting(claim.name, claim.shape.kind)
-    // Not thrown: an engine of another copy of Holdfast has error classes of its own.
-    if ('state' in entry) return entry
-    const spot = this.#at(claim.name, entry, (moment) => entry.line.acquire(claim, moment))
-    this.#listen(entry, claim, spot, listener)
-    return spot
+  /**
+   * @internal Like `acquire`, but returns a mismatch instead of throwing. The engine may belong to
+   * another copy of the package, which must throw its own `ShapeError` class.
+   */
+  take(claim: Claim, listener: QueueListener): QueueStatus | KindMismatch {
+    const lock = this.#getOrCreate(claim.name, claim.shape.kind)
+    if ('state' in lock) return lock
+    const status = this.#apply(claim.name, lock, (context) => lock.queue.acquire(claim, context))
+    this.#updateListener(lock, claim, status, listener)
+    return status
   }
 
-  /** See `Engine.renew`; news of a place that waits go to `listener`. */
-  renew(place: QueueEntry, listener: WaitingProcess): Spot {
-    const entry = this.#entries.get(place.name)
-    if (entry === undefined) return { state: 'absent' }
-    const spot = this.#at(place.name, entry, (moment) => entry.line.renew(place, moment))
-    this.#listen(entry, place, spot, listener)
-    return spot
+  /** See `Engine.renew`. A waiter is notified through `listener`. */
+  renew(entry: QueueEntry, listener: QueueListener): QueueStatus {
+    const lock = this.#locks.get(entry.name)
+    if (lock === undefined) return { state: 'absent' }
+    const status = this.#apply(entry.name, lock, (context) => lock.queue.renew(entry, context))
+    this.#updateListener(lock, entry, status, listener)
+    return status
   }
 
-  /** See `Engine.release`. A waiter that somebody else took out is told. */
-  release(place: QueueEntry, force?: boolean): boolean {
-    const entry = this.#entries.get(place.name)
-    if (entry === undefined) return false
-    const released = this.#at(place.name, entry, (moment) =>
-      entry.line.release(place, moment, force),
+  /** See `Engine.release`. Notifies a removed waiter, since another engine may be the caller. */
+  release(entry: QueueEntry, force?: boolean): boolean {
+    const lock = this.#locks.get(entry.name)
+    if (lock === undefined) return false
+    const released = this.#apply(entry.name, lock, (context) =>
+      lock.queue.release(entry, context, force),
     )
-    this.#tell(entry, { place, grant: null, stays: false })
+    this.#deliver(lock, { place: entry, grant: null, stays: false })
     return released
   }
 
   /** See `Engine.inspect`. */
   inspect(name: string): LockState | null {
-    const entry = this.#entries.get(name)
-    if (entry === undefined) return null
-    return this.#at(name, entry, (moment) => {
-      entry.line.look(moment)
-      return entry.line.inspect(name, moment.nowMs)
+    const lock = this.#locks.get(name)
+    if (lock === undefined) return null
+    return this.#apply(name, lock, (context) => {
+      lock.queue.advance(context)
+      return lock.queue.inspect(name, context.nowMs)
     })
   }
 
@@ -152,85 +161,92 @@ export class MemoryStore {
   list(query: ListQuery): LockPage {
     const after = query.cursor === undefined ? 0 : Number(query.cursor)
     const names: string[] = []
-    for (const [name, entry] of this.#entries) {
-      if (entry.birth <= after || !name.startsWith(query.prefix)) continue
-      this.#at(name, entry, (moment) => entry.line.look(moment))
-      if (entry.line.taken) names.push(name)
-      if (names.length >= query.limit) return { names, cursor: String(entry.birth) }
+    for (const [name, lock] of this.#locks) {
+      if (lock.sequence <= after || !name.startsWith(query.prefix)) continue
+      this.#advance(name, lock)
+      if (lock.queue.isTaken) names.push(name)
+      if (names.length >= query.limit) return { names, cursor: String(lock.sequence) }
     }
     return { names }
   }
 
-  /** The entry of a name, made anew where nobody is. */
-  #fitting(name: string, kind: Kind): StoredLock | Misfit {
-    const found = this.#entries.get(name)
-    if (found !== undefined) {
-      if (found.line.kind === kind) return found
-      this.#at(name, found, (moment) => found.line.look(moment))
-      if (!found.line.empty) return { state: 'misfit', shape: found.line.shape }
+  /** A name can change its kind only while its queue is empty. */
+  #getOrCreate(name: string, kind: Kind): StoredLock | KindMismatch {
+    const existing = this.#locks.get(name)
+    if (existing !== undefined) {
+      if (existing.queue.kind === kind) return existing
+      this.#advance(name, existing)
+      if (!existing.queue.isEmpty) return { state: 'misfit', shape: existing.queue.shape }
     }
-    const line = new Line(kind, this.#fences.get(name)?.fence ?? this.#forgotten)
-    const entry = { line, listeners: new Map<string, WaitingProcess>(), birth: ++this.#births }
+    const queue = new LockQueue(kind, this.#lastFences.get(name)?.fence ?? this.#maxEvictedFence)
+    const lock: StoredLock = { queue, listeners: new Map(), sequence: ++this.#lastSequence }
     this.#cleanUp()
-    this.#entries.set(name, entry)
-    return entry
+    this.#locks.set(name, lock)
+    return lock
   }
 
-  /** Runs one operation on a line, delivers its news, and forgets the line when it is empty. */
-  #at<T>(name: string, entry: StoredLock, operation: (moment: Moment) => T): T {
+  /** Runs a queue operation, delivers its notifications and deletes the lock if it is empty. */
+  #apply<T>(name: string, lock: StoredLock, operation: (context: QueueContext) => T): T {
     const result = operation({
       nowMs: this.clock.now(),
       nowMicros: this.#nowMicros(),
-      reaches: (identity) => entry.listeners.get(identity)?.closed === false,
+      isReachable: (identity) => lock.listeners.get(identity)?.closed === false,
     })
-    for (const news of entry.line.takeNews()) this.#tell(entry, news)
-    if (entry.line.empty) this.#retire(name, entry)
+    for (const notification of lock.queue.drainNotifications()) this.#deliver(lock, notification)
+    if (lock.queue.isEmpty) this.#deleteLock(name, lock)
     return result
   }
 
-  #listen(entry: StoredLock, place: QueueEntry, spot: Spot, listener: WaitingProcess): void {
-    if (spot.state === 'waiting') entry.listeners.set(place.identity, listener)
-    else entry.listeners.delete(place.identity)
+  #advance(name: string, lock: StoredLock): void {
+    this.#apply(name, lock, (context) => lock.queue.advance(context))
   }
 
-  #tell(entry: StoredLock, news: LineNotice): void {
-    const listener = entry.listeners.get(news.place.identity)
-    if (!news.stays) entry.listeners.delete(news.place.identity)
-    listener?.tell(news)
+  #updateListener(
+    lock: StoredLock,
+    entry: QueueEntry,
+    status: QueueStatus,
+    listener: QueueListener,
+  ): void {
+    if (status.state === 'waiting') lock.listeners.set(entry.identity, listener)
+    else lock.listeners.delete(entry.identity)
   }
 
-  #retire(name: string, { line }: StoredLock): void {
-    this.#entries.delete(name)
-    // Taken out first, so that the map stays in the order of retirement.
-    this.#fences.delete(name)
-    this.#fences.set(name, { fence: line.fence, retiredMs: this.clock.now() })
+  #deliver(lock: StoredLock, notification: QueueNotification): void {
+    const listener = lock.listeners.get(notification.place.identity)
+    if (!notification.stays) lock.listeners.delete(notification.place.identity)
+    listener?.tell(notification)
+  }
+
+  #deleteLock(name: string, { queue }: StoredLock): void {
+    this.#locks.delete(name)
+    // Deleting first moves the name to the end of the map.
+    this.#lastFences.delete(name)
+    this.#lastFences.set(name, { fence: queue.lastFence, idleSince: this.clock.now() })
   }
 
   /**
-   * Forgets up to two old fences and visits two lines whose places may all be over. Two for each
-   * line that is added: the store shrinks to what is in use without ever searching everything.
+   * Incremental garbage collection. Checking two old counters and two locks for each new lock
+   * shrinks the store to what is in use, without a full scan.
    */
   #cleanUp(): void {
     const nowMs = this.clock.now()
-    for (let round = 0; round < 2; round++) {
-      this.#forgetOldest(nowMs)
-      const visited = this.#patrol.next()
-      if (visited.done === true) {
-        this.#patrol = this.#entries.entries()
-      } else if (visited.value[1].line.isOver(nowMs)) {
-        const [name, entry] = visited.value
-        this.#at(name, entry, (moment) => entry.line.look(moment))
+    for (let step = 0; step < 2; step++) {
+      this.#evictOldestFence(nowMs)
+      const next = this.#cleanupCursor.next()
+      if (next.done === true) {
+        this.#cleanupCursor = this.#locks.entries()
+      } else if (next.value[1].queue.isExpired(nowMs)) {
+        this.#advance(...next.value)
       }
     }
   }
 
-  /** Forgets the oldest last fence where it is too old, or one too many. */
-  #forgetOldest(nowMs: number): void {
-    const oldest = this.#fences.entries().next()
+  #evictOldestFence(nowMs: number): void {
+    const oldest = this.#lastFences.entries().next()
     if (oldest.done === true) return
-    const [name, { fence, retiredMs }] = oldest.value
-    if (nowMs - retiredMs <= this.#keepFenceMs && this.#fences.size <= FENCES_MAX) return
-    this.#fences.delete(name)
-    this.#forgotten = Math.max(this.#forgotten, fence)
+    const [name, { fence, idleSince }] = oldest.value
+    if (nowMs - idleSince <= this.#keepFenceMs && this.#lastFences.size <= MAX_LAST_FENCES) return
+    this.#lastFences.delete(name)
+    this.#maxEvictedFence = Math.max(this.#maxEvictedFence, fence)
   }
 }

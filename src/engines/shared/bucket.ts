@@ -1,8 +1,8 @@
-/** Which of so many buckets, a power of two, a text belongs to, by what it has from `first` on. */
-export function bucketOf(text: string, buckets: number, first = 0): number {
+/** Hashes `text` from index `start` to a bucket index. `bucketCount` must be a power of two. */
+export function bucketOf(text: string, bucketCount: number, start = 0): number {
   let hash = 0
-  for (let at = Math.max(0, first); at < text.length; at++) {
-    hash = Math.imul(hash, 31) + text.charCodeAt(at)
+  for (let index = Math.max(0, start); index < text.length; index++) {
+    hash = Math.imul(hash, 31) + text.charCodeAt(index)
   }
-  return (hash ^ (hash >>> 15)) & (buckets - 1)
+  return (hash ^ (hash >>> 15)) & (bucketCount - 1)
 }

@@ -1,26 +1,25 @@
 import { bucketOf } from './bucket.ts'
 
-/** A power of two. */
-const FIRST_BUCKETS = 1024
+/** Must be a power of two. */
+const INITIAL_BUCKETS = 1024
 
-/** Four to a bucket are found as fast as one. */
-const MOST_TO_A_BUCKET = 4
+/** Chains of this length are searched about as fast as a single node. */
+const MAX_LOAD_FACTOR = 4
 
-/** Enough random digits to tell the buckets of millions. */
-const DIGITS = 8
+/** Identities end in random hex digits; this many are enough for millions of buckets. */
+const HASHED_DIGITS = 8
 
-/** What is kept for one identity, and what is kept behind it in the same bucket. */
 export interface IdentityMapNode<T> {
   readonly identity: string
   nextInBucket: T | undefined
 }
 
 /**
- * Finds by identity what comes and goes with every call. A Map would make a new table every few
- * calls, see `Chain`. Identities end in random digits, which spread them evenly.
+ * An intrusive hash table for objects that are added and deleted with every lock call. Under that
+ * churn, a `Map` would reallocate its table every few calls.
  */
 export class IdentityMap<T extends IdentityMapNode<T>> {
-  #buckets: (T | undefined)[] = Array.from({ length: FIRST_BUCKETS })
+  #buckets: (T | undefined)[] = Array.from({ length: INITIAL_BUCKETS })
   #size = 0
 
   get size(): number {
@@ -28,30 +27,30 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
   }
 
   get(identity: string): T | undefined {
-    let kept = this.#buckets[this.#bucketOf(identity)]
-    while (kept !== undefined && kept.identity !== identity) kept = kept.nextInBucket
-    return kept
+    let node = this.#buckets[this.#bucketOf(identity)]
+    while (node !== undefined && node.identity !== identity) node = node.nextInBucket
+    return node
   }
 
-  /** Nothing is kept for its identity yet. */
-  add(kept: T): void {
-    if (this.#size >= this.#buckets.length * MOST_TO_A_BUCKET) this.#grow()
-    this.#put(kept)
+  /** The identity must not be in the map yet. */
+  add(node: T): void {
+    if (this.#size >= this.#buckets.length * MAX_LOAD_FACTOR) this.#grow()
+    this.#insert(node)
     this.#size += 1
   }
 
   delete(identity: string): void {
     const bucket = this.#bucketOf(identity)
-    let before: T | undefined
-    for (let kept = this.#buckets[bucket]; kept !== undefined; kept = kept.nextInBucket) {
-      if (kept.identity === identity) {
-        if (before === undefined) this.#buckets[bucket] = kept.nextInBucket
-        else before.nextInBucket = kept.nextInBucket
-        kept.nextInBucket = undefined
+    let previous: T | undefined
+    for (let node = this.#buckets[bucket]; node !== undefined; node = node.nextInBucket) {
+      if (node.identity === identity) {
+        if (previous === undefined) this.#buckets[bucket] = node.nextInBucket
+        else previous.nextInBucket = node.nextInBucket
+        node.nextInBucket = undefined
         this.#size -= 1
         return
       }
-      before = kept
+      previous = node
     }
   }
 
@@ -60,28 +59,28 @@ export class IdentityMap<T extends IdentityMapNode<T>> {
     this.#size = 0
   }
 
-  #put(kept: T): void {
-    const bucket = this.#bucketOf(kept.identity)
-    kept.nextInBucket = this.#buckets[bucket]
-    this.#buckets[bucket] = kept
+  #insert(node: T): void {
+    const bucket = this.#bucketOf(node.identity)
+    node.nextInBucket = this.#buckets[bucket]
+    this.#buckets[bucket] = node
   }
 
   #grow(): void {
-    const all = this.toArray()
+    const nodes = this.toArray()
     this.#buckets = Array.from({ length: this.#buckets.length * 2 })
-    for (const kept of all) this.#put(kept)
+    for (const node of nodes) this.#insert(node)
   }
 
   #bucketOf(identity: string): number {
-    return bucketOf(identity, this.#buckets.length, identity.length - DIGITS)
+    return bucketOf(identity, this.#buckets.length, identity.length - HASHED_DIGITS)
   }
 
-  /** All that are kept now, in no order. */
+  /** A snapshot, in no particular order. */
   toArray(): T[] {
-    const all: T[] = []
+    const nodes: T[] = []
     for (const first of this.#buckets) {
-      for (let kept = first; kept !== undefined; kept = kept.nextInBucket) all.push(kept)
+      for (let node = first; node !== undefined; node = node.nextInBucket) nodes.push(node)
     }
-    return all
+    return nodes
   }
 }

@@ -3,354 +3,405 @@ import { closedError } from '../../core/contract/errors.ts'
 import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
 import { IdentityMap, type IdentityMapNode } from './identity-map.ts'
 
-/** Tells a waiter that a look is due, whatever it will show. See `Engine.wait`. */
+/**
+ * The result of `Engine.wait` that makes the waiter poll: Holdfast calls `Engine.renew` to learn
+ * the entry's real status. It grants nothing, so a spurious one only costs a request.
+ */
 export const POLL: Waiting = { state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 }
 
-/** What a waiter may be told: that it was granted, or that a look is due. */
-type News = Held | Waiting
+/** A grant, or `POLL`. */
+type Notification = Held | Waiting
 
-/** A place, as far as news of it go. */
-type Addressee = Pick<QueueEntry, 'name' | 'identity'>
+/** Identifies a queue entry. Any `QueueEntry` or `Claim` will do. */
+export type EntryKey = Pick<QueueEntry, 'name' | 'identity'>
 
-/** An exchange by which the line last heard of a place that waits. */
+/** A request and reply that left an entry waiting. */
 export interface Exchange {
-  /** When the request was sent. */
+  /** `Clock.now()` just before the request was sent. */
   readonly sentAt: number
-  /** Until when the place counts as alive since then, by the server's clock. */
+  /** The waiter's expiry time as the server stored it. Any unit: it is only tested for equality. */
   readonly aliveUntil: number
 }
 
-/** A grant that was pushed, and what the line that granted it last heard of the place. */
-export interface Push {
+/**
+ * A grant message. `aliveUntil` repeats the waiter's stored expiry time at the time of the grant.
+ */
+export interface PushedGrant {
   readonly fence: number
   readonly ttlMs: number
   readonly aliveUntil: number
 }
 
-/** A call that waits for the next news of a place. */
-interface Wait {
-  readonly resolve: (news: News) => void
+interface PendingWait {
+  readonly resolve: (notification: Notification) => void
   readonly reject: (reason: Error) => void
   readonly signal: AbortSignal
   readonly onAbort: () => void
 }
 
-const NOBODY: readonly Wait[] = []
+const NO_WAITS: readonly PendingWait[] = []
 
 /**
- * What a place was told, until a call asks. It is kept while something is expected for the place,
- * and as long as a call waits: a claim that is refused, and made again, must not leave that call
- * with a box into which nothing comes.
+ * Exists while its entry is tracked (`list` is set) or a wait is pending. The latter lets a wait
+ * survive a claim that is rejected and then retried.
  */
 class Mailbox implements IdentityMapNode<Mailbox>, ListNode<Mailbox> {
   readonly name: string
   readonly identity: string
-  news: News | undefined
-  waits: readonly Wait[] = NOBODY
-  /** The channel that the line has for the place; `undefined` while it does not stand in it. */
+  unread: Notification | undefined
+  waits: readonly PendingWait[] = NO_WAITS
+  /** The notification channel that the server has stored for this waiter. */
   channel: string | undefined
-  /** The last exchange whose answer was that the place waits. */
+  /** The exchange that set the waiter's current expiry time. */
   exchange: Exchange | undefined
-  /** A grant for no exchange known so far: the answer to one may still be on its way. */
-  early: Push | undefined
-  /** The place was told to look, and has not said yet where it stands. */
-  looks = false
+  /** A grant that matches no exchange yet; it may have overtaken the reply. */
+  earlyGrant: PushedGrant | undefined
+  /** `POLL` was delivered, and the result of the poll is not known yet. */
+  isPolling = false
   nextInBucket: Mailbox | undefined
   list: object | undefined
   previous: Mailbox | undefined
   next: Mailbox | undefined
 
-  constructor({ name, identity }: Addressee) {
+  constructor({ name, identity }: EntryKey) {
     this.name = name
     this.identity = identity
   }
 
-  /** Whether the place stands in a line, as far as it knows, and was not told anything. */
-  get awaits(): boolean {
-    return this.list !== undefined && !this.looks && this.news === undefined
+  /** Whether the entry is tracked, with no notification unread or being acted on. */
+  get isIdle(): boolean {
+    return this.list !== undefined && !this.isPolling && this.unread === undefined
   }
 }
 
-/** What the places of one process are told by the engine, between a push and the call that asks. */
+/**
+ * Implements `Engine.wait`. It buffers each waiter's notification until Holdfast asks for it, so
+ * that one arriving between `acquire` and `wait` is not lost. Use one instance per engine:
+ *
+ * 1. Call `track` before sending a claim that may wait, and `beforePoll` before each renewal.
+ * 2. Report each reply to `acquire` or `renew` with `markWaiting` or `markSettled`. If a claim
+ *    failed and certainly had no effect, call `markRejected`.
+ * 3. Pass the server's messages to `notifyGrant` or `notify`. After a reconnect, call `wakeAll`.
+ * 4. Call `wait` from `Engine.wait`, `markReleased` from `Engine.release`, and `close` from
+ *    `Engine.close`.
+ *
+ * @example
+ * ```ts
+ * const mailboxes = new Mailboxes()
+ * // `server` is your client for the backend.
+ * server.on('grant', (identity, grant) => mailboxes.notifyGrant(identity, grant))
+ * server.on('reconnect', () => mailboxes.wakeAll())
+ *
+ * const engine: Pick<Engine, 'acquire' | 'wait' | 'release'> = {
+ *   async acquire(claim) {
+ *     if (claim.wait) mailboxes.track(claim)
+ *     const sentAt = clock.now()
+ *     const { status, aliveUntil } = await server.acquire(claim)
+ *     if (status.state === 'waiting') mailboxes.markWaiting(claim, { sentAt, aliveUntil })
+ *     else mailboxes.markSettled(claim, status.state === 'held' ? status : undefined)
+ *     return status
+ *   },
+ *   wait: (entry, signal) => mailboxes.wait(entry, signal),
+ *   release(entry, options) {
+ *     mailboxes.markReleased(entry)
+ *     return server.release(entry, options)
+ *   },
+ * }
+ * ```
+ */
 export class Mailboxes {
   readonly #boxes = new IdentityMap<Mailbox>()
-  /** Those of places that may be told something, the oldest first. */
-  readonly #expected = new LinkedList<Mailbox>()
-  readonly #onWaits: (waits: number) => void
-  #waits = 0
-  /** Locks of which news were lost in this turn of the event loop. */
-  #missed = new Set<string>()
+  /** Oldest first. */
+  readonly #tracked = new LinkedList<Mailbox>()
+  readonly #onWaitsChange: (waits: number) => void
+  #pendingWaits = 0
+  #locksToWake = new Set<string>()
   #closed = false
 
-  /** `onWaits` is told how many calls wait whenever that changes. */
-  constructor(onWaits: (waits: number) => void = () => undefined) {
-    this.#onWaits = onWaits
+  /** `onWaitsChange` receives each new value of `pendingWaits`, e.g. to keep the process alive. */
+  constructor(onWaitsChange: (waits: number) => void = () => undefined) {
+    this.#onWaitsChange = onWaitsChange
   }
 
-  /** How many calls wait at this moment. */
+  /** The number of `wait` calls that have not settled. */
   get waits(): number {
-    return this.#waits
+    return this.#pendingWaits
   }
 
-  /** How many places may be told something. */
+  /** The number of entries that may still be notified. At 0 the engine can stop listening. */
   get expected(): number {
-    return this.#expected.size
+    return this.#tracked.size
   }
 
   /**
-   * Keeps news for a place from here on. To be called before the request that may put it into the
-   * line: a push may be faster than the answer.
+   * Starts buffering notifications for an entry. Call it before sending the claim, because a
+   * notification can overtake the reply.
    */
-  expect(place: Addressee): void {
-    this.#expect(this.#box(place))
+  expect(entry: EntryKey): void {
+    this.#track(this.#getOrCreate(entry))
   }
 
-  /** The place is about to look: what hinted at that before is answered by it. */
-  polling({ identity }: Addressee): void {
+  /** Discards a buffered `POLL`, which the request about to be sent makes redundant. */
+  polling({ identity }: EntryKey): void {
     const box = this.#boxes.get(identity)
-    if (box?.news === POLL) box.news = undefined
+    if (box?.unread === POLL) box.unread = undefined
   }
 
-  /** A request was answered: the place waits, and the line tells it on this channel. */
-  joined({ identity }: Addressee, exchange: Exchange, channel?: string): void {
+  /**
+   * Records that a tracked entry is waiting, and delivers a matching grant that overtook this
+   * reply. `channel` is stored for `channelOf`.
+   */
+  joined({ identity }: EntryKey, exchange: Exchange, channel?: string): void {
     const box = this.#boxes.get(identity)
     if (box === undefined) return
-    this.#expect(box)
-    box.looks = false
+    this.#track(box)
+    box.isPolling = false
     if (channel !== undefined) box.channel = channel
-    // A grant may be older than a request that left the place as it was.
+    // If the expiry is unchanged, a matching grant may predate this request: keep the earlier time.
     if (box.exchange?.aliveUntil !== exchange.aliveUntil) box.exchange = exchange
-    const held = heldBy(box.exchange, box.early)
+    const held = verifyGrant(box.exchange, box.earlyGrant)
     if (held === undefined) return
-    box.early = undefined
-    this.#tell(box, held)
-  }
-
-  /** The place was seen waiting by somebody whose news come in order: all before is older. */
-  waiting(place: Addressee): void {
-    const box = this.#box(place)
-    this.#expect(box)
-    box.looks = false
-    box.news = undefined
-  }
-
-  /** The place waits no more: it holds, and a call that waits for that learns it, or it is gone. */
-  settled({ identity }: Addressee, held?: Held): void {
-    const box = this.#boxes.get(identity)
-    if (box === undefined) return
-    this.#expected.delete(box)
-    box.news = undefined
-    if (held !== undefined) this.#answer(box, held)
-    this.#clean(box)
-  }
-
-  /** A request did nothing. Where the place stood in the line before, it still does. */
-  refused(place: Addressee): void {
-    if (this.#boxes.get(place.identity)?.exchange === undefined) this.settled(place)
-  }
-
-  /** The place left by its own will. */
-  left({ identity }: Addressee): void {
-    const box = this.#boxes.get(identity)
-    if (box === undefined) return
-    this.#expected.delete(box)
-    box.news = undefined
-    this.#answer(box, POLL)
-    this.#clean(box)
-  }
-
-  /** A grant was pushed; without one, a look is due. */
-  notify({ identity }: Addressee, held?: Held): void {
-    const box = this.#boxes.get(identity)
-    if (box !== undefined) this.#tell(box, held ?? POLL)
-  }
-
-  /** A look for this place and others found that, unless it was told by other means before. */
-  found({ identity }: Addressee, held?: Held): void {
-    const box = this.#boxes.get(identity)
-    if (box?.exchange !== undefined) this.#tell(box, held ?? POLL)
+    box.earlyGrant = undefined
+    this.#deliver(box, held)
   }
 
   /**
-   * A grant was pushed by a server whose messages may come twice, late, or from one of before. It
-   * counts only where it repeats what the last exchange left in the line: then it was made after
-   * that one, by a server that knows of it. Everything else is a hint to look.
+   * Replaces `track` and `markWaiting` if replies and notifications always arrive in order, as in
+   * an embedded database. Discards any buffered notification as stale.
    */
-  push(identity: string, push: Push): void {
-    const box = this.#boxes.get(identity)
-    if (box === undefined) return
-    const held = heldBy(box.exchange, push)
-    if (held === undefined) box.early = push
-    this.#tell(box, held ?? POLL)
+  waiting(entry: EntryKey): void {
+    const box = this.#getOrCreate(entry)
+    this.#track(box)
+    box.isPolling = false
+    box.unread = undefined
   }
 
-  /** The channel that the line has for the place. */
-  channelOf({ identity }: Addressee): string | undefined {
+  /**
+   * Stops tracking an entry that is now held or absent. Pending waits resolve to `held`, if given.
+   */
+  settled({ identity }: EntryKey, held?: Held): void {
+    const box = this.#boxes.get(identity)
+    if (box === undefined) return
+    this.#tracked.delete(box)
+    box.unread = undefined
+    if (held !== undefined) this.#resolveWaits(box, held)
+    this.#deleteIfUnused(box)
+  }
+
+  /** Undoes `track` after a claim that had no effect, unless `markWaiting` was called before. */
+  refused(entry: EntryKey): void {
+    if (this.#boxes.get(entry.identity)?.exchange === undefined) this.settled(entry)
+  }
+
+  /** Stops tracking a released entry. Pending waits resolve to `POLL`. */
+  left({ identity }: EntryKey): void {
+    const box = this.#boxes.get(identity)
+    if (box === undefined) return
+    this.#tracked.delete(box)
+    box.unread = undefined
+    this.#resolveWaits(box, POLL)
+    this.#deleteIfUnused(box)
+  }
+
+  /**
+   * Delivers `held`, or `POLL` without it. The grant is not verified, so use `notifyGrant` for
+   * messages that can be delayed or duplicated. Unknown identities are ignored.
+   */
+  notify({ identity }: EntryKey, held?: Held): void {
+    const box = this.#boxes.get(identity)
+    if (box !== undefined) this.#deliver(box, held ?? POLL)
+  }
+
+  /** @internal Delivers the result of a batch poll, unless the entry has stopped waiting since. */
+  found({ identity }: EntryKey, held?: Held): void {
+    const box = this.#boxes.get(identity)
+    if (box?.exchange !== undefined) this.#deliver(box, held ?? POLL)
+  }
+
+  /**
+   * Delivers a grant message that may be late, duplicated or from a former primary. It counts only
+   * if its `aliveUntil` matches the last `markWaiting`; otherwise the waiter gets `POLL`.
+   */
+  push(identity: string, grant: PushedGrant): void {
+    const box = this.#boxes.get(identity)
+    if (box === undefined) return
+    const held = verifyGrant(box.exchange, grant)
+    if (held === undefined) box.earlyGrant = grant
+    this.#deliver(box, held ?? POLL)
+  }
+
+  /** The channel last passed to `markWaiting` for this entry. */
+  channelOf({ identity }: EntryKey): string | undefined {
     return this.#boxes.get(identity)?.channel
   }
 
-  /** The places in a line that no grant on this channel would reach; without one, all of them. */
-  notOnChannel(channel: string | undefined): readonly Addressee[] {
-    return this.#expected.toArray().filter((box) => {
-      if (box.exchange === undefined || box.news?.state === 'held') return false
+  /** @internal The waiters that a grant on `channel` would not reach; all if it is `undefined`. */
+  notOnChannel(channel: string | undefined): readonly EntryKey[] {
+    return this.#tracked.toArray().filter((box) => {
+      if (box.exchange === undefined || box.unread?.state === 'held') return false
       return channel === undefined || box.channel !== channel
     })
   }
 
-  /** The locks with places that wait and were told nothing. */
+  /** @internal The names of the locks that have an idle waiter. */
   awaited(): Iterable<string> {
-    const { first, size } = this.#expected
+    const { first, size } = this.#tracked
     // Most processes wait for one lock at a time.
-    if (size === 1 && first?.awaits === true) return [first.name]
+    if (size === 1 && first?.isIdle === true) return [first.name]
     const names = new Set<string>()
-    for (let each = first; each !== undefined; each = each.next) {
-      if (each.awaits) names.add(each.name)
+    for (let box = first; box !== undefined; box = box.next) {
+      if (box.isIdle) names.add(box.name)
     }
     return names
   }
 
-  /** Whether this place is one of those. */
-  awaits({ identity }: Addressee): boolean {
-    return this.#boxes.get(identity)?.awaits === true
+  /** @internal Whether the entry is waiting, with no notification unread or being acted on. */
+  awaits({ identity }: EntryKey): boolean {
+    return this.#boxes.get(identity)?.isIdle === true
   }
 
-  /** A look at this lock is due: of the places that wait for it the oldest is asked. */
+  /** @internal Makes the oldest idle waiter of a lock poll. */
   wakeFirst(name: string): void {
-    for (let each = this.#expected.first; each !== undefined; each = each.next) {
-      if (each.awaits && each.name === name) return this.#tell(each, POLL)
+    for (let box = this.#tracked.first; box !== undefined; box = box.next) {
+      if (box.isIdle && box.name === name) return this.#deliver(box, POLL)
     }
   }
 
-  /** News may have been missed: everybody looks for themselves. */
+  /** Makes every waiter poll, for when messages may have been lost. Buffered grants are kept. */
   wakeAll(): void {
-    for (const box of this.#boxes.toArray()) this.#tell(box, POLL)
+    for (const box of this.#boxes.toArray()) this.#deliver(box, POLL)
   }
 
-  /** Nothing that was told holds any more, not even a grant: everybody looks. */
+  /**
+   * @internal Like `wakeAll`, but discards buffered grants too, as is necessary after data loss.
+   */
   reset(): void {
     for (const box of this.#boxes.toArray()) {
-      box.news = undefined
-      this.#tell(box, POLL)
+      box.unread = undefined
+      this.#deliver(box, POLL)
     }
   }
 
   /**
-   * News of this lock may have been missed: its waiters look. Where a connection breaks, thousands
-   * of calls may say so at once, and to go through all places for each would stop the process.
+   * @internal Makes the waiters of one lock poll. A broken connection can cause thousands of these
+   * calls at once, so they share one scan in a microtask.
    */
   wakeLock(lock: string): void {
-    if (this.#missed.size === 0) {
+    if (this.#locksToWake.size === 0) {
       void Promise.resolve().then(() => {
-        const missed = this.#missed
-        this.#missed = new Set()
+        const locks = this.#locksToWake
+        this.#locksToWake = new Set()
         for (const box of this.#boxes.toArray()) {
-          if (missed.has(box.name)) this.#tell(box, POLL)
+          if (locks.has(box.name)) this.#deliver(box, POLL)
         }
       })
     }
-    this.#missed.add(lock)
+    this.#locksToWake.add(lock)
   }
 
-  /** Everybody looks whose line has another channel for the place than this one. */
-  wakeMoved(channelFor: (place: Addressee) => string): void {
+  /** @internal Makes every waiter poll whose stored channel is out of date. */
+  wakeMoved(channelFor: (entry: EntryKey) => string): void {
     for (const box of this.#boxes.toArray()) {
-      if (box.channel !== undefined && box.channel !== channelFor(box)) this.#tell(box, POLL)
+      if (box.channel !== undefined && box.channel !== channelFor(box)) this.#deliver(box, POLL)
     }
   }
 
-  /** Resolves to the next news of a place; rejects with the signal's reason. */
-  next(place: Addressee, signal: AbortSignal): Promise<News> {
+  /**
+   * Resolves to the entry's buffered or next notification: a grant or `POLL`. Rejects with the
+   * signal's reason, or with `HOLDFAST_CLOSED` after `close`.
+   */
+  next(entry: EntryKey, signal: AbortSignal): Promise<Held | Waiting> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(signal.reason as Error)
-      if (this.#closed) return reject(closedError(place.name))
-      const box = this.#box(place)
-      const { news } = box
-      if (news !== undefined) {
-        box.news = undefined
-        box.looks = news === POLL
-        // Nothing is expected of a place that was granted.
-        if (news.state === 'held') this.#expected.delete(box)
-        this.#clean(box)
-        return resolve(news)
+      if (this.#closed) return reject(closedError(entry.name))
+      const box = this.#getOrCreate(entry)
+      const notification = box.unread
+      if (notification !== undefined) {
+        box.unread = undefined
+        box.isPolling = notification === POLL
+        if (notification.state === 'held') this.#tracked.delete(box)
+        this.#deleteIfUnused(box)
+        return resolve(notification)
       }
       const onAbort = (): void => {
-        box.waits = box.waits.filter((each) => each !== wait)
-        this.#count(-1)
-        this.#clean(box)
+        box.waits = box.waits.filter((other) => other !== wait)
+        this.#countWaits(-1)
+        this.#deleteIfUnused(box)
         reject(signal.reason as Error)
       }
-      const wait: Wait = { resolve, reject, signal, onAbort }
+      const wait: PendingWait = { resolve, reject, signal, onAbort }
       signal.addEventListener('abort', onAbort, { once: true })
       box.waits = box.waits.length === 0 ? [wait] : [...box.waits, wait]
-      this.#count(1)
+      this.#countWaits(1)
     })
   }
 
-  /** Ends every wait; nothing is told any more. */
+  /** Rejects all pending and future waits with `HOLDFAST_CLOSED`. */
   close(): void {
     this.#closed = true
     for (const box of this.#boxes.toArray()) {
-      this.#expected.delete(box)
-      for (const { reject } of this.#take(box)) reject(closedError(box.name))
+      this.#tracked.delete(box)
+      for (const { reject } of this.#takeWaits(box)) reject(closedError(box.name))
     }
     this.#boxes.clear()
   }
 
-  #tell(box: Mailbox, news: News): void {
+  #deliver(box: Mailbox, notification: Notification): void {
     if (box.waits.length > 0) {
-      if (news.state === 'held') this.#expected.delete(box)
-      this.#answer(box, news)
-      this.#clean(box)
-    } else if (news.state === 'held' || box.news?.state !== 'held') {
-      // A grant must not be covered by a later hint to look.
-      box.news = news
+      if (notification.state === 'held') this.#tracked.delete(box)
+      this.#resolveWaits(box, notification)
+      this.#deleteIfUnused(box)
+    } else if (notification.state === 'held' || box.unread?.state !== 'held') {
+      // `POLL` must not overwrite an unread grant.
+      box.unread = notification
     }
   }
 
-  #answer(box: Mailbox, news: News): void {
-    box.looks = news === POLL
-    for (const { resolve } of this.#take(box)) resolve(news)
+  #resolveWaits(box: Mailbox, notification: Notification): void {
+    box.isPolling = notification === POLL
+    for (const { resolve } of this.#takeWaits(box)) resolve(notification)
   }
 
-  /** The calls that wait, which do so no more. */
-  #take(box: Mailbox): readonly Wait[] {
+  #takeWaits(box: Mailbox): readonly PendingWait[] {
     const { waits } = box
     if (waits.length === 0) return waits
-    box.waits = NOBODY
+    box.waits = NO_WAITS
     for (const { signal, onAbort } of waits) signal.removeEventListener('abort', onAbort)
-    this.#count(-waits.length)
+    this.#countWaits(-waits.length)
     return waits
   }
 
-  #count(change: number): void {
-    this.#waits += change
-    this.#onWaits(this.#waits)
+  #countWaits(delta: number): void {
+    this.#pendingWaits += delta
+    this.#onWaitsChange(this.#pendingWaits)
   }
 
-  #box(place: Addressee): Mailbox {
-    const known = this.#boxes.get(place.identity)
-    if (known !== undefined) return known
-    const made = new Mailbox(place)
-    this.#boxes.add(made)
-    return made
+  #getOrCreate(entry: EntryKey): Mailbox {
+    const existing = this.#boxes.get(entry.identity)
+    if (existing !== undefined) return existing
+    const box = new Mailbox(entry)
+    this.#boxes.add(box)
+    return box
   }
 
-  #expect(box: Mailbox): void {
-    if (box.list === undefined) this.#expected.add(box)
+  #track(box: Mailbox): void {
+    if (box.list === undefined) this.#tracked.add(box)
   }
 
-  /** Drops a box that nobody needs. */
-  #clean(box: Mailbox): void {
+  #deleteIfUnused(box: Mailbox): void {
     if (box.list === undefined && box.waits.length === 0) this.#boxes.delete(box.identity)
   }
 }
 
 /**
- * The lease that a pushed grant gives, if it repeats what the last exchange left in the line: then
- * it lasts for its ttl from when that was sent, or longer. No clock of a server takes part: after a
- * switch it is another one.
+ * A grant that repeats the expiry set by an exchange was made after that request was sent, so the
+ * lease lasts at least `ttlMs` from `sentAt`. This avoids relying on the server's clock, which
+ * changes with a failover.
  */
-function heldBy(exchange: Exchange | undefined, push: Push | undefined): Held | undefined {
-  if (push === undefined || push.aliveUntil !== exchange?.aliveUntil) return undefined
-  return { state: 'held', fence: push.fence, deadline: exchange.sentAt + push.ttlMs }
+function verifyGrant(
+  exchange: Exchange | undefined,
+  grant: PushedGrant | undefined,
+): Held | undefined {
+  if (grant === undefined || grant.aliveUntil !== exchange?.aliveUntil) return undefined
+  return { state: 'held', fence: grant.fence, deadline: exchange.sentAt + grant.ttlMs }
 }

@@ -1,21 +1,29 @@
 import type { QueueEntry } from '../../core/contract/engine.ts'
 
 /**
- * A shorter silence says nothing about a server: it may be far away, or save its data. A connection
- * is given up for it, with all that is under way there, so the shortest lease of a process must not
- * decide alone.
+ * A healthy server can take this long if it is distant or saving its data. A timeout may close the
+ * connection and fail every request on it, so one very short lease must not set the limit.
  */
-const LEAST_MS = 250
+const MIN_TIMEOUT_MS = 250
 
 /**
- * Share of the shortest life for which a renewal may go unanswered. More than half of it: an answer
- * that slow still keeps the lease. Less than two thirds: another renewal must have time to save it.
+ * Above 1/2, because a reply that slow still keeps the lease alive. Below 2/3, so that a retry has
+ * time to succeed before the lease expires.
  */
-const SHARE = 0.55
+const TTL_SHARE = 0.55
 
-/** How long an engine waits for the answer to a renewal of these places. */
-export function renewalTimeoutMs(places: readonly QueueEntry[]): number {
-  let shortestMs = Number.POSITIVE_INFINITY
-  for (const { ttlMs, waitTtlMs } of places) shortestMs = Math.min(shortestMs, ttlMs, waitTtlMs)
-  return Math.max(LEAST_MS, shortestMs * SHARE)
+/**
+ * How long `Engine.renew` should wait for the server's reply: 55% of the shortest `ttlMs` or
+ * `waitTtlMs` among the entries, and at least 250 ms. Cap it with the engine's usual request
+ * timeout; for an empty batch it is `Infinity`.
+ *
+ * @example
+ * ```ts
+ * const timeoutMs = Math.min(commandTimeoutMs, renewalTimeoutMs(entries))
+ * ```
+ */
+export function renewalTimeoutMs(entries: readonly QueueEntry[]): number {
+  let minTtlMs = Number.POSITIVE_INFINITY
+  for (const { ttlMs, waitTtlMs } of entries) minTtlMs = Math.min(minTtlMs, ttlMs, waitTtlMs)
+  return Math.max(MIN_TIMEOUT_MS, minTtlMs * TTL_SHARE)
 }

@@ -1,5 +1,6 @@
 import type { LockState, QueueEntry, Shape } from '../../../src/core/contract/engine.ts'
-import { Line, type Moment, type Spot } from '../../../src/engines/memory/queue.ts'
+import { LockQueue, type QueueContext } from '../../../src/engines/memory/queue.ts'
+import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
 
 /** One acquisition of a history, in the reference and in the engine. */
 export interface Actor {
@@ -28,44 +29,44 @@ export interface Picture {
 /** Names of locks are numbers here: each history has names of its own. */
 export class Reference {
   readonly actors: Actor[] = []
-  readonly #lines = new Map<number, Line>()
+  readonly #queues = new Map<number, LockQueue>()
   readonly #fences = new Map<number, number>()
   #nowMs = 0
   #micros = 0
 
-  acquire(actor: Actor, wait: boolean, ticket: number | undefined): Spot | Shape {
+  acquire(actor: Actor, wait: boolean, ticket: number | undefined): QueueStatus | Shape {
     const { shape } = actor.place
-    let line = this.#lines.get(actor.lock)
-    if (line !== undefined && line.kind !== shape.kind) {
-      this.#operate(actor.lock, (found, moment) => found.look(moment))
-      if (!line.empty) return line.shape
-      line = undefined
+    let queue = this.#queues.get(actor.lock)
+    if (queue !== undefined && queue.kind !== shape.kind) {
+      this.#operate(actor.lock, (found, context) => found.advance(context))
+      if (!queue.isEmpty) return queue.shape
+      queue = undefined
     }
-    if (line === undefined)
-      this.#lines.set(actor.lock, new Line(shape.kind, this.#fences.get(actor.lock)))
+    if (queue === undefined)
+      this.#queues.set(actor.lock, new LockQueue(shape.kind, this.#fences.get(actor.lock)))
     const claim = { ...actor.place, wait, ...(ticket === undefined ? {} : { ticket }) }
-    const spot = this.#operate(actor.lock, (found, moment) => found.acquire(claim, moment))
-    return this.#noted(actor, spot ?? { state: 'absent' })
+    const status = this.#operate(actor.lock, (found, context) => found.acquire(claim, context))
+    return this.#noted(actor, status ?? { state: 'absent' })
   }
 
-  renew(actor: Actor): Spot {
-    const spot = this.#operate(actor.lock, (line, moment) => line.renew(actor.place, moment))
-    return this.#noted(actor, spot ?? { state: 'absent' })
+  renew(actor: Actor): QueueStatus {
+    const status = this.#operate(actor.lock, (queue, context) => queue.renew(actor.place, context))
+    return this.#noted(actor, status ?? { state: 'absent' })
   }
 
   release(actor: Actor, force: boolean): boolean {
     actor.pushed = undefined
     actor.left = true
-    const released = this.#operate(actor.lock, (line, moment) =>
-      line.release(actor.place, moment, force),
+    const released = this.#operate(actor.lock, (queue, context) =>
+      queue.release(actor.place, context, force),
     )
     return released ?? false
   }
 
   inspect(lock: number): Picture | null {
-    const state = this.#operate(lock, (line, moment) => {
-      line.look(moment)
-      return line.inspect('', moment.nowMs)
+    const state = this.#operate(lock, (queue, context) => {
+      queue.advance(context)
+      return queue.inspect('', context.nowMs)
     })
     return state ? picture(state) : null
   }
@@ -79,22 +80,25 @@ export class Reference {
   }
 
   /** A standing overtakes the news: a client that knows it waits for nothing else. */
-  #noted(actor: Actor, spot: Spot): Spot {
+  #noted(actor: Actor, status: QueueStatus): QueueStatus {
     actor.pushed = undefined
-    return spot
+    return status
   }
 
-  #operate<T>(lock: number, operation: (line: Line, moment: Moment) => T): T | undefined {
-    const line = this.#lines.get(lock)
-    if (line === undefined) return undefined
-    const moment = { nowMs: this.#nowMs, nowMicros: ++this.#micros, reaches: () => true }
-    const result = operation(line, moment)
-    for (const { place, grant } of line.takeNews()) {
+  #operate<T>(
+    lock: number,
+    operation: (queue: LockQueue, context: QueueContext) => T,
+  ): T | undefined {
+    const queue = this.#queues.get(lock)
+    if (queue === undefined) return undefined
+    const context = { nowMs: this.#nowMs, nowMicros: ++this.#micros, isReachable: () => true }
+    const result = operation(queue, context)
+    for (const { place, grant } of queue.drainNotifications()) {
       const actor = this.actors.find((each) => each.place.identity === place.identity)
       if (actor !== undefined) actor.pushed = grant?.fence
     }
-    this.#fences.set(lock, line.fence)
-    if (line.empty) this.#lines.delete(lock)
+    this.#fences.set(lock, queue.lastFence)
+    if (queue.isEmpty) this.#queues.delete(lock)
     return result
   }
 }

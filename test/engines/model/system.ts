@@ -2,7 +2,7 @@ import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
 import type { World } from 'holdfast/testing'
 import type { Engine, EntryStatus, QueueEntry } from '../../../src/core/contract/engine.ts'
-import type { Spot } from '../../../src/engines/memory/queue.ts'
+import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
 import type { Actor } from './reference.ts'
 
 /** How many processes call the engine. */
@@ -84,7 +84,7 @@ export class System {
   }
 
   /** Compares where both sides say that an actor stands, unless too much time went by meanwhile. */
-  compare(actor: Actor, expected: Spot, standing: EntryStatus): void {
+  compare(actor: Actor, expected: QueueStatus, standing: EntryStatus): void {
     if (this.blurred) return
     const who = `actor ${actor.number}`
     assert.equal(standing.state, expected.state, `${who} is ${standing.state}`)
