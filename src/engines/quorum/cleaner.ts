@@ -2,75 +2,85 @@ import { type Clock, type Random, sleep } from '../../core/contract/clock.ts'
 import type { EntryStatus, QueueEntry } from '../../core/contract/engine.ts'
 import { closedError } from '../../core/contract/errors.ts'
 import { RetryQueue, retry } from '../../core/timing/retry.ts'
+import type { EntryRecord } from './records/entry-record.ts'
 import type { Node } from './voting/node.ts'
 
-/** How much longer than the place itself could last its give-back is tried. */
+/** How long retries continue after the entry would have expired by itself. */
 const GRACE_MS = 5_000
 
-/** Gives back what nodes hold for places that nobody uses, behind the back of their callers. */
+/** Releases unwanted entries on individual nodes in the background. */
 export class Cleaner {
   readonly #clock: Clock
   readonly #random: Random
-  readonly #ending = new AbortController()
-  readonly #owed = new Set<Promise<unknown>>()
-  /** Of each node by itself: one that is away must not keep those of others back. */
-  readonly #retries = new WeakMap<Node, RetryQueue>()
+  readonly #closeController = new AbortController()
+  readonly #pending = new Set<Promise<unknown>>()
+  /** One per node, so that an unreachable node does not delay retries on the others. */
+  readonly #retryQueues = new WeakMap<Node, RetryQueue>()
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock
     this.#random = random
   }
 
-  /** See `Parts.leave`. */
-  leave(node: Node, place: QueueEntry, call?: Promise<EntryStatus>): Promise<boolean> {
-    const leaving = this.#leave(node, place, call)
-    this.#owed.add(leaving)
-    const done = () => this.#owed.delete(leaving)
-    leaving.then(done, done)
-    return leaving
+  /**
+   * Releases the entry once the request `after` has settled, with retries. Resolves to `true`
+   * (confirmed) only if no try failed, because a failed one could still reach the node later.
+   */
+  release(node: Node, entry: QueueEntry, after?: Promise<EntryStatus>): Promise<boolean> {
+    const releasing = this.#releaseWithRetries(node, entry, after)
+    this.#pending.add(releasing)
+    const onSettled = () => this.#pending.delete(releasing)
+    releasing.then(onSettled, onSettled)
+    return releasing
   }
 
-  async #leave(
+  /** Removes an entry that is not a valid lease, so no minimum hold or lock delay applies. */
+  rollBack(node: Node, record: EntryRecord, after?: Promise<EntryStatus>): void {
+    const entry = { ...record.entry, minHoldMs: 0, lockDelayMs: 0 }
+    record.addRollback(node, this.release(node, entry, after), this.#clock.now())
+  }
+
+  async #releaseWithRetries(
     node: Node,
-    place: QueueEntry,
-    call: Promise<EntryStatus> | undefined,
+    entry: QueueEntry,
+    after: Promise<EntryStatus> | undefined,
   ): Promise<boolean> {
-    if (call !== undefined) {
-      const standing = await call.catch(() => undefined)
-      if (standing?.state === 'absent') return true
+    if (after !== undefined) {
+      const status = await after.catch(() => undefined)
+      if (status?.state === 'absent') return true
     }
-    const queue = this.#retries.get(node) ?? new RetryQueue()
-    this.#retries.set(node, queue)
-    const until = this.#clock.now() + place.ttlMs + place.lockDelayMs + GRACE_MS
-    let clean = true
+    const queue = this.#retryQueues.get(node) ?? new RetryQueue()
+    this.#retryQueues.set(node, queue)
+    const until = this.#clock.now() + entry.ttlMs + entry.lockDelayMs + GRACE_MS
+    let isConfirmed = true
     try {
       await retry(
-        () => node.call((engine) => engine.release(place)),
+        () => node.call((engine) => engine.release(entry)),
         {
           clock: this.#clock,
           random: this.#random,
           until: () => until,
-          signal: this.#ending.signal,
+          signal: this.#closeController.signal,
           queue,
         },
         () => {
-          clean = false
+          isConfirmed = false
         },
       )
-      return clean
+      return isConfirmed
     } catch {
       return false
     }
   }
 
-  /** Waits for what is owed, but not for long, and ends the rest. */
-  async end(limitMs: number): Promise<void> {
-    if (this.#owed.size > 0) {
-      const patience = new AbortController()
-      const patient = sleep(this.#clock, limitMs, patience.signal).catch(() => undefined)
-      await Promise.race([Promise.all(this.#owed), patient])
-      patience.abort()
+  /** Waits up to `timeoutMs` for pending releases, then stops retrying. */
+  async close(timeoutMs: number): Promise<void> {
+    if (this.#pending.size > 0) {
+      const timer = new AbortController()
+      const timeout = sleep(this.#clock, timeoutMs, timer.signal).catch(() => undefined)
+      await Promise.race([Promise.all(this.#pending), timeout])
+      timer.abort()
     }
-    this.#ending.abort(closedError())
+    this.#closeController.abort(closedError())
   }
 }

@@ -1,27 +1,23 @@
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
-import type { Parts } from './context.ts'
-import { refused } from './inspection.ts'
-import { countAnswered } from './voting/replies.ts'
-import { ask, type NodeAnswer } from './voting/round.ts'
+import type { QuorumContext } from './context.ts'
+import { readError } from './errors.ts'
+import { countOk, resultOf } from './voting/replies.ts'
+import { collectReplies } from './voting/round.ts'
 
-/** What every node says of its surroundings, by the name of the node. */
-export async function diagnoseAll(
-  parts: Parts,
+/** Collects the findings of all nodes, each prefixed with its node's name. */
+export async function diagnoseNodes(
+  context: QuorumContext,
   expected: Expectations,
 ): Promise<readonly Finding[]> {
-  const { nodes, majority } = parts
-  const round = ask(
+  const { nodes, majority } = context
+  const replies = await collectReplies(
     nodes,
-    parts,
-    async ({ engine }) => (await engine.diagnose?.(expected)) ?? [],
-    (answers, final): readonly NodeAnswer<readonly Finding[]>[] | undefined =>
-      final ? [...answers] : undefined,
+    context,
+    async ({ engine }) => await engine.diagnose?.(expected),
   )
-  const answers = await round.decision
-  if (countAnswered(answers) < majority) throw refused(parts, 'diagnose', undefined, answers)
-  return nodes.flatMap(({ name }, index) => {
-    const answer = answers[index]
-    if (answer?.state !== 'answered') return []
-    return answer.value.map((finding) => ({ ...finding, seen: `Node ${name}: ${finding.seen}` }))
+  if (countOk(replies) < majority) throw readError(context, 'diagnose', replies)
+  return nodes.flatMap(({ name, index }) => {
+    const findings = resultOf(replies[index]) ?? []
+    return findings.map((finding) => ({ ...finding, seen: `Node ${name}: ${finding.seen}` }))
   })
 }

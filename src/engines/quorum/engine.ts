@@ -13,124 +13,119 @@ import type {
   StatusListener,
   Unknown,
 } from '../../core/contract/engine.ts'
-import { closedError, UnsupportedError } from '../../core/contract/errors.ts'
+import {
+  closedError,
+  EngineError,
+  ShapeError,
+  UnsupportedError,
+} from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { startTimeout } from '../../core/timing/timeout.ts'
 import { anyOf } from '../../core/util/abort.ts'
 import { POLL } from '../shared/mailboxes.ts'
 import { Attempt } from './attempt.ts'
 import { Cleaner } from './cleaner.ts'
-import type { Parts } from './context.ts'
-import { diagnoseAll } from './diagnosis.ts'
-import { inspectAll, listAll } from './inspection.ts'
-import { NodeLists, type Self } from './node-lists.ts'
-import { Origins } from './origin-check.ts'
-import { type Seat, withoutRest } from './records/entry-record.ts'
-import { Seats } from './records/entry-records.ts'
+import type { QuorumContext } from './context.ts'
+import { diagnoseNodes } from './diagnosis.ts'
+import { inspectLock, listLocks } from './inspection.ts'
+import { NodeListCheck } from './node-lists.ts'
+import { OriginCheck } from './origin-check.ts'
+import type { EntryRecord } from './records/entry-record.ts'
+import { EntryRecords } from './records/entry-records.ts'
 import { release } from './release.ts'
-import { MajorityRenewals, type Seated } from './renewal.ts'
+import { type LeaseToRenew, renewLeases, renewWaiter } from './renewal.ts'
 import { Node } from './voting/node.ts'
 import { majorityOf } from './voting/tally.ts'
 
-/** How a quorum is set up, every gap filled. */
+/** `QuorumOptions` with the defaults applied. */
 export interface QuorumSettings {
   readonly clock: Clock
   readonly random: Random
-  /** How long one node may take to answer. */
   readonly nodeTimeoutMs: number
-  readonly self: Self
+  readonly warn: (finding: Finding) => void
 }
 
-/** Kinds whose rule survives a majority: at most one holder. */
-const KINDS: readonly Kind[] = ['mutex', 'election']
+/** Overlapping majorities can enforce a single holder, but no larger limit. */
+const SUPPORTED_KINDS: readonly Kind[] = ['mutex', 'election']
 
-/** Exclusive locks on several independent engines: the place with a majority has the lock. */
+/** A composite engine: an entry holds a lock if it holds it on a majority of the nodes. */
 export class QuorumEngine implements Engine {
   readonly name = 'quorum'
   readonly guarantees: Guarantees
-  readonly #parts: Parts
-  readonly #cleaner: Cleaner
-  readonly #seats: Seats
-  readonly #renewals: MajorityRenewals
-  readonly #ending = new AbortController()
-  readonly #origins: Origins
-  readonly #lists: NodeLists
+  readonly #context: QuorumContext
+  readonly #records: EntryRecords
+  readonly #closeController = new AbortController()
+  readonly #origins: OriginCheck
+  readonly #nodeLists: NodeListCheck
   #closing: Promise<void> | undefined
 
   constructor(engines: readonly Engine[], names: readonly string[], settings: QuorumSettings) {
     const { clock, random, nodeTimeoutMs } = settings
-    const nodes = engines.map((engine, at) => new Node(at, names[at] as string, engine, clock))
+    const nodes = engines.map((engine, i) => new Node(i, names[i] as string, engine, clock))
     const every = (has: (guarantees: Guarantees) => boolean) =>
       engines.every(({ guarantees }) => has(guarantees))
     this.guarantees = {
       fence: every(({ fence }) => fence),
       fifo: false,
-      // News wake waiters, but a newcomer may get a majority before them.
+      // Waiters are notified, but a newcomer may win a majority first.
       push: false,
       shared: every(({ shared }) => shared),
-      kinds: KINDS.filter((kind) => every(({ kinds }) => kinds.includes(kind))),
+      kinds: SUPPORTED_KINDS.filter((kind) => every(({ kinds }) => kinds.includes(kind))),
       withoutKinds:
         'A majority of independent nodes bounds no count of holders but one: with more permits ' +
         'than one, each majority admits its own and together they are too many.',
     }
-    this.#cleaner = new Cleaner(clock, random)
-    this.#parts = {
-      nodes,
-      majority: majorityOf(nodes.length),
-      clock,
-      random,
-      limitMs: nodeTimeoutMs,
-      leave: (node, place, call) => this.#cleaner.leave(node, place, call),
-    }
-    this.#seats = new Seats(clock)
-    this.#origins = new Origins(this.#parts)
-    this.#lists = new NodeLists(this.#parts, settings.self)
-    this.#renewals = new MajorityRenewals(this.#parts)
+    const majority = majorityOf(nodes.length)
+    const cleaner = new Cleaner(clock, random)
+    this.#context = { nodes, majority, clock, random, nodeTimeoutMs, cleaner }
+    this.#records = new EntryRecords(clock)
+    this.#origins = new OriginCheck(this.#context)
+    this.#nodeLists = new NodeListCheck(this.#context, settings.warn)
   }
 
-  /** Rejects when fewer than a majority of the nodes answer, or when two of them are one server. */
+  /** Rejects if fewer than a majority of the nodes reply, or if two are the same server. */
   async ping(): Promise<void> {
     await this.inspect('holdfast')
-    await Promise.all([this.#origins.check(), this.#lists.check()])
+    await Promise.all([this.#origins.check(), this.#nodeLists.check()])
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
     this.#assertOpen(claim.name)
-    this.#refuseOtherKinds(claim)
-    const origins = this.#origins.check()
-    if (origins !== undefined) await origins
-    this.#lists.touch()
-    const known = this.#seats.get(claim)
-    if (known?.state === 'held') {
-      const [standing] = await this.#renewals.renew([{ place: claim, seat: known }])
-      if (standing?.state === 'held') return standing
-      if (standing?.state === 'unknown') throw standing.error
-      this.#seats.drop(known)
+    this.#assertSupported(claim)
+    const originCheck = this.#origins.check()
+    if (originCheck !== undefined) await originCheck
+    this.#nodeLists.checkIfDue()
+    const existing = this.#records.get(claim)
+    if (existing?.state === 'held') {
+      const [status] = await renewLeases(this.#context, [{ entry: claim, record: existing }])
+      if (status?.state === 'held') return status
+      if (status?.state === 'unknown') throw status.error
+      this.#records.delete(existing)
     }
-    return await this.#attempt(this.#seats.of(claim), claim, false)
+    return await this.#attempt(this.#records.getOrCreate(claim), claim, false)
   }
 
-  /** One attempt at a time for each seat: other calls for it get the same outcome. */
-  async #attempt(seat: Seat, claim: Claim, looking: boolean): Promise<EntryStatus> {
-    // Another attempt may have won while this one was made ready: it must not be asked for again.
-    const { fence, deadline } = seat
-    if (seat.state === 'held') return { state: 'held', fence, deadline }
-    seat.attempt ??= this.#run(seat, claim, looking).finally(() => {
-      seat.attempt = undefined
+  /** Concurrent calls for one entry share a single attempt. */
+  async #attempt(record: EntryRecord, claim: Claim, isPoll: boolean): Promise<EntryStatus> {
+    // Another attempt may have won while the caller was awaiting something.
+    const { fence, deadline } = record
+    if (record.state === 'held') return { state: 'held', fence, deadline }
+    record.attempt ??= this.#runAttempt(record, claim, isPoll).finally(() => {
+      record.attempt = undefined
     })
-    return await seat.attempt
+    return await record.attempt
   }
 
-  async #run(seat: Seat, claim: Claim, looking: boolean): Promise<EntryStatus> {
-    const fresh = seat.leaving.size > 0 && !(await this.#isCleanEnough(seat))
-    if (fresh) {
-      if (seat.queuedAt !== undefined)
-        void this.#parts.leave(seat.queuedAt, withoutRest(seat.place))
-      seat.freshen()
+  async #runAttempt(record: EntryRecord, claim: Claim, isPoll: boolean): Promise<EntryStatus> {
+    const mustRotate = record.rollbacks.size > 0 && !(await this.#canKeepIdentity(record))
+    if (mustRotate) {
+      if (record.queueNode !== undefined) this.#context.cleaner.rollBack(record.queueNode, record)
+      record.rotateIdentity()
     }
     try {
-      const standing = await new Attempt(this.#parts, seat, claim, looking && !fresh).run()
-      if (standing.state === 'absent') this.#seats.drop(seat)
-      return standing
+      const status = await new Attempt(this.#context, record, claim, isPoll && !mustRotate).run()
+      if (status.state === 'absent') this.#records.delete(record)
+      return status
     } catch (error) {
       if (this.#closing !== undefined) throw closedError(claim.name)
       throw error
@@ -138,55 +133,63 @@ export class QuorumEngine implements Engine {
   }
 
   /**
-   * Whether the line where the place stands and a majority have answered all its give-backs; other
-   * nodes sit out. To start afresh because of one silent node would leave the line with every look,
-   * and what was granted there: of two that wait, neither would ever get the lock.
+   * Whether the queue node and a majority confirm their rollbacks in time. The other nodes just do
+   * not vote. Rotating because of one unresponsive node would give up the queue position and its
+   * grant on every poll, and two waiters could then starve each other forever.
    */
-  async #isCleanEnough(seat: Seat): Promise<boolean> {
-    const { majority, nodes } = this.#parts
-    const clean = nodes.map((node) => seat.leaving.get(node) ?? true)
-    const line = seat.queuedAt && seat.leaving.get(seat.queuedAt)
-    const enough = Promise.all([line ?? true, isTrueOf(clean, majority)])
-    return (await this.#renewals.within(enough))?.every(Boolean) === true
+  #canKeepIdentity({ queueNode, rollbacks }: EntryRecord): Promise<boolean> {
+    const { clock, majority, nodes, nodeTimeoutMs } = this.#context
+    const confirmations = nodes.map((node) => rollbacks.get(node) ?? true)
+    const onQueueNode = (queueNode && rollbacks.get(queueNode)) ?? true
+    return new Promise((resolve) => {
+      const timer = startTimeout(clock, () => resolve(false), nodeTimeoutMs)
+      void Promise.all([onQueueNode, atLeast(majority, confirmations)]).then((results) => {
+        timer.cancel()
+        resolve(results.every(Boolean))
+      })
+    })
   }
 
-  async wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+  async wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     signal.throwIfAborted()
-    this.#assertOpen(place.name)
+    this.#assertOpen(entry.name)
     for (;;) {
-      const seat = this.#seats.get(place)
-      const moved = seat?.moved
-      const [stop, letGo] = anyOf([signal, this.#ending.signal, ...(moved ? [moved] : [])])
-      const failed = (error: unknown): undefined => {
+      const record = this.#records.get(entry)
+      const interrupt = record?.waitSignal
+      const signals = [signal, this.#closeController.signal, ...(interrupt ? [interrupt] : [])]
+      const [combined, dispose] = anyOf(signals)
+      const onError = (error: unknown): undefined => {
         signal.throwIfAborted()
-        this.#assertOpen(place.name)
-        if (moved?.aborted !== true) throw error
+        this.#assertOpen(entry.name)
+        if (interrupt?.aborted !== true) throw error
       }
-      const news = await this.#news(place, seat, stop).catch(failed).finally(letGo)
-      if (seat === undefined) continue
-      // A place that was lost may have been asked for again: nothing that is known of it counts.
-      if (this.#seats.get(place) !== seat) return POLL
-      // Who moves leaves its line, which tells it to look there.
-      if (news === undefined || moved?.aborted === true) continue
-      if (news.state !== 'held') return POLL
-      if (seat.state === 'held') continue
-      if (seat.queuedAt !== undefined) seat.grants.set(seat.queuedAt, true)
-      return await this.#attempt(seat, { ...place, wait: true }, true)
+      const status = await this.#nextNotification(entry, record, combined)
+        .catch(onError)
+        .finally(dispose)
+      if (record === undefined) continue
+      // The entry was lost, and perhaps acquired again, so this notification is stale.
+      if (this.#records.get(entry) !== record) return POLL
+      // Leaving a queue triggers a notification from it. Ignore that and listen to the new one.
+      if (status === undefined || interrupt?.aborted === true) continue
+      if (status.state !== 'held') return POLL
+      if (record.state === 'held') continue
+      if (record.queueNode !== undefined) record.grants.set(record.queueNode, true)
+      return await this.#attempt(record, { ...entry, wait: true }, true)
     }
   }
 
-  /** Resolves to `undefined` where the place had no seat and has one now. */
-  async #news(
-    place: QueueEntry,
-    seat: Seat | undefined,
+  /** Without a record, resolves to `undefined` once there is one. */
+  async #nextNotification(
+    entry: QueueEntry,
+    record: EntryRecord | undefined,
     signal: AbortSignal,
   ): Promise<EntryStatus | undefined> {
-    if (seat === undefined) {
-      await this.#seats.made(place, signal)
+    if (record === undefined) {
+      await this.#records.waitForCreation(entry, signal)
       return undefined
     }
-    const engine = seat.queuedAt?.engine
-    if (engine !== undefined) return await engine.wait(seat.place, signal)
+    const engine = record.queueNode?.engine
+    if (engine !== undefined) return await engine.wait(record.entry, signal)
     return await new Promise((_, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
       if (signal.aborted) reject(signal.reason as Error)
@@ -194,81 +197,84 @@ export class QuorumEngine implements Engine {
   }
 
   async renew(
-    places: readonly QueueEntry[],
-    tell?: StatusListener,
+    entries: readonly QueueEntry[],
+    onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     this.#assertOpen()
-    for (const place of places) this.#refuseOtherKinds(place)
-    this.#lists.touch()
-    const held: (Seated & { readonly index: number })[] = []
-    const standings: (EntryStatus | Unknown)[] = []
-    const note = (index: number, seat: Seat | undefined, standing: EntryStatus | Unknown): void => {
+    for (const entry of entries) this.#assertSupported(entry)
+    this.#nodeLists.checkIfDue()
+    const held: (LeaseToRenew & { readonly index: number })[] = []
+    const statuses: (EntryStatus | Unknown)[] = []
+    const report = (
+      index: number,
+      record: EntryRecord | undefined,
+      status: EntryStatus | Unknown,
+    ): void => {
       if (this.#closing !== undefined) return
-      standings[index] = standing
-      if (standing.state === 'absent') this.#seats.drop(seat)
-      tell?.(index, standing)
+      statuses[index] = status
+      if (status.state === 'absent') this.#records.delete(record)
+      onStatus?.(index, status)
     }
-    const looks = places.map(async (place, index) => {
-      const seat = this.#seats.get(place)
-      if (seat === undefined || seat.state === 'held') held.push({ place, seat, index })
-      else note(index, seat, await this.#look(seat, place))
+    const polls = entries.map(async (entry, index) => {
+      const record = this.#records.get(entry)
+      if (record === undefined || record.state === 'held') held.push({ entry, record, index })
+      else report(index, record, await this.#poll(record, entry))
     })
     const renewing =
       held.length > 0 &&
-      this.#renewals.renew(held, (at, standing) => {
-        const { index, seat } = held[at] as (typeof held)[number]
-        note(index, seat, standing)
+      renewLeases(this.#context, held, (heldIndex, status) => {
+        const { index, record } = held[heldIndex] as (typeof held)[number]
+        report(index, record, status)
       })
-    // What a look waits for, such as a silent node, must not keep the others from being told.
-    await Promise.all([renewing, ...looks])
+    // In parallel, so that a poll waiting for a slow node delays no other entry.
+    await Promise.all([renewing, ...polls])
     if (this.#closing !== undefined) throw closedError()
-    return standings
+    return statuses
   }
 
-  /** A place that waits asks its line first, and all nodes only where it is its turn. */
-  async #look(seat: Seat, place: QueueEntry): Promise<EntryStatus | Unknown> {
+  /** A waiter polls only its queue node until it reaches the front, and then all nodes. */
+  async #poll(record: EntryRecord, entry: QueueEntry): Promise<EntryStatus | Unknown> {
     try {
-      if (
-        seat.attempt === undefined &&
-        seat.queuedAt !== undefined &&
-        seat.ahead > 0 &&
-        !seat.wrongLine
-      ) {
-        const standing = await this.#renewals.lineOf(seat, seat.queuedAt)
-        if (standing?.state === 'waiting') seat.ahead = standing.ahead
-        if (this.#seats.get(place) !== seat) return { state: 'absent' }
-        // An attempt that has begun meanwhile knows more.
-        if (standing?.state === 'absent' && seat.attempt === undefined) return standing
-        if (standing?.state === 'held') seat.grants.set(seat.queuedAt, true)
-        if (standing?.state === 'waiting' && standing.ahead > 0) return standing
+      const isBehindOthers = record.ahead > 0 && !record.isInWrongQueue
+      if (isBehindOthers && record.attempt === undefined && record.queueNode !== undefined) {
+        const status = await renewWaiter(this.#context, record.queueNode, record.entry)
+        if (status?.state === 'waiting') record.ahead = status.ahead
+        if (this.#records.get(entry) !== record) return { state: 'absent' }
+        // An attempt that started meanwhile has newer information.
+        if (status?.state === 'absent' && record.attempt === undefined) return status
+        if (status?.state === 'held') record.grants.set(record.queueNode, true)
+        if (status?.state === 'waiting' && status.ahead > 0) return status
       }
-      return await this.#attempt(seat, { ...place, wait: true }, seat.queuedAt !== undefined)
+      return await this.#attempt(record, { ...entry, wait: true }, record.queueNode !== undefined)
     } catch (error) {
-      return this.#renewals.unknown(error)
+      // The caller will acquire again, and get the error from that call.
+      if (error instanceof ShapeError) return { state: 'absent' }
+      if (error instanceof EngineError) return { state: 'unknown', error }
+      throw error
     }
   }
 
-  async release(place: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
-    this.#assertOpen(place.name)
-    const seat = this.#seats.get(place)
-    this.#seats.drop(seat)
-    return await release(this.#parts, place, seat, options)
+  async release(entry: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
+    this.#assertOpen(entry.name)
+    const record = this.#records.get(entry)
+    this.#records.delete(record)
+    return await release(this.#context, entry, record, options)
   }
 
   async inspect(name: string): Promise<LockState | null> {
     this.#assertOpen(name)
-    return await inspectAll(this.#parts, name)
+    return await inspectLock(this.#context, name)
   }
 
   async list(query: ListQuery): Promise<LockPage> {
     this.#assertOpen()
-    return await listAll(this.#parts, query)
+    return await listLocks(this.#context, query)
   }
 
   async diagnose(expected: Expectations): Promise<readonly Finding[]> {
     this.#assertOpen()
-    if (!expected.quick) await this.#lists.check()
-    return [...this.#lists.findings, ...(await diagnoseAll(this.#parts, expected))]
+    if (!expected.quick) await this.#nodeLists.check()
+    return [...this.#nodeLists.findings, ...(await diagnoseNodes(this.#context, expected))]
   }
 
   close(withinMs?: number): Promise<void> {
@@ -277,35 +283,35 @@ export class QuorumEngine implements Engine {
   }
 
   async #close(withinMs = Number.POSITIVE_INFINITY): Promise<void> {
-    this.#ending.abort(closedError())
-    const { limitMs, nodes } = this.#parts
-    await this.#cleaner.end(Math.min(limitMs, withinMs))
+    this.#closeController.abort(closedError())
+    const { cleaner, nodeTimeoutMs, nodes } = this.#context
+    await cleaner.close(Math.min(nodeTimeoutMs, withinMs))
     await Promise.all(nodes.map(({ engine }) => engine.close(withinMs)))
-    await this.#lists.rest()
+    await this.#nodeLists.whenIdle()
   }
 
   #assertOpen(lock?: string): void {
     if (this.#closing !== undefined) throw closedError(lock)
   }
 
-  #refuseOtherKinds({ name, shape }: QueueEntry): void {
+  #assertSupported({ name, shape }: QueueEntry): void {
     if (this.guarantees.kinds.includes(shape.kind)) return
     const { withoutKinds = '' } = this.guarantees
     throw new UnsupportedError(`The quorum engine serves no ${shape.kind}. ${withoutKinds}`, name)
   }
 }
 
-/** Whether so many come out true, as soon as that is known. */
-function isTrueOf(all: readonly (boolean | Promise<boolean>)[], least: number): Promise<boolean> {
+/** Resolves to whether at least `count` votes are true, as soon as that is certain. */
+function atLeast(count: number, votes: readonly (boolean | Promise<boolean>)[]): Promise<boolean> {
   return new Promise((resolve) => {
     let yes = 0
     let no = 0
-    for (const each of all) {
-      void Promise.resolve(each).then((value) => {
+    for (const vote of votes) {
+      void Promise.resolve(vote).then((value) => {
         if (value) yes += 1
         else no += 1
-        if (yes === least) resolve(true)
-        else if (no > all.length - least) resolve(false)
+        if (yes === count) resolve(true)
+        else if (no > votes.length - count) resolve(false)
       })
     }
   })

@@ -1,4 +1,3 @@
-import { hostname } from 'node:os'
 import type { Clock, Random } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
@@ -9,27 +8,24 @@ import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { QuorumEngine } from './engine.ts'
 
-/** How several engines decide together. */
+/** Options for `quorum()` and `connectQuorum()`. */
 export interface QuorumOptions {
-  /**
-   * How long one node may take to answer before the others decide without it: 1 to 2147483647, 1000
-   * by default.
-   */
+  /** How long to wait for one node's reply, from 1 to 2147483647. Default: 1000. */
   readonly nodeTimeoutMs?: number | undefined
-  /** Names of the nodes for errors, in their order. `redis 1`, `redis 2` and so on by default. */
+  /** Node names for error messages, in order. Default: `redis 1`, `redis 2` and so on. */
   readonly names?: readonly string[] | undefined
   /**
-   * Is told when another process uses another list of nodes for the same locks. By default that is
-   * a `HoldfastWarning` of the process.
+   * Called if another process uses a different node list for the same locks. Default: emits a
+   * `HoldfastWarning`.
    */
   readonly warn?: ((finding: Finding) => void) | undefined
-  /** For tests: another clock than the system's. The engines must go by the same one. */
+  /** Replaces the system clock in tests. The nodes must use the same clock. */
   readonly clock?: Clock | undefined
-  /** For tests: another source of chance than the system's. */
+  /** Replaces the source of randomness in tests. */
   readonly random?: Random | undefined
 }
 
-const NAMES = optionNames<QuorumOptions>('quorum', {
+const OPTION_NAMES = optionNames<QuorumOptions>('quorum', {
   nodeTimeoutMs: true,
   names: true,
   warn: true,
@@ -37,29 +33,40 @@ const NAMES = optionNames<QuorumOptions>('quorum', {
   random: true,
 })
 
-/** How many nodes: with fewer none may fail, with more every step costs more than it gives. */
-const NODES = [3, 5, 7, 9]
+/** Fewer nodes tolerate no failure; more cost more per call than they add in availability. */
+const SIZES = [3, 5, 7, 9]
 
 /**
- * One engine made of 3, 5, 7 or 9 that fail independently of each other: a lock is held by the
- * place that has it on a majority, so that any minority may fail. Serves mutexes and elections. The
- * engines belong to it from now on and are closed with it. Throws TypeError or RangeError for wrong
- * arguments; a server that is listed twice is found at the first call and refused with
- * `UnsupportedError`.
+ * Combines 3, 5, 7 or 9 independent engines into one. A lock is held if a majority has granted it,
+ * so any minority may be down. Supports mutexes and elections. Closing it closes the engines.
+ *
+ * Throws `TypeError` or `RangeError` for invalid arguments. If two engines use the same server,
+ * acquiring a lock rejects with `UnsupportedError`.
+ *
+ * @example
+ * ```ts
+ * const engine = quorum([redis(clientA), redis(clientB), redis(clientC)])
+ * const holdfast = createHoldfast({ engine })
+ * ```
  */
 export function quorum(engines: readonly Engine[], options: QuorumOptions = {}): Engine {
-  const engine = makeQuorum(engines, options)
-  warnUnknownOptions(options, NAMES, warn)
-  return engine
+  return createEngine(engines, options)
 }
 
-/** Like `quorum`, and rejects with `QuorumError` when fewer than a majority of the nodes answer. */
+/**
+ * Like `quorum`, but checks the nodes first. Unless a majority replies, it closes the engines and
+ * rejects with `QuorumError`.
+ *
+ * @example
+ * ```ts
+ * const engine = await connectQuorum([redis(clientA), redis(clientB), redis(clientC)])
+ * ```
+ */
 export async function connectQuorum(
   engines: readonly Engine[],
   options: QuorumOptions = {},
 ): Promise<Engine> {
-  const engine = makeQuorum(engines, options)
-  warnUnknownOptions(options, NAMES, warn)
+  const engine = createEngine(engines, options)
   try {
     await engine.ping()
   } catch (error) {
@@ -69,18 +76,15 @@ export async function connectQuorum(
   return engine
 }
 
-function makeQuorum(engines: readonly Engine[], options: QuorumOptions): QuorumEngine {
+function createEngine(engines: readonly Engine[], options: QuorumOptions): QuorumEngine {
   checkObject('options', options)
   const { nodeTimeoutMs = 1000, names, clock = systemClock, random = systemRandom } = options
   checkInteger('nodeTimeoutMs', nodeTimeoutMs, 1, MAX_MS)
   checkEngines(engines)
-  const self = { by: `${hostname()}:${process.pid}`, warn: options.warn ?? warn }
-  return new QuorumEngine(engines, names ?? defaultNames(engines), {
-    clock,
-    random,
-    nodeTimeoutMs,
-    self,
-  })
+  const settings = { clock, random, nodeTimeoutMs, warn: options.warn ?? warn }
+  const engine = new QuorumEngine(engines, names ?? defaultNames(engines), settings)
+  warnUnknownOptions(options, OPTION_NAMES, warn)
+  return engine
 }
 
 function checkEngines(engines: readonly Engine[]): void {
@@ -91,9 +95,9 @@ function checkEngines(engines: readonly Engine[]): void {
     if (typeof engine === 'object' && 'acquire' in engine) continue
     throw new TypeError(`engines must hold engines, got ${formatValue(engine)} among them.`)
   }
-  if (!NODES.includes(engines.length)) {
+  if (!SIZES.includes(engines.length)) {
     throw new RangeError(
-      `A quorum has ${NODES.join(', ')} nodes, got ${engines.length}. An even number survives no ` +
+      `A quorum has ${SIZES.join(', ')} nodes, got ${engines.length}. An even number survives no ` +
         'more failures than one less, and fewer than three survive none.',
     )
   }

@@ -1,131 +1,77 @@
 import type { HolderState, ListQuery, LockPage, LockState } from '../../core/contract/engine.ts'
-import { QuorumError, ShapeError } from '../../core/contract/errors.ts'
-import type { Parts } from './context.ts'
-import { countAnswered } from './voting/replies.ts'
-import { ask, firstFailure, type NodeAnswer, silentVote } from './voting/round.ts'
+import type { QuorumContext } from './context.ts'
+import { readError } from './errors.ts'
+import { countOk, resultOf } from './voting/replies.ts'
+import { collectReplies } from './voting/round.ts'
 import { majorityDeadline, majorityValue } from './voting/tally.ts'
 
-type Seen = NodeAnswer<LockState | null>
-
-/** The lock as a majority sees it: its holder, and the longest line of waiters. */
-export async function inspectAll(parts: Parts, name: string): Promise<LockState | null> {
-  const { nodes, majority } = parts
-  const round = ask(
-    nodes,
-    parts,
-    ({ engine }) => engine.inspect(name),
-    (answers, final): readonly Seen[] | undefined => (final ? [...answers] : undefined),
-  )
-  const answers = await round.decision
-  const answered = countAnswered(answers)
-  if (answered < majority) throw refused(parts, 'inspect', name, answers)
-  const states = answers.flatMap((answer) =>
-    answer.state === 'answered' && answer.value !== null ? [answer.value] : [],
-  )
-  const holder = majorityHolder(states, nodes.length, nodes.length - answered)
-  const longest = states.reduce<LockState | undefined>(
-    (most, state) => (most === undefined || state.waiting > most.waiting ? state : most),
-    undefined,
-  )
-  if (longest === undefined || (holder === undefined && longest.waiting === 0)) return null
+/** Reports the majority's holder and the longest queue of waiters. */
+export async function inspectLock(context: QuorumContext, name: string): Promise<LockState | null> {
+  const { nodes, majority } = context
+  const replies = await collectReplies(nodes, context, ({ engine }) => engine.inspect(name))
+  const okCount = countOk(replies)
+  if (okCount < majority) throw readError(context, 'inspect', replies, name)
+  const states = replies.flatMap((reply) => resultOf(reply) ?? [])
+  if (states.length === 0) return null
+  const holder = majorityHolder(context, states, nodes.length - okCount)
+  const longest = states.reduce((max, state) => (state.waiting > max.waiting ? state : max))
+  if (holder === undefined && longest.waiting === 0) return null
   return { ...longest, holders: holder === undefined ? [] : [holder] }
 }
 
-/**
- * The holder, by what a majority says. Nodes that did not answer count for the holder that the
- * others name, since they may well hold for it.
- */
+/** Nodes that did not reply count towards the holder, because they may have its lease. */
 function majorityHolder(
+  { nodes, majority }: QuorumContext,
   states: readonly LockState[],
-  nodes: number,
-  silent: number,
+  missingCount: number,
 ): HolderState | undefined {
-  const all = states.flatMap(({ holders }) => holders.slice(0, 1))
-  for (const holder of all) {
-    const same = all.filter(({ identity }) => identity === holder.identity)
-    if (majorityDeadline([...same.map(() => 0), ...Array(silent).fill(0)], nodes) < 0) continue
-    const fences = same.map(({ fence }) => fence)
-    const lives = [...same.map(({ ttlMs }) => ttlMs), ...Array<number>(silent).fill(Infinity)]
+  const candidates = states.flatMap(({ holders }) => holders.slice(0, 1))
+  for (const holder of candidates) {
+    const copies = candidates.filter(({ identity }) => identity === holder.identity)
+    if (copies.length + missingCount < majority) continue
+    const fences = copies.map(({ fence }) => fence)
+    const ttls = copies.map(({ ttlMs }) => ttlMs)
+    const assumedTtls = Array<number>(missingCount).fill(Math.max(...ttls))
     return {
       ...holder,
-      fence: majorityValue(fences, nodes) ?? Math.max(...fences),
-      ttlMs: Math.min(majorityDeadline(lives, nodes), Math.max(...same.map(({ ttlMs }) => ttlMs))),
-      heldMs: Math.max(...same.map(({ heldMs }) => heldMs)),
+      fence: majorityValue(fences, nodes.length) ?? Math.max(...fences),
+      ttlMs: majorityDeadline([...ttls, ...assumedTtls], nodes.length),
+      heldMs: Math.max(...copies.map(({ heldMs }) => heldMs)),
     }
   }
   return undefined
 }
 
 /**
- * Pages through as many nodes as every majority must meet, one after the other, and keeps the names
- * that a majority says are held.
+ * Pages through one node after another, until the scanned nodes overlap every possible majority.
+ * Returns only the names that a majority holds.
  */
-export async function listAll(parts: Parts, query: ListQuery): Promise<LockPage> {
-  const { nodes, majority } = parts
-  const [at = 0, walked = 0, inner] = readCursor(query.cursor)
-  const node = nodes[at]
+export async function listLocks(context: QuorumContext, query: ListQuery): Promise<LockPage> {
+  const { nodes, majority } = context
+  const requiredScans = nodes.length - majority + 1
+  const { index, scans, nodeCursor } = parseCursor(query.cursor)
+  const node = nodes[index]
   if (node === undefined) return { names: [] }
   const { prefix, limit } = query
-  const round = ask(
-    [node],
-    parts,
-    ({ engine }) =>
-      engine.list({ prefix, limit, ...(inner === undefined ? {} : { cursor: inner }) }),
-    ([answer], final): readonly NodeAnswer<LockPage>[] | undefined =>
-      final && answer !== undefined ? [answer] : undefined,
+  const [reply] = await collectReplies([node], context, ({ engine }) =>
+    engine.list({ prefix, limit, ...(nodeCursor === undefined ? {} : { cursor: nodeCursor }) }),
   )
-  const [answer] = (await round.decision) as [NodeAnswer<LockPage>]
-  if (answer.state !== 'answered') {
-    // Another node in its place, unless too few are left to meet every majority.
-    if (nodes.length - (at + 1) + walked < nodes.length - majority + 1) {
-      throw refused(
-        parts,
-        'list',
-        undefined,
-        nodes.map((_, index) => (index === at ? answer : { state: 'late' as const })),
-      )
-    }
-    return { names: [], cursor: `${at + 1} ${walked}` }
+  if (reply?.state !== 'ok') {
+    const canSkipNode = scans + nodes.length - (index + 1) >= requiredScans
+    if (canSkipNode) return { names: [], cursor: `${index + 1} ${scans}` }
+    const late = { state: 'late' } as const
+    const replies = nodes.map((other) => (other === node && reply ? reply : late))
+    throw readError(context, 'list', replies)
   }
-  const { names, cursor } = answer.value
-  const states = await Promise.all(names.map((name) => inspectAll(parts, name)))
-  const held = names.filter((_, index) => (states[index]?.holders.length ?? 0) > 0)
-  if (cursor !== undefined) return { names: held, cursor: `${at} ${walked} ${cursor}` }
-  if (walked + 1 >= nodes.length - majority + 1) return { names: held }
-  return { names: held, cursor: `${at + 1} ${walked + 1}` }
+  const page = reply.value
+  const states = await Promise.all(page.names.map((name) => inspectLock(context, name)))
+  const names = page.names.filter((_, position) => (states[position]?.holders.length ?? 0) > 0)
+  if (page.cursor !== undefined) return { names, cursor: `${index} ${scans} ${page.cursor}` }
+  return scans + 1 >= requiredScans ? { names } : { names, cursor: `${index + 1} ${scans + 1}` }
 }
 
-/** Which node, how many before it, and where its own list goes on. */
-function readCursor(cursor: string | undefined): [number?, number?, string?] {
-  const [, at, walked, inner] = /^(\d+) (\d+)(?: (.*))?$/s.exec(cursor ?? '') ?? []
-  if (at === undefined || walked === undefined) return []
-  return inner === undefined ? [Number(at), Number(walked)] : [Number(at), Number(walked), inner]
-}
-
-/** The error of a question that too few nodes answered. */
-export function refused(
-  { nodes, majority }: Parts,
-  operation: 'inspect' | 'list' | 'diagnose',
-  lock: string | undefined,
-  answers: readonly NodeAnswer<unknown>[],
-): Error {
-  for (const answer of answers) {
-    if (answer.state === 'failed' && answer.error instanceof ShapeError) return answer.error
-  }
-  const votes = nodes.map((node, index) => {
-    const answer = answers[index] as NodeAnswer<unknown>
-    if (answer.state !== 'answered') return silentVote(node, answer)
-    return { node: node.name, vote: 'absent' as const }
-  })
-  return new QuorumError(
-    {
-      engine: 'quorum',
-      operation,
-      outcome: 'none',
-      lock,
-      ...firstFailure(answers),
-    },
-    votes,
-    majority,
-  )
+/** The format is `<node index> <completed scans>[ <that node's cursor>]`. */
+function parseCursor(cursor = '') {
+  const [, index = 0, scans = 0, nodeCursor] = /^(\d+) (\d+)(?: (.*))?$/s.exec(cursor) ?? []
+  return { index: Number(index), scans: Number(scans), nodeCursor }
 }

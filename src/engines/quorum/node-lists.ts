@@ -1,64 +1,54 @@
+import { hostname } from 'node:os'
 import type { NodeRegistration } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
-import type { Parts } from './context.ts'
+import type { QuorumContext } from './context.ts'
 import type { Node } from './voting/node.ts'
-import { ask } from './voting/round.ts'
+import { collectReplies } from './voting/round.ts'
 
-/** How often a list in use is noted again, at the next call. */
-const AGAIN_MS = 15_000
+const CHECK_INTERVAL_MS = 15_000
 
-/** A note is one of a list in use for this long: a few may be missed. */
-const KEEP_MS = 3 * AGAIN_MS
+/** Long enough to survive a missed check. */
+const REGISTRATION_TTL_MS = 3 * CHECK_INTERVAL_MS
 
-/** More than lies between reading a list off the nodes and noting it there. */
-const APART_MS = 5_000
+/** An upper bound on the time between reading the node IDs and registering them. */
+const MAX_REGISTRATION_DELAY_MS = 5_000
 
-/** Stands for a node whose name is not known. */
-const UNKNOWN = '-'
+const UNKNOWN_ID = '-'
 
-/** What a quorum says of itself. */
-export interface Self {
-  /** Who uses the list, for messages of others. */
-  readonly by: string
-  /** Is told, once for each, of lists that differ. */
-  readonly warn: (finding: Finding) => void
-}
-
-type Other = NodeRegistration['others'][number]
+type OtherList = NodeRegistration['others'][number]
 
 /**
- * Finds out when processes use different lists of nodes. With odd numbers of nodes, lists that
- * differ in anything have majorities that do not meet.
+ * Warns when processes use different node lists, whose majorities need not overlap.
  *
- * Every node has a name of its own that it keeps with its data. A process notes the names of its
- * nodes at all of them and reads which other lists were noted.
+ * Each node stores a random ID with its data. A process registers the sorted IDs of its nodes on
+ * all of them, and reads the lists that other processes have registered.
  */
-export class NodeLists {
-  readonly #parts: Parts
-  readonly #self: Self
-  /** By node, where it answered last: a node that gives no answer may have another by now. */
-  readonly #names = new Map<Node, string>()
+export class NodeListCheck {
+  readonly #context: QuorumContext
+  readonly #warn: (finding: Finding) => void
+  readonly #processName = `${hostname()}:${process.pid}`
+  /** From the latest round only: a node that did not reply may have a new ID by now. */
+  readonly #nodeIds = new Map<Node, string>()
   readonly #warned = new Set<string>()
-  #againAt = Number.NEGATIVE_INFINITY
+  #nextCheckAt = Number.NEGATIVE_INFINITY
   #checking: Promise<void> | undefined
   #findings: readonly Finding[] = []
 
-  constructor(parts: Parts, self: Self) {
-    this.#parts = parts
-    this.#self = self
+  constructor(context: QuorumContext, warn: (finding: Finding) => void) {
+    this.#context = context
+    this.#warn = warn
   }
 
-  /** What the last check found. */
+  /** The result of the last check. */
   get findings(): readonly Finding[] {
     return this.#findings
   }
 
-  /** Looks in the background when it is time again; never rejects. */
-  touch(): void {
-    if (this.#parts.clock.now() >= this.#againAt) void this.check()
+  checkIfDue(): void {
+    if (this.#context.clock.now() >= this.#nextCheckAt) void this.check()
   }
 
-  /** Notes the list and looks for others; never rejects. */
+  /** Registers this list and compares it with the others. Node failures are ignored. */
   check(): Promise<void> {
     this.#checking ??= this.#check().finally(() => {
       this.#checking = undefined
@@ -66,97 +56,81 @@ export class NodeLists {
     return this.#checking
   }
 
-  /** Resolves when no check is under way. */
-  async rest(): Promise<void> {
+  async whenIdle(): Promise<void> {
     await this.#checking
   }
 
   async #check(): Promise<void> {
-    const { clock, nodes } = this.#parts
-    this.#againAt = clock.now() + AGAIN_MS
-    const able = nodes.filter(({ engine }) => engine.enlist !== undefined)
-    if (able.length === 0) return
-    this.#learn(await this.#enlist(able, ''))
-    if (this.#names.size === 0) return
-    // Only now: a node that lost its data is to be noted under its new name alone.
-    const answers = await this.#enlist(able, this.#list)
-    this.#learn(answers)
-    this.#findings = this.#compare([...answers.values()])
+    const { clock, nodes } = this.#context
+    this.#nextCheckAt = clock.now() + CHECK_INTERVAL_MS
+    const supported = nodes.filter(({ engine }) => engine.enlist !== undefined)
+    if (supported.length === 0) return
+    // Read the IDs first, so that a node that lost its data is never registered under its old ID.
+    await this.#enlist(supported, '')
+    if (this.#nodeIds.size === 0) return
+    const ids = nodes.map((node) => this.#nodeIds.get(node) ?? UNKNOWN_ID)
+    this.#findings = this.#compare(await this.#enlist(supported, ids.sort().join(' ')))
   }
 
-  /** What each node says that answers in time. */
-  async #enlist(able: readonly Node[], list: string): Promise<ReadonlyMap<Node, NodeRegistration>> {
-    const { random } = this.#parts
-    const entry = { list, by: this.#self.by, keepMs: KEEP_MS }
-    const answers = new Map<Node, NodeRegistration>()
-    const round = ask(
-      able,
-      this.#parts,
-      async (node) => {
-        const answer = await node.engine.enlist?.({ ...entry, node: random.identity() })
-        if (answer !== undefined) answers.set(node, answer)
-      },
-      (_, final) => final || undefined,
-    )
-    await round.decision
-    return new Map(answers)
+  /** Registers `list` unless it is empty, and updates `#nodeIds`. */
+  async #enlist(nodes: readonly Node[], list: string): Promise<NodeRegistration[]> {
+    const { random } = this.#context
+    const request = { list, by: this.#processName, keepMs: REGISTRATION_TTL_MS }
+    const replies = new Map<Node, NodeRegistration>()
+    await collectReplies(nodes, this.#context, async (node) => {
+      const reply = await node.engine.enlist?.({ ...request, node: random.identity() })
+      if (reply !== undefined) replies.set(node, reply)
+    })
+    this.#nodeIds.clear()
+    for (const [node, reply] of replies) this.#nodeIds.set(node, reply.node)
+    return [...replies.values()]
   }
 
-  #learn(answers: ReadonlyMap<Node, NodeRegistration>): void {
-    this.#names.clear()
-    for (const [node, { node: name }] of answers) this.#names.set(node, name)
-  }
-
-  /** The list as it is noted, the same in every order. */
-  get #list(): string {
-    const names = this.#parts.nodes.map((node) => this.#names.get(node) ?? UNKNOWN)
-    return names.sort().join(' ')
-  }
-
-  #compare(answers: readonly NodeRegistration[]): readonly Finding[] {
-    // A note from about when a node got its name may be of this list, with its name before.
-    const youngestMs = Math.min(...answers.map(({ nodeMs }) => nodeMs)) - APART_MS
-    const others = new Map<string, Other>()
-    for (const other of answers.flatMap((answer) => answer.others)) {
-      if (other.agoMs >= youngestMs || other.agoMs > KEEP_MS || this.#mayBeOurs(other)) continue
+  #compare(replies: readonly NodeRegistration[]): readonly Finding[] {
+    // A list that is about as old as the newest ID may be ours, with that node's previous ID.
+    const maxAgeMs = Math.min(...replies.map(({ nodeMs }) => nodeMs)) - MAX_REGISTRATION_DELAY_MS
+    const others = new Map<string, OtherList>()
+    for (const other of replies.flatMap((reply) => reply.others)) {
+      const isStale = other.agoMs >= maxAgeMs || other.agoMs > REGISTRATION_TTL_MS
+      if (isStale || this.#mayBeOurs(other)) continue
       const known = others.get(other.list)
       if (known === undefined || other.agoMs < known.agoMs) others.set(other.list, other)
     }
     const findings = new Map<string, Finding>()
     for (const other of others.values()) {
-      const finding = this.#finding(other)
+      const finding = this.#toFinding(other)
       findings.set(finding.seen, finding)
       if (this.#warned.has(other.list)) continue
       this.#warned.add(other.list)
-      this.#self.warn(finding)
+      this.#warn(finding)
     }
     return [...findings.values()]
   }
 
-  /** Whether another list can be this one, given what neither knows. */
-  #mayBeOurs({ list }: Other): boolean {
-    const { nodes } = this.#parts
-    const names = list.split(' ')
-    if (names.length !== nodes.length) return false
-    const all = new Set([...names.filter((name) => name !== UNKNOWN), ...this.#names.values()])
-    return all.size <= nodes.length
+  /** Whether the two lists could be equal, allowing for unknown IDs on both sides. */
+  #mayBeOurs({ list }: OtherList): boolean {
+    const { nodes } = this.#context
+    const ids = list.split(' ')
+    if (ids.length !== nodes.length) return false
+    const union = new Set([...ids.filter((id) => id !== UNKNOWN_ID), ...this.#nodeIds.values()])
+    return union.size <= nodes.length
   }
 
-  #finding({ list, by }: Other): Finding {
-    const { nodes } = this.#parts
-    const names = list.split(' ')
-    const apart = nodes.filter((node) => {
-      const name = this.#names.get(node)
-      return name !== undefined && !names.includes(name)
+  #toFinding({ list, by }: OtherList): Finding {
+    const { nodes } = this.#context
+    const ids = list.split(' ')
+    const missing = nodes.filter((node) => {
+      const id = this.#nodeIds.get(node)
+      return id !== undefined && !ids.includes(id)
     })
-    const which = apart.map(({ name }) => name).join(', ')
-    const lacks = apart.length === 0 ? '' : `, without ${which}`
+    const missingNames = missing.map(({ name }) => name).join(', ')
+    const suffix = missing.length === 0 ? '' : `, without ${missingNames}`
     return {
       code: 'quorum-lists',
       severity: 'danger',
       seen:
         `Two lists of nodes are in use for the same locks: this process has ${nodes.length} ` +
-        `nodes, and ${by} has a list of ${names.length}${lacks}.`,
+        `nodes, and ${by} has a list of ${ids.length}${suffix}.`,
       endangers:
         'A majority of the one need not meet a majority of the other: both can grant one lock at ' +
         'the same time, and fences are drawn apart.',

@@ -1,84 +1,85 @@
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
-import type { Parts } from './context.ts'
+import type { QuorumContext } from './context.ts'
 import type { Node } from './voting/node.ts'
-import { ask, HURRY } from './voting/round.ts'
+import { startRound, WAIT_BRIEFLY } from './voting/round.ts'
 
-/** How often a node that did not tell is asked again, in limits of a node. */
-const AGAIN_AFTER = 10
+/** A node that did not reply is queried again after this multiple of `nodeTimeoutMs`. */
+const RETRY_AFTER_TIMEOUTS = 10
 
-/** Sees to it that no server counts twice. */
-export class Origins {
-  readonly #parts: Parts
-  readonly #nodes = new Map<string, Node>()
-  readonly #asked: Set<Node>
-  #first: Promise<void> | undefined
-  #checked = false
-  #againAt = Number.NEGATIVE_INFINITY
+/** Detects two nodes that are the same server, which would vote twice. See `Engine.origin`. */
+export class OriginCheck {
+  readonly #context: QuorumContext
+  readonly #nodesByOrigin = new Map<string, Node>()
+  readonly #checkedNodes: Set<Node>
+  #initialCheck: Promise<void> | undefined
+  #hasStarted = false
+  #retryAt = Number.NEGATIVE_INFINITY
   #error: UnsupportedError | undefined
 
-  constructor(parts: Parts) {
-    this.#parts = parts
-    this.#asked = new Set(parts.nodes.filter(({ engine }) => engine.origin === undefined))
+  constructor(context: QuorumContext) {
+    this.#context = context
+    this.#checkedNodes = new Set(context.nodes.filter(({ engine }) => engine.origin === undefined))
   }
 
   /**
-   * Throws when two nodes are known to be one. The promise, which is there for the first calls
-   * only, resolves when every node has told that answers in time.
+   * Throws if a duplicate is known. Returns a promise only while the initial check is running, so
+   * that later acquires have nothing to await.
    */
   check(): Promise<void> | undefined {
     if (this.#error !== undefined) throw this.#error
-    const { clock, limitMs, nodes } = this.#parts
-    if (this.#asked.size === nodes.length || clock.now() < this.#againAt) return this.#first
-    this.#againAt = clock.now() + limitMs * AGAIN_AFTER
-    const asking = this.#ask()
-    if (this.#checked) {
-      // Later answers are told by the next call.
-      asking.catch(() => undefined)
+    const { clock, nodeTimeoutMs, nodes } = this.#context
+    const isComplete = this.#checkedNodes.size === nodes.length
+    if (isComplete || clock.now() < this.#retryAt) return this.#initialCheck
+    this.#retryAt = clock.now() + nodeTimeoutMs * RETRY_AFTER_TIMEOUTS
+    const checking = this.#queryNodes()
+    if (this.#hasStarted) {
+      // Retries run in the background, and the next call throws what they find.
+      checking.catch(() => undefined)
       return undefined
     }
-    this.#checked = true
-    this.#first = asking
-    const done = () => {
-      this.#first = undefined
+    this.#hasStarted = true
+    this.#initialCheck = checking
+    const onSettled = () => {
+      this.#initialCheck = undefined
     }
-    asking.then(done, done)
-    return asking
+    checking.then(onSettled, onSettled)
+    return checking
   }
 
-  async #ask(): Promise<void> {
-    const { majority } = this.#parts
-    const nodes = this.#parts.nodes.filter((node) => !this.#asked.has(node))
-    const round = ask(
+  async #queryNodes(): Promise<void> {
+    const { majority } = this.#context
+    const nodes = this.#context.nodes.filter((node) => !this.#checkedNodes.has(node))
+    const round = startRound(
       nodes,
-      this.#parts,
-      (node) => this.#origin(node),
-      (_, final): true | typeof HURRY | undefined => {
-        if (final) return true
-        // A majority of different servers is known: who is silent now is told by a later call.
-        return this.#asked.size >= majority ? HURRY : undefined
+      this.#context,
+      (node) => this.#queryNode(node),
+      (_, isFinal): true | typeof WAIT_BRIEFLY | undefined => {
+        if (isFinal) return true
+        // A majority is enough to start. A later call checks the remaining nodes.
+        return this.#checkedNodes.size >= majority ? WAIT_BRIEFLY : undefined
       },
     )
     await round.decision
     if (this.#error !== undefined) throw this.#error
   }
 
-  async #origin(node: Node): Promise<void> {
+  async #queryNode(node: Node): Promise<void> {
     const origin = await node.engine.origin?.().catch((error: unknown) => {
-      // Who may not tell is trusted; who gave no answer is asked again.
+      // Trust a node that refuses the query, but retry one that is unreachable.
       if (error instanceof EngineError && !error.transient) return undefined
       throw error
     })
-    this.#asked.add(node)
+    this.#checkedNodes.add(node)
     if (origin === undefined) return
-    const other = this.#nodes.get(origin)
-    if (other === undefined) this.#nodes.set(origin, node)
-    else if (other !== node) this.#error = sameServer(other, node)
+    const other = this.#nodesByOrigin.get(origin)
+    if (other === undefined) this.#nodesByOrigin.set(origin, node)
+    else if (other !== node) this.#error = duplicateServerError(other, node)
   }
 }
 
-function sameServer(one: Node, other: Node): UnsupportedError {
+function duplicateServerError(a: Node, b: Node): UnsupportedError {
   return new UnsupportedError(
-    `The nodes ${one.name} and ${other.name} of this quorum are one server, whose failure would ` +
+    `The nodes ${a.name} and ${b.name} of this quorum are one server, whose failure would ` +
       'count twice. List each server once.',
   )
 }

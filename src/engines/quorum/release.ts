@@ -1,92 +1,58 @@
 import type { EntryStatus, QueueEntry, ReleaseOptions } from '../../core/contract/engine.ts'
-import { QuorumError } from '../../core/contract/errors.ts'
-import type { Parts } from './context.ts'
-import type { Seat } from './records/entry-record.ts'
-import { ask, firstFailure, type NodeAnswer, silentVote } from './voting/round.ts'
+import type { QuorumContext } from './context.ts'
+import { noQuorumError } from './errors.ts'
+import type { EntryRecord } from './records/entry-record.ts'
+import type { Node } from './voting/node.ts'
+import { resultOf } from './voting/replies.ts'
+import { startRound } from './voting/round.ts'
 
-/**
- * Leaves on all nodes at once, and resolves as soon as a majority has answered. Nodes that do not
- * answer are seen to in the background.
- */
+/** Releases on all nodes and resolves once a majority agrees. Failures retry in the background. */
 export async function release(
-  parts: Parts,
-  place: QueueEntry,
-  seat: Seat | undefined,
+  context: QuorumContext,
+  entry: QueueEntry,
+  record: EntryRecord | undefined,
   options: ReleaseOptions,
 ): Promise<boolean> {
-  const { nodes, majority, leave } = parts
-  const state = seat?.state
-  const own = seat === undefined ? place : { ...place, identity: seat.place.identity }
-  const late = seat === undefined ? [] : leaveSeat(parts, seat)
-  const round = ask(
+  const { nodes, majority, cleaner } = context
+  const previousState = record?.state
+  const nodeEntry = record === undefined ? entry : { ...entry, identity: record.entry.identity }
+  record?.end()
+  const round = startRound(
     nodes,
-    parts,
-    ({ engine }) => engine.release(own, options),
-    (answers, final): boolean | undefined => {
-      // A caller that breaks a hold looks next: by then every node must have answered.
-      if (options.force === true && !final) return undefined
-      const there = countOf(answers, true)
-      if (there >= majority) return true
-      const gone = countOf(answers, false)
-      // A lease that a majority no longer has is lost, whatever a minority still keeps.
-      if (state === 'held' && gone >= majority) return false
-      if (!final) return undefined
-      if (there + gone >= majority) return there > 0 || state === 'waiting'
-      throw noQuorum(parts, place, answers)
+    context,
+    ({ engine }) => engine.release(nodeEntry, options),
+    (replies, isFinal): boolean | undefined => {
+      // Callers inspect the lock right after a forced release, so that waits for every node.
+      if (options.force === true && !isFinal) return undefined
+      const released = replies.filter((reply) => resultOf(reply) === true).length
+      if (released >= majority) return true
+      const absent = replies.filter((reply) => resultOf(reply) === false).length
+      // The lease was already lost, even if a minority still had it.
+      if (previousState === 'held' && absent >= majority) return false
+      if (!isFinal) return undefined
+      if (released + absent >= majority) return released > 0 || previousState === 'waiting'
+      const details = { operation: 'release', outcome: 'unknown', lock: entry.name } as const
+      throw noQuorumError(context, details, replies, (wasFound) => ({
+        vote: wasFound ? 'granted' : 'absent',
+      }))
     },
   )
   for (const node of nodes) {
-    const call = round.calls[node.index] as Promise<boolean>
-    call.catch(() => void leave(node, own))
-    // A question that is still under way may come out as a grant after this release.
-    for (const grant of late[node.index] ?? []) leaveAfter(call, () => void leave(node, own, grant))
+    const request = round.requests[node.index] as Promise<boolean>
+    request.catch(() => void cleaner.release(node, nodeEntry))
+    if (record === undefined) continue
+    for (const claim of claimsInFlight(record, node)) {
+      // A release that found nothing may have overtaken the claim, which could still be granted.
+      const releaseAgain = (wasFound: boolean): void => {
+        if (!wasFound) void cleaner.release(node, nodeEntry, claim)
+      }
+      request.then(releaseAgain, () => undefined)
+    }
   }
   return await round.decision
 }
 
-/** Ends a seat; gives the questions for grants that are still under way, for each node. */
-function leaveSeat({ nodes }: Parts, seat: Seat): readonly Promise<EntryStatus>[][] {
-  const { round, repairs } = seat
-  seat.leave()
-  return nodes.map((node) => {
-    const asked = round?.isOpen(node.index) ? round.calls[node.index] : undefined
-    return [asked, repairs.get(node)].filter((call) => call !== undefined)
-  })
-}
-
-/** A node that says it was there took the grant back, which so came first. */
-function leaveAfter(release: Promise<boolean>, leave: () => void): void {
-  release.then(
-    (there) => {
-      if (!there) leave()
-    },
-    () => undefined,
-  )
-}
-
-function countOf(answers: readonly NodeAnswer<boolean>[], wanted: boolean): number {
-  return answers.filter((answer) => answer.state === 'answered' && answer.value === wanted).length
-}
-
-function noQuorum(
-  { nodes, majority }: Parts,
-  { name }: QueueEntry,
-  answers: readonly NodeAnswer<boolean>[],
-): QuorumError {
-  const votes = nodes.map((node, index) => {
-    const answer = answers[index] as NodeAnswer<boolean>
-    if (answer.state !== 'answered') return silentVote(node, answer)
-    return { node: node.name, vote: answer.value ? ('granted' as const) : ('absent' as const) }
-  })
-  return new QuorumError(
-    {
-      engine: 'quorum',
-      operation: 'release',
-      outcome: 'unknown',
-      lock: name,
-      ...firstFailure(answers),
-    },
-    votes,
-    majority,
-  )
+function claimsInFlight({ round, repairs }: EntryRecord, node: Node): Promise<EntryStatus>[] {
+  const claim = round?.isPending(node.index) ? round.requests[node.index] : undefined
+  return [claim, repairs.get(node)].filter((request) => request !== undefined)
 }

@@ -1,257 +1,198 @@
 import type {
   EntryStatus,
-  Held,
   QueueEntry,
   StatusListener,
   Unknown,
 } from '../../core/contract/engine.ts'
-import { EngineError, type NodeVote, QuorumError, ShapeError } from '../../core/contract/errors.ts'
-import { startTimeout } from '../../core/timing/timeout.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
-import type { Parts } from './context.ts'
-import { type Seat, withoutRest } from './records/entry-record.ts'
+import type { QuorumContext } from './context.ts'
+import { failedVote, noQuorumError } from './errors.ts'
+import type { EntryRecord } from './records/entry-record.ts'
 import type { Node } from './voting/node.ts'
-import { ByNode } from './voting/node-map.ts'
-import { ask, firstFailure, type NodeAnswer, silentVote } from './voting/round.ts'
+import { NodeMap } from './voting/node-map.ts'
+import { resultOf } from './voting/replies.ts'
+import { collectReplies, type NodeReply, type RoundOptions, startRound } from './voting/round.ts'
 import { decideRenewal, majorityDeadline, majorityValue, type RenewalVote } from './voting/tally.ts'
 
-/** A place to renew, and what this process knows of it. */
-export interface Seated {
-  readonly place: QueueEntry
-  readonly seat: Seat | undefined
-  /** Nodes that had something to give back for it when they were asked. */
-  readonly giveBacks?: ByNode<unknown>
+export interface LeaseToRenew {
+  readonly entry: QueueEntry
+  /** Missing if the lease was acquired elsewhere and adopted. */
+  readonly record: EntryRecord | undefined
 }
 
-type Said = EntryStatus | Unknown
+type Status = EntryStatus | Unknown
+type BatchReplies = readonly NodeReply<readonly Status[]>[]
 
-/** Keeps leases alive on a majority, and brings them back to nodes that lost them. */
-export class MajorityRenewals {
-  readonly #parts: Parts
+/** One lease within a batch. */
+interface Renewal extends LeaseToRenew {
+  readonly index: number
+  /** The entry as sent: with the identity that the nodes know, and the token they should have. */
+  readonly nodeEntry: QueueEntry
+  /** The rollbacks that were unconfirmed when the batch was sent. */
+  readonly rollbacks: NodeMap<unknown> | undefined
+  status: Status | undefined
+}
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+/**
+ * Renews a batch of leases with one request per node. Each status is reported as soon as a majority
+ * decides it, so that a lease that needs a slow node's vote does not endanger the others.
+ */
+export async function renewLeases(
+  context: QuorumContext,
+  leases: readonly LeaseToRenew[],
+  onStatus?: StatusListener,
+): Promise<readonly Status[]> {
+  const { clock, nodes } = context
+  for (const { record } of leases) record?.expireRollbacks(clock.now())
+  const renewals = leases.map(toRenewal)
+  const entries = renewals.map(({ nodeEntry }) => nodeEntry)
+
+  // Collected apart from the round, because confirmations after its timeout still extend a lease.
+  const confirmations = nodes.map(() => ({ state: 'ok' as const, value: [] as Status[] }))
+  const confirm = (node: Node, index: number, nodeStatus: Status): void => {
+    const confirmed = confirmations[node.index]
+    const renewal = renewals[index]
+    if (nodeStatus.state !== 'held' || !confirmed || renewal?.record?.state !== 'held') return
+    confirmed.value[index] = nodeStatus
+    if (renewal.status?.state !== 'unknown') return
+    const status = applyVotes(context, renewal, confirmations, false)
+    if (status?.state !== 'held') return
+    renewal.status = status
+    onStatus?.(index, status)
   }
 
-  /**
-   * One call to each node for all places. Each is told as soon as a majority has answered for it: a
-   * node that is silent about one place must not cost another its lease.
-   */
-  async renew(all: readonly Seated[], tell?: StatusListener): Promise<readonly Said[]> {
-    const { clock, nodes } = this.#parts
-    for (const { seat } of all) seat?.forgetLate(clock.now())
-    const asked = all.map(asPlace)
-    const seated = all.map(withGiveBacks)
-    const standings: (Said | undefined)[] = all.map(() => undefined)
-    // Confirmations by node. Those that arrive after the round has timed out still extend a lease.
-    const confirmed = nodes.map(() => ({ state: 'answered' as const, value: [] as Said[] }))
-    const confirm = (node: Node, at: number, said: Said): void => {
-      const [own, each] = [confirmed[node.index], seated[at]]
-      if (said.state !== 'held' || own === undefined || each?.seat?.state !== 'held') return
-      own.value[at] = said
-      if (standings[at]?.state !== 'unknown') return
-      const standing = this.#standing(each, asked[at] as QueueEntry, confirmed, {
-        at,
-        final: false,
-      })
-      if (standing?.state !== 'held') return
-      standings[at] = standing
-      tell?.(at, standing)
-    }
-    const round = ask(
-      nodes,
-      { ...this.#parts, limitMs: this.#patience(asked) },
-      async (node) => {
-        const said = await node.engine.renew(asked, (at, each) => confirm(node, at, each))
-        for (const [at, each] of said.entries()) confirm(node, at, each)
-        return said
-      },
-      (answers, final): readonly Said[] | undefined => {
-        for (const [at, each] of seated.entries()) {
-          if (standings[at] !== undefined) continue
-          const standing = this.#standing(each, asked[at] as QueueEntry, answers, { at, final })
-          if (standing === undefined) continue
-          standings[at] = standing
-          tell?.(at, standing)
-        }
-        return standings.includes(undefined) ? undefined : ([...standings] as Said[])
-      },
-    )
-    const decided = await round.decision
-    // Only now is it known which leases a majority still has.
-    for (const node of nodes) {
-      const repairing = round.calls[node.index]?.then((said) =>
-        this.#repair(node, all, decided, said),
+  const round = startRound(
+    nodes,
+    roundOptions(context, entries),
+    async (node) => {
+      const reply = await node.engine.renew(entries, (index, status) =>
+        confirm(node, index, status),
       )
-      repairing?.catch(() => undefined)
-    }
-    return decided
-  }
+      for (const [index, status] of reply.entries()) confirm(node, index, status)
+      return reply
+    },
+    (replies, isFinal) => {
+      for (const renewal of renewals) {
+        if (renewal.status !== undefined) continue
+        renewal.status = applyVotes(context, renewal, replies, isFinal)
+        if (renewal.status !== undefined) onStatus?.(renewal.index, renewal.status)
+      }
+      return renewals.every(isDecided) ? renewals.map(({ status }) => status) : undefined
+    },
+  )
+  const statuses = await round.decision
 
-  /** Where a place stands by these answers; `undefined` while others may still decide it. */
-  #standing(
-    each: Seated,
-    asked: QueueEntry,
-    answers: readonly NodeAnswer<readonly Said[]>[],
-    { at, final }: { readonly at: number; readonly final: boolean },
-  ): Said | undefined {
-    const { clock, nodes, leave } = this.#parts
-    const { seat } = each
-    const votes = this.#votes(answers, at, each)
-    const decision = decideRenewal(votes)
-    if (decision === 'open' && !final) return undefined
-    const grants = answers.flatMap((answer, node) =>
-      votes[node] === 'held' ? (heldAt(answer, at) ?? []) : [],
-    )
-    if (decision === 'held') {
-      const fences = grants.map(({ fence }) => fence)
-      const deadlines = grants.map(({ deadline }) => deadline)
-      const deadline = majorityDeadline(deadlines, nodes.length)
-      if (seat === undefined) {
-        const fence = majorityValue(fences, nodes.length) ?? Math.max(...fences)
-        return { state: 'held', fence, deadline }
+  // Repair only after the decision, so that a lease that the majority lost is never restored.
+  for (const node of nodes) {
+    const repairMissing = (reply: readonly Status[]): void => {
+      for (const renewal of renewals) {
+        const isMissing = reply[renewal.index]?.state === 'absent'
+        if (isMissing && statuses[renewal.index]?.state === 'held') repair(context, node, renewal)
       }
-      seat.fence = asked.fence ?? seat.fence
-      seat.deadline = Math.max(seat.deadline, deadline)
-      return { state: 'held', fence: seat.fence, deadline }
     }
-    if (decision !== 'absent')
-      return { state: 'unknown', error: this.#noQuorum(asked, answers, at) }
-    if (seat !== undefined && seat.state !== 'left') {
-      // Lost is lost: what a minority still keeps would only stand in others' way.
-      seat.leave()
-      for (const node of nodes) {
-        const leaving = leave(node, withoutRest(seat.place), seat.repairs.get(node))
-        seat.owe(node, leaving, clock.now())
-      }
+    round.requests[node.index]?.then(repairMissing).catch(() => undefined)
+  }
+  return statuses
+}
+
+/** Renews a waiter on its queue node only. Resolves to `undefined` without a usable reply. */
+export async function renewWaiter(
+  context: QuorumContext,
+  node: Node,
+  entry: QueueEntry,
+): Promise<EntryStatus | undefined> {
+  const options = roundOptions(context, [entry])
+  const [reply] = await collectReplies([node], options, ({ engine }) => engine.renew([entry]))
+  const status = resultOf(reply)?.[0]
+  return status?.state === 'unknown' ? undefined : status
+}
+
+function roundOptions(context: QuorumContext, entries: readonly QueueEntry[]): RoundOptions {
+  const nodeTimeoutMs = Math.min(context.nodeTimeoutMs, renewalTimeoutMs(entries))
+  return { clock: context.clock, nodeTimeoutMs }
+}
+
+function toRenewal({ entry, record }: LeaseToRenew, index: number): Renewal {
+  const fence = Math.max(record?.fence ?? 0, entry.fence ?? 0)
+  const nodeEntry = record ? { ...entry, identity: record.entry.identity, fence } : entry
+  const rollbacks = record && record.rollbacks.size > 0 ? new NodeMap(record.rollbacks) : undefined
+  return { index, entry, nodeEntry, record, rollbacks, status: undefined }
+}
+
+function isDecided(renewal: Renewal): renewal is Renewal & { status: Status } {
+  return renewal.status !== undefined
+}
+
+/** Decides a lease's status and updates its record. Returns `undefined` if it needs more votes. */
+function applyVotes(
+  context: QuorumContext,
+  renewal: Renewal,
+  replies: BatchReplies,
+  isFinal: boolean,
+): Status | undefined {
+  const { nodes, cleaner } = context
+  const { index, nodeEntry, record } = renewal
+  const votes = nodes.map((node) => voteOf(node, renewal, replies))
+  const decision = decideRenewal(votes)
+  if (decision === 'pending' && !isFinal) return undefined
+  if (decision === 'absent') {
+    if (record !== undefined && record.state !== 'ended') {
+      // The loss is final, and the copies on a minority would only block other contenders.
+      record.end()
+      for (const node of nodes) cleaner.rollBack(node, record, record.repairs.get(node))
     }
     return { state: 'absent' }
   }
+  if (decision !== 'held') return unknownStatus(context, renewal, replies)
 
-  /**
-   * A node that forgot the lock while a majority still has it (it was restarted empty) takes it up
-   * again. It draws a fence of its own; the one that was reported stays, and is larger than every
-   * earlier one on the majority.
-   */
-  #repair(
-    node: Node,
-    all: readonly Seated[],
-    standings: readonly Said[],
-    said: readonly Said[],
-  ): void {
-    const { clock } = this.#parts
-    all.forEach(({ place, seat }, at) => {
-      if (seat?.state !== 'held' || standings[at]?.state !== 'held') return
-      if (said[at]?.state !== 'absent') return
-      if (seat.repairs.has(node) || clock.now() >= seat.deadline) return
-      if (seat.leaving.has(node)) return
-      const claim = { ...place, ...seat.place, ttlMs: place.ttlMs, fence: seat.fence, wait: false }
-      const repair = node.call((engine) => engine.acquire(claim))
-      seat.repairs.set(node, repair)
-      const done = () => seat.repairs.delete(node)
-      repair.then(done, done)
-    })
+  const grants = replies.flatMap((reply, nodeIndex) => {
+    const status = resultOf(reply)?.[index]
+    return votes[nodeIndex] === 'held' && status?.state === 'held' ? status : []
+  })
+  const deadlines = grants.map((grant) => grant.deadline)
+  const deadline = majorityDeadline(deadlines, nodes.length)
+  if (record === undefined) {
+    const fences = grants.map((grant) => grant.fence)
+    const fence = majorityValue(fences, nodes.length) ?? Math.max(...fences)
+    return { state: 'held', fence, deadline }
   }
-
-  #votes(
-    answers: readonly NodeAnswer<readonly Said[]>[],
-    at: number,
-    { place, seat, giveBacks }: Seated,
-  ): RenewalVote[] {
-    const fence = Math.max(seat?.fence ?? 0, place.fence ?? 0)
-    return answers.map((answer, index) => {
-      if (answer.state === 'open') return 'open'
-      if (answer.state !== 'answered') return 'unknown'
-      const said = answer.value[at]
-      if (said === undefined || said.state === 'unknown') return 'unknown'
-      if (said.state !== 'held') return 'absent'
-      // A give-back that was on its way to the node may have undone what it says it holds.
-      if (giveBacks?.has(this.#parts.nodes[index] as Node) === true) return 'unknown'
-      return said.fence >= fence ? 'held' : 'unknown'
-    })
-  }
-
-  /** Asks one node where a place stands in its line; `undefined` when it does not say. */
-  async lineOf(seat: Seat, node: Node): Promise<EntryStatus | undefined> {
-    const round = ask(
-      [node],
-      { ...this.#parts, limitMs: this.#patience([seat.place]) },
-      ({ engine }) => engine.renew([seat.place]),
-      ([answer], final) => {
-        if (answer?.state === 'answered') return { said: answer.value[0] }
-        return final ? { said: undefined } : undefined
-      },
-    )
-    const { said } = await round.decision
-    return said?.state === 'unknown' ? undefined : said
-  }
-
-  /** What a promise resolves to, or `undefined` when that takes longer than a node may. */
-  async within<T>(promise: Promise<T>): Promise<T | undefined> {
-    const { clock, limitMs } = this.#parts
-    return await new Promise((resolve, reject) => {
-      const timer = startTimeout(clock, () => resolve(undefined), limitMs)
-      const settled = () => timer.cancel()
-      promise.then(settled, settled)
-      promise.then(resolve, reject)
-    })
-  }
-
-  /** What a failed look says of the place. */
-  unknown(error: unknown): Said {
-    // The next acquire tells what stands in the way.
-    if (error instanceof ShapeError) return { state: 'absent' }
-    if (error instanceof EngineError) return { state: 'unknown', error }
-    throw error
-  }
-
-  #patience(places: readonly QueueEntry[]): number {
-    return Math.min(this.#parts.limitMs, renewalTimeoutMs(places))
-  }
-
-  #noQuorum(
-    { name }: QueueEntry,
-    answers: readonly NodeAnswer<readonly Said[]>[],
-    at: number,
-  ): QuorumError {
-    const { nodes, majority } = this.#parts
-    const votes = nodes.map((node, index): NodeVote => {
-      const answer = answers[index] as NodeAnswer<readonly Said[]>
-      if (answer.state !== 'answered') return silentVote(node, answer)
-      const said = answer.value[at]
-      if (said?.state !== 'unknown') {
-        return { node: node.name, vote: said?.state === 'held' ? 'granted' : 'absent' }
-      }
-      return silentVote(node, { state: 'failed', error: said.error })
-    })
-    return new QuorumError(
-      {
-        engine: 'quorum',
-        operation: 'renew',
-        outcome: 'unknown',
-        lock: name,
-        ...firstFailure(answers),
-      },
-      votes,
-      majority,
-    )
-  }
+  record.fence = nodeEntry.fence ?? record.fence
+  record.deadline = Math.max(record.deadline, deadline)
+  return { state: 'held', fence: record.fence, deadline }
 }
 
-function withGiveBacks(each: Seated): Seated {
-  const { seat } = each
-  if (seat === undefined || seat.leaving.size === 0) return each
-  return { ...each, giveBacks: new ByNode(seat.leaving) }
+function voteOf(node: Node, renewal: Renewal, replies: BatchReplies): RenewalVote {
+  const { index, entry, record, rollbacks } = renewal
+  const reply = replies[node.index]
+  if (reply?.state === 'pending') return 'pending'
+  const status = resultOf(reply)?.[index]
+  if (status === undefined || status.state === 'unknown') return 'unknown'
+  if (status.state !== 'held') return 'absent'
+  // A rollback in flight may have removed the lease right after the node confirmed it.
+  if (rollbacks?.has(node) === true) return 'unknown'
+  return status.fence >= Math.max(record?.fence ?? 0, entry.fence ?? 0) ? 'held' : 'unknown'
 }
 
-/** The place as the nodes know it, with the fence that all of them should have for it. */
-function asPlace({ place, seat }: Seated): QueueEntry {
-  if (seat === undefined) return place
-  const fence = Math.max(seat.fence, place.fence ?? 0)
-  return { ...place, identity: seat.place.identity, fence }
+function unknownStatus(context: QuorumContext, renewal: Renewal, replies: BatchReplies): Unknown {
+  const details = { operation: 'renew', outcome: 'unknown', lock: renewal.entry.name } as const
+  const error = noQuorumError(context, details, replies, (statuses) => {
+    const status = statuses[renewal.index]
+    if (status?.state === 'unknown') return failedVote(status.error)
+    return { vote: status?.state === 'held' ? 'granted' : 'absent' }
+  })
+  return { state: 'unknown', error }
 }
 
-function heldAt(answer: NodeAnswer<readonly Said[]>, at: number): Held | undefined {
-  const said = answer.state === 'answered' ? answer.value[at] : undefined
-  return said?.state === 'held' ? said : undefined
+/**
+ * Restores a lease on a node that lacks it, for example after a restart without data. The node may
+ * issue a larger fencing token; the holder keeps the one that the majority confirmed.
+ */
+function repair({ clock }: QuorumContext, node: Node, { entry, record }: Renewal): void {
+  if (record?.state !== 'held' || clock.now() >= record.deadline) return
+  if (record.repairs.has(node) || record.rollbacks.has(node)) return
+  const claim = { ...entry, ...record.entry, ttlMs: entry.ttlMs, fence: record.fence, wait: false }
+  const request = node.call((engine) => engine.acquire(claim))
+  record.repairs.set(node, request)
+  const onSettled = () => record.repairs.delete(node)
+  request.then(onSettled, onSettled)
 }

@@ -173,7 +173,7 @@ export class QuorumLeases implements LeaseMachine {
         granted: client,
       })
     }
-    if (step === 'beaten') this.#isBeaten(state, client, votes, steps)
+    if (step === 'denied') this.#isBeaten(state, client, votes, steps)
   }
 
   /** Gives back all but the grant of the first node that answers, then asks again. */
@@ -440,6 +440,6 @@ function name({ client, node, own }: Cell): string {
 }
 
 function asGrant(vote: number): GrantVote {
-  if (vote === OPEN) return 'open'
+  if (vote === OPEN) return 'pending'
   return vote === GRANTED ? 1 : 'no'
 }

@@ -178,7 +178,7 @@ export class Machine {
     next[own + 2] = fence
     let asked = 0
     votes.forEach((vote, node) => {
-      if (vote !== 'open') asked |= 1 << node
+      if (vote !== 'pending') asked |= 1 << node
       next[own + 3 + node] = 0
     })
     next[this.#idAt(id) + 1] = asked
@@ -308,7 +308,7 @@ export class Machine {
   #votes(state: State, own: number): GrantVote[] {
     const votes: GrantVote[] = []
     for (let node = 0; node < this.#nodes; node++) {
-      votes.push(at(state, own + 3 + node) || 'open')
+      votes.push(at(state, own + 3 + node) || 'pending')
     }
     return votes
   }

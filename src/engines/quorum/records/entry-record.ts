@@ -2,145 +2,126 @@ import type { Claim, EntryStatus, QueueEntry } from '../../../core/contract/engi
 import type { ListNode } from '../../../core/util/linked-list.ts'
 import type { IdentityMapNode } from '../../shared/identity-map.ts'
 import type { Node } from '../voting/node.ts'
-import { ByNode } from '../voting/node-map.ts'
+import { NodeMap } from '../voting/node-map.ts'
 import type { Round } from '../voting/round.ts'
 
-/** Digits of an identity that count its fresh starts. */
-const MARK_DIGITS = 4
+/** The number of trailing hex digits that `rotateIdentity` replaces. */
+const GENERATION_DIGITS = 4
 
-/** How long after the end of its place a give-back may still arrive. */
-export const LATE_MS = 60_000
+/** A rollback is assumed to reach its node no later than this after the entry has expired. */
+const MAX_ROLLBACK_DELAY_MS = 60_000
 
-/** What this process knows of one place it has on the nodes. */
-export class Seat implements IdentityMapNode<Seat>, ListNode<Seat> {
-  /** The lock, and the identity that its owner knows; the nodes may know it by another one. */
+/** What this process knows about one of its entries across all nodes. */
+export class EntryRecord implements IdentityMapNode<EntryRecord>, ListNode<EntryRecord> {
+  /** The lookup key, from `recordKey`. */
   readonly identity: string
-  place: QueueEntry
-  state: 'seeking' | 'waiting' | 'held' | 'left' = 'seeking'
-  /** The fence that was reported: it never changes while the lease lasts. */
+  /** The entry as the nodes know it. After a rotation, its identity differs from the caller's. */
+  entry: QueueEntry
+  state: 'acquiring' | 'waiting' | 'held' | 'ended' = 'acquiring'
+  /** The token reported to the caller. It changes only if a renewal asks for a larger one. */
   fence: number = 0
-  /** Until when a majority keeps others out, once held. */
+  /** Until when a majority has the lease. */
   deadline: number = Number.NEGATIVE_INFINITY
-  /** The node in whose line the place stands. */
-  queuedAt: Node | undefined
-  /** Places in front of it there, when last seen. */
+
+  /** The one node on which the entry queues. */
+  queueNode: Node | undefined
+  /** The last known number of waiters ahead on that node. */
   ahead: number = 0
-  /** Nodes that hold for this place before a majority does. */
-  readonly grants: ByNode<true> = new ByNode()
-  /** The line was last seen to be one of a lock that is not the majority's. */
-  wrongLine: boolean = false
-  /** How often in a row nobody had a majority. */
+  /** The queue node's holder is not the majority's, so the real release would go unnoticed. */
+  isInWrongQueue: boolean = false
+  /** Consecutive rounds in which no contender had a majority. */
   splitVotes: number = 0
-  /** The latest question for grants: late answers of it may still be grants. */
-  round: Round<EntryStatus, unknown> | undefined
-  /**
-   * Give-backs that are under way or may still be, by node; each resolves to whether the node
-   * surely has nothing left. What such a node holds does not count: it may be gone any moment.
-   */
-  readonly leaving: ByNode<Promise<boolean>> = new ByNode()
-  /** Questions that bring the lease back to a node that lost it. */
-  readonly repairs: ByNode<Promise<EntryStatus>> = new ByNode()
-  /** When the last give-back was noted. */
-  #owedAt = Number.NEGATIVE_INFINITY
-  #tries = 0
-  /** Attempts of one place follow each other. */
+
   attempt: Promise<EntryStatus> | undefined
-  nextInBucket: Seat | undefined
+  /** The latest round of claims. Its pending requests may still be granted. */
+  round: Round<EntryStatus> | undefined
+  /** Nodes whose grant is kept while there is no majority yet. */
+  readonly grants: NodeMap<true> = new NodeMap()
+  /**
+   * Rollbacks that may still be in flight, as returned by `Cleaner.release`. These nodes cannot
+   * vote for the entry, because they could lose it at any moment.
+   */
+  readonly rollbacks: NodeMap<Promise<boolean>> = new NodeMap()
+  /** Pending claims that restore the lease on nodes that lack it. */
+  readonly repairs: NodeMap<Promise<EntryStatus>> = new NodeMap()
+
+  nextInBucket: EntryRecord | undefined
   list: object | undefined
-  previous: Seat | undefined
-  next: Seat | undefined
-  /** Aborts when the place stands in another line than before; made when somebody listens. */
-  #moves: AbortController | undefined
+  previous: EntryRecord | undefined
+  next: EntryRecord | undefined
+  #lastRollbackAt = Number.NEGATIVE_INFINITY
+  #generation = 0
+  #waitController: AbortController | undefined
 
   constructor(claim: Claim) {
-    this.identity = seatOf(claim)
-    this.place = placeOf(claim)
+    const { wait: _wait, ticket: _ticket, fence: _fence, ...entry } = claim
+    this.identity = recordKey(claim)
+    this.entry = entry
   }
 
-  /** Stands in the line of this node from now on, or in none. */
-  standAt(node: Node | undefined): void {
-    if (this.queuedAt === node) return
-    this.queuedAt = node
-    this.wrongLine = false
-    this.#move()
+  /** Aborts when the queue node changes, or the record is ended or deleted. */
+  get waitSignal(): AbortSignal {
+    this.#waitController ??= new AbortController()
+    return this.#waitController.signal
   }
 
-  /** The place is given up: no news of it are wanted. */
-  leave(): void {
-    this.state = 'left'
-    this.#move()
+  /** How long an unconfirmed rollback may still take effect. */
+  get rollbackWindowMs(): number {
+    return this.entry.ttlMs + this.entry.lockDelayMs + MAX_ROLLBACK_DELAY_MS
   }
 
-  /** There may be another seat for the place: the call that waits for news should look. */
-  retire(): void {
-    this.#move()
+  interruptWait(): void {
+    // Without a reason, `abort` would create an error with a stack trace for every grant.
+    this.#waitController?.abort('moved')
+    this.#waitController = undefined
   }
 
-  /** Notes a give-back. The node is clean only when those before it are answered as well. */
-  owe(node: Node, leaving: Promise<boolean>, now: number): void {
-    this.#owedAt = now
-    const before = this.leaving.get(node) ?? true
-    const all = Promise.all([before, leaving]).then(([one, other]) => one && other)
-    this.leaving.set(node, all)
-    void all.then((clean) => {
-      if (clean && this.leaving.get(node) === all) this.leaving.delete(node)
+  setQueueNode(node: Node | undefined): void {
+    if (this.queueNode === node) return
+    this.queueNode = node
+    this.isInWrongQueue = false
+    this.interruptWait()
+  }
+
+  /** Marks the entry as released or lost. */
+  end(): void {
+    this.state = 'ended'
+    this.interruptWait()
+  }
+
+  /** The node stays in `rollbacks` until this one and all earlier ones are confirmed. */
+  addRollback(node: Node, rollback: Promise<boolean>, now: number): void {
+    this.#lastRollbackAt = now
+    const earlier = this.rollbacks.get(node) ?? true
+    const combined = Promise.all([earlier, rollback]).then((results) => results.every(Boolean))
+    this.rollbacks.set(node, combined)
+    void combined.then((isConfirmed) => {
+      if (isConfirmed && this.rollbacks.get(node) === combined) this.rollbacks.delete(node)
     })
   }
 
-  /**
-   * Forgets give-backs that were never answered and cannot arrive any more: their nodes may have
-   * the lease again.
-   */
-  forgetLate(now: number): void {
-    const { ttlMs, lockDelayMs } = this.place
-    if (now > this.#owedAt + ttlMs + lockDelayMs + LATE_MS) this.leaving.clear()
-  }
-
-  /** Follows a seat of the same place whose give-backs may still be on their way. */
-  follow(before: Seat): void {
-    this.#tries = before.#tries
-    this.freshen()
-  }
-
-  /** Aborts when there is another line to listen to. */
-  get moved(): AbortSignal {
-    this.#moves ??= new AbortController()
-    return this.#moves.signal
-  }
-
-  #move(): void {
-    // Aborting without a reason would make an error with a stack for each grant.
-    this.#moves?.abort('moved')
-    this.#moves = undefined
+  /** Drops rollbacks that are too old to arrive, so that their nodes can vote again. */
+  expireRollbacks(now: number): void {
+    if (now > this.#lastRollbackAt + this.rollbackWindowMs) this.rollbacks.clear()
   }
 
   /**
-   * Starts afresh under another identity, where a give-back may still be on its way to a node: it
-   * would undo a new grant. The last digits of an identity are enough to tell the two apart.
+   * Starts over with a new identity on the nodes, so that a delayed rollback cannot remove a new
+   * grant. `predecessor` is the record that sent the rollback.
    */
-  freshen(): void {
-    const { identity } = this.place
-    const mark = (++this.#tries).toString(16).padStart(MARK_DIGITS, '0').slice(-MARK_DIGITS)
-    this.place = { ...this.place, identity: identity.slice(0, -MARK_DIGITS) + mark }
-    this.leaving.clear()
+  rotateIdentity(predecessor: EntryRecord = this): void {
+    this.#generation = predecessor.#generation + 1
+    const prefix = this.entry.identity.slice(0, -GENERATION_DIGITS)
+    const suffix = this.#generation.toString(16).padStart(GENERATION_DIGITS, '0')
+    this.entry = { ...this.entry, identity: prefix + suffix.slice(-GENERATION_DIGITS) }
+    this.rollbacks.clear()
     this.grants.clear()
-    this.standAt(undefined)
-    this.state = 'seeking'
+    this.setQueueNode(undefined)
+    this.state = 'acquiring'
   }
 }
 
-/** How a seat is found. By the identity alone, a call that names another lock could end it. */
-export function seatOf({ identity, name }: QueueEntry): string {
+/** Includes the name, so that a call for another lock with this identity cannot end the record. */
+export function recordKey({ identity, name }: QueueEntry): string {
   return `${name} ${identity}`
-}
-
-/** A claim without what is meant for one call only. */
-function placeOf(claim: Claim): QueueEntry {
-  const { wait: _wait, ticket: _ticket, fence: _fence, ...place } = claim
-  return place
-}
-
-/** The same place as it is given back where it was no lease: nothing keeps others out after it. */
-export function withoutRest(place: QueueEntry): QueueEntry {
-  return { ...place, minHoldMs: 0, lockDelayMs: 0 }
 }

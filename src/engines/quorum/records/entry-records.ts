@@ -3,105 +3,103 @@ import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
 import { onAbort } from '../../../core/util/abort.ts'
 import { LinkedList } from '../../../core/util/linked-list.ts'
 import { IdentityMap } from '../../shared/identity-map.ts'
-import { LATE_MS, Seat, seatOf } from './entry-record.ts'
+import { EntryRecord, recordKey } from './entry-record.ts'
 
-/** How long a lease that nobody ended is remembered after its deadline. */
-const KEEP_MS = 60_000
+/** How long the record of an unreleased lease is kept after its deadline. */
+const RETENTION_MS = 60_000
 
-/** The places of this process, by lock and identity. */
-export class Seats {
-  readonly #seats = new IdentityMap<Seat>()
-  /** The same, in the order in which they were last looked at. */
-  readonly #order = new LinkedList<Seat>()
-  /** Seats that were dropped before all their give-backs were answered, and since when. */
-  readonly #owing = new Map<string, { readonly seat: Seat; readonly sinceMs: number }>()
-  /** Calls that wait for news of a place without a seat; each goes on by being called. */
-  readonly #seatless = new Map<string, Set<() => void>>()
+/** The records of one engine, by lock name and identity. */
+export class EntryRecords {
+  readonly #records = new IdentityMap<EntryRecord>()
+  /** The same records, least recently checked first. */
+  readonly #cleanupOrder = new LinkedList<EntryRecord>()
+  /** Deleted records with unconfirmed rollbacks, oldest first. */
+  readonly #tombstones = new Map<string, { record: EntryRecord; deletedAt: number }>()
+  readonly #creationListeners = new Map<string, Set<() => void>>()
   readonly #clock: Clock
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  get(place: QueueEntry): Seat | undefined {
-    return this.#seats.get(seatOf(place))
+  get(entry: QueueEntry): EntryRecord | undefined {
+    return this.#records.get(recordKey(entry))
   }
 
-  /** The seat of a claim, a new one where there is none. */
-  of(claim: Claim): Seat {
-    const found = this.get(claim)
-    if (found !== undefined) return found
-    this.#forgetOld()
-    const seat = new Seat(claim)
-    // A place that comes back under its old identity must not meet what is still on its way.
-    const before = this.#owing.get(seat.identity)
-    if (before !== undefined) seat.follow(before.seat)
-    this.#seats.add(seat)
-    this.#order.add(seat)
-    for (const goOn of this.#seatless.get(seat.identity) ?? []) goOn()
-    return seat
+  getOrCreate(claim: Claim): EntryRecord {
+    const existing = this.get(claim)
+    if (existing !== undefined) return existing
+    this.#evictExpired()
+    const record = new EntryRecord(claim)
+    // An entry that is acquired again must not be hit by its earlier rollbacks.
+    const tombstone = this.#tombstones.get(record.identity)
+    if (tombstone !== undefined) record.rotateIdentity(tombstone.record)
+    this.#records.add(record)
+    this.#cleanupOrder.add(record)
+    for (const onCreated of this.#creationListeners.get(record.identity) ?? []) onCreated()
+    return record
   }
 
   /**
-   * Resolves when the place gets a seat. A place that was lost has none until it is asked for
-   * again, and only the new one knows in whose line there will be news. Rejects with the signal's
-   * reason.
+   * Resolves when the entry gets a record, or rejects with the signal's reason. A lost entry has no
+   * record, and so no queue node to listen to, until it is acquired again.
    */
-  async made(place: QueueEntry, signal: AbortSignal): Promise<void> {
+  async waitForCreation(entry: QueueEntry, signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
-    const key = seatOf(place)
-    const calls = this.#seatless.get(key) ?? new Set()
-    this.#seatless.set(key, calls)
+    const key = recordKey(entry)
+    const listeners = this.#creationListeners.get(key) ?? new Set()
+    this.#creationListeners.set(key, listeners)
     await new Promise<void>((resolve, reject) => {
-      const end = (): void => {
-        stop()
-        calls.delete(goOn)
-        if (calls.size === 0) this.#seatless.delete(key)
+      const cleanUp = (): void => {
+        removeAbortListener()
+        listeners.delete(onCreated)
+        if (listeners.size === 0) this.#creationListeners.delete(key)
       }
-      const goOn = (): void => {
-        end()
+      const onCreated = (): void => {
+        cleanUp()
         resolve()
       }
-      const stop = onAbort(signal, () => {
-        end()
+      const removeAbortListener = onAbort(signal, () => {
+        cleanUp()
         reject(signal.reason as Error)
       })
-      calls.add(goOn)
+      listeners.add(onCreated)
     })
   }
 
-  /** Forgets a seat, if it is still the one of its place. */
-  drop(seat: Seat | undefined): void {
-    if (seat === undefined || !this.#order.delete(seat)) return
-    this.#seats.delete(seat.identity)
-    seat.retire()
-    if (seat.leaving.size > 0) this.#remember(seat)
+  /** Does nothing if the record was already deleted or replaced. */
+  delete(record: EntryRecord | undefined): void {
+    if (record === undefined || !this.#cleanupOrder.delete(record)) return
+    this.#records.delete(record.identity)
+    record.interruptWait()
+    if (record.rollbacks.size > 0) this.#addTombstone(record)
   }
 
-  #remember(seat: Seat): void {
-    const { identity } = seat
-    const owing = { seat, sinceMs: this.#clock.now() }
-    this.#owing.delete(identity)
-    this.#owing.set(identity, owing)
-    void Promise.all(seat.leaving.values()).then((clean) => {
-      if (clean.every(Boolean) && this.#owing.get(identity) === owing) this.#owing.delete(identity)
+  #addTombstone(record: EntryRecord): void {
+    const { identity } = record
+    const tombstone = { record, deletedAt: this.#clock.now() }
+    this.#tombstones.delete(identity)
+    this.#tombstones.set(identity, tombstone)
+    void Promise.all(record.rollbacks.values()).then((results) => {
+      const isCurrent = this.#tombstones.get(identity) === tombstone
+      if (isCurrent && results.every(Boolean)) this.#tombstones.delete(identity)
     })
   }
 
-  /** Leases that were neither released nor renewed: two visits for each that is added. */
-  #forgetOld(): void {
-    for (let visits = 0; visits < 2; visits++) {
-      const oldest = this.#order.first
+  /** Incremental cleanup of abandoned leases: checks two records for each one added. */
+  #evictExpired(): void {
+    for (let step = 0; step < 2; step++) {
+      const oldest = this.#cleanupOrder.first
       if (oldest === undefined) break
-      this.#order.delete(oldest)
-      const over = oldest.state === 'held' && this.#clock.now() > oldest.deadline + KEEP_MS
-      if (over) this.#seats.delete(oldest.identity)
-      else this.#order.add(oldest)
+      this.#cleanupOrder.delete(oldest)
+      const isExpired =
+        oldest.state === 'held' && this.#clock.now() > oldest.deadline + RETENTION_MS
+      if (isExpired) this.#records.delete(oldest.identity)
+      else this.#cleanupOrder.add(oldest)
     }
-    for (const [identity, { seat, sinceMs }] of this.#owing) {
-      const { ttlMs, lockDelayMs } = seat.place
-      if (this.#clock.now() <= sinceMs + ttlMs + lockDelayMs + LATE_MS) break
-      this.#owing.delete(identity)
+    for (const [identity, { record, deletedAt }] of this.#tombstones) {
+      if (this.#clock.now() <= deletedAt + record.rollbackWindowMs) break
+      this.#tombstones.delete(identity)
     }
   }
 }

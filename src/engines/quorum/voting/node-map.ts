@@ -1,11 +1,13 @@
 import type { Node } from './node.ts'
 
-/** Something of some nodes. A seat has three of these with every take, and most stay empty. */
-export class ByNode<T> {
+/**
+ * An array-backed map. Every acquire creates three and most stay empty, so `Map` costs too much.
+ */
+export class NodeMap<T> {
   readonly #values: (T | undefined)[]
   #size: number
 
-  constructor(from?: ByNode<T>) {
+  constructor(from?: NodeMap<T>) {
     this.#values = from === undefined ? [] : [...from.#values]
     this.#size = from?.size ?? 0
   }
@@ -27,7 +29,6 @@ export class ByNode<T> {
     this.#values[node.index] = value
   }
 
-  /** Says whether there was something. */
   delete(node: Node): boolean {
     if (!this.has(node)) return false
     this.#values[node.index] = undefined

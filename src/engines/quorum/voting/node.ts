@@ -3,14 +3,14 @@ import type { Engine } from '../../../core/contract/engine.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 
-/** One of the engines that a quorum is made of. */
+/** One member engine of a quorum. */
 export class Node {
   readonly index: number
   readonly name: string
   readonly engine: Engine
   readonly #clock: Clock
-  /** When the oldest call was sent that came after the last answer. */
-  #unansweredSince: number | undefined
+  /** When the first request after the last reply was sent. */
+  #awaitingReplySince: number | undefined
 
   constructor(index: number, name: string, engine: Engine, clock: Clock) {
     this.index = index
@@ -19,24 +19,23 @@ export class Node {
     this.#clock = clock
   }
 
-  /** Makes a call and notes whether an answer comes. Never throws at once. */
+  /** Sends a request and tracks whether the node replies. Never throws synchronously. */
   async call<T>(send: (engine: Engine) => Promise<T>): Promise<T> {
-    this.#unansweredSince ??= responsiveNow(this.#clock)
+    this.#awaitingReplySince ??= responsiveNow(this.#clock)
     try {
-      const answer = await send(this.engine)
-      this.#unansweredSince = undefined
-      return answer
+      const reply = await send(this.engine)
+      this.#awaitingReplySince = undefined
+      return reply
     } catch (error) {
-      if (!(error instanceof EngineError)) this.#unansweredSince = undefined
+      if (!(error instanceof EngineError)) this.#awaitingReplySince = undefined
       throw error
     }
   }
 
-  /** Whether it has left calls without an answer for this long. */
-  isSilent(forMs: number): boolean {
+  isUnresponsive(forMs: number): boolean {
     return (
-      this.#unansweredSince !== undefined &&
-      responsiveNow(this.#clock) - this.#unansweredSince >= forMs
+      this.#awaitingReplySince !== undefined &&
+      responsiveNow(this.#clock) - this.#awaitingReplySince >= forMs
     )
   }
 }

@@ -1,70 +1,58 @@
-import type { EntryStatus, Held, Occupant, Waiting } from '../../../core/contract/engine.ts'
-import { type NodeVote, ShapeError } from '../../../core/contract/errors.ts'
-import type { Node } from './node.ts'
-import { type NodeAnswer, silentVote } from './round.ts'
+import type { EntryStatus, Held, Occupant } from '../../../core/contract/engine.ts'
+import { EngineError, ShapeError } from '../../../core/contract/errors.ts'
+import type { NodeReply } from './round.ts'
 import { type GrantVote, majorityOf } from './tally.ts'
 
-type NodeAnswers = readonly NodeAnswer<EntryStatus>[]
+export type StatusReplies = readonly NodeReply<EntryStatus>[]
 
-/** What each node says to a grant, for the tally. */
-export function grantVotes(answers: NodeAnswers): GrantVote[] {
-  return answers.map((answer) => {
-    if (answer.state === 'open') return 'open'
-    return heldIn(answer)?.fence ?? 'no'
-  })
+export function resultOf<T>(reply: NodeReply<T> | undefined): T | undefined {
+  return reply?.state === 'ok' ? reply.value : undefined
 }
 
-/** The grant in an answer, if it is one. */
-export function heldIn(answer: NodeAnswer<EntryStatus> | undefined): Held | undefined {
-  return answer?.state === 'answered' && answer.value.state === 'held' ? answer.value : undefined
+export function grantOf(reply: NodeReply<EntryStatus> | undefined): Held | undefined {
+  const status = resultOf(reply)
+  return status?.state === 'held' ? status : undefined
 }
 
-/** The place in a line in an answer, if it is one. */
-export function waitingIn(answer: NodeAnswer<EntryStatus> | undefined): Waiting | undefined {
-  return answer?.state === 'answered' && answer.value.state === 'waiting' ? answer.value : undefined
+export function occupantOf(reply: NodeReply<EntryStatus> | undefined): Occupant | undefined {
+  const status = resultOf(reply)
+  return status?.state === 'held' ? undefined : status?.occupant
 }
 
-/** Who is at a node, as far as its answer tells. */
-export function occupantIn(answer: NodeAnswer<EntryStatus> | undefined): Occupant | undefined {
-  if (answer?.state !== 'answered' || answer.value.state === 'held') return undefined
-  return answer.value.occupant
-}
-
-/** The place that has the lock on a majority of all nodes, by what they answered. */
-export function majorityOccupant(answers: NodeAnswers): Occupant | undefined {
-  const occupants = answers.flatMap((answer) => occupantIn(answer) ?? [])
-  return occupants.find(
-    ({ identity }) =>
-      occupants.filter((other) => other.identity === identity).length >= majorityOf(answers.length),
+export function grantVotes(replies: StatusReplies): GrantVote[] {
+  return replies.map((reply) =>
+    reply.state === 'pending' ? 'pending' : (grantOf(reply)?.fence ?? 'no'),
   )
 }
 
-/** A holder that was seen: the one with a majority, where there is one. */
-export function anyOccupant(answers: NodeAnswers): { occupant?: Occupant } {
-  const seen = answers.flatMap((answer) => occupantIn(answer) ?? [])
-  const occupant = majorityOccupant(answers) ?? seen[0]
+/** The other entry, if any, that holds the lock on a majority of all nodes. */
+export function majorityOccupant(replies: StatusReplies): Occupant | undefined {
+  const occupants = replies.flatMap((reply) => occupantOf(reply) ?? [])
+  return occupants.find(
+    ({ identity }) =>
+      occupants.filter((other) => other.identity === identity).length >= majorityOf(replies.length),
+  )
+}
+
+/** The occupant to report to the caller: the majority's, or else the first one seen. */
+export function anyOccupant(replies: StatusReplies): { occupant?: Occupant } {
+  const occupant = majorityOccupant(replies) ?? occupantOf(replies.find(occupantOf))
   return occupant === undefined ? {} : { occupant }
 }
 
-/** How many nodes gave an answer that says where the lock stands. */
-export function countAnswered(answers: readonly NodeAnswer<unknown>[]): number {
-  return answers.filter(({ state }) => state === 'answered').length
+export function countOk(replies: readonly NodeReply<unknown>[]): number {
+  return replies.filter(({ state }) => state === 'ok').length
 }
 
-/** The refusal of a node whose lock has another shape. */
-export function shapeErrorIn(answers: NodeAnswers): ShapeError | undefined {
-  for (const answer of answers) {
-    if (answer.state === 'failed' && answer.error instanceof ShapeError) return answer.error
+/** Whether the request has no result but may have taken effect. */
+export function isInDoubt(reply: NodeReply<unknown>): boolean {
+  if (reply.state !== 'failed') return reply.state !== 'ok'
+  return !(reply.error instanceof EngineError) || reply.error.outcome !== 'none'
+}
+
+export function findShapeError(replies: readonly NodeReply<unknown>[]): ShapeError | undefined {
+  for (const reply of replies) {
+    if (reply.state === 'failed' && reply.error instanceof ShapeError) return reply.error
   }
   return undefined
-}
-
-/** The votes as plain data. */
-export function plainVotes(nodes: readonly Node[], answers: NodeAnswers): NodeVote[] {
-  return nodes.map((node, index) => {
-    const answer = answers[index] as NodeAnswer<EntryStatus>
-    if (answer.state !== 'answered') return silentVote(node, answer)
-    const { state } = answer.value
-    return { node: node.name, vote: state === 'held' ? 'granted' : 'taken' }
-  })
 }

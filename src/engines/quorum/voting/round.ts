@@ -1,122 +1,107 @@
-import type { Clock, Timer } from '../../../core/contract/clock.ts'
-import { EngineError, type NodeVote } from '../../../core/contract/errors.ts'
+import type { Clock } from '../../../core/contract/clock.ts'
 import { startTimeout } from '../../../core/timing/timeout.ts'
 import type { Node } from './node.ts'
 
-/** What became of the call to one node. */
-export type NodeAnswer<T> =
-  | { readonly state: 'answered'; readonly value: T }
+/** The state of one node's request. `late` means that it timed out. */
+export type NodeReply<T> =
+  | { readonly state: 'ok'; readonly value: T }
   | { readonly state: 'failed'; readonly error: unknown }
-  | { readonly state: 'late' | 'open' }
+  | { readonly state: 'late' | 'pending' }
 
-/** How long calls of a round may take. */
-export interface RoundLimits {
+export interface RoundOptions {
   readonly clock: Clock
-  /** Patience with a node. */
-  readonly limitMs: number
+  readonly nodeTimeoutMs: number
 }
 
-/** Share of its limit that is spent on a node which has been silent for longer than that. */
-const SILENT_SHARE = 0.1
-
-/** One question to all nodes at once. */
-export interface Round<T, D> {
-  /** The calls themselves, which go on after the decision. */
-  readonly calls: readonly Promise<T>[]
-  /** Whether the call to the node at this index has not settled yet. */
-  readonly isOpen: (index: number) => boolean
-  /** Resolves as soon as the answers so far decide, and when the limit is over at the latest. */
+/** One request, sent to several nodes in parallel. */
+export interface Round<T, D = unknown> {
+  /** In node order. The requests keep running after the decision. */
+  readonly requests: readonly Promise<T>[]
+  readonly isPending: (index: number) => boolean
   readonly decision: Promise<D>
 }
 
-/**
- * A decision can be made without the open answers, though not as good a one: they are waited for as
- * little as those of silent nodes.
- */
-export const HURRY: unique symbol = Symbol('hurry')
+/** Returned by `decide` if the pending replies would be useful but are not required. */
+export const WAIT_BRIEFLY: unique symbol = Symbol('wait briefly')
 
-const OPEN = { state: 'open' } as const
+/** The share of `nodeTimeoutMs` spent waiting for optional replies and unresponsive nodes. */
+const BRIEF_WAIT_SHARE = 0.1
+
+const PENDING = { state: 'pending' } as const
 const LATE = { state: 'late' } as const
 
 /**
- * Asks every node at once. `decide` is called after every answer until it returns a decision; it is
- * called with `final` when there is nothing more to come, and must decide then.
+ * Sends a request to each node, and calls `decide` after every reply until it returns a decision or
+ * throws. It must do so when `isFinal` is set: every request has then settled or timed out.
+ * `replies` does not change after the decision.
  */
-export function ask<T, D>(
+export function startRound<T, D>(
   nodes: readonly Node[],
-  limits: RoundLimits,
+  { clock, nodeTimeoutMs }: RoundOptions,
   send: (node: Node) => Promise<T>,
-  decide: (answers: readonly NodeAnswer<T>[], final: boolean) => D | typeof HURRY | undefined,
+  decide: (
+    replies: readonly NodeReply<T>[],
+    isFinal: boolean,
+  ) => D | typeof WAIT_BRIEFLY | undefined,
 ): Round<T, D> {
-  const answers: NodeAnswer<T>[] = nodes.map(() => OPEN)
+  const replies: NodeReply<T>[] = nodes.map(() => PENDING)
   const settled: boolean[] = []
-  const calls = nodes.map((node) => node.call(() => send(node)))
+  const requests = nodes.map((node) => node.call(() => send(node)))
   const decision = new Promise<D>((resolve, reject) => {
-    const { clock, limitMs } = limits
-    let timer: Timer | undefined
-    let hurried = false
-    let decided = false
-    const end = () => {
-      decided = true
-      timer?.cancel()
+    let isWaitingBriefly = false
+    let isDecided = false
+    const finish = () => {
+      isDecided = true
+      timer.cancel()
     }
-    const look = () => {
-      const open = nodes.filter((_, index) => answers[index] === OPEN)
-      let outcome: D | typeof HURRY | undefined
+    const evaluate = () => {
+      const pending = nodes.filter((_, index) => replies[index] === PENDING)
+      let outcome: D | typeof WAIT_BRIEFLY | undefined
       try {
-        outcome = decide(answers, open.length === 0)
-        if (outcome !== undefined && outcome !== HURRY) {
-          end()
-          return resolve(outcome)
-        }
+        outcome = decide(replies, pending.length === 0)
       } catch (error) {
-        end()
+        finish()
         return reject(error as Error)
       }
-      // Who has been silent for long is still asked, but no longer waited for.
-      const hurry = outcome === HURRY || open.every((node) => node.isSilent(limitMs))
-      if (!hurried && hurry) {
-        hurried = true
-        timer?.cancel()
-        timer = startTimeout(clock, giveUp, limitMs * SILENT_SHARE)
+      if (outcome !== undefined && outcome !== WAIT_BRIEFLY) {
+        finish()
+        return resolve(outcome)
+      }
+      if (isWaitingBriefly) return
+      if (outcome === WAIT_BRIEFLY || pending.every((node) => node.isUnresponsive(nodeTimeoutMs))) {
+        isWaitingBriefly = true
+        timer.cancel()
+        timer = startTimeout(clock, onTimeout, nodeTimeoutMs * BRIEF_WAIT_SHARE)
       }
     }
-    const giveUp = () => {
-      for (const [index, answer] of answers.entries()) if (answer === OPEN) answers[index] = LATE
-      look()
+    const onTimeout = () => {
+      for (const [index, reply] of replies.entries()) if (reply === PENDING) replies[index] = LATE
+      evaluate()
     }
-    timer = startTimeout(clock, giveUp, limitMs)
-    for (const [index, call] of calls.entries()) {
-      const settle = (answer: NodeAnswer<T>) => {
+    let timer = startTimeout(clock, onTimeout, nodeTimeoutMs)
+    for (const [index, request] of requests.entries()) {
+      const settle = (reply: NodeReply<T>) => {
         settled[index] = true
-        if (decided) return
-        answers[index] = answer
-        look()
+        if (isDecided) return
+        replies[index] = reply
+        evaluate()
       }
-      call.then(
-        (value) => settle({ state: 'answered', value }),
+      request.then(
+        (value) => settle({ state: 'ok', value }),
         (error: unknown) => settle({ state: 'failed', error }),
       )
     }
   })
-  return { calls, decision, isOpen: (index) => settled[index] !== true }
+  return { requests, decision, isPending: (index) => settled[index] !== true }
 }
 
-/** A failed or missing answer as data. */
-export function silentVote(node: Node, answer: NodeAnswer<unknown>): NodeVote {
-  if (answer.state !== 'failed') return { node: node.name, vote: 'late' }
-  const error = answer.error instanceof Error ? answer.error.message : String(answer.error)
-  return { node: node.name, vote: 'failed', error }
-}
-
-/** Whether a call that got no good answer may have taken effect. */
-export function mayHaveRun(answer: NodeAnswer<unknown>): boolean {
-  if (answer.state !== 'failed') return answer.state !== 'answered'
-  return !(answer.error instanceof EngineError) || answer.error.outcome !== 'none'
-}
-
-/** The first failure of a round, as the cause of an error. */
-export function firstFailure(answers: readonly NodeAnswer<unknown>[]): { cause?: unknown } {
-  const failed = answers.find((answer) => answer.state === 'failed')
-  return failed?.state === 'failed' ? { cause: failed.error } : {}
+/** Runs a round until every request has settled or timed out. */
+export function collectReplies<T>(
+  nodes: readonly Node[],
+  options: RoundOptions,
+  send: (node: Node) => Promise<T>,
+): Promise<readonly NodeReply<T>[]> {
+  const decide = (replies: readonly NodeReply<T>[], isFinal: boolean) =>
+    isFinal ? replies : undefined
+  return startRound(nodes, options, send, decide).decision
 }

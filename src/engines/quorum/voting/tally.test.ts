@@ -25,36 +25,36 @@ describe('a majority', () => {
 
 describe('a grant', () => {
   it('is reported when a majority holds exactly one fence, whatever others hold', () => {
-    expect(decideGrant([7, 7, 'open'])).toEqual({ step: 'report', fence: 7 })
+    expect(decideGrant([7, 7, 'pending'])).toEqual({ step: 'report', fence: 7 })
     expect(decideGrant([7, 9, 7])).toEqual({ step: 'report', fence: 7 })
   })
 
   it('is raised to the largest where they differ', () => {
-    expect(decideGrant([7, 9, 'open'])).toEqual({ step: 'raise', fence: 9 })
-    expect(decideGrant([7, 'no', 9, 'open', 7])).toEqual({ step: 'raise', fence: 9 })
+    expect(decideGrant([7, 9, 'pending'])).toEqual({ step: 'raise', fence: 9 })
+    expect(decideGrant([7, 'no', 9, 'pending', 7])).toEqual({ step: 'raise', fence: 9 })
   })
 
   it('is open as long as a majority can still be had', () => {
-    expect(decideGrant([7, 'no', 'open'])).toEqual({ step: 'open' })
-    expect(decideGrant([7, 'no', 'no'])).toEqual({ step: 'beaten' })
-    expect(decideGrant(['open', 'no', 'no'])).toEqual({ step: 'beaten' })
+    expect(decideGrant([7, 'no', 'pending'])).toEqual({ step: 'pending' })
+    expect(decideGrant([7, 'no', 'no'])).toEqual({ step: 'denied' })
+    expect(decideGrant(['pending', 'no', 'no'])).toEqual({ step: 'denied' })
   })
 })
 
 describe('a raised fence', () => {
   it('is confirmed by a majority that held the lock when it wrote it', () => {
     expect(decideRaise([9, 9, 'no'], 9)).toBe('confirmed')
-    expect(decideRaise([9, 7, 'open'], 9)).toBe('open')
+    expect(decideRaise([9, 7, 'pending'], 9)).toBe('pending')
     expect(decideRaise([9, 'no', 'no'], 9)).toBe('failed')
   })
 })
 
 describe('a renewal', () => {
   it('needs a majority, and is refused only when none can be had any more', () => {
-    expect(decideRenewal(['held', 'held', 'open'])).toBe('held')
+    expect(decideRenewal(['held', 'held', 'pending'])).toBe('held')
     expect(decideRenewal(['held', 'absent', 'unknown'])).toBe('unknown')
-    expect(decideRenewal(['held', 'absent', 'open'])).toBe('open')
-    expect(decideRenewal(['absent', 'absent', 'open'])).toBe('absent')
+    expect(decideRenewal(['held', 'absent', 'pending'])).toBe('pending')
+    expect(decideRenewal(['absent', 'absent', 'pending'])).toBe('absent')
     expect(decideRenewal(['unknown', 'unknown', 'unknown'])).toBe('unknown')
   })
 })

@@ -1,25 +1,24 @@
 /**
- * The decisions of the protocol, apart from everything that sends and waits: the engine runs by
- * them, and test/engines/model explores them exhaustively.
+ * The protocol's decisions as pure functions, so that the model checkers in test/engines/model
+ * explore the same code that the engine runs.
  */
 
-/** How many of all configured nodes decide, whether or not they answer. */
-export function majorityOf(nodes: number): number {
-  return Math.floor(nodes / 2) + 1
+/** A majority is always of the configured nodes, not of those that reply. */
+export function majorityOf(nodeCount: number): number {
+  return Math.floor(nodeCount / 2) + 1
 }
 
-/** What one node said of a grant: the fence it holds for us, that it does not, or nothing yet. */
-export type GrantVote = number | 'no' | 'open'
+/** The fencing token that a node granted; `no` if it refused, failed or timed out. */
+export type GrantVote = number | 'no' | 'pending'
 
-/** What the votes of a grant add up to. */
 export type GrantDecision =
   | { readonly step: 'report' | 'raise'; readonly fence: number }
-  | { readonly step: 'beaten' | 'open' }
+  | { readonly step: 'denied' | 'pending' }
 
 /**
- * A fence may be reported once a majority holds exactly that. Where a majority granted different
- * ones, the largest must be written to a majority first: a later grant may meet only the nodes that
- * drew a smaller one, and would then come out smaller than this.
+ * A fencing token can be reported once a majority has exactly that value. If the tokens differ, the
+ * largest must first be written to a majority. Otherwise the next holder's majority might overlap
+ * only with nodes that issued a smaller one, and tokens could go backwards.
  */
 export function decideGrant(votes: readonly GrantVote[]): GrantDecision {
   const majority = majorityOf(votes.length)
@@ -28,51 +27,48 @@ export function decideGrant(votes: readonly GrantVote[]): GrantDecision {
     if (countOf(fences, fence) >= majority) return { step: 'report', fence }
   }
   if (fences.length >= majority) return { step: 'raise', fence: Math.max(...fences) }
-  const open = countOf(votes, 'open')
-  return { step: fences.length + open < majority ? 'beaten' : 'open' }
+  const pending = countOf(votes, 'pending')
+  return { step: fences.length + pending < majority ? 'denied' : 'pending' }
 }
 
-/**
- * Whether a majority confirmed the raised fence. A node counts only if it says that the lock was
- * still ours when it raised its counter: `no` where it was not.
- */
+/** A node confirms a raised token only if the entry still held the lock when it was written. */
 export function decideRaise(
   votes: readonly GrantVote[],
   fence: number,
-): 'confirmed' | 'failed' | 'open' {
+): 'confirmed' | 'failed' | 'pending' {
   const majority = majorityOf(votes.length)
   const confirmed = countOf(votes, fence)
   if (confirmed >= majority) return 'confirmed'
-  return confirmed + countOf(votes, 'open') < majority ? 'failed' : 'open'
+  return confirmed + countOf(votes, 'pending') < majority ? 'failed' : 'pending'
 }
 
-/** What one node said of a renewal; `unknown` where it gave no usable answer. */
-export type RenewalVote = 'held' | 'absent' | 'unknown' | 'open'
+/** `unknown` means that the node gave no usable reply. */
+export type RenewalVote = 'held' | 'absent' | 'unknown' | 'pending'
 
 /**
- * A lease stands while a majority confirms it, and is gone once a majority no longer can. Between
- * the two nothing is known, and the holder goes on trying until its deadline.
+ * A lease is held if a majority confirms it, and lost once a majority no longer can. In between its
+ * status is unknown, and the holder retries until its deadline.
  */
 export function decideRenewal(votes: readonly RenewalVote[]): RenewalVote {
   const majority = majorityOf(votes.length)
   if (countOf(votes, 'held') >= majority) return 'held'
   if (votes.length - countOf(votes, 'absent') < majority) return 'absent'
-  return countOf(votes, 'open') > 0 ? 'open' : 'unknown'
+  return countOf(votes, 'pending') > 0 ? 'pending' : 'unknown'
 }
 
-/** Until when a majority keeps others out, by the deadlines of the nodes that hold for us. */
-export function majorityDeadline(deadlines: readonly number[], nodes: number): number {
+/** The latest time at which a majority still has the lease. */
+export function majorityDeadline(deadlines: readonly number[], nodeCount: number): number {
   const latestFirst = [...deadlines].sort((a, b) => b - a)
-  return latestFirst[majorityOf(nodes) - 1] ?? Number.NEGATIVE_INFINITY
+  return latestFirst[majorityOf(nodeCount) - 1] ?? Number.NEGATIVE_INFINITY
 }
 
-/** The value that a majority of all nodes names, if there is one. */
-export function majorityValue<T>(values: readonly T[], nodes: number): T | undefined {
-  return values.find((value) => countOf(values, value) >= majorityOf(nodes))
+/** The value, if any, that a majority of all nodes reported. */
+export function majorityValue<T>(values: readonly T[], nodeCount: number): T | undefined {
+  return values.find((value) => countOf(values, value) >= majorityOf(nodeCount))
 }
 
-function countOf<T>(values: readonly T[], wanted: T): number {
+function countOf<T>(values: readonly T[], target: T): number {
   let count = 0
-  for (const value of values) if (value === wanted) count++
+  for (const value of values) if (value === target) count++
   return count
 }
