@@ -36,7 +36,7 @@ export async function ensureBuilt() {
 }
 
 function build() {
-  for (const script of ['embed-lua.mjs', 'build.mjs']) {
+  for (const script of ['embed-lua.mjs', 'embed-sql.mjs', 'build.mjs']) {
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [join(root, 'scripts', script)],

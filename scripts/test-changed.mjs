@@ -67,8 +67,11 @@ const tests = new Set(
 if (tests.size === 0) {
   console.log('No changed file has a quick test. `npm run check` looks at the rest.')
 } else {
-  if (files.some((file) => file.endsWith('.lua'))) {
-    spawnSync(process.execPath, ['scripts/embed-lua.mjs'], { cwd: root, stdio: 'inherit' })
+  for (const language of ['lua', 'sql']) {
+    if (!files.some((file) => file.endsWith(`.${language}`))) continue
+    const script = `scripts/embed-${language}.mjs`
+    const { status } = spawnSync(process.execPath, [script], { cwd: root, stdio: 'inherit' })
+    if (status !== 0) process.exit(1)
   }
   const { status } = spawnSync(
     process.execPath,

@@ -29,12 +29,11 @@ import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import type { Query } from './clients.ts'
 import { diagnoseServer } from './diagnosis.ts'
 import { engineError, MISSING, type PostgresTask, passing, sqlState } from './errors.ts'
-import { schemaText, withAge } from './installation.ts'
 import type { Invoke } from './invocation.ts'
 import type { Ear, Hearing } from './notifications.ts'
 import { Outbox } from './outbox.ts'
 import { PoolDelay } from './pool-delay.ts'
-import { PROTOCOL, SEPARATOR } from './schema.ts'
+import { PROTOCOL, postgresSchema, SEPARATOR, withUpgradeCheck } from './schema.ts'
 import { statementTimeout } from './statement-timeout.ts'
 import { decode, encode, joined, micros } from './text.ts'
 
@@ -507,7 +506,7 @@ export class PostgresEngine implements Engine {
     options?: ReplyOptions<string>,
   ): Promise<string> {
     const answer = `holdfast.${name}_${PROTOCOL}($1)`
-    const expression = name === 'time' ? withAge(answer) : answer
+    const expression = name === 'time' ? withUpgradeCheck(answer) : answer
     for (let tries = 1; ; tries++) {
       try {
         const preamble = this.#isSilent ? this.#level + this.#lockLimit : this.#level
@@ -530,7 +529,7 @@ export class PostgresEngine implements Engine {
     // Calls for many locks may wait for it: its failure is about none of them.
     const task = { operation: 'install', lock: undefined }
     this.#installing ??= this.#run(task, () =>
-      this.#settings.query(this.#lockLimit + schemaText(), []),
+      this.#settings.query(this.#lockLimit + postgresSchema(), []),
     )
       .then(() => undefined)
       .finally(() => {

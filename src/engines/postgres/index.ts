@@ -36,7 +36,7 @@ import {
 import { Ear, earOf } from './notifications.ts'
 
 export { guard } from './guard.ts'
-export { schemaText as postgresSchema } from './installation.ts'
+export { postgresSchema } from './schema.ts'
 export type { PostgresClient }
 
 /** How locks are kept in PostgreSQL. */

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import type { Holdfast } from 'holdfast'
 import pg from 'pg'
 import { afterAll, beforeAll } from 'vitest'
@@ -63,6 +64,11 @@ export function databases(): Databases {
       return rows[0].listening as number
     },
   }
+}
+
+/** The installation statement of a released schema version. */
+export function releasedSchema(version: number): string {
+  return readFileSync(new URL(`fixtures/schema-v${version}.sql`, import.meta.url), 'utf8')
 }
 
 /** Hands a lock from one caller to another that waits for it. */

@@ -2,9 +2,9 @@ import { connect, createHoldfast, type EngineError } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
-import { MIGRATIONS } from '../../../src/engines/postgres/schema.ts'
+import { SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
 import { until } from '../../support/until.ts'
-import { databases, handOver } from './databases.ts'
+import { databases, handOver, releasedSchema } from './databases.ts'
 
 describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
   const here = databases()
@@ -39,7 +39,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const least = await here.user('least')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(`CREATE SCHEMA holdfast; ${MIGRATIONS[0]};
+    await admin.query(`${releasedSchema(1)}
       REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast FROM PUBLIC;
       GRANT USAGE ON SCHEMA holdfast TO ${least};
       GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${least};
@@ -58,7 +58,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(await version()).toBeNull()
 
     const owner = await connect(url())
-    expect(await version()).toBe(`version ${MIGRATIONS.length}`)
+    expect(await version()).toBe(`version ${SCHEMA_VERSION}`)
     expect(await owner.inspect('a')).toMatchObject({
       holders: [{ fence: lease.fence }],
       waiting: 1,
@@ -79,7 +79,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const worker = await here.user('worker')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(`CREATE SCHEMA holdfast; ${MIGRATIONS[0]};
+    await admin.query(`${releasedSchema(1)}
       GRANT USAGE ON SCHEMA holdfast TO ${worker};
       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${worker}`)
     // Tools run a migration as one transaction, and other steps of it may take minutes.
@@ -95,7 +95,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('renewing')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(`CREATE SCHEMA holdfast; ${MIGRATIONS[0]}`)
+    await admin.query(releasedSchema(1))
     await admin.query(`BEGIN; ${postgresSchema()}`)
     const holdfast = await connect(url())
     const { rows } = await admin.query(`SELECT query FROM pg_stat_activity
@@ -111,7 +111,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const admin = new pg.Client(url())
     await admin.connect()
     await admin.query(`GRANT CREATE ON DATABASE ${url.called} TO ${maker};
-      SET ROLE ${maker}; CREATE SCHEMA holdfast; ${MIGRATIONS[0]}; RESET ROLE;
+      SET ROLE ${maker}; ${releasedSchema(1)} RESET ROLE;
       ALTER SCHEMA holdfast OWNER TO holdfast; GRANT USAGE ON SCHEMA holdfast TO ${maker}`)
     const pool = new pg.Pool({ connectionString: url(maker) })
     const refused: string[] = []
@@ -162,7 +162,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const url = await database('rowless')
     const client = new pg.Client(url())
     await client.connect()
-    await client.query(`CREATE SCHEMA holdfast; ${MIGRATIONS[0]}; DELETE FROM holdfast.meta`)
+    await client.query(`${releasedSchema(1)} DELETE FROM holdfast.meta`)
     const release = async (): Promise<string> =>
       (await client.query("SELECT prosrc FROM pg_proc WHERE proname = 'release_1'")).rows[0].prosrc
     const older = await release()

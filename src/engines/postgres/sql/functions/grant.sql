@@ -1,0 +1,31 @@
+-- Makes `w` a holder for `ttl` microseconds. The caller dequeues `w` and saves `l`.
+CREATE OR REPLACE FUNCTION holdfast.grant_1(INOUT l holdfast.lock, w holdfast.waiter, ttl bigint,
+  t bigint)
+LANGUAGE plpgsql AS $grant$
+DECLARE
+  now_us ALIAS FOR t;
+  -- Excludes the minimum hold, which could stretch the recovery pause of all locks to a day.
+  duration_us bigint := ttl + w.delay_us;
+BEGIN
+  PERFORM 1 FROM holdfast.epoch
+    WHERE id = 1 AND fresh_until_us > now_us AND longest_us >= duration_us;
+  IF NOT FOUND THEN PERFORM holdfast.cover_1(l.name, duration_us); END IF;
+  l.fence := greatest(l.fence + 1, now_us, w.fence);
+  l.taken := l.taken + w.permits;
+  l.quiet_us := least(l.quiet_us, now_us + ttl);
+  IF l.kind IN :EXCLUSIVE_KINDS THEN
+    l.holder := w.identity;
+    l.rest := false;
+    l.ends_us := now_us + ttl;
+    l.granted_us := now_us;
+    l.min_hold_us := w.min_hold_us;
+    l.delay_us := w.delay_us;
+    l.about := w.about;
+  ELSE
+    l.joined := l.joined + 1;
+    INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence, ends_us,
+        granted_us, min_hold_us, delay_us, about)
+      VALUES (l.name, w.identity, l.joined, false, w.permits, w.capacity, l.fence, now_us + ttl,
+        now_us, w.min_hold_us, w.delay_us, w.about);
+  END IF;
+END $grant$;
