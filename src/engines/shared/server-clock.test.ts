@@ -27,3 +27,15 @@ it('knows nothing of a server that was forgotten, and goes by the others', () =>
   times.forget('b')
   expect(times.latestUs).toBeUndefined()
 })
+
+it('keeps the tightest upper bound until its sample is too old', () => {
+  const time = new ServerClock(new SimulatedClock())
+  time.refine(0, 5_020_000, 1000)
+  expect(time.latestUsAt(2000)).toBe(7_020_000)
+  time.refine(100, 5_101_000, 1000)
+  expect(time.latestUsAt(2000)).toBe(7_001_000)
+  time.refine(1099, 6_999_000, 1000)
+  expect(time.latestUsAt(2000)).toBe(7_001_000)
+  time.refine(1100, 7_000_000, 1000)
+  expect(time.latestUsAt(2000)).toBe(7_900_000)
+})

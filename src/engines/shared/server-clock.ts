@@ -1,12 +1,24 @@
 import type { Clock } from '../../core/contract/clock.ts'
 
 /**
- * What is known of the server's clock: a server moment, and the local moments between which it lay.
- * The server never sees a local time; this only reads the times that it tells.
+ * Estimates a server's clock from the timestamps in its replies. An engine uses it to give requests
+ * a deadline in server time, and to implement `Engine.fenceMicros`.
+ *
+ * The server read its clock at some point between request and reply, which gives an upper and a
+ * lower bound. Both hold only while the two clocks run at the same rate. All local times are
+ * readings of `Clock.now()`.
+ *
+ * @example
+ * ```ts
+ * const serverClock = new ServerClock(clock)
+ * const sentAt = clock.now()
+ * serverClock.record(sentAt, await fetchServerMicros())
+ * const notAfterMs = serverClock.serverMs(1000, clock.now())
+ * ```
  */
 export class ServerClock {
   readonly #clock: Clock
-  #sentAt = 0
+  #sentAt = Number.NEGATIVE_INFINITY
   #receivedAt = 0
   #serverUs: number | undefined
 
@@ -14,61 +26,82 @@ export class ServerClock {
     this.#clock = clock
   }
 
-  /** A request sent at `sentAt` was answered with the server's time. */
+  /** Replaces the sample. Call it when the reply arrives, with its timestamp in microseconds. */
   record(sentAt: number, serverUs: number): void {
     this.#sentAt = sentAt
     this.#receivedAt = this.#clock.now()
     this.#serverUs = serverUs
   }
 
-  /** When the last request left that was answered; never, as it seems, while there was none. */
-  get sampledAt(): number {
-    return this.known ? this.#sentAt : Number.NEGATIVE_INFINITY
+  /**
+   * Like `record`, but keeps a sample younger than `maxAgeMs` that has a tighter upper bound. Use
+   * it if requests can queue, as in a connection pool, which makes the server seem further ahead.
+   */
+  refine(sentAt: number, serverUs: number, maxAgeMs: number): void {
+    const isStale = sentAt - this.#sentAt >= maxAgeMs
+    if (isStale || serverUs <= this.latestUsAt(sentAt)) this.record(sentAt, serverUs)
   }
 
+  /** When the request of the current sample was sent, or `-Infinity` without a sample. */
+  get sampledAt(): number {
+    return this.#sentAt
+  }
+
+  /** Whether a sample has been recorded. */
   get known(): boolean {
     return this.#serverUs !== undefined
   }
 
-  /** The server's time `inMs` from `now`, in milliseconds, rather early than late. */
+  /**
+   * Lower bound of the server's time `inMs` after the local time `now`, rounded up to milliseconds.
+   * Without a sample it is `Number.MAX_SAFE_INTEGER`, a deadline that never passes.
+   */
   serverMs(inMs: number, now: number): number {
     if (this.#serverUs === undefined) return Number.MAX_SAFE_INTEGER
     return Math.ceil(this.#serverUs / 1000 + (now - this.#receivedAt) + inMs)
   }
 
-  /** About the server's time now, in microseconds, rather late than early. */
+  /**
+   * Upper bound of the server's time at the local time `at`, in microseconds. Without a sample it
+   * is `Number.MAX_SAFE_INTEGER`.
+   */
+  latestUsAt(at: number): number {
+    if (this.#serverUs === undefined) return Number.MAX_SAFE_INTEGER
+    return Math.ceil(this.#serverUs + (at - this.#sentAt) * 1000)
+  }
+
+  /** Upper bound of the server's current time in microseconds, or `undefined` without a sample. */
   get latestUs(): number | undefined {
-    if (this.#serverUs === undefined) return undefined
-    return Math.ceil(this.#serverUs + (this.#clock.now() - this.#sentAt) * 1000)
+    return this.known ? this.latestUsAt(this.#clock.now()) : undefined
   }
 }
 
-/** The clocks of all servers, by what the port calls them. */
+/** One `ServerClock` per server name. */
 export class ServerClocks {
   readonly #clock: Clock
-  readonly #times = new Map<string, ServerClock>()
+  readonly #byServer = new Map<string, ServerClock>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   of(server: string): ServerClock {
-    let time = this.#times.get(server)
-    if (!time) {
-      time = new ServerClock(this.#clock)
-      this.#times.set(server, time)
+    let serverClock = this.#byServer.get(server)
+    if (!serverClock) {
+      serverClock = new ServerClock(this.#clock)
+      this.#byServer.set(server, serverClock)
     }
-    return time
+    return serverClock
   }
 
-  /** A connection to it broke: the next server there may have another clock. */
+  /** Call after a disconnect: the same name may next refer to a different machine. */
   forget(server: string): void {
-    this.#times.delete(server)
+    this.#byServer.delete(server)
   }
 
-  /** The latest of what they say it is now, in microseconds; `undefined` while none said it. */
+  /** The greatest `latestUs` of all servers, or `undefined` without any sample. */
   get latestUs(): number | undefined {
-    const times = [...this.#times.values()].map(({ latestUs }) => latestUs ?? 0)
+    const times = [...this.#byServer.values()].map(({ latestUs }) => latestUs ?? 0)
     return Math.max(0, ...times) || undefined
   }
 }
