@@ -1,51 +1,45 @@
 import type { Finding } from '../../core/contract/finding.ts'
-import { type Query, valueOf } from './clients.ts'
-import { askPrimary } from './text.ts'
+import { columnValue, onPrimary, type PostgresRow } from './clients/query.ts'
 
-/** How the engine works with its client. */
 export interface EngineState {
-  /** Whether a connection listens. */
-  readonly isHeard: boolean
-  /** Whether the one that should leads through a pooler. */
+  readonly isListening: boolean
+  /** This and the next two fields are copied from `Listener`. */
   readonly isPooled: boolean
-  /** Whether it leads to another server or database than the locks. */
-  readonly isElsewhere: boolean
-  /** Why there is none. */
+  readonly isMisdirected: boolean
   readonly failure: string | undefined
-  /** Whether its calls set their isolation level themselves. */
-  readonly setsLevel: boolean
+  /** Whether the engine can override the default isolation level. */
+  readonly setsIsolation: boolean
 }
 
-const LOOK = askPrimary(`SELECT
+const SERVER_STATE = onPrimary(`SELECT
   current_setting('server_version') AS version,
   current_setting('default_transaction_isolation') AS isolation,
   (to_regproc('pg_catalog.aurora_version') IS NOT NULL)::text AS aurora,
-  pg_has_role('pg_read_all_stats', 'USAGE')::text AS overseer,
+  pg_has_role('pg_read_all_stats', 'USAGE')::text AS privileged,
   (SELECT coalesce(max(extract(epoch FROM clock_timestamp() - xact_start))::int, 0)::text
     FROM pg_stat_activity WHERE backend_xmin IS NOT NULL AND pid <> pg_backend_pid()) AS oldest,
   (SELECT coalesce(max(extract(epoch FROM replay_lag))::int, 0)::text
     FROM pg_stat_replication) AS lag`)
 
-/** A transaction that is open for longer makes busy locks slow. */
-const LONG_S = 300
+/** An older transaction holds back vacuum enough to slow down busy locks. */
+const LONG_TRANSACTION_S = 300
 
-/** What the schema allows a replica to be behind when it is promoted. */
-const LAG_S = 60
+/** The lag that recovery tolerates on a promoted replica. Must match sql/functions/cover.sql. */
+const MAX_REPLICA_LAG_S = 60
 
-/** What endangers the promises on this server. */
 export async function diagnoseServer(
-  query: Query,
+  query: (text: string) => Promise<readonly PostgresRow[]>,
   state: EngineState,
 ): Promise<readonly Finding[]> {
-  const [row] = await query(LOOK, [])
-  const text = (name: string): string => String(valueOf(row, name))
+  const [row] = await query(SERVER_STATE)
+  const column = (name: string): string => String(columnValue(row, name))
   return [
-    ...listeningFindings(state),
-    ...snapshot(Number(text('oldest'))),
-    ...replicas(Number(text('lag'))),
-    ...(state.setsLevel ? [] : isolation(text('isolation'))),
-    ...(text('aurora') === 'true' ? [AURORA] : []),
-    ...(text('overseer') === 'true' ? [] : [NOT_CHECKED]),
+    ...checkListener(state),
+    ...checkOldestTransaction(Number(column('oldest'))),
+    ...checkReplicaLag(Number(column('lag'))),
+    ...(state.setsIsolation ? [] : checkIsolation(column('isolation'))),
+    ...(column('aurora') === 'true' ? [AURORA] : []),
+    ...(column('privileged') === 'true' ? [] : [NOT_CHECKED]),
   ]
 }
 
@@ -67,29 +61,29 @@ const AURORA: Finding = {
   advice: 'Let the resource check the fence, or keep the locks on another server.',
 }
 
-function listeningFindings(state: EngineState): Finding[] {
-  if (state.isHeard) return []
+function checkListener(state: EngineState): Finding[] {
+  if (state.isListening) return []
   return [
     {
       code: 'not-listening',
       severity: 'note',
-      seen: unheard(state),
+      seen: describeListenerProblem(state),
       endangers: 'Nothing: while this process waits, it looks 50 times a second instead.',
       advice: 'Give the address of the server itself with the option direct.',
     },
   ]
 }
 
-function unheard({ isPooled, isElsewhere, failure }: EngineState): string {
+function describeListenerProblem({ isPooled, isMisdirected, failure }: EngineState): string {
   const connection = 'The connection that should listen for grants'
   if (isPooled) return `${connection} leads through a pooler.`
-  if (isElsewhere) return `${connection} leads to another server or database than the locks.`
+  if (isMisdirected) return `${connection} leads to another server or database than the locks.`
   if (failure !== undefined) return `${connection} failed: ${failure}.`
   return 'No connection listens for grants.'
 }
 
-function snapshot(oldestS: number): Finding[] {
-  if (oldestS < LONG_S) return []
+function checkOldestTransaction(oldestS: number): Finding[] {
+  if (oldestS < LONG_TRANSACTION_S) return []
   return [
     {
       code: 'long-transaction',
@@ -102,8 +96,8 @@ function snapshot(oldestS: number): Finding[] {
   ]
 }
 
-function replicas(lagS: number): Finding[] {
-  if (lagS < LAG_S) return []
+function checkReplicaLag(lagS: number): Finding[] {
+  if (lagS < MAX_REPLICA_LAG_S) return []
   return [
     {
       code: 'replica-behind',
@@ -116,7 +110,7 @@ function replicas(lagS: number): Finding[] {
   ]
 }
 
-function isolation(level: string): Finding[] {
+function checkIsolation(level: string): Finding[] {
   if (level === 'read committed') return []
   return [
     {

@@ -4,20 +4,12 @@ import type { Lease } from '../../core/lease/lease.ts'
 import type { AllLease } from '../../core/locks/all-lease.ts'
 import { checkObject, formatValue } from '../../core/options/options.ts'
 import { warn } from '../../system/warnings.ts'
-import {
-  isPostgresJs3,
-  type PostgresClient,
-  type Query,
-  queryOf,
-  usesSeveralConnections,
-  valueOf,
-} from './clients.ts'
-import { MISSING, shortMessage, sqlState } from './errors.ts'
-import { PROTOCOL } from './schema.ts'
-import { askPrimary, encode } from './text.ts'
-
-/** The state with which the database refuses a lease that is over. */
-const OVER = 'HF001'
+import { createQuery } from './clients/adapters.ts'
+import { isPostgresJs3, usesSeveralConnections } from './clients/detection.ts'
+import { columnValue, onPrimary, type Query } from './clients/query.ts'
+import type { PostgresClient } from './clients/types.ts'
+import { MISSING_OBJECT, shortMessage, sqlState } from './errors.ts'
+import { escapeText, LEASE_LOST_STATE, PROTOCOL } from './protocol.ts'
 
 const UNSAFE_DRIVER: Finding = {
   code: 'guard-client',
@@ -30,32 +22,43 @@ const UNSAFE_DRIVER: Finding = {
 }
 
 /**
- * Ties a transaction of yours to a lease, in the database that keeps the lock. It rejects with
- * `LeaseLostError` when the lease is over: roll back then. Once it has resolved, the lock is
- * granted to nobody else before the transaction has ended, also when the lease ends meanwhile. So
- * what the transaction reads and writes after this call can come neither late nor between the steps
- * of another holder. The lease of `all` guards every one of its locks.
+ * Ties your transaction to a lease, in the database that stores the lock. Once this resolves, the
+ * lease's permits are not granted again until the transaction ends, even if the lease ends first.
+ * The transaction's later reads and writes therefore cannot overlap with the next holder's. A lease
+ * from `all()` guards all of its locks.
  *
- * `transaction` is what your client calls so: a client of `pg` after BEGIN, or what postgres.js,
- * Knex, Kysely, Drizzle, Prisma, TypeORM, Sequelize or PGlite hand to the function that runs in a
- * transaction; not a savepoint within one, whose end would also end the guard.
- * Rejects with TypeError for anything that is none, and with the errors of the client: in the
- * isolation levels above READ COMMITTED it may ask to repeat the transaction (40001).
+ * `transaction` is a `pg` client after BEGIN, or the transaction object of postgres.js, Knex,
+ * Kysely, Drizzle, Prisma, TypeORM, Sequelize or PGlite. Do not pass a savepoint: rolling it back
+ * would end the guard.
+ *
+ * Rejects with `LeaseLostError` if the lease has ended, in which case you must roll back, and with
+ * TypeError if `transaction` is not a transaction. Client errors pass through, including
+ * serialization failures (40001) at isolation levels above READ COMMITTED.
+ *
+ * @example
+ * ```ts
+ * await holdfast.mutex('stock').run((lease) =>
+ *   knex.transaction(async (transaction) => {
+ *     await guard(lease, transaction)
+ *     await transaction('stock').where({ item: 'apples' }).update({ count: 5 })
+ *   }),
+ * )
+ * ```
  */
 export async function guard(lease: Lease | AllLease, transaction: PostgresClient): Promise<void> {
-  const leases = leasesOf(lease)
-  const query = queryOf(transaction, 'guard')
+  const leases = toLeases(lease)
+  const query = createQuery(transaction, 'guard')
   if (isPostgresJs3(transaction)) warn(UNSAFE_DRIVER)
   lease.assertHeld()
   // Only the server knows when the transaction ends, so it must make the next grant. A lease from
   // an older copy of the package lacks the method.
-  for (const one of leases) (one as Partial<Lease>).preventHandover?.()
-  for (const one of leases) await guardOne(one, query)
+  for (const member of leases) (member as Partial<Lease>).preventHandover?.()
+  for (const member of leases) await guardLease(member, query)
   const { name, identity } = leases.at(-1) as Lease
-  const made = askPrimary("SELECT current_setting('holdfast.guarded', true) AS answer")
-  const [row] = await query(made, [])
+  const readMarker = onPrimary("SELECT current_setting('holdfast.guarded', true) AS answer")
+  const [row] = await query(readMarker, [])
   // After a raw BEGIN on a pool, these statements may share a connection that later ones do not.
-  if (valueOf(row, 'answer') === identity && !usesSeveralConnections(transaction)) return
+  if (columnValue(row, 'answer') === identity && !usesSeveralConnections(transaction)) return
   throw new TypeError(
     `transaction must be a transaction on one connection, or lock ${quote(name)} cannot guard the ` +
       "statements that follow. Start one with your library's transaction API, and pass the object " +
@@ -63,7 +66,7 @@ export async function guard(lease: Lease | AllLease, transaction: PostgresClient
   )
 }
 
-function leasesOf(lease: Lease | AllLease): readonly Lease[] {
+function toLeases(lease: Lease | AllLease): readonly Lease[] {
   checkObject('lease', lease)
   const leases: unknown = 'leases' in lease ? lease.leases : [lease]
   const isValid =
@@ -74,17 +77,17 @@ function leasesOf(lease: Lease | AllLease): readonly Lease[] {
   throw new TypeError(`lease must be a lease of a lock or of all(), got ${formatValue(lease)}.`)
 }
 
-async function guardOne(lease: Lease, query: Query): Promise<void> {
+async function guardLease(lease: Lease, query: Query): Promise<void> {
   const { name, identity, fence } = lease
-  const text = askPrimary(`SELECT holdfast.guard_${PROTOCOL}($1, $2, $3) AS answer`)
+  const text = onPrimary(`SELECT holdfast.guard_${PROTOCOL}($1, $2, $3) AS answer`)
   try {
-    await query(text, [encode(name), identity, String(fence)])
+    await query(text, [escapeText(name), identity, String(fence)])
   } catch (error) {
     const state = sqlState(error)
-    // An ORM adds lines of its own to what the server says.
+    // Strips the text that an ORM adds to the server's message.
     const cause = new Error(shortMessage(error), { cause: error })
-    if (state === OVER) throw new LeaseLostError(name, fence, 'refused', cause)
-    if (!MISSING.test(state)) throw error
+    if (state === LEASE_LOST_STATE) throw new LeaseLostError(name, fence, 'refused', cause)
+    if (!MISSING_OBJECT.test(state)) throw error
     throw new TypeError(
       `transaction must be one of the database that keeps lock ${quote(name)}: this one has no ` +
         'locks of Holdfast.',

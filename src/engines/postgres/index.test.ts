@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { sleep } from '../../core/contract/clock.ts'
 import { place, take } from '../../testing/contract/world.ts'
 import { postgres } from './index.ts'
-import { SEPARATOR } from './schema.ts'
+import { FIELD_SEPARATOR } from './protocol.ts'
 
 it('runs no statement in the transaction that a request carries along', async () => {
   const transaction = new AsyncLocalStorage<string>()
@@ -70,10 +70,10 @@ it('lets no request run after its caller gave up, whatever the answers before to
   const client = {
     async query(text: string, [call = '']: string[] = []) {
       if (text.includes('time_')) return { rows: [{ answer: serverUs() }] }
-      limits.push((Number(call.split(SEPARATOR).at(-1)) - serverUs()) / 1000)
+      limits.push((Number(call.split(FIELD_SEPARATOR).at(-1)) - serverUs()) / 1000)
       // As while all connections of a pool are in use.
       await sleep(clock, 900)
-      return { rows: [{ answer: ['held', serverUs(), 1, 1_000_000].join(SEPARATOR) }] }
+      return { rows: [{ answer: ['held', serverUs(), 1, 1_000_000].join(FIELD_SEPARATOR) }] }
     },
   }
   const engine = postgres(client, { clock })
@@ -107,7 +107,7 @@ it('takes no lock for those who gave up before their turn', async () => {
       if (text.includes('acquire')) asked.push(call)
       await sleep(clock, 100)
       const now = 1e15 + clock.now() * 1000
-      const answer = text.includes('time') ? now : ['held', now, 1, 1e7].join(SEPARATOR)
+      const answer = text.includes('time') ? now : ['held', now, 1, 1e7].join(FIELD_SEPARATOR)
       return { rows: [{ answer }] }
     },
   }

@@ -3,9 +3,10 @@
  * committed: inside a transaction of the application, ROLLBACK would undo a grant or a renewal
  * without the holder noticing.
  */
-import { inlined, type PGlite, type Query, valueOf } from './clients.ts'
-import { type PostgresTask, passing, shortMessage } from './errors.ts'
-import { askPrimary } from './text.ts'
+
+import type { PGlite } from './clients/detection.ts'
+import { columnValue, inlineParameters, onPrimary, type Query } from './clients/query.ts'
+import { type PostgresTask, shortMessage, transientError } from './errors.ts'
 
 /** One call of a lock function. */
 export interface Invocation {
@@ -31,7 +32,7 @@ const STARTED_TRANSACTION = 'pg_catalog.now() = pg_catalog.statement_timestamp()
 const SIMPLE_PROTOCOL =
   'NOT EXISTS (SELECT 1 FROM pg_catalog.pg_cursors WHERE statement = pg_catalog.current_query())'
 
-const TRANSACTION_STATUS = askPrimary('SELECT pg_catalog.txid_status($1::text::bigint) AS answer')
+const TRANSACTION_STATUS = onPrimary('SELECT pg_catalog.txid_status($1::text::bigint) AS answer')
 
 const TEXT_OID = 25
 
@@ -43,19 +44,19 @@ const OPEN_TRANSACTION =
 /** For a pool that only Holdfast uses. */
 export function invokeOnOwnPool(query: Query): Invoke {
   return async ({ expression, argument, preamble }) => {
-    const [row] = await query(preamble + askPrimary(`SELECT ${expression} AS answer`), [argument])
-    return String(valueOf(row, 'answer'))
+    const [row] = await query(preamble + onPrimary(`SELECT ${expression} AS answer`), [argument])
+    return String(columnValue(row, 'answer'))
   }
 }
 
-/** For a `pg` pool of the application. `elsewhere` tries the pool's other connections. */
-export function invokeOnSharedPool(query: Query, elsewhere: Query): Invoke {
+/** For a `pg` pool of the application. `queryOthers` tries the pool's other connections. */
+export function invokeOnSharedPool(query: Query, queryOthers: Query): Invoke {
   return async ({ task, expression, argument, preamble }) => {
     const text = preamble + unlessInTransaction(expression)
     let [row] = await query(text, [argument])
-    if (valueOf(row, 'answer') === null) [row] = await elsewhere(text, [argument])
-    if (row === undefined) throw passing(task, 'none', OPEN_TRANSACTION)
-    return String(valueOf(row, 'answer'))
+    if (columnValue(row, 'answer') === null) [row] = await queryOthers(text, [argument])
+    if (row === undefined) throw transientError(task, 'none', OPEN_TRANSACTION)
+    return String(columnValue(row, 'answer'))
   }
 }
 
@@ -69,10 +70,10 @@ export function invokeOnPGlite(client: PGlite): Invoke {
       return value
     }
     const options = { parsers: { [TEXT_OID]: parse } }
-    const text = inlined(`SELECT ${expression} AS answer`, [argument])
+    const text = inlineParameters(`SELECT ${expression} AS answer`, [argument])
     const [result] = await client.exec(text, options)
-    if (isOpen) throw passing(task, 'unknown', OPEN_TRANSACTION)
-    return String(valueOf(result?.rows[0], 'answer'))
+    if (isOpen) throw transientError(task, 'unknown', OPEN_TRANSACTION)
+    return String(columnValue(result?.rows[0], 'answer'))
   }
 }
 
@@ -88,29 +89,29 @@ export function invokeOnClient(query: Query): Invoke {
   let isSimple = false
   return async ({ task, expression, argument }) => {
     if (isSimple) {
-      const [row] = await query(inlined(unlessInTransaction(expression), [argument]), [])
-      if (valueOf(row, 'answer') === null) throw passing(task, 'none', OPEN_TRANSACTION)
-      return String(valueOf(row, 'answer'))
+      const [row] = await query(inlineParameters(unlessInTransaction(expression), [argument]), [])
+      if (columnValue(row, 'answer') === null) throw transientError(task, 'none', OPEN_TRANSACTION)
+      return String(columnValue(row, 'answer'))
     }
     // The first call writes nothing. Forcing an ID exposes a transaction before it locks any row.
     const [row] = await (argument === ''
-      ? query(inlined(withTransactionId(expression, 'txid_current'), [argument]), [])
+      ? query(inlineParameters(withTransactionId(expression, 'txid_current'), [argument]), [])
       : query(withTransactionId(expression, 'txid_current_if_assigned'), [argument]))
-    const id = valueOf(row, 'xid')
+    const id = columnValue(row, 'xid')
     if (id === 'simple') isSimple = true
     else if (typeof id === 'string') await confirmCommit(query, task, id)
-    return String(valueOf(row, 'answer'))
+    return String(columnValue(row, 'answer'))
   }
 }
 
 /** Inside an enclosing transaction, the statement does nothing and returns NULL. */
 function unlessInTransaction(expression: string): string {
-  return askPrimary(`SELECT CASE WHEN ${STARTED_TRANSACTION} THEN ${expression} END AS answer`)
+  return onPrimary(`SELECT CASE WHEN ${STARTED_TRANSACTION} THEN ${expression} END AS answer`)
 }
 
 /** The subquery makes the call run before the transaction ID is read. */
 function withTransactionId(expression: string, idFunction: string): string {
-  return askPrimary(
+  return onPrimary(
     `SELECT answer, CASE WHEN ${STARTED_TRANSACTION} AND ${SIMPLE_PROTOCOL} THEN 'simple' ` +
       `ELSE pg_catalog.${idFunction}()::text END AS xid FROM (SELECT ${expression} AS answer) AS called`,
   )
@@ -119,7 +120,12 @@ function withTransactionId(expression: string, idFunction: string): string {
 /** The call has run, so every failure here leaves its outcome unknown. */
 async function confirmCommit(query: Query, task: PostgresTask, id: string): Promise<void> {
   const [row] = await query(TRANSACTION_STATUS, [id]).catch((error: unknown) => {
-    throw passing(task, 'unknown', `the commit could not be confirmed (${shortMessage(error)})`)
+    throw transientError(
+      task,
+      'unknown',
+      `the commit could not be confirmed (${shortMessage(error)})`,
+    )
   })
-  if (valueOf(row, 'answer') !== 'committed') throw passing(task, 'unknown', OPEN_TRANSACTION)
+  if (columnValue(row, 'answer') !== 'committed')
+    throw transientError(task, 'unknown', OPEN_TRANSACTION)
 }

@@ -1,13 +1,5 @@
+import { ADVISORY_CLASS } from './protocol.ts'
 import { FUNCTIONS, TABLES } from './sql.generated.ts'
-
-/** Keeps advisory locks of Holdfast apart from those of programs: the letters HOLD. */
-export const ADVISORY_CLASS = 0x484f4c44
-
-/** Between the parts of a call and of its answer. `encode` leaves no text with it. */
-export const SEPARATOR = '\u0001;'
-
-/** The version of the functions that this engine calls, which ends their names. */
-export const PROTOCOL = 1
 
 /** Raise this to have existing databases install changed functions. */
 export const SCHEMA_VERSION = 2

@@ -3,7 +3,7 @@ import { connect } from 'holdfast'
 import { guard } from 'holdfast/postgres'
 import current from 'postgres'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { isPostgresJs3 } from '../../../src/engines/postgres/clients.ts'
+import { isPostgresJs3 } from '../../../src/engines/postgres/clients/detection.ts'
 import { olderDriver } from '../../support/ecosystem.ts'
 import { startPostgres } from '../../support/postgres.ts'
 

@@ -10,7 +10,7 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
 import { describe, expect, it } from 'vitest'
-import { queryOf } from '../../../src/engines/postgres/clients.ts'
+import { createQuery } from '../../../src/engines/postgres/clients/adapters.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 
 type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
@@ -63,7 +63,7 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     'neither grants nor renews until it ends: %s',
     async (name, open) => {
       const [client, close] = open((await database('open'))(), 1)
-      const query = queryOf(client, 'test')
+      const query = createQuery(client, 'test')
       await query(postgresSchema(), [])
       const options = { requestTimeoutMs: 1, commandTimeoutMs: 20_000, ttlMs: 60_000 }
       const holdfast = await connect(client, { ...options, closeTimeoutMs: 20_000 })
@@ -92,7 +92,7 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     const url = await database('raw')
     const holdfast = await connect(url())
     const [client, close] = simple[name](url(), 5)
-    await queryOf(client, 'test')('BEGIN', [])
+    await createQuery(client, 'test')('BEGIN', [])
     const guarded = holdfast.mutex('job').run((lease) => guard(lease, client))
     await expect(guarded).rejects.toThrow(/must be a transaction/)
     await Promise.all([holdfast.close(), close()])
@@ -116,7 +116,7 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
   it('is not confused with a client that commits a transaction around each statement', async () => {
     const db = knex({ client: 'pg', connection: (await database('wrapped'))() })
     const query = (text: string, values: string[] = []): Promise<unknown> =>
-      db.transaction((transaction) => queryOf(transaction, 'test')(text, values))
+      db.transaction((transaction) => createQuery(transaction, 'test')(text, values))
     const holdfast = await connect({ query })
     expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
     await holdfast.close()

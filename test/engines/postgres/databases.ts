@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import type { Holdfast } from 'holdfast'
 import pg from 'pg'
 import { afterAll, beforeAll } from 'vitest'
-import { ADVISORY_CLASS } from '../../../src/engines/postgres/schema.ts'
+import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 

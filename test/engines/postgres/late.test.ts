@@ -3,7 +3,7 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import { withTimeWindows } from 'holdfast/testing'
 import pg from 'pg'
 import { describe, expect, it } from 'vitest'
-import { joined } from '../../../src/engines/postgres/text.ts'
+import { joinFields } from '../../../src/engines/postgres/protocol.ts'
 import { freshName, place, queue } from '../../../src/testing/contract/world.ts'
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
@@ -77,7 +77,7 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
       const [life, waits, latest] = [5_000_000, is === 'taken' ? 1 : 0, (await now()) + 1_000_000]
       const times = [life, life, life, 0, 0]
       const parts = ['a', 'mutex', 1, 1, 'late', ...times, '', 0, waits, '', 0, latest]
-      const answer = caller.query('SELECT holdfast.acquire_1($1) AS said', [joined(parts)])
+      const answer = caller.query('SELECT holdfast.acquire_1($1) AS said', [joinFields(parts)])
       const isBlocked = async () => {
         const { rows } = await here.owner.query(`SELECT 1 FROM pg_stat_activity
         WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)

@@ -3,7 +3,7 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { StatusListener } from '../../../src/core/contract/engine.ts'
-import { joined } from '../../../src/engines/postgres/text.ts'
+import { joinFields } from '../../../src/engines/postgres/protocol.ts'
 import { attempt, place, queue, take } from '../../../src/testing/contract/world.ts'
 import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
@@ -55,7 +55,7 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     await second.query('BEGIN')
     const times = [60_000_000, 60_000_000, 60_000_000, 0, 0]
     const claim = ['b', 'mutex', 1, 1, 'other', ...times, '', 0, 0, '', 0, Number.MAX_SAFE_INTEGER]
-    await second.query('SELECT holdfast.acquire_1($1)', [joined(claim)])
+    await second.query('SELECT holdfast.acquire_1($1)', [joinFields(claim)])
     await first.query('COMMIT')
     await until(async () => isRenewed || (await isBlocked(1)), { what: 'the renewal to go on' })
     await second.query('COMMIT')

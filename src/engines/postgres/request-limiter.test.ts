@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { EngineError } from '../../core/contract/errors.ts'
-import { Outbox } from './outbox.ts'
+import { RequestLimiter } from './request-limiter.ts'
 
 /** A call that is answered, or fails, when the test says so. */
 class Call {
@@ -9,26 +9,29 @@ class Call {
   readonly answer: (error?: Error) => void
   readonly done: Promise<string>
 
-  constructor(outbox: Outbox, name: string) {
+  constructor(limiter: RequestLimiter, name: string) {
     this.name = name
     let answer: Call['answer'] = () => undefined
     const answered = new Promise<string>((resolve, reject) => {
       answer = (error) => (error === undefined ? resolve(name) : reject(error))
     })
     this.answer = answer
-    this.done = outbox.send(
+    this.done = limiter.send(
       () => {
         Call.sent.push(this)
         return answered
       },
-      { isRelease: name.startsWith('release'), unsent: () => new Error(`${name} was not sent`) },
+      {
+        isRelease: name.startsWith('release'),
+        unsentError: () => new Error(`${name} was not sent`),
+      },
     )
   }
 }
 
-function calls(outbox: Outbox, names: readonly string[]): readonly Call[] {
+function calls(limiter: RequestLimiter, names: readonly string[]): readonly Call[] {
   Call.sent.length = 0
-  return names.map((name) => new Call(outbox, name))
+  return names.map((name) => new Call(limiter, name))
 }
 
 const many = (count: number): string[] => Array.from({ length: count }, (_, at) => `acquire ${at}`)
@@ -37,7 +40,7 @@ const failure = (outcome: 'none' | 'unknown'): EngineError =>
   new EngineError({ engine: 'x', operation: 'acquire', outcome, transient: true, problem: 'x' })
 
 it('sends calls as others are answered, releases first', async () => {
-  const all = calls(new Outbox(), [...many(40), 'release'])
+  const all = calls(new RequestLimiter(), [...many(40), 'release'])
   expect(Call.sent).toHaveLength(32)
   for (let at = 0; at < all.length; at++) {
     Call.sent[at]?.answer()
@@ -49,8 +52,8 @@ it('sends calls as others are answered, releases first', async () => {
 })
 
 it('gives up those who wait once the server is silent, and goes on after that', async () => {
-  const outbox = new Outbox()
-  const all = calls(outbox, many(40))
+  const limiter = new RequestLimiter()
+  const all = calls(limiter, many(40))
   const settled = Promise.allSettled(all.map(({ done }) => done))
   // What the server refused was answered: the next one is sent.
   Call.sent[0]?.answer(failure('none'))
@@ -61,13 +64,13 @@ it('gives up those who wait once the server is silent, and goes on after that', 
   expect(Call.sent).toHaveLength(33)
   for (const call of Call.sent) call.answer()
   expect((await settled).filter(({ status }) => status === 'rejected')).toHaveLength(9)
-  const [next] = calls(outbox, ['acquire'])
+  const [next] = calls(limiter, ['acquire'])
   next?.answer()
   expect(await next?.done).toBe('acquire')
 })
 
 it('keeps those who wait while other calls are answered', async () => {
-  const all = calls(new Outbox(), many(34))
+  const all = calls(new RequestLimiter(), many(34))
   const settled = Promise.allSettled(all.map(({ done }) => done))
   Call.sent[0]?.answer()
   await all[0]?.done

@@ -1,11 +1,11 @@
-import type { Timer } from '../../core/contract/clock.ts'
-import { MAX_MS } from '../../core/options/options.ts'
-import { responsiveNow, startTimeout } from '../../core/timing/timeout.ts'
-import { systemClock } from '../../system/clock.ts'
-import { clearTimeout, setTimeout } from '../../system/timers.ts'
+import type { Timer } from '../../../core/contract/clock.ts'
+import { MAX_MS } from '../../../core/options/options.ts'
+import { responsiveNow, startTimeout } from '../../../core/timing/timeout.ts'
+import { systemClock } from '../../../system/clock.ts'
+import { clearTimeout, setTimeout } from '../../../system/timers.ts'
 
 /** How far one monitoring timer reaches beyond the statement that started it. */
-const SPARE_MS = 100
+const MONITOR_MARGIN_MS = 100
 
 let monitor: Timer | undefined
 let monitoredUntil = Number.NEGATIVE_INFINITY
@@ -19,21 +19,21 @@ export function statementTimeout(action: () => void, ms: number, startedAt: numb
   if (endsAt > monitoredUntil) {
     // The clock measures blocked time only while one of its own timers is pending.
     const replaced = monitor
-    monitor = startTimeout(systemClock, () => undefined, ms + SPARE_MS)
-    monitoredUntil = endsAt + SPARE_MS
+    monitor = startTimeout(systemClock, () => undefined, ms + MONITOR_MARGIN_MS)
+    monitoredUntil = endsAt + MONITOR_MARGIN_MS
     replaced?.cancel()
   }
-  let rest: Timer | undefined
+  let remainder: Timer | undefined
   const timer = setTimeout(
     () => {
-      rest = startTimeout(systemClock, action, endsAt - responsiveNow(systemClock), true)
+      remainder = startTimeout(systemClock, action, endsAt - responsiveNow(systemClock), true)
     },
     Math.min(ms, MAX_MS),
   )
   return {
     cancel() {
       clearTimeout(timer)
-      rest?.cancel()
+      remainder?.cancel()
     },
   }
 }

@@ -1,0 +1,92 @@
+import { formatValue } from '../../../core/options/options.ts'
+import { boundMethod, type ClientFunction, isPgPool, isStockPool } from './detection.ts'
+import { createPoolQuery } from './pg-pool.ts'
+import { inlineParameters, lastRows, type PostgresRow, type Query, type Result } from './query.ts'
+
+const EXPECTED_CLIENT =
+  'a pool of pg, sql of postgres.js, or an instance of Knex, Kysely, Drizzle, Prisma, TypeORM, ' +
+  'Sequelize or PGlite'
+const EXPECTED_TRANSACTION =
+  'a client of pg after BEGIN, or what your library hands to the function that runs in a transaction'
+
+/**
+ * Adapts a client to `Query`, or throws TypeError. `timeoutMs` applies only to a `pg` pool, which
+ * would otherwise keep a connection to an unresponsive server forever.
+ */
+export function createQuery(client: unknown, caller: string, timeoutMs?: number): Query {
+  if (timeoutMs !== undefined && isStockPool(client)) return createPoolQuery(client, timeoutMs)
+  const call = isPgPool(client)
+    ? (text: unknown, values: unknown) =>
+        client.query(toQueryConfig(String(text), values as readonly string[], timeoutMs))
+    : adaptClient(client)
+  if (call === undefined) {
+    const expected = caller === 'guard' ? EXPECTED_TRANSACTION : EXPECTED_CLIENT
+    throw new TypeError(`${caller}() was given ${describeClient(client)}. Hand in ${expected}.`)
+  }
+  return async (text, values) => {
+    const result = await call(text, values)
+    if (isPgPool(client)) return lastRows(result)
+    return Array.isArray(result) ? (result as PostgresRow[]) : (result as Result).rows
+  }
+}
+
+/** Inlining selects the simple protocol, which needs one message instead of four or five. */
+function toQueryConfig(text: string, values: readonly string[], timeoutMs?: number): object {
+  return { text: inlineParameters(text, values), ...(timeoutMs && { query_timeout: timeoutMs }) }
+}
+
+/** Detects clients by their methods, because class names do not survive bundling. */
+function adaptClient(client: unknown): ClientFunction | undefined {
+  if ((typeof client !== 'object' && typeof client !== 'function') || client === null) return
+  const method = (name: string): ClientFunction | undefined => boundMethod(client, name)
+  const prisma = method('$queryRawUnsafe')
+  if (prisma !== undefined) {
+    return (text, values) => prisma(text, ...(values as readonly string[]))
+  }
+  const unsafe = method('unsafe')
+  // Other clients have an `unsafe` that only builds an SQL fragment.
+  const isPostgresJs = ['begin', 'savepoint', 'release'].some((name) => method(name) !== undefined)
+  if (unsafe !== undefined && isPostgresJs) return unsafe
+  const kysely = method('executeQuery')
+  if (kysely !== undefined) return (text, values) => kysely(toKyselyQuery(text, values))
+  const raw = method('raw')
+  // Knex uses ? placeholders. Our statements use each parameter once, in order.
+  if (raw !== undefined) return (text, values) => raw(String(text).replace(/\$\d+/g, '?'), values)
+  const execute = method('execute')
+  // Drizzle accepts parameters only through its own template tag.
+  if (execute !== undefined && method('select') !== undefined) {
+    return (text, values) => execute(inlineParameters(String(text), values as readonly string[]))
+  }
+  if (method('getQueryInterface') !== undefined) return adaptSequelize(client, null)
+  const { sequelize: instance } = client as { readonly sequelize?: object }
+  if (instance !== undefined && method('afterCommit') !== undefined)
+    return adaptSequelize(instance, client)
+  return method('query')
+}
+
+/** Omits an empty `bind`, which would make Sequelize treat dollar quotes as parameters. */
+function adaptSequelize(instance: object, transaction: object | null): ClientFunction | undefined {
+  const query = boundMethod(instance, 'query')
+  return (
+    query &&
+    ((text, values) => {
+      const bind = (values as readonly string[]).length > 0 ? { bind: values } : {}
+      // Without `useMaster`, a SELECT may go to a read replica.
+      return query(text, { type: 'SELECT', useMaster: true, transaction, ...bind })
+    })
+  )
+}
+
+/** Equivalent to Kysely's `CompiledQuery.raw`. */
+function toKyselyQuery(sql: unknown, parameters: unknown): object {
+  const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
+  return { sql, parameters, query, queryId: { queryId: 'holdfast' } }
+}
+
+function describeClient(given: unknown): string {
+  if (typeof given === 'string') return 'a text; connect() takes a URL'
+  if (typeof given === 'object' && given !== null && 'then' in given) {
+    return 'a promise; await it first'
+  }
+  return formatValue(given)
+}

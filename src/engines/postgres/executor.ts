@@ -1,0 +1,192 @@
+import { type Clock, sleep } from '../../core/contract/clock.ts'
+import { closedError, EngineError } from '../../core/contract/errors.ts'
+import { responsiveNow, startTimeout } from '../../core/timing/timeout.ts'
+import { systemClock } from '../../system/clock.ts'
+import { isLogging, logCommand } from '../../system/command-log.ts'
+import { systemRandom } from '../../system/random.ts'
+import { clearTimeout, setTimeout } from '../../system/timers.ts'
+import type { PostgresRow, Query } from './clients/query.ts'
+import { statementTimeout } from './clients/statement-timeout.ts'
+import {
+  MISSING_OBJECT,
+  type PostgresTask,
+  sqlState,
+  toEngineError,
+  transientError,
+} from './errors.ts'
+import type { Invoke } from './invocation.ts'
+import { PoolDelay } from './pool-delay.ts'
+import { PROTOCOL } from './protocol.ts'
+import { postgresSchema, withUpgradeCheck } from './schema.ts'
+
+export interface ExecutorSettings {
+  readonly query: Query
+  /** Whether `query` accepts several statements at once, and returns the rows of the last. */
+  readonly isMultiStatement: boolean
+  readonly invoke: Invoke
+  readonly clock: Clock
+  readonly commandTimeoutMs: number
+}
+
+interface ReplyOptions<T> {
+  /** Applies if it is shorter than `commandTimeoutMs`. */
+  readonly timeoutMs?: number
+  /** Receives a reply that arrives after the statement timed out. */
+  readonly onLate?: (reply: T) => void
+}
+
+type FunctionName = 'acquire' | 'renew' | 'release' | 'inspect' | 'list' | 'look' | 'heard' | 'time'
+
+/** How many statements this process has sent, for `holdfast bench`. */
+export const traffic: { commands: number } = { commands: 0 }
+
+/** At stricter levels, all but one of the concurrent calls on a lock fail to serialize. */
+const READ_COMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED;'
+const SERIALIZATION_FAILURE = '40001'
+
+/**
+ * A conflict with another call, or a pooled connection that the application left inside a
+ * transaction. The pool discards that connection after the error.
+ */
+const RETRYABLE_STATE = /^(40|25001|25P02)/
+const MAX_ATTEMPTS = 20
+
+/** How long a failure keeps the process running, so that the core can retry. */
+const RETRY_GRACE_MS = 3000
+
+/** Runs statements with timeouts and retries, and installs the schema on demand. */
+export class Executor {
+  readonly #settings: ExecutorSettings
+  readonly #poolDelay: PoolDelay
+  /** The failure callbacks of the statements in flight. */
+  readonly #pending = new Set<(error: unknown) => void>()
+  /**
+   * Precedes statements that a migration may block. After a client-side timeout the pool drops the
+   * connection but its backend keeps waiting, which would use up the server's connections. The
+   * server times out first, because only it can report the cause.
+   */
+  readonly #setLockTimeout: string
+  /** Precedes every call after the first serialization failure. */
+  #setIsolation = ''
+  #lastTimedOut = false
+  #installing: Promise<unknown> | undefined
+  #graceTimer: NodeJS.Timeout | undefined
+  #closed = false
+
+  constructor(settings: ExecutorSettings) {
+    this.#settings = settings
+    this.#poolDelay = new PoolDelay(settings.commandTimeoutMs)
+    this.#setLockTimeout = settings.isMultiStatement
+      ? `SET LOCAL lock_timeout = ${Math.ceil(settings.commandTimeoutMs * 0.75)};`
+      : ''
+  }
+
+  /** The timeout of a statement sent now, including the expected wait for a connection. */
+  get timeoutMs(): number {
+    return this.#settings.commandTimeoutMs + this.#poolDelay.estimateMs(responsiveNow(systemClock))
+  }
+
+  /** Calls one of the functions in sql/functions. */
+  async call(
+    task: PostgresTask,
+    name: FunctionName,
+    argument: string,
+    options?: ReplyOptions<string>,
+  ): Promise<string> {
+    const call = `holdfast.${name}_${PROTOCOL}($1)`
+    const expression = name === 'time' ? withUpgradeCheck(call) : call
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const preamble = this.#setIsolation + (this.#lastTimedOut ? this.#setLockTimeout : '')
+        const invocation = { task, expression, argument, preamble }
+        return await this.#run(task, () => this.#settings.invoke(invocation), options)
+      } catch (error) {
+        const state = sqlState((error as Error).cause)
+        if (state === SERIALIZATION_FAILURE && this.#settings.isMultiStatement) {
+          this.#setIsolation = READ_COMMITTED
+        }
+        if (RETRYABLE_STATE.test(state) && attempt < MAX_ATTEMPTS) {
+          await sleep(this.#settings.clock, attempt * systemRandom.fraction())
+          continue
+        }
+        if (!MISSING_OBJECT.test(state) || attempt > 1) throw error
+        await this.installSchema()
+      }
+    }
+  }
+
+  query(task: PostgresTask, text: string): Promise<readonly PostgresRow[]> {
+    return this.#run(task, () => this.#settings.query(text, []))
+  }
+
+  async installSchema(): Promise<void> {
+    // Calls for different locks share one installation, so its error names no lock.
+    const task = { operation: 'install', lock: undefined }
+    this.#installing ??= this.query(task, this.#setLockTimeout + postgresSchema()).finally(() => {
+      this.#installing = undefined
+    })
+    await this.#installing
+  }
+
+  close(): void {
+    this.#closed = true
+    clearTimeout(this.#graceTimer)
+    // A closing pool may never reply, and pending timeouts would keep the process running.
+    for (const fail of this.#pending) fail(undefined)
+  }
+
+  /** Runs one statement. Rejects with `EngineError` if it fails or times out. */
+  #run<T>(task: PostgresTask, send: () => Promise<T>, options?: ReplyOptions<T>): Promise<T> {
+    const { commandTimeoutMs } = this.#settings
+    const timeoutMs = Math.min(commandTimeoutMs, options?.timeoutMs ?? commandTimeoutMs)
+    const sentAt = responsiveNow(systemClock)
+    let delayMs = this.#poolDelay.estimateMs(sentAt)
+    // Hot path: one promise covers the reply, the timeout and close().
+    const result = new Promise<T>((resolve, reject) => {
+      if (this.#closed) return reject(closedError(task.lock))
+      let hasFailed = false
+      const fail = (error: unknown): void => {
+        // A connection may break long after its statement timed out.
+        if (hasFailed) return
+        hasFailed = true
+        timer.cancel()
+        this.#pending.delete(fail)
+        reject(this.#handleFailure(task, error))
+      }
+      const onTimeout = (): void => {
+        // A late reply to an earlier statement may have revealed a longer queue.
+        const extraMs = this.#poolDelay.estimateMs(responsiveNow(systemClock)) - delayMs
+        if (extraMs > 0) {
+          delayMs += extraMs
+          timer = startTimeout(systemClock, onTimeout, extraMs, true)
+          return
+        }
+        this.#lastTimedOut = true
+        const problem =
+          `there was no answer within ${Math.ceil(timeoutMs + delayMs)} ms: the server is slow or away, or ` +
+          'all connections of the client are in use'
+        fail(transientError(task, 'unknown', problem))
+      }
+      let timer = statementTimeout(onTimeout, timeoutMs + delayMs, sentAt)
+      this.#pending.add(fail)
+      traffic.commands += 1
+      send().then((reply) => {
+        timer.cancel()
+        this.#pending.delete(fail)
+        this.#lastTimedOut = false
+        this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)
+        if (hasFailed) options?.onLate?.(reply)
+        else resolve(reply)
+      }, fail)
+    })
+    if (isLogging) void logCommand({ engine: 'postgres', ...task }, result)
+    return result
+  }
+
+  #handleFailure(task: PostgresTask, error: unknown): Error {
+    if (this.#closed) return closedError(task.lock)
+    clearTimeout(this.#graceTimer)
+    this.#graceTimer = setTimeout(() => {}, RETRY_GRACE_MS)
+    return error instanceof EngineError ? error : toEngineError(task, error)
+  }
+}

@@ -1,0 +1,101 @@
+/*
+ * The wire format of the SQL functions. Each takes and returns a single text value, which every
+ * client and pooler passes through unchanged. The constants match sql/includes/constants.sql.
+ */
+
+import type { Claim, Held, Occupant, QueueEntry } from '../../core/contract/engine.ts'
+
+/** The suffix of the function names. */
+export const PROTOCOL = 1
+export const ADVISORY_CLASS = 0x484f4c44
+export const CHANNEL_PREFIX = 'holdfast_'
+export const LEASE_LOST_STATE = 'HF001'
+export const FIELD_SEPARATOR = '\u0001;'
+const ENTRY_SEPARATOR = '\u0001,'
+
+/**
+ * Escapes NUL, which PostgreSQL cannot store, and the first character of the separators. Prefixes
+ * are preserved, which `list` relies on.
+ */
+export function escapeText(text: string): string {
+  if (!text.includes('\0') && !text.includes('\u0001')) return text
+  return text.replaceAll('\u0001', '\u0001b').replaceAll('\0', '\u0001a')
+}
+
+export function unescapeText(text: string): string {
+  if (!text.includes('\u0001')) return text
+  return text.replaceAll('\u0001a', '\0').replaceAll('\u0001b', '\u0001')
+}
+
+export function joinFields(fields: readonly (string | number)[]): string {
+  return fields.join(FIELD_SEPARATOR)
+}
+
+export function encodeAcquire(claim: Claim, listenerPid: number, notAfterUs: number): string {
+  return joinFields([
+    escapeText(claim.name),
+    claim.shape.kind,
+    claim.shape.capacity,
+    claim.permits,
+    claim.identity,
+    toMicros(claim.ttlMs),
+    toMicros(claim.waitTtlMs),
+    toMicros(claim.grantTtlMs),
+    toMicros(claim.minHoldMs),
+    toMicros(claim.lockDelayMs),
+    escapeText(claim.about),
+    claim.fence ?? 0,
+    claim.wait ? 1 : 0,
+    claim.ticket ?? '',
+    listenerPid,
+    notAfterUs,
+  ])
+}
+
+/** An acquire that is already past its deadline: it waits for the lock's row and takes nothing. */
+export function encodeBarrier(entry: QueueEntry): string {
+  return encodeAcquire({ ...entry, wait: false }, 0, 0)
+}
+
+export function encodeRenew(entries: readonly QueueEntry[], listenerPid: number): string {
+  const fields = entries.flatMap((entry) => [
+    escapeText(entry.name),
+    entry.shape.kind,
+    entry.identity,
+    toMicros(entry.ttlMs),
+    toMicros(entry.waitTtlMs),
+    toMicros(entry.lockDelayMs),
+    entry.fence ?? 0,
+    listenerPid,
+  ])
+  return joinFields(fields)
+}
+
+export function encodeRelease(entry: QueueEntry, force: boolean): string {
+  return joinFields([
+    escapeText(entry.name),
+    entry.shape.kind,
+    entry.identity,
+    toMicros(entry.minHoldMs),
+    force ? 1 : 0,
+    entry.fence ?? 0,
+  ])
+}
+
+export function splitReplies(text: string): string[][] {
+  return text.split(ENTRY_SEPARATOR).map((reply) => reply.split(FIELD_SEPARATOR))
+}
+
+/** The deadline counts from before the request, so it is safe however late the reply is. */
+export function decodeHeld([, , fence, ttlUs]: readonly string[], sentAt: number): Held {
+  return { state: 'held', fence: Number(fence), deadline: sentAt + Number(ttlUs) / 1000 }
+}
+
+export function decodeOccupant(fields: readonly string[]): { occupant?: Occupant } {
+  const [isTaken, identity = '', about = ''] = fields
+  return isTaken === '1' ? { occupant: { identity, ours: true, about: unescapeText(about) } } : {}
+}
+
+function toMicros(ms: number): number {
+  return Math.round(ms * 1000)
+}
