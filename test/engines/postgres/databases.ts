@@ -1,7 +1,8 @@
+import { readFileSync } from 'node:fs'
 import type { Holdfast } from 'holdfast'
 import pg from 'pg'
 import { afterAll, beforeAll } from 'vitest'
-import { ADVISORY_CLASS } from '../../../src/engines/postgres/schema.ts'
+import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 
@@ -63,6 +64,11 @@ export function databases(): Databases {
       return rows[0].listening as number
     },
   }
+}
+
+/** The installation statement of a released schema version. */
+export function releasedSchema(version: number): string {
+  return readFileSync(new URL(`fixtures/schema-v${version}.sql`, import.meta.url), 'utf8')
 }
 
 /** Hands a lock from one caller to another that waits for it. */
