@@ -25,7 +25,7 @@ const EXTENDED = [
   'test/engines/postgres/web-locks.test.ts',
   'test/cli/{compile-cache,completion,container,json,look,make,operator}.test.ts',
   'test/cli/{readers,secrets,signals,terminal,users}.test.ts',
-  'test/engines/sqlite/{container,copies,rights}.test.ts',
+  'test/engines/sqlite/{container,copies,permissions}.test.ts',
   // Models and simulations
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,protocol,simulation}.test.ts',
@@ -41,7 +41,7 @@ const EXTENDED = [
   'test/engines/postgres/{busy-pool,crash,full-disk,late}.test.ts',
   'test/engines/quorum/{busy-process,failures}.test.ts',
   'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
-  'test/engines/sqlite/{loss,no-room,storm}.test.ts',
+  'test/engines/sqlite/{disk-full,loss,storm}.test.ts',
   // Documentation and tooling
   'test/{bench,cli/demo,docs,examples,runner,support}/**',
   'test/project/embed-lua.test.ts',

@@ -1,10 +1,10 @@
 import { realpathSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Finding } from '../../core/contract/finding.ts'
-import type { Binding } from './binding.ts'
-import { isInContainerOnly } from './container.ts'
-import { isFuse, mountType } from './file-system.ts'
+import type { Binding } from './driver/binding.ts'
 import { isDefaultPath } from './files.ts'
+import { isInContainerOnly } from './platform/container.ts'
+import { isFuse, mountType } from './platform/mounts.ts'
 
 /** What can be seen of a file of locks and of what it lies on. */
 export interface ObservedFile {

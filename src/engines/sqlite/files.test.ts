@@ -2,7 +2,7 @@ import { homedir } from 'node:os'
 import { resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { defaultPath, readPath } from './files.ts'
-import { machinePath } from './machine-path.ts'
+import { machinePath } from './platform/machine-path.ts'
 
 describe('the default path', () => {
   it.each([

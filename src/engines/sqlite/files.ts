@@ -1,8 +1,8 @@
 import { homedir, userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
 import { formatValue } from '../../core/options/options.ts'
-import { fileError } from './errors.ts'
-import { machinePath } from './machine-path.ts'
+import { fileError } from './driver/errors.ts'
+import { machinePath } from './platform/machine-path.ts'
 
 /** Where locks are kept when no path is given: in the user's state directory. */
 export function defaultPath(

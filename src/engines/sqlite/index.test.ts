@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { connectSqlite, sqlite } from './index.ts'
-import { decode, encode } from './schema.ts'
+import { decode, encode } from './storage/schema.ts'
 
 describe('an option', () => {
   it.each([

@@ -6,10 +6,10 @@ import { checkInteger, checkObject, MAX_MS } from '../../core/options/options.ts
 import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
-import { loadBinding } from './binding.ts'
+import { loadBinding } from './driver/binding.ts'
 import { SqliteEngine } from './engine.ts'
 import { readPath } from './files.ts'
-import { MachineClock, machineSources } from './machine-clock.ts'
+import { MachineClock, machineSources } from './platform/machine-clock.ts'
 
 /** How many times `commandTimeoutMs` a file may stay busy while it is opened. */
 const OPEN_TRIES = 10

@@ -1,8 +1,8 @@
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
 import { connect, type Finding } from 'holdfast'
 import { afterEach, describe, expect, it } from 'vitest'
-import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
 import { fileFindings, observe } from '../../../src/engines/sqlite/diagnosis.ts'
+import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { until } from '../../support/until.ts'
 import { scratch } from './support.ts'
 

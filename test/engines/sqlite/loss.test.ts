@@ -2,7 +2,7 @@ import { existsSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type Holdfast } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
+import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { until } from '../../support/until.ts'
 import { scratch, startProcess } from './support.ts'
 

@@ -16,7 +16,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { describe, expect, it } from 'vitest'
-import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
+import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { scratch } from './support.ts'
 
 const isWindows = process.platform === 'win32'

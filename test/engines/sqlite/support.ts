@@ -6,9 +6,12 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Clock } from '../../../src/core/contract/clock.ts'
-import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
+import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { SqliteEngine, type SqliteSettings } from '../../../src/engines/sqlite/engine.ts'
-import { MachineClock, type MachineSources } from '../../../src/engines/sqlite/machine-clock.ts'
+import {
+  MachineClock,
+  type MachineSources,
+} from '../../../src/engines/sqlite/platform/machine-clock.ts'
 import { SimulatedClock } from '../../../src/testing/index.ts'
 import { reaper } from '../../support/reaper.ts'
 import { compiledLibrary } from '../../support/workers.ts'

@@ -1,7 +1,7 @@
 import { place } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, Held } from '../../../src/core/contract/engine.ts'
-import { MachineClock } from '../../../src/engines/sqlite/machine-clock.ts'
+import { MachineClock } from '../../../src/engines/sqlite/platform/machine-clock.ts'
 import { Machine, scratch } from './support.ts'
 
 const engines: Engine[] = []

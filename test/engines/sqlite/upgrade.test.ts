@@ -1,8 +1,8 @@
 import { place } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import type { QueueEntry } from '../../../src/core/contract/engine.ts'
-import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
-import { APPLICATION_ID, MIGRATIONS } from '../../../src/engines/sqlite/schema.ts'
+import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
+import { APPLICATION_ID, MIGRATIONS } from '../../../src/engines/sqlite/storage/schema.ts'
 import { Machine, scratch } from './support.ts'
 
 const SECOND_VERSION = 2

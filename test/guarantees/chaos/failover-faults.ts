@@ -1,4 +1,4 @@
-import { loadBinding } from '../../../src/engines/sqlite/binding.ts'
+import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import type { RunningServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import { moment } from './crew.ts'
