@@ -6,44 +6,42 @@ import { isDefaultPath } from './files.ts'
 import { isInContainerOnly } from './platform/container.ts'
 import { isFuse, mountType } from './platform/mounts.ts'
 
-/** What can be seen of a file of locks and of what it lies on. */
+/** The facts about a database file and its environment that findings are derived from. */
 export interface ObservedFile {
   readonly path: string
-  /** Permission bits of the file and of its folder; `undefined` where there are none. */
+  /** Both modes are `undefined` on Windows. */
   readonly fileMode: number | undefined
   readonly folderMode: number | undefined
-  /** User number of the file's owner where that is neither this user nor root. */
-  readonly stranger: number | undefined
-  /** Type of the file system, where the system tells. */
+  /** Set if the file's owner is neither the current user nor root. */
+  readonly foreignOwnerUid: number | undefined
+  /** The file system type, if known. */
   readonly fileSystem: string | undefined
-  /** Whether nobody chose the file: each user has one. */
+  /** Whether this is the per-user default path. */
   readonly isDefault: boolean
-  /** Whether no other container sees the file. */
   readonly isInContainerOnly: boolean
   readonly freeBytes: number
-  /** The least that the file system gives a file at a time. */
   readonly blockBytes: number
   readonly sqliteVersion: string
-  /** Whether the system tells a waiter that its bell was rung. */
+  /** Whether wake-ups arrive through a file watcher. */
   readonly watched: boolean
 }
 
-/** For each so many bytes of the index of its log SQLite makes sure of one block. */
-const SURE_BYTES = 4096
+/** SQLite preallocates one block per 4096 bytes of the WAL index; smaller blocks leave holes. */
+const MIN_BLOCK_BYTES = 4096
 
-/** Below this, the log of a busy file soon finds no room. */
-const LEAST_FREE_BYTES = 16 * 1024 * 1024
+/** With less, the WAL of a busy database soon runs out of space. */
+const MIN_FREE_BYTES = 16 * 1024 * 1024
 
 /**
- * From these releases of a line on, two processes that tidy up the log at one instant cannot damage
- * the file; nor in any later line.
+ * The first patch release of each minor version in which concurrent checkpoints cannot corrupt the
+ * database. Every release from `WAL_FIX_MINOR` on has the fix.
  */
-const SOUND_RELEASES: Readonly<Record<string, number>> = { '3.44': 6, '3.50': 7, '3.51': 3 }
-const SOUND_LINE = 52
+const WAL_FIX_PATCHES: Readonly<Record<string, number>> = { '3.44': 6, '3.50': 7, '3.51': 3 }
+const WAL_FIX_MINOR = 52
 
 const OTHERS_MAY_WRITE = 0o002
 const GROUP_MAY_WRITE = 0o020
-/** In such a folder, only the owner of a file may remove it. */
+/** In a sticky folder, other users cannot delete or replace the file. */
 const STICKY = 0o1000
 
 export function observe(binding: Binding, path: string, watched: boolean): ObservedFile {
@@ -55,18 +53,18 @@ export function observe(binding: Binding, path: string, watched: boolean): Obser
     path,
     fileMode: hasModes ? mode : undefined,
     folderMode: hasModes ? statSync(folder).mode : undefined,
-    stranger: uid === 0 || uid === process.getuid?.() ? undefined : uid,
+    foreignOwnerUid: uid === 0 || uid === process.getuid?.() ? undefined : uid,
     fileSystem: mountType(folder),
     isDefault: isDefaultPath(path),
     isInContainerOnly: isInContainerOnly(folder),
     freeBytes: bavail * bsize,
     blockBytes: bsize,
-    sqliteVersion: versionOf(binding),
+    sqliteVersion: readSqliteVersion(binding),
     watched,
   }
 }
 
-function versionOf(binding: Binding): string {
+function readSqliteVersion(binding: Binding): string {
   const connection = binding(':memory:')
   try {
     return String(connection.prepare('SELECT sqlite_version() AS version').get()?.['version'])
@@ -75,32 +73,32 @@ function versionOf(binding: Binding): string {
   }
 }
 
-/** What endangers the promises of a file. */
+/** Reports what puts the engine's guarantees at risk. */
 export function fileFindings(observed: ObservedFile): Finding[] {
   return [
-    ...rights(observed),
-    ...owner(observed),
-    ...fileSystem(observed),
-    ...reach(observed),
-    ...space(observed),
-    ...blocks(observed),
-    ...version(observed),
-    ...watch(observed),
+    ...checkPermissions(observed),
+    ...checkOwner(observed),
+    ...checkFileSystem(observed),
+    ...checkDefaultPath(observed),
+    ...checkFreeSpace(observed),
+    ...checkBlockSize(observed),
+    ...checkVersion(observed),
+    ...checkWatch(observed),
   ]
 }
 
-function rights({ path, fileMode = 0, folderMode = 0 }: ObservedFile): Finding[] {
+function checkPermissions({ path, fileMode = 0, folderMode = 0 }: ObservedFile): Finding[] {
   const folder = (folderMode & STICKY) > 0 ? 0 : folderMode
-  const isOpen = ((fileMode | folder) & OTHERS_MAY_WRITE) > 0
-  const isShared = ((fileMode | folder) & GROUP_MAY_WRITE) > 0
-  if (!isOpen && !isShared) return []
+  const isWorldWritable = ((fileMode | folder) & OTHERS_MAY_WRITE) > 0
+  const isGroupWritable = ((fileMode | folder) & GROUP_MAY_WRITE) > 0
+  if (!isWorldWritable && !isGroupWritable) return []
   return [
     {
       code: 'file-rights',
-      severity: isOpen ? 'danger' : 'note',
-      seen: `${isOpen ? 'Every user' : 'The group'} may write to ${JSON.stringify(path)} or replace it.`,
+      severity: isWorldWritable ? 'danger' : 'note',
+      seen: `${isWorldWritable ? 'Every user' : 'The group'} may write to ${JSON.stringify(path)} or replace it.`,
       endangers: 'Users who may write there can take away locks that are held, or forge leases.',
-      advice: isOpen
+      advice: isWorldWritable
         ? 'Allow it to this user only: chmod 600 for the file, 700 for its folder.'
         : 'Nothing, where the users of this group are to share the locks. Otherwise: chmod 600 for ' +
           'the file, 700 for its folder.',
@@ -108,22 +106,22 @@ function rights({ path, fileMode = 0, folderMode = 0 }: ObservedFile): Finding[]
   ]
 }
 
-/** Where a group shares the file, the rights tell of it; else only root can have opened it. */
-function owner({ path, stranger, fileMode = 0 }: ObservedFile): Finding[] {
-  if (stranger === undefined || (fileMode & GROUP_MAY_WRITE) > 0) return []
+/** Catches root using another user's file. `checkPermissions` covers files shared by a group. */
+function checkOwner({ path, foreignOwnerUid, fileMode = 0 }: ObservedFile): Finding[] {
+  if (foreignOwnerUid === undefined || (fileMode & GROUP_MAY_WRITE) > 0) return []
   return [
     {
       code: 'file-owner',
       severity: 'danger',
-      seen: `${JSON.stringify(path)} belongs to the user with the number ${stranger}.`,
+      seen: `${JSON.stringify(path)} belongs to the user with the number ${foreignOwnerUid}.`,
       endangers: 'That user can take away locks that are held, forge leases, or stop everybody.',
       advice: 'Use a file in a folder of your own, or give this one to the user who uses it.',
     },
   ]
 }
 
-/** A network file system was refused when the file was opened. */
-function fileSystem({ path, fileSystem: type }: ObservedFile): Finding[] {
+/** Checks only for FUSE: network file systems are rejected when the file is opened. */
+function checkFileSystem({ path, fileSystem: type }: ObservedFile): Finding[] {
   if (type === undefined || !isFuse(type)) return []
   return [
     {
@@ -136,11 +134,15 @@ function fileSystem({ path, fileSystem: type }: ObservedFile): Finding[] {
   ]
 }
 
-/** Who took no URL may not know whom the locks keep out. */
-function reach({ path, isDefault, isInContainerOnly: isAlone }: ObservedFile): Finding[] {
+/** The default file is per user and per container, which is easy to overlook. */
+function checkDefaultPath({
+  path,
+  isDefault,
+  isInContainerOnly: isIsolated,
+}: ObservedFile): Finding[] {
   if (!isDefault) return []
   const seen = `No engine was chosen, and the locks are in ${JSON.stringify(path)}`
-  if (isAlone) {
+  if (isIsolated) {
     return [
       {
         code: 'container-file',
@@ -163,8 +165,8 @@ function reach({ path, isDefault, isInContainerOnly: isAlone }: ObservedFile): F
   ]
 }
 
-function space({ path, freeBytes }: ObservedFile): Finding[] {
-  if (freeBytes >= LEAST_FREE_BYTES) return []
+function checkFreeSpace({ path, freeBytes }: ObservedFile): Finding[] {
+  if (freeBytes >= MIN_FREE_BYTES) return []
   return [
     {
       code: 'disk-space',
@@ -176,9 +178,9 @@ function space({ path, freeBytes }: ObservedFile): Finding[] {
   ]
 }
 
-/** The index of the log is mapped into memory, where a missing block is no error but a kill. */
-function blocks({ path, blockBytes }: ObservedFile): Finding[] {
-  if (blockBytes >= SURE_BYTES) return []
+/** The WAL index is memory-mapped, so failing to allocate a block raises SIGBUS. */
+function checkBlockSize({ path, blockBytes }: ObservedFile): Finding[] {
+  if (blockBytes >= MIN_BLOCK_BYTES) return []
   return [
     {
       code: 'small-blocks',
@@ -191,10 +193,10 @@ function blocks({ path, blockBytes }: ObservedFile): Finding[] {
   ]
 }
 
-function version({ sqliteVersion }: ObservedFile): Finding[] {
-  const [major = 0, line = 0, release = 0] = sqliteVersion.split('.').map(Number)
-  const soundFrom = SOUND_RELEASES[`${major}.${line}`] ?? Number.POSITIVE_INFINITY
-  if (major > 3 || line >= SOUND_LINE || release >= soundFrom) return []
+function checkVersion({ sqliteVersion }: ObservedFile): Finding[] {
+  const [major = 0, minor = 0, patch = 0] = sqliteVersion.split('.').map(Number)
+  const fixedPatch = WAL_FIX_PATCHES[`${major}.${minor}`] ?? Number.POSITIVE_INFINITY
+  if (major > 3 || minor >= WAL_FIX_MINOR || patch >= fixedPatch) return []
   return [
     {
       code: 'sqlite-version',
@@ -206,7 +208,7 @@ function version({ sqliteVersion }: ObservedFile): Finding[] {
   ]
 }
 
-function watch({ watched }: ObservedFile): Finding[] {
+function checkWatch({ watched }: ObservedFile): Finding[] {
   if (watched) return []
   return [
     {

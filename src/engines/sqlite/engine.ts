@@ -19,15 +19,15 @@ import { Mailboxes } from '../shared/mailboxes.ts'
 import { Database } from './connection/database.ts'
 import { fileFindings, observe } from './diagnosis.ts'
 import type { Binding } from './driver/binding.ts'
-import { engineError } from './driver/errors.ts'
+import { toEngineError } from './driver/errors.ts'
 import type { MachineClock } from './platform/machine-clock.ts'
-import { quickAcquire, quickRelease } from './queue/fast-path.ts'
-import { Line } from './queue/queue.ts'
-import type { Spot } from './queue/queue-status.ts'
+import { tryFastAcquire, tryFastRelease } from './queue/fast-path.ts'
+import { Queue } from './queue/queue.ts'
+import type { QueueStatus } from './queue/queue-status.ts'
 import { decode, encode } from './storage/schema.ts'
-import type { GrantNotice, Transaction } from './storage/transaction.ts'
+import type { Notification, Transaction } from './storage/transaction.ts'
 
-/** How the engine is set up, every gap filled. */
+/** The engine's dependencies and its options, with defaults applied. */
 export interface SqliteSettings {
   readonly binding: Binding
   readonly path: string
@@ -35,11 +35,9 @@ export interface SqliteSettings {
   readonly machine: MachineClock
   readonly wallMicros: () => number
   readonly random: () => number
-  /** How long one call goes on trying while other processes are in the file. */
   readonly commandTimeoutMs: number
-  /** How long the last fence of a lock is kept after its last use. */
   readonly fenceTtlMs: number
-  /** For tests: other versions of the file. */
+  /** Overrides the schema in tests. */
   readonly migrations?: readonly string[]
 }
 
@@ -51,28 +49,27 @@ const GUARANTEES: Guarantees = {
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 
-/** How often waiters look for a ring that got lost; and where nobody tells of rings at all. */
-const NET_MS = 250
-const NET_UNWATCHED_MS = 20
+/** Poll intervals: as a fallback for missed wake-ups, and when there is no file watcher. */
+const POLL_MS = 250
+const UNWATCHED_POLL_MS = 20
 
-/** Most names that one page takes the trouble to look at. */
-const PAGE_MAX = 500
+const MAX_PAGE_SIZE = 500
 
-/** Locks in a file, for all processes of one machine. Every call is part of one transaction. */
+/** Stores locks in a file shared by the processes of one machine. Each call is atomic. */
 export class SqliteEngine implements Engine {
   readonly name = 'sqlite'
   readonly guarantees: Guarantees = GUARANTEES
-  /** Core goes by it too. */
+  /** The runtime adopts this clock, so that both agree on deadlines. */
   readonly clock: Clock
   readonly #database: Database
   readonly #settings: SqliteSettings
   readonly #mailboxes = new Mailboxes((waits) => {
-    if (waits === 0) this.#attend()
+    if (waits === 0) this.#updatePollTimer()
   })
-  readonly #listeners = new Set<(cause: EngineError) => void>()
-  #net: NodeJS.Timeout | undefined
-  /** Places that know they are the first in their line. */
-  #fronts = new Set<string>()
+  readonly #lossListeners = new Set<(cause: EngineError) => void>()
+  #pollTimer: NodeJS.Timeout | undefined
+  /** Identities of the waiters that already know they are first in their queue. */
+  #firstWaiters = new Set<string>()
   #closed = false
 
   constructor(settings: SqliteSettings) {
@@ -80,17 +77,17 @@ export class SqliteEngine implements Engine {
     this.clock = settings.clock
     this.#database = new Database({
       ...settings,
-      onNews: (news, transaction) => this.#receive(news, transaction),
-      onRing: () => this.#rung(),
+      onNotification: (notification, transaction) => this.#deliver(notification, transaction),
+      onWake: () => this.#handleWake(),
       onReopened: () => this.#mailboxes.reset(),
-      onLoss: (cause) => this.#lost(cause),
+      onLoss: (cause) => this.#handleLoss(cause),
     })
   }
 
-  /** Opens the file; rejects with `EngineError` when it cannot be used. */
+  /** Rejects with `EngineError` if the file cannot be used. */
   async open(): Promise<void> {
-    const nothing = () => undefined
-    await this.#database.run('connect', undefined, nothing, nothing)
+    const noop = () => undefined
+    await this.#database.run('connect', undefined, noop, noop)
   }
 
   async diagnose(): Promise<readonly Finding[]> {
@@ -99,38 +96,40 @@ export class SqliteEngine implements Engine {
     try {
       return fileFindings(observe(binding, path, this.#database.watched))
     } catch (error) {
-      throw engineError({ operation: 'diagnose', lock: undefined }, path, error, 'none')
+      throw toEngineError({ operation: 'diagnose', lock: undefined }, path, error, 'none')
     }
   }
 
   acquire(claim: Claim): Promise<EntryStatus> {
-    const acquire = (transaction: Transaction): Spot => {
-      const line = Line.fitting(transaction, claim.name, claim.shape)
-      const spot = line.acquire(claim)
-      line.save()
-      return spot
+    const acquire = (transaction: Transaction): QueueStatus => {
+      const queue = Queue.findOrCreate(transaction, claim.name, claim.shape)
+      const status = queue.acquire(claim)
+      queue.save()
+      return status
     }
-    return this.#at('acquire', claim, acquire, (transaction) => quickAcquire(transaction, claim))
+    return this.#runForEntry('acquire', claim, acquire, (transaction) =>
+      tryFastAcquire(transaction, claim),
+    )
   }
 
-  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    const news = this.#mailboxes.next(place, signal)
-    this.#attend()
-    return news
+  wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+    const notification = this.#mailboxes.next(entry, signal)
+    this.#updatePollTimer()
+    return notification
   }
 
-  async renew(places: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
+  async renew(entries: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
     this.#assertOpen()
-    return await Promise.all(places.map((place) => this.#renew(place)))
+    return await Promise.all(entries.map((entry) => this.#renew(entry)))
   }
 
-  async #renew(place: QueueEntry): Promise<EntryStatus | Unknown> {
+  async #renew(entry: QueueEntry): Promise<EntryStatus | Unknown> {
     try {
-      return await this.#at('renew', place, (transaction) => {
-        const line = Line.find(transaction, place.name)
-        const spot: Spot = line?.renew(place) ?? { state: 'absent' }
-        line?.save()
-        return spot
+      return await this.#runForEntry('renew', entry, (transaction) => {
+        const queue = Queue.find(transaction, entry.name)
+        const status: QueueStatus = queue?.renew(entry) ?? { state: 'absent' }
+        queue?.save()
+        return status
       })
     } catch (error) {
       if (error instanceof EngineError) return { state: 'unknown', error }
@@ -138,21 +137,21 @@ export class SqliteEngine implements Engine {
     }
   }
 
-  release(place: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
+  release(entry: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
     return this.#database.run(
       'release',
-      place.name,
+      entry.name,
       (transaction) => {
-        const line = Line.find(transaction, place.name)
-        const released = line?.release(place, options.force) ?? false
-        line?.save()
+        const queue = Queue.find(transaction, entry.name)
+        const released = queue?.release(entry, options.force) ?? false
+        queue?.save()
         return released
       },
       (released) => {
-        this.#mailboxes.left(place)
+        this.#mailboxes.left(entry)
         return released
       },
-      options.force === true ? undefined : (transaction) => quickRelease(transaction, place),
+      options.force === true ? undefined : (transaction) => tryFastRelease(transaction, entry),
     )
   }
 
@@ -161,11 +160,11 @@ export class SqliteEngine implements Engine {
       'inspect',
       name,
       (transaction) => {
-        const line = Line.find(transaction, name)
-        if (line === undefined) return null
-        line.look()
-        line.save()
-        return line.inspect()
+        const queue = Queue.find(transaction, name)
+        if (queue === undefined) return null
+        queue.refresh()
+        queue.save()
+        return queue.inspect()
       },
       (state) => state,
     )
@@ -181,16 +180,16 @@ export class SqliteEngine implements Engine {
   }
 
   onLoss(listener: (cause: EngineError) => void): () => void {
-    const entry = (cause: EngineError): void => listener(cause)
-    this.#listeners.add(entry)
+    const subscription = (cause: EngineError): void => listener(cause)
+    this.#lossListeners.add(subscription)
     return () => {
-      this.#listeners.delete(entry)
+      this.#lossListeners.delete(subscription)
     }
   }
 
   async close(): Promise<void> {
     this.#closed = true
-    clearInterval(this.#net)
+    clearInterval(this.#pollTimer)
     this.#mailboxes.close()
     this.#database.close()
   }
@@ -199,116 +198,117 @@ export class SqliteEngine implements Engine {
     if (this.#closed) throw closedError(lock)
   }
 
-  #at(
+  #runForEntry(
     operation: string,
-    place: QueueEntry,
-    work: (transaction: Transaction) => Spot,
-    quick?: (transaction: Transaction) => Spot | undefined,
+    entry: QueueEntry,
+    work: (transaction: Transaction) => QueueStatus,
+    fastPath?: (transaction: Transaction) => QueueStatus | undefined,
   ): Promise<EntryStatus> {
-    const after = (spot: Spot, { sentAt }: Transaction): EntryStatus => {
-      if (spot.state === 'waiting') {
-        this.#mailboxes.waiting(place)
-        if (spot.ahead === 0) this.#fronts.add(place.identity)
-        this.#attend()
-        return spot
+    const onCommit = (status: QueueStatus, { sentAt }: Transaction): EntryStatus => {
+      if (status.state === 'waiting') {
+        this.#mailboxes.waiting(entry)
+        if (status.ahead === 0) this.#firstWaiters.add(entry.identity)
+        this.#updatePollTimer()
+        return status
       }
-      const standing = spot.state === 'held' ? this.#held(spot, sentAt) : spot
-      this.#mailboxes.settled(place, standing.state === 'held' ? standing : undefined)
-      return standing
+      const result = status.state === 'held' ? this.#toHeld(status, sentAt) : status
+      this.#mailboxes.settled(entry, result.state === 'held' ? result : undefined)
+      return result
     }
-    return this.#database.run(operation, place.name, work, after, quick)
+    return this.#database.run(operation, entry.name, work, onCommit, fastPath)
   }
 
-  #receive({ name, identity, grant }: GrantNotice, { sentAt, nowUs }: Transaction): void {
+  #deliver({ name, identity, grant }: Notification, { sentAt, nowUs }: Transaction): void {
     if (grant === null) return this.#mailboxes.notify({ name, identity })
-    const { fence, endsUs } = grant
+    const { fence, expiresUs } = grant
     this.#mailboxes.notify(
       { name, identity },
-      this.#held({ fence, leftUs: endsUs - nowUs }, sentAt),
+      this.#toHeld({ fence, leftUs: expiresUs - nowUs }, sentAt),
     )
   }
 
-  /** A process that rings without a grant wants this one to look at its file. */
-  #rung(): void {
-    if (!this.#hear()) this.#database.check()
+  /** A wake-up without a grant means that the database may have been replaced. */
+  #handleWake(): void {
+    if (!this.#collectGrants()) this.#database.check()
   }
 
-  /** Finds out what was granted to this process by others; whether there was anything. */
-  #hear(): boolean {
+  /** Delivers the grants that other engines made to local waiters. Returns whether it found any. */
+  #collectGrants(): boolean {
     if (this.#closed || this.#mailboxes.expected === 0) return false
-    let any = false
+    let hasGrants = false
     for (const name of this.#mailboxes.awaited()) {
-      const found = this.#database.granted(name)
-      if (found === undefined) return any
+      const found = this.#database.readGrants(name)
+      if (found === undefined) return hasGrants
       for (const grant of found.grants) {
-        const place = { name, identity: grant.identity }
-        if (!this.#mailboxes.awaits(place)) continue
-        any = true
+        const entry = { name, identity: grant.identity }
+        if (!this.#mailboxes.awaits(entry)) continue
+        hasGrants = true
         this.#mailboxes.notify(
-          place,
-          grant.leftUs > 0 ? this.#held(grant, found.sentAt) : undefined,
+          entry,
+          grant.leftUs > 0 ? this.#toHeld(grant, found.sentAt) : undefined,
         )
       }
-      // The front may have been stopped, and then nobody looks at what is over.
-      if (found.isOver) this.#mailboxes.wakeFirst(name)
+      // The first waiter normally removes expired entries, but its process may be stopped.
+      if (found.hasExpiredEntry) this.#mailboxes.wakeFirst(name)
     }
-    return any
+    return hasGrants
   }
 
-  #held(grant: { fence: number; leftUs: number }, sentAt: number): Held {
+  #toHeld(grant: { fence: number; leftUs: number }, sentAt: number): Held {
     const deadline = sentAt + grant.leftUs / 1000
-    this.#database.relied(deadline)
+    this.#database.monitorUntil(deadline)
     return { state: 'held', fence: grant.fence, deadline }
   }
 
-  #lost(cause: EngineError): void {
+  #handleLoss(cause: EngineError): void {
     this.#mailboxes.reset()
-    for (const listener of this.#listeners) listener(cause)
+    for (const listener of this.#lossListeners) listener(cause)
   }
 
-  /** Keeps looking as long as a place waits, and the process alive as long as a call does. */
-  #attend(): void {
+  /** Polls while any entry is queued, but keeps the process running only during a `wait` call. */
+  #updatePollTimer(): void {
     if (this.#closed) return
-    if (this.#net === undefined) {
+    if (this.#pollTimer === undefined) {
       if (this.#mailboxes.expected + this.#mailboxes.waits === 0) return
-      const everyMs = this.#database.watched ? NET_MS : NET_UNWATCHED_MS
-      this.#net = setInterval(() => this.#catch(), everyMs)
+      const intervalMs = this.#database.watched ? POLL_MS : UNWATCHED_POLL_MS
+      this.#pollTimer = setInterval(() => this.#poll(), intervalMs)
     }
-    if (this.#mailboxes.waits > 0) this.#net.ref()
-    else this.#net.unref()
+    if (this.#mailboxes.waits > 0) this.#pollTimer.ref()
+    else this.#pollTimer.unref()
   }
 
-  #catch(): void {
+  #poll(): void {
     if (this.#mailboxes.expected + this.#mailboxes.waits === 0) {
-      clearInterval(this.#net)
-      this.#net = undefined
-      this.#fronts.clear()
+      clearInterval(this.#pollTimer)
+      this.#pollTimer = undefined
+      this.#firstWaiters.clear()
       return
     }
     this.#database.check()
-    this.#hear()
-    this.#tellFronts()
+    this.#collectGrants()
+    this.#notifyFirstWaiters()
   }
 
   /**
-   * Only the first in a line plans its looks by what keeps the lock taken. Nobody tells a place
-   * that those before it gave up or died: it would find a lock that has come free seconds later.
+   * Makes a waiter poll when it becomes first in its queue. Only the first waiter times its polls
+   * to the holder's expiry, and no wake-up is sent when those ahead of it give up or die. Without
+   * this, it could find a free lock seconds late.
    */
-  #tellFronts(): void {
-    const fronts = new Set<string>()
+  #notifyFirstWaiters(): void {
+    const firstWaiters = new Set<string>()
     for (const name of this.#mailboxes.awaited()) {
-      const identity = this.#database.frontOf(name)
+      const identity = this.#database.firstLocalWaiter(name)
       if (identity === undefined) continue
-      if (this.#fronts.has(identity)) fronts.add(identity)
+      if (this.#firstWaiters.has(identity)) firstWaiters.add(identity)
       else this.#mailboxes.notify({ name, identity })
     }
-    this.#fronts = fronts
+    this.#firstWaiters = firstWaiters
   }
 }
 
-/** The next names after the cursor, without those whose leases turn out to be over. */
+/** Returns the page after the cursor, omitting locks whose leases have all expired. */
 function listLocks(transaction: Transaction, query: ListQuery): LockPage {
-  const limit = Math.min(query.limit, PAGE_MAX)
+  const limit = Math.min(query.limit, MAX_PAGE_SIZE)
   const prefix = encode(query.prefix)
   const names: string[] = []
   const rows = transaction.sql.lockNames.all(query.cursor ?? '', prefix, limit)
@@ -318,10 +318,10 @@ function listLocks(transaction: Transaction, query: ListQuery): LockPage {
     if (!name.startsWith(prefix)) return { names }
     last = name
     if ((row['quiet_us'] as number) <= transaction.nowUs) {
-      const line = Line.find(transaction, decode(name))
-      line?.look()
-      line?.save()
-      if (line?.taken !== true) continue
+      const queue = Queue.find(transaction, decode(name))
+      queue?.refresh()
+      queue?.save()
+      if (queue?.isTaken !== true) continue
     }
     names.push(decode(name))
   }

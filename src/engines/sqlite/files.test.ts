@@ -1,7 +1,7 @@
 import { homedir } from 'node:os'
 import { resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { defaultPath, readPath } from './files.ts'
+import { defaultPath, resolvePath } from './files.ts'
 import { machinePath } from './platform/machine-path.ts'
 
 describe('the default path', () => {
@@ -49,7 +49,7 @@ describe('a path', () => {
     ['sqlite:/var/locks 100%.db', '/var/locks 100%.db'],
     ['SQLITE:///var/locks.db', '/var/locks.db'],
   ])('%j means %s', (given, path) => {
-    expect(readPath(given)).toBe(path)
+    expect(resolvePath(given)).toBe(path)
   })
 
   it.each([
@@ -61,8 +61,8 @@ describe('a path', () => {
     ['file:locks.db', RangeError, 'path must be a path'],
     ['sqlite://host/locks.db', RangeError, 'path must be a path'],
   ])('is not %j', (given, kind, message) => {
-    expect(() => readPath(given)).toThrow(kind)
-    expect(() => readPath(given)).toThrow(message)
+    expect(() => resolvePath(given)).toThrow(kind)
+    expect(() => resolvePath(given)).toThrow(message)
   })
 })
 
@@ -75,7 +75,7 @@ describe('the file of the whole machine', () => {
   })
 
   it('is what sqlite://machine means', () => {
-    expect(readPath('sqlite://machine')).toBe(machinePath())
-    expect(readPath(' sqlite://machine\n')).toBe(machinePath())
+    expect(resolvePath('sqlite://machine')).toBe(machinePath())
+    expect(resolvePath(' sqlite://machine\n')).toBe(machinePath())
   })
 })

@@ -4,24 +4,25 @@ import { formatValue } from '../../core/options/options.ts'
 import { fileError } from './driver/errors.ts'
 import { machinePath } from './platform/machine-path.ts'
 
-/** Where locks are kept when no path is given: in the user's state directory. */
+/** The per-user database in the platform's state directory. */
 export function defaultPath(
   platform: string = process.platform,
   env: Readonly<Record<string, string | undefined>> = process.env,
-  homes: readonly (() => string)[] = [homedir, () => userInfo().homedir],
+  homeSources: readonly (() => string)[] = [homedir, () => userInfo().homedir],
 ): string {
   const tail = ['holdfast', 'locks.db'] as const
   if (platform === 'win32') {
-    return join(env['LOCALAPPDATA'] ?? join(homeOf(homes), 'AppData', 'Local'), ...tail)
+    return join(env['LOCALAPPDATA'] ?? join(findHome(homeSources), 'AppData', 'Local'), ...tail)
   }
-  if (platform === 'darwin') return join(homeOf(homes), 'Library', 'Application Support', ...tail)
+  if (platform === 'darwin')
+    return join(findHome(homeSources), 'Library', 'Application Support', ...tail)
   const state = env['XDG_STATE_HOME']
-  // A relative path there must be ignored, says the convention.
-  const base = state?.startsWith('/') === true ? state : join(homeOf(homes), '.local', 'state')
+  // The XDG Base Directory specification says to ignore a relative path.
+  const base =
+    state?.startsWith('/') === true ? state : join(findHome(homeSources), '.local', 'state')
   return join(base, ...tail)
 }
 
-/** Whether locks are kept there when nobody says where. */
 export function isDefaultPath(path: string): boolean {
   try {
     return path === defaultPath()
@@ -30,12 +31,12 @@ export function isDefaultPath(path: string): boolean {
   }
 }
 
-/** A relative home, as of an empty HOME, would be another folder for each working directory. */
-function homeOf(homes: readonly (() => string)[]): string {
+/** Skips relative paths, such as an empty HOME, which would depend on the working directory. */
+function findHome(homeSources: readonly (() => string)[]): string {
   let cause: unknown
-  for (const ask of homes) {
+  for (const readHome of homeSources) {
     try {
-      const home = ask()
+      const home = readHome()
       if (isAbsolute(home)) return home
     } catch (error) {
       cause = error
@@ -49,20 +50,20 @@ function homeOf(homes: readonly (() => string)[]): string {
   )
 }
 
-/** The absolute path that a path or a `sqlite:` URL means. Nothing in it is percent-decoded. */
-export function readPath(given: unknown): string {
-  if (typeof given !== 'string')
-    throw new TypeError(`path must be a string, got ${formatValue(given)}.`)
-  // Whitespace around a URL is no part of it; a plain path may end with anything.
-  const url = /^\s*sqlite:/i.test(given) ? given.trim() : given
+/** Resolves a path or `sqlite:` URL to an absolute path, without percent-decoding. */
+export function resolvePath(input: unknown): string {
+  if (typeof input !== 'string')
+    throw new TypeError(`path must be a string, got ${formatValue(input)}.`)
+  // Only URLs are trimmed: a file name may end in whitespace.
+  const url = /^\s*sqlite:/i.test(input) ? input.trim() : input
   if (/^sqlite:\/\/machine$/i.test(url)) return machinePath()
   const path = url.replace(/^sqlite:(\/\/(?=\/|$))?/i, '')
   if (path === '') return defaultPath()
   if (path.includes('\0'))
-    throw new RangeError(`path must not hold NUL, got ${formatValue(given)}.`)
+    throw new RangeError(`path must not hold NUL, got ${formatValue(input)}.`)
   if (path === ':memory:' || /^(file|sqlite):/i.test(path) || path.startsWith('//')) {
     throw new RangeError(
-      `path must be a path of a file such as ./locks.db, got ${formatValue(given)}. ` +
+      `path must be a path of a file such as ./locks.db, got ${formatValue(input)}. ` +
         'For locks within one process use memory:.',
     )
   }

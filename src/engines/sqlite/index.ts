@@ -8,83 +8,103 @@ import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { loadBinding } from './driver/binding.ts'
 import { SqliteEngine } from './engine.ts'
-import { readPath } from './files.ts'
+import { resolvePath } from './files.ts'
 import { MachineClock, machineSources } from './platform/machine-clock.ts'
 
-/** How many times `commandTimeoutMs` a file may stay busy while it is opened. */
-const OPEN_TRIES = 10
+/** Each attempt to open a busy file lasts up to `commandTimeoutMs`. */
+const MAX_OPEN_ATTEMPTS = 10
 
-/** How locks are kept in a file. */
+/** Options for {@link sqlite} and {@link connectSqlite}. */
 export interface SqliteOptions {
   /**
-   * The file, or a `sqlite:` URL of it; made where it is missing, for this user only. Default:
-   * `holdfast/locks.db` in the user's state directory. `sqlite://machine` is the file of all users
-   * whom the machine's administrator lets write there.
+   * Path or `sqlite:` URL of the database. A missing file is created, accessible only to the
+   * current user. `sqlite://machine` selects the machine-wide file, shared by all users who can
+   * write to its folder. Default: `holdfast/locks.db` in the user's state directory.
    */
   readonly path?: string | undefined
   /**
-   * How long one call goes on trying while other processes are in the file: 1 to 2147483647, 1000
-   * by default.
+   * How long a call retries while other processes keep the database busy, from 1 to 2147483647.
+   * Default: 1000.
    */
   readonly commandTimeoutMs?: number | undefined
   /**
-   * How long the last fence of a lock is remembered after its last use: 1000 to 2147483647, one day
-   * by default. Later fences grow even without it.
+   * How long an unused lock's last fencing token is kept, from 1000 to 2147483647. Tokens keep
+   * increasing even after it is removed. Default: one day.
    */
   readonly fenceTtlMs?: number | undefined
-  /** For tests: another clock than the system's. */
+  /** Replaces the system clock in tests. */
   readonly clock?: Clock | undefined
 }
 
-const SHARED = { commandTimeoutMs: true, fenceTtlMs: true, clock: true } as const
-const NAMES = optionNames<SqliteOptions>('sqlite', { path: true, ...SHARED })
-const OF_CONNECT = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite', SHARED)
+const COMMON_OPTIONS = { commandTimeoutMs: true, fenceTtlMs: true, clock: true } as const
+const SQLITE_OPTIONS = optionNames<SqliteOptions>('sqlite', { path: true, ...COMMON_OPTIONS })
+const CONNECT_OPTIONS = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite', COMMON_OPTIONS)
 
 /**
- * Locks in a SQLite file for all processes of one machine, without a server. The file is opened at
- * the first call. Throws `UnsupportedError` where there is no SQLite to use, and TypeError or
- * RangeError for wrong options.
+ * Creates an engine that shares locks between the processes of one machine through a SQLite file.
+ * The file is opened on first use.
+ *
+ * Throws `UnsupportedError` if SQLite is unavailable, and `TypeError` or `RangeError` for invalid
+ * options.
+ *
+ * @example
+ * ```ts
+ * import { createHoldfast } from 'holdfast'
+ * import { sqlite } from 'holdfast/sqlite'
+ *
+ * const holdfast = createHoldfast({ engine: sqlite({ path: './locks.db' }) })
+ * ```
  */
 export function sqlite(options: SqliteOptions = {}): Engine {
-  // It may be a node of a quorum, which goes by the system's clock.
-  const engine = makeEngine(options, systemClock)
-  warnUnknownOptions(options, NAMES, warn)
+  // The engine may become a node of a quorum, which uses the system clock.
+  const engine = createEngine(options, systemClock)
+  warnUnknownOptions(options, SQLITE_OPTIONS, warn)
   return engine
 }
 
 /**
- * Opens the file of a path or a `sqlite:` URL, `''` for the default one. Rejects with `EngineError`
- * when it cannot be used: no permission, a read-only or full disk, a network file system, or a file
- * of a newer version or of another program.
+ * Like {@link sqlite}, but opens the file immediately. `path` is a file path, a `sqlite:` URL, or
+ * `''` for the default file.
+ *
+ * Rejects with `EngineError` if permission is denied, the disk is read-only or full, the file is on
+ * a network file system, or it belongs to a newer Holdfast or another program.
+ *
+ * @example
+ * ```ts
+ * import { createHoldfast } from 'holdfast'
+ * import { connectSqlite } from 'holdfast/sqlite'
+ *
+ * const holdfast = createHoldfast({ engine: await connectSqlite('./locks.db') })
+ * ```
  */
 export async function connectSqlite(
   path: string,
   options: Omit<SqliteOptions, 'path'> = {},
 ): Promise<Engine> {
   checkObject('options', options)
-  warnUnknownOptions(options, OF_CONNECT, warn)
-  const engine = makeEngine({ ...options, path }, machineClock)
-  // Many processes that start at once on a new file take turns; nobody repeats this for them.
-  for (let tries = 1; ; tries++) {
+  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
+  const engine = createEngine({ ...options, path }, machineClock)
+  // Processes that start together contend for a new file, and the runtime does not retry this call.
+  for (let attempts = 1; ; attempts++) {
     try {
       await engine.open()
       return engine
     } catch (error) {
-      if (error instanceof EngineError && error.transient && tries < OPEN_TRIES) continue
+      if (error instanceof EngineError && error.transient && attempts < MAX_OPEN_ATTEMPTS) continue
       await engine.close()
       throw error
     }
   }
 }
 
-function makeEngine(options: SqliteOptions, ownClock: Clock): SqliteEngine {
+function createEngine(options: SqliteOptions, defaultClock: Clock): SqliteEngine {
   checkObject('options', options)
-  const { commandTimeoutMs = 1000, fenceTtlMs = 86_400_000, clock = ownClock } = options
+  const { commandTimeoutMs = 1000, fenceTtlMs = 86_400_000, clock = defaultClock } = options
   checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
   checkInteger('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
   return new SqliteEngine({
     binding: loadBinding(),
-    path: readPath(options.path ?? ''),
+    path: resolvePath(options.path ?? ''),
     clock,
     machine: new MachineClock(machineSources()),
     wallMicros,

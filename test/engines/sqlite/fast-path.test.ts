@@ -2,7 +2,7 @@ import { place } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, Held, QueueEntry } from '../../../src/core/contract/engine.ts'
 import { type Binding, loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
-import { HOT } from '../../../src/engines/sqlite/storage/schema.ts'
+import { HOT_STATEMENTS } from '../../../src/engines/sqlite/storage/schema.ts'
 import { Machine, scratch } from './support.ts'
 
 const engines: Engine[] = []
@@ -22,7 +22,12 @@ function counted(): { binding: Binding; taken: number; left: number } {
       close: () => connection.close(),
       prepare(sql) {
         const statement = connection.prepare(sql)
-        const key = sql === HOT.quickTake ? 'taken' : sql === HOT.quickLeave ? 'left' : undefined
+        const key =
+          sql === HOT_STATEMENTS.fastAcquire
+            ? 'taken'
+            : sql === HOT_STATEMENTS.fastRelease
+              ? 'left'
+              : undefined
         if (key === undefined) return statement
         return {
           setReturnArrays: (arrays) => statement.setReturnArrays?.(arrays),

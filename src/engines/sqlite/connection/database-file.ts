@@ -1,162 +1,162 @@
 import { monotonicMs } from '../../../system/timers.ts'
-import { changeOf } from '../disk/file-monitor.ts'
-import { Opening } from '../disk/preflight.ts'
+import { detectLoss, type Loss } from '../disk/file-monitor.ts'
+import { Preflight } from '../disk/preflight.ts'
 import { isBusy } from '../driver/errors.ts'
-import { type Surroundings, Transaction } from '../storage/transaction.ts'
-import type { DatabaseParts } from './options.ts'
-import { openSession, type Session, surroundingsOf } from './session.ts'
+import { type SessionContext, Transaction } from '../storage/transaction.ts'
+import type { DatabaseOptions } from './options.ts'
+import { createContext, openSession, type Session } from './session.ts'
 
-/** A file and the name under which this engine stands in it. */
-interface Tenure {
-  readonly file: string
-  readonly bell: string
+/** Identifies this engine's row in the `process` table of one database file. */
+interface Registration {
+  readonly fileId: string
+  readonly wakeFile: string
 }
 
-/** How long the database counts as being there once it was seen. */
-const GLANCE_MS = 5
+/** How long a check that the database still exists stays valid. */
+const CHECK_VALID_MS = 5
 
-/** Most locks whose numbers are remembered. */
-const IDS_MAX = 10_000
+/** Size at which a cache of lock IDs is cleared. */
+const MAX_CACHED_IDS = 10_000
 
 /**
- * The file as this process finds it: open or not, and still the same or not. What was held in a
- * file that is gone is lost, and the process that opens the next one must know it.
+ * Opens the database on demand and tracks its identity across sessions, so that a file that is
+ * deleted or replaced is noticed even while it is closed.
  */
 export class DatabaseFile {
-  /** While it is open. */
   session: Session | undefined
-  /** What transactions work with while it is open. */
-  around: Surroundings | undefined
-  readonly #parts: DatabaseParts
-  readonly #opening: Opening
-  /** Something changed beside the file. */
+  context: SessionContext | undefined
+  readonly #options: DatabaseOptions
+  readonly #preflight: Preflight
   readonly #onChange: () => void
-  #glancedMs = Number.NEGATIVE_INFINITY
-  /** The file that was opened last. */
-  #established: string | undefined
-  /** Where something may be held, also while it is not open. */
-  #tenure: Tenure | undefined
-  #lostBell: string | undefined
+  #checkedAtMs = Number.NEGATIVE_INFINITY
+  #previousFileId: string | undefined
+  /** Outlives the session if this engine may still have queue entries in the file. */
+  #registration: Registration | undefined
+  #lostWakeFile: string | undefined
 
-  constructor(parts: DatabaseParts, onChange: () => void) {
-    this.#parts = parts
-    this.#opening = new Opening(parts.path, parts.binding)
+  constructor(options: DatabaseOptions, onChange: () => void) {
+    this.#options = options
+    this.#preflight = new Preflight(options.path, options.binding)
     this.#onChange = onChange
   }
 
   /**
-   * Opens the file where it is not open, and begins a transaction. Throws while another process is
-   * in the file. Says what became of the file where it is lost; then nothing is begun. `looks` has
-   * it look at the file also where others are in there.
+   * Begins a transaction, opening the file first if necessary. Returns a `Loss` instead if the file
+   * was lost. Throws `SQLITE_BUSY` while another process is writing; with `checkIfBusy`, it checks
+   * for a loss first.
    */
-  begin(looks: boolean): string | undefined {
+  begin(checkIfBusy: boolean): Loss | undefined {
     const { session } = this
-    if (session === undefined) return this.change() ?? this.#open()
-    let busy: Error | undefined
+    if (session === undefined) return this.checkForLoss() ?? this.#open()
+    let busyError: Error | undefined
     try {
       begin(session)
     } catch (error) {
-      // While others are in the file the look costs only what the pauses between tries are for.
-      if (!isBusy(error) || !looks) throw error
-      busy = error as Error
+      // The check costs a system call, so a busy caller asks for it only once it is backing off.
+      if (!isBusy(error) || !checkIfBusy) throw error
+      busyError = error as Error
     }
-    if (busy === undefined && this.seen) return undefined
-    this.#glancedMs = monotonicMs()
-    const change = session.presence.glance()
-    if (change === undefined && busy !== undefined) throw busy
-    if (change !== undefined && busy === undefined) this.rollback()
-    return change
+    if (busyError === undefined && this.wasJustChecked) return undefined
+    this.#checkedAtMs = monotonicMs()
+    const loss = session.monitor.checkDatabase()
+    if (loss === undefined && busyError !== undefined) throw busyError
+    if (loss !== undefined && busyError === undefined) this.rollback()
+    return loss
   }
 
   /**
-   * Whether the database was seen a moment ago. A grant in a file that was deleted or replaced
-   * excludes nobody. The process that makes the new file first waits until this one must have
-   * noticed, so one look in `GLANCE_MS` is enough. After a stop or a blocked event loop this
-   * process looks before its first grant.
+   * Whether the check for a deleted or replaced database can be skipped. A grant in such a file
+   * excludes no other process, but the process that creates the next file waits much longer than
+   * `CHECK_VALID_MS` before it grants. After SIGSTOP or a blocked event loop, the last check is
+   * stale and is repeated before the first grant.
    */
-  get seen(): boolean {
-    return monotonicMs() - this.#glancedMs < GLANCE_MS
+  get wasJustChecked(): boolean {
+    return monotonicMs() - this.#checkedAtMs < CHECK_VALID_MS
   }
 
-  /** What a call of this moment works with, within what `begin` began. */
+  /** Reads the clocks for a transaction. The file must be open. */
   transaction(): Transaction {
-    const around = this.around as Surroundings
-    if (around.lockIds.size > IDS_MAX) around.lockIds.clear()
-    if (around.calm.size > IDS_MAX) around.calm.clear()
-    const sentAt = this.#parts.clock.now()
-    return new Transaction(around, sentAt, this.#parts.wallMicros())
+    const context = this.context as SessionContext
+    if (context.lockIds.size > MAX_CACHED_IDS) context.lockIds.clear()
+    if (context.uncontended.size > MAX_CACHED_IDS) context.uncontended.clear()
+    const sentAt = this.#options.clock.now()
+    return new Transaction(context, sentAt, this.#options.wallMicros())
   }
 
   rollback(): void {
-    this.around?.meta.forget()
+    this.context?.meta.invalidate()
     try {
       this.session?.sql.rollback.run()
     } catch {
-      // SQLite has rolled back by itself.
+      // SQLite already rolled back.
     }
   }
 
-  /** Closes the file, and takes this process off its list where nothing is held. */
-  leave(): void {
+  /** Closes the session, and unregisters this engine if it has no queue entries left. */
+  close(): void {
     const session = this.session
     if (session === undefined) return
     this.session = undefined
-    this.around = undefined
+    this.context = undefined
     try {
-      if (session.presence.look() === undefined) {
-        const dropped = session.sql.dropIdleProcess.get(session.process)
-        if (dropped !== undefined) this.#tenure = undefined
+      if (session.monitor.checkAll() === undefined) {
+        const dropped = session.sql.dropIdleProcess.get(session.processId)
+        if (dropped !== undefined) this.#registration = undefined
       }
     } catch {
-      // The process that opens the file next does it.
+      // Another engine removes the row after this process has exited.
     }
     session.close()
   }
 
-  /** What became of the file in which something may be held, `undefined` if nothing. */
-  change(): string | undefined {
-    if (this.session !== undefined) return this.session.presence.look()
-    return this.#tenure && changeOf(this.#parts.path, this.#tenure.file)
+  checkForLoss(): Loss | undefined {
+    if (this.session !== undefined) return this.session.monitor.checkAll()
+    return this.#registration && detectLoss(this.#options.path, this.#registration.fileId)
   }
 
-  /** Leaves a file that is not what it was. Says whether the database itself is still there. */
-  giveUp(): boolean {
+  /**
+   * Closes the file after a loss. Returns true if the database survived and only a sidecar was
+   * lost.
+   */
+  abandon(): boolean {
     const { session } = this
-    const isStill = session !== undefined && session.presence.glance() === undefined
-    this.#lostBell = session?.bell
-    this.#opening.lost()
-    session?.presence.clear()
-    this.leave()
-    this.#tenure = undefined
-    return isStill
+    const databaseSurvived = session !== undefined && session.monitor.checkDatabase() === undefined
+    this.#lostWakeFile = session?.wakeFile
+    this.#preflight.markLost()
+    session?.monitor.removeStaleFiles()
+    this.close()
+    this.#registration = undefined
+    return databaseSurvived
   }
 
-  /** Opens the file and begins. Says what became of the one before if it was another. */
-  #open(): string | undefined {
-    const tenure = this.#tenure
+  /**
+   * Opens a session and begins a transaction, unless the database turns out to be a different one.
+   */
+  #open(): Loss | undefined {
+    const registration = this.#registration
     const session = openSession({
-      ...this.#parts,
-      opening: this.#opening,
-      established: this.#established,
-      lostBell: this.#lostBell,
-      keptBell: tenure?.bell,
+      ...this.#options,
+      preflight: this.#preflight,
+      previousFileId: this.#previousFileId,
+      lostWakeFile: this.#lostWakeFile,
+      previousWakeFile: registration?.wakeFile,
       onChange: this.#onChange,
     })
-    const { file, bell } = session
-    const isFirst = this.#established === undefined
+    const { fileId, wakeFile } = session
+    const isFirst = this.#previousFileId === undefined
     this.session = session
-    this.around = surroundingsOf(session, this.#parts)
-    this.#established = file
-    this.#lostBell = undefined
-    this.#tenure = { file, bell }
-    if (!session.isKnown) return 'was replaced'
+    this.context = createContext(session, this.#options)
+    this.#previousFileId = fileId
+    this.#lostWakeFile = undefined
+    this.#registration = { fileId, wakeFile }
+    if (!session.isSameDatabase) return 'was replaced'
     begin(session)
-    if (!isFirst) this.#parts.onReopened()
+    if (!isFirst) this.#options.onReopened()
     return undefined
   }
 }
 
-/** Most failures say only that another process is in the file: nobody reads where that was. */
+/** Skips the stack trace: almost every failure is `SQLITE_BUSY`, which is simply retried. */
 function begin({ sql }: Session): void {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0

@@ -9,129 +9,129 @@ import {
   setImmediate,
   setTimeout,
 } from '../../../system/timers.ts'
-import { Lookout } from '../disk/check-scheduler.ts'
+import { CheckScheduler } from '../disk/check-scheduler.ts'
+import type { Loss } from '../disk/file-monitor.ts'
 import {
-  engineError,
   fileError,
   isBusy,
   isFull,
+  isRetryable,
   leavesFileIntact,
-  mayPass,
-  NoSpareError,
+  ReserveExhaustedError,
+  toEngineError,
 } from '../driver/errors.ts'
-import { type Grants, readFront, readGrants } from '../storage/grants.ts'
-import { isFarNumber } from '../storage/overflow.ts'
-import { SPARE_PAGES } from '../storage/space-reserve.ts'
+import { type Grants, readFirstLocalWaiter, readGrants } from '../storage/grants.ts'
+import { isOverflow } from '../storage/overflow.ts'
+import { RESERVED_PAGES } from '../storage/space-reserve.ts'
 import {
-  type GrantNotice,
-  ring,
-  type Surroundings,
+  type Notification,
+  type SessionContext,
   type Transaction,
+  wakeGrantees,
 } from '../storage/transaction.ts'
 import { DatabaseFile } from './database-file.ts'
-import { type Job, jobOf } from './job.ts'
-import type { DatabaseParts } from './options.ts'
+import { createJob, type Job } from './job.ts'
+import type { DatabaseOptions } from './options.ts'
 
-/** Most calls in one transaction: it must stay short for the others. */
-const BATCH = 32
+/** Calls per transaction. Every other process is blocked while a transaction runs. */
+const MAX_BATCH_SIZE = 32
 
-/** Transactions in a row before timers and other work of this process get their turn. */
-const TURNS = 16
+/** After this many, yield to the event loop so that timers and I/O are not starved. */
+const MAX_CONSECUTIVE_FLUSHES = 16
 
-/** Tries at once before the pauses between two tries begin to grow. */
-const QUICK_TRIES = 4
-const LONGEST_PAUSE_MS = 4
+/** Retries before backoff starts. */
+const IMMEDIATE_RETRIES = 4
+const MAX_BACKOFF_MS = 4
 
-/** Tries for which room is made: the log starts anew only when nobody reads in that moment. */
-const RELIEFS = 5
+/** Freeing space may take several attempts: the WAL restarts only while it has no readers. */
+const MAX_RECLAIM_ATTEMPTS = 5
 
-const NOTHING = (): void => undefined
+const noop = (): void => undefined
 
 /**
- * The queue of calls, and short transactions for them: calls of one moment share one. While another
- * process is in the file, they wait without blocking the event loop.
+ * Queues engine calls and runs them in short transactions, batching concurrent calls. While another
+ * process holds SQLite's write lock, it retries without blocking the event loop.
  */
 export class Database {
-  readonly #parts: DatabaseParts
-  readonly #lookout: Lookout
+  readonly #options: DatabaseOptions
+  readonly #checks: CheckScheduler
   readonly #file: DatabaseFile
-  #queue: Job[] = []
+  #jobs: Job[] = []
   #scheduled = false
   #wasBatch = false
-  #inARow = 0
-  #tries = 0
-  #retry: NodeJS.Timeout | undefined
-  /** For the job in front room was made so often. */
-  #reliefs = 0
-  /** For the job in front the numbers of the file were mended. */
-  #mended = false
-  /** So many jobs go one by one: where there is no room for one, there may be for the next. */
-  #apart = 0
-  /** The file is gone, and those who relied on it are about to be told. */
-  #losing = false
-  /** The file has to be opened although no call needs it. */
-  #owes = false
+  #consecutiveFlushes = 0
+  #attempts = 0
+  #retryTimer: NodeJS.Timeout | undefined
+  /** This and `#repairedOverflow` limit the recovery attempts for the first job. */
+  #reclaimAttempts = 0
+  #repairedOverflow = false
+  /** Jobs to run singly: on a full disk, one may fail while the next succeeds. */
+  #unbatchedJobs = 0
+  /** A loss was detected, and no job may run until it has been reported. */
+  #lossPending = false
+  /** The file must be reopened even if no call needs it; see `#reopen`. */
+  #reopenPending = false
   #closed = false
 
-  constructor(parts: DatabaseParts) {
-    this.#parts = parts
-    this.#lookout = new Lookout(parts.clock, () => this.check())
-    this.#file = new DatabaseFile(parts, () => this.#lookout.hint())
+  constructor(options: DatabaseOptions) {
+    this.#options = options
+    this.#checks = new CheckScheduler(options.clock, () => this.check())
+    this.#file = new DatabaseFile(options, () => this.#checks.requestCheck())
   }
 
-  /** Whether the operating system tells when another process granted something. */
+  /** Whether wake-ups arrive through a file watcher. */
   get watched(): boolean {
-    return this.#file.session?.bells.watched === true
+    return this.#file.session?.wakeFiles.watched === true
   }
 
   /**
-   * Does `work` within a transaction and resolves to what `after` makes of it, which runs right
-   * after the commit. `work` may run more than once, each time in a transaction of its own. `quick`
-   * is tried before when the call is alone: one statement that does it all, or answers undefined.
+   * Runs `work` in a transaction, and resolves to what `onCommit` returns right after the commit.
+   * `work` may be retried in a new transaction. If no other call is queued, `fastPath` is tried
+   * first: it runs a single statement, and returns `undefined` to fall back to `work`.
    */
   run<T, R>(
     operation: string,
     lock: string | undefined,
     work: (transaction: Transaction) => T,
-    after: (result: T, transaction: Transaction) => R,
-    quick?: (transaction: Transaction) => T | undefined,
+    onCommit: (result: T, transaction: Transaction) => R,
+    fastPath?: (transaction: Transaction) => T | undefined,
   ): Promise<R> {
-    const answer = new Promise<R>((resolve, reject) => {
+    const result = new Promise<R>((resolve, reject) => {
       if (this.#closed) return reject(closedError(lock))
       const settle = { resolve, reject }
-      const task = { operation, lock, work, after, quick }
-      this.#queue.push(jobOf(task, this.#parts.commandTimeoutMs, settle))
-      if (this.#retry === undefined && !this.#losing) this.#schedule()
+      const task = { operation, lock, work, onCommit, fastPath }
+      this.#jobs.push(createJob(task, this.#options.commandTimeoutMs, settle))
+      if (this.#retryTimer === undefined && !this.#lossPending) this.#schedule()
     })
-    if (isLogging) void logCommand({ engine: 'sqlite', operation, lock }, answer)
-    return answer
+    if (isLogging) void logCommand({ engine: 'sqlite', operation, lock }, result)
+    return result
   }
 
-  /** What this process holds of a lock; `undefined` when the file was busy. */
-  granted(name: string): Grants | undefined {
-    return this.#read((around) => readGrants(around, name, this.#parts.clock.now()))
+  /** This engine's leases on a lock, or `undefined` if the file cannot be read right now. */
+  readGrants(name: string): Grants | undefined {
+    return this.#read((context) => readGrants(context, name, this.#options.clock.now()))
   }
 
-  /** The place of this process that is the first to wait for a lock, as far as can be told. */
-  frontOf(name: string): string | undefined {
-    return this.#read((around) => readFront(around, name))
+  /** The identity of the lock's first waiter, if it is this engine's and the file is readable. */
+  firstLocalWaiter(name: string): string | undefined {
+    return this.#read((context) => readFirstLocalWaiter(context, name))
   }
 
-  /** Something is held in the file until this moment of the clock. */
-  relied(until: number): void {
-    this.#lookout.relied(until)
+  /** Keeps checking the files until a lease's deadline. */
+  monitorUntil(deadline: number): void {
+    this.#checks.monitorUntil(deadline)
   }
 
-  /** Looks whether files and bell are still there; if not, starts anew. */
+  /** Recovers if the database, a sidecar or this engine's wake-up file has disappeared. */
   check(): void {
-    if (this.#closed || this.#losing) return
-    const change = this.#file.change()
-    if (change !== undefined) return this.#lose(change)
+    if (this.#closed || this.#lossPending) return
+    const loss = this.#file.checkForLoss()
+    if (loss !== undefined) return this.#handleLoss(loss)
     const { session } = this.#file
     if (session === undefined) {
-      if (this.#owes && this.#queue.length === 0) this.#reopen()
-    } else if (!session.bells.hangs) {
-      this.#file.leave()
+      if (this.#reopenPending && this.#jobs.length === 0) this.#reopen()
+    } else if (!session.wakeFiles.isListening) {
+      this.#file.close()
       this.#reopen()
     }
   }
@@ -139,235 +139,238 @@ export class Database {
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    clearTimeout(this.#retry)
-    this.#lookout.close()
-    for (const job of this.#queue.splice(0)) job.reject(closedError(job.lock))
-    this.#file.leave()
+    clearTimeout(this.#retryTimer)
+    this.#checks.close()
+    for (const job of this.#jobs.splice(0)) job.reject(closedError(job.lock))
+    this.#file.close()
   }
 
-  /** The file is not what it was: leaves it, tells so, and only then opens what is there now. */
-  #lose(change: string): void {
-    const { path } = this.#parts
-    const isStill = this.#file.giveUp()
-    this.#tries = 0
-    this.#losing = true
-    // A caller that was granted a lock a moment ago has its lease by then, and hears of its end.
+  /** Closes the lost file and reports the loss before opening whatever is at the path now. */
+  #handleLoss(loss: Loss): void {
+    const { path } = this.#options
+    const databaseSurvived = this.#file.abandon()
+    this.#attempts = 0
+    this.#lossPending = true
+    // Deferred, so that a caller that was just granted a lock has a lease to be notified through.
     setImmediate(() => {
-      this.#losing = false
+      this.#lossPending = false
       if (this.#closed) return
       const problem =
-        `${JSON.stringify(path)} ${change} while in use, and all that was held in it is lost; let ` +
+        `${JSON.stringify(path)} ${loss} while in use, and all that was held in it is lost; let ` +
         'nothing delete, replace or cut it, or a file beside it, as long as programs use its locks'
-      this.#parts.onLoss(fileError('look', problem))
-      // What this process held must not stay taken in a database that goes on.
-      if (isStill) this.#reopen()
-      else if (this.#queue.length > 0) this.#schedule()
+      this.#options.onLoss(fileError('look', problem))
+      // Reopening ends this engine's leases in the surviving database.
+      if (databaseSurvived) this.#reopen()
+      else if (this.#jobs.length > 0) this.#schedule()
     })
   }
 
-  #read<T>(read: (around: Surroundings) => T): T | undefined {
-    const { around } = this.#file
-    if (around === undefined || this.#closed) return undefined
+  #read<T>(read: (context: SessionContext) => T): T | undefined {
+    const { context } = this.#file
+    if (context === undefined || this.#closed) return undefined
     try {
-      return read(around)
+      return read(context)
     } catch {
       return undefined
     }
   }
 
   /**
-   * Others respect what this process held until it has opened the file and said that it is lost.
-   * They may be in the way for longer than one call tries: `check` repeats it while leases last.
+   * Other processes honour this engine's lost leases until it reopens the file and removes its old
+   * registration. If the attempt times out, `check` retries it for as long as those leases last.
    */
   #reopen(): void {
-    // One that is gone has taken everything along, and is not made for nobody.
-    this.#owes = existsSync(this.#parts.path)
-    if (!this.#owes) return
-    const settle = () => {
-      this.#owes = false
+    // A deleted database has no leases left, and is recreated only when a call needs it.
+    this.#reopenPending = existsSync(this.#options.path)
+    if (!this.#reopenPending) return
+    const onCommit = () => {
+      this.#reopenPending = false
     }
-    this.run('connect', undefined, NOTHING, settle).catch(NOTHING)
+    this.run('connect', undefined, noop, onCommit).catch(noop)
   }
 
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.#inARow += 1
-    if (this.#inARow < TURNS) {
-      // The callers of one transaction resume several microtasks apart, and nextTick collects them.
+    this.#consecutiveFlushes += 1
+    if (this.#consecutiveFlushes < MAX_CONSECUTIVE_FLUSHES) {
+      // The callers of a batch resume several microtasks apart; nextTick batches them again.
       const defer = this.#wasBatch ? nextTick : queueMicrotask
       defer(() => this.#flush())
     } else {
-      this.#inARow = 0
+      this.#consecutiveFlushes = 0
       setImmediate(() => this.#flush())
     }
   }
 
   #flush(): void {
     this.#scheduled = false
-    if (this.#closed || this.#losing || this.#queue.length === 0) return
-    this.#wasBatch = this.#queue.length > 1
-    if (this.#queue.length === 1 && this.#hurry(this.#queue[0] as Job)) return
-    const batch = this.#queue.slice(0, this.#apart > 0 ? 1 : BATCH)
+    if (this.#closed || this.#lossPending || this.#jobs.length === 0) return
+    this.#wasBatch = this.#jobs.length > 1
+    if (this.#jobs.length === 1 && this.#tryFastPath(this.#jobs[0] as Job)) return
+    const batch = this.#jobs.slice(0, this.#unbatchedJobs > 0 ? 1 : MAX_BATCH_SIZE)
     let stage: 'begin' | 'work' | 'commit' = 'begin'
     let transaction: Transaction
-    let outcomes: (() => void)[]
+    let callbacks: (() => void)[]
     try {
-      const change = this.#file.begin(this.#tries > QUICK_TRIES)
-      if (change !== undefined) return this.#lose(change)
+      const loss = this.#file.begin(this.#attempts > IMMEDIATE_RETRIES)
+      if (loss !== undefined) return this.#handleLoss(loss)
       stage = 'work'
       transaction = this.#file.transaction()
-      outcomes = this.#perform(batch, transaction)
+      callbacks = this.#runBatch(batch, transaction)
       stage = 'commit'
       this.#file.session?.sql.commit.get()
     } catch (error) {
       if (stage !== 'begin') this.#file.rollback()
-      return this.#failed(batch, error, stage)
+      return this.#handleFailure(batch, error, stage)
     }
-    this.#tries = 0
-    this.#done(batch)
-    for (const outcome of outcomes) outcome()
-    if (this.#queue.length > 0) this.#schedule()
+    this.#attempts = 0
+    this.#dequeue(batch)
+    for (const callback of callbacks) callback()
+    if (this.#jobs.length > 0) this.#schedule()
   }
 
-  /** Does a lone call in one statement; false where that cannot be. */
-  #hurry(job: Job): boolean {
-    if (job.quick === undefined || job.lock === undefined) return false
-    const { around } = this.#file
-    // Where others want the lock too, not even a look at the clock is spent on this.
-    if (around?.calm.has(job.lock) !== true || !around.meta.settled) return false
-    if (!this.#file.seen) return false
-    let outcome: (() => void) | undefined
+  /** Returns false if the job needs a full transaction. */
+  #tryFastPath(job: Job): boolean {
+    if (job.fastPath === undefined || job.lock === undefined) return false
+    const { context } = this.#file
+    // Contention is tested first, so that a contended lock does not pay for reading the clock.
+    if (context?.uncontended.has(job.lock) !== true || !context.meta.isCached) return false
+    if (!this.#file.wasJustChecked) return false
+    let callback: (() => void) | undefined
     try {
-      outcome = job.quick(this.#file.transaction())
+      callback = job.fastPath(this.#file.transaction())
     } catch (error) {
-      this.#failed([job], error, 'commit')
+      this.#handleFailure([job], error, 'commit')
       return true
     }
-    if (outcome === undefined) return false
-    this.#tries = 0
-    this.#done([job])
-    outcome()
-    if (this.#queue.length > 0) this.#schedule()
+    if (callback === undefined) return false
+    this.#attempts = 0
+    this.#dequeue([job])
+    callback()
+    if (this.#jobs.length > 0) this.#schedule()
     return true
   }
 
-  /** The jobs in front are answered, or about to be. */
-  #done(batch: readonly Job[]): void {
-    this.#queue.splice(0, batch.length)
-    this.#apart = Math.max(0, this.#apart - batch.length)
-    this.#reliefs = 0
-    this.#mended = false
+  #dequeue(batch: readonly Job[]): void {
+    this.#jobs.splice(0, batch.length)
+    this.#unbatchedJobs = Math.max(0, this.#unbatchedJobs - batch.length)
+    this.#reclaimAttempts = 0
+    this.#repairedOverflow = false
   }
 
-  #perform(batch: readonly Job[], transaction: Transaction): (() => void)[] {
-    const outcomes: (() => void)[] = []
-    const notices: GrantNotice[] = []
+  #runBatch(batch: readonly Job[], transaction: Transaction): (() => void)[] {
+    const callbacks: (() => void)[] = []
+    const remoteGrants: Notification[] = []
     for (const job of batch) {
       try {
-        outcomes.push(job.work(transaction))
-        if (job.takes && !this.#hasSpare(transaction)) throw new NoSpareError()
+        callbacks.push(job.work(transaction))
+        if (job.isAcquire && !this.#hasReserve(transaction)) throw new ReserveExhaustedError()
       } catch (error) {
-        // A refusal concerns one call, and left everything as it was.
+        // A refusal such as ShapeError leaves the data consistent and fails only its own call.
         if (!(error instanceof HoldfastError)) throw error
-        outcomes.push(() => job.reject(error))
+        callbacks.push(() => job.reject(error))
       }
-      const { news } = transaction
-      if (news.length === 0) continue
-      transaction.news = []
-      for (const each of news) {
-        outcomes.push(() => this.#parts.onNews(each, transaction))
-        if (each.grant !== null && each.grant.process !== transaction.process) notices.push(each)
+      const { notifications } = transaction
+      if (notifications.length === 0) continue
+      transaction.notifications = []
+      for (const notification of notifications) {
+        callbacks.push(() => this.#options.onNotification(notification, transaction))
+        if (notification.grant !== null && notification.grant.processId !== transaction.processId)
+          remoteGrants.push(notification)
       }
     }
-    const { around } = this.#file
-    if (notices.length > 0 && around !== undefined) outcomes.unshift(() => ring(around, notices))
-    return outcomes
+    const { context } = this.#file
+    if (remoteGrants.length > 0 && context !== undefined)
+      callbacks.unshift(() => wakeGrantees(context, remoteGrants))
+    return callbacks
   }
 
-  /** Whether enough is free for those who hold something. */
-  #hasSpare({ sql }: Transaction): boolean {
-    return (sql.freePages.get()?.[0] as number) >= SPARE_PAGES
+  /** Whether enough free pages remain for renewals and releases. */
+  #hasReserve({ sql }: Transaction): boolean {
+    return (sql.freePages.get()?.[0] as number) >= RESERVED_PAGES
   }
 
-  #failed(batch: readonly Job[], error: unknown, stage: 'begin' | 'work' | 'commit'): void {
-    if (mayPass(error)) return this.#tryAgain(error)
-    if (isFull(error) && this.#makeRoom(batch, error)) return
-    if (isFarNumber(error) && this.#mend()) return
-    this.#tries = 0
+  #handleFailure(batch: readonly Job[], error: unknown, stage: 'begin' | 'work' | 'commit'): void {
+    if (isRetryable(error)) return this.#retry(error)
+    if (isFull(error) && this.#retryAfterReclaim(batch, error)) return
+    if (isOverflow(error) && this.#retryAfterRepair()) return
+    this.#attempts = 0
     const intact = leavesFileIntact(error)
-    const change = intact ? undefined : this.#file.change()
-    if (change !== undefined) {
-      this.#lose(change)
+    const loss = intact ? undefined : this.#file.checkForLoss()
+    if (loss !== undefined) {
+      this.#handleLoss(loss)
       if (stage !== 'commit') return
     }
-    this.#done(batch)
+    this.#dequeue(batch)
     const outcome = stage === 'commit' && !intact ? 'unknown' : 'none'
-    // Whatever is wrong with the file, the next call finds out anew.
-    if (!intact) this.#file.leave()
-    for (const job of batch) job.reject(engineError(job, this.#parts.path, error, outcome))
-    if (this.#queue.length > 0 && !this.#losing) this.#schedule()
+    // The connection may be unusable, so the next call reopens the file.
+    if (!intact) this.#file.close()
+    for (const job of batch) job.reject(toEngineError(job, this.#options.path, error, outcome))
+    if (this.#jobs.length > 0 && !this.#lossPending) this.#schedule()
   }
 
-  /** Makes room and has the jobs tried again; false where that was done in vain. */
-  #makeRoom(batch: readonly Job[], error: unknown): boolean {
-    const { room } = this.#file.session ?? {}
-    const most = error instanceof NoSpareError ? 1 : RELIEFS
-    if (room === undefined || this.#reliefs >= most) return false
-    this.#reliefs += 1
-    this.#apart = Math.max(this.#apart, batch.length)
-    const inTheWay = room.make()
-    if (inTheWay !== undefined && error instanceof NoSpareError) {
-      // That says nothing of the disk: several processes began on a new file at one moment.
-      this.#reliefs -= 1
-      this.#tryAgain(inTheWay)
+  /** Frees space and schedules a retry. Returns false once the attempts are used up. */
+  #retryAfterReclaim(batch: readonly Job[], error: unknown): boolean {
+    const { reserve } = this.#file.session ?? {}
+    const maxAttempts = error instanceof ReserveExhaustedError ? 1 : MAX_RECLAIM_ATTEMPTS
+    if (reserve === undefined || this.#reclaimAttempts >= maxAttempts) return false
+    this.#reclaimAttempts += 1
+    this.#unbatchedJobs = Math.max(this.#unbatchedJobs, batch.length)
+    const busyError = reserve.reclaim()
+    if (busyError !== undefined && error instanceof ReserveExhaustedError) {
+      // Contention, as when several processes start on a new file, does not mean a full disk.
+      this.#reclaimAttempts -= 1
+      this.#retry(busyError)
       return true
     }
-    this.#flushIn(this.#reliefs === 1 ? 0 : this.#parts.random() * LONGEST_PAUSE_MS)
+    this.#flushIn(this.#reclaimAttempts === 1 ? 0 : this.#options.random() * MAX_BACKOFF_MS)
     return true
   }
 
-  /** Has the jobs tried again with numbers that can be read; false where that was done in vain. */
-  #mend(): boolean {
+  /** Repairs overflowed numbers and schedules a retry. Returns false if that cannot help. */
+  #retryAfterRepair(): boolean {
     const { session } = this.#file
-    if (session === undefined || this.#mended) return false
+    if (session === undefined || this.#repairedOverflow) return false
     try {
-      session.mend()
+      session.repairOverflow()
     } catch (error) {
       if (!isBusy(error)) return false
-      this.#tryAgain(error)
+      this.#retry(error)
       return true
     }
-    this.#mended = true
+    this.#repairedOverflow = true
     this.#flushIn(0)
     return true
   }
 
-  /** Another process is in the file. Chance keeps the two from meeting again and again. */
-  #tryAgain(error: unknown): void {
+  /**
+   * Rejects the jobs that have timed out and retries the others, with jitter against collisions.
+   */
+  #retry(error: unknown): void {
     const nowMs = monotonicMs()
-    // They came one after another, and all have the same time.
-    while (this.#queue[0] !== undefined && this.#queue[0].untilMs <= nowMs) {
-      const job = this.#queue.shift()
-      job?.reject(engineError(job, this.#parts.path, error, 'none'))
+    // All jobs have the same timeout, so they are ordered by deadline.
+    while (this.#jobs[0] !== undefined && this.#jobs[0].deadlineMs <= nowMs) {
+      const job = this.#jobs.shift()
+      job?.reject(toEngineError(job, this.#options.path, error, 'none'))
     }
-    if (this.#queue.length === 0) {
-      this.#tries = 0
+    if (this.#jobs.length === 0) {
+      this.#attempts = 0
       return
     }
-    this.#tries += 1
-    if (this.#tries <= QUICK_TRIES) {
+    this.#attempts += 1
+    if (this.#attempts <= IMMEDIATE_RETRIES) {
       this.#scheduled = true
       setImmediate(() => this.#flush())
       return
     }
-    const longestMs = Math.min(2 ** (this.#tries - QUICK_TRIES), LONGEST_PAUSE_MS)
-    this.#flushIn(1 + this.#parts.random() * longestMs)
+    const maxJitterMs = Math.min(2 ** (this.#attempts - IMMEDIATE_RETRIES), MAX_BACKOFF_MS)
+    this.#flushIn(1 + this.#options.random() * maxJitterMs)
   }
 
   #flushIn(ms: number): void {
-    this.#retry = setTimeout(() => {
-      this.#retry = undefined
+    this.#retryTimer = setTimeout(() => {
+      this.#retryTimer = undefined
       this.#flush()
     }, ms)
   }

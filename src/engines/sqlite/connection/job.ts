@@ -1,50 +1,50 @@
 import { monotonicMs } from '../../../system/timers.ts'
 import type { Transaction } from '../storage/transaction.ts'
 
-/** A call and what is to be done for it in the file. */
+/** The arguments of `Database.run`. */
 export interface Task<T, R> {
   readonly operation: string
   readonly lock: string | undefined
   readonly work: (transaction: Transaction) => T
-  readonly after: (result: T, transaction: Transaction) => R
-  readonly quick: ((transaction: Transaction) => T | undefined) | undefined
+  readonly onCommit: (result: T, transaction: Transaction) => R
+  readonly fastPath: ((transaction: Transaction) => T | undefined) | undefined
 }
 
-/** A task that waits for its turn in the file. */
+/** A queued task. Its result types are erased so that different calls can share a batch. */
 export interface Job {
   readonly operation: string
   readonly lock: string | undefined
-  /** By the monotonic clock: how long to go on trying. */
-  readonly untilMs: number
-  /** Does its part of the transaction; what it returns is called after the commit. */
+  /** When to stop retrying, on the monotonic clock. */
+  readonly deadlineMs: number
+  /** Runs inside the transaction and returns a callback for after the commit. */
   readonly work: (transaction: Transaction) => () => void
-  /** Does it in one statement outside of any transaction, or nothing and answers undefined. */
-  readonly quick: ((transaction: Transaction) => (() => void) | undefined) | undefined
+  /** Like `work`, but in autocommit mode. Returns `undefined` if it changed nothing. */
+  readonly fastPath: ((transaction: Transaction) => (() => void) | undefined) | undefined
   readonly reject: (error: Error) => void
-  /** Asks for more than it has: not when the room for others is at stake. */
-  readonly takes: boolean
+  /** An acquire may not use the pages that are reserved for renewals and releases. */
+  readonly isAcquire: boolean
 }
 
-export function jobOf<T, R>(
-  { operation, lock, work, after, quick }: Task<T, R>,
+export function createJob<T, R>(
+  { operation, lock, work, onCommit, fastPath }: Task<T, R>,
   timeoutMs: number,
   { resolve, reject }: { resolve: (value: R) => void; reject: (error: Error) => void },
 ): Job {
   return {
     operation,
     lock,
-    untilMs: monotonicMs() + timeoutMs,
+    deadlineMs: monotonicMs() + timeoutMs,
     reject,
-    takes: operation === 'acquire',
+    isAcquire: operation === 'acquire',
     work: (transaction) => {
       const result = work(transaction)
-      return () => resolve(after(result, transaction))
+      return () => resolve(onCommit(result, transaction))
     },
-    quick:
-      quick &&
+    fastPath:
+      fastPath &&
       ((transaction) => {
-        const result = quick(transaction)
-        return result === undefined ? undefined : () => resolve(after(result, transaction))
+        const result = fastPath(transaction)
+        return result === undefined ? undefined : () => resolve(onCommit(result, transaction))
       }),
   }
 }

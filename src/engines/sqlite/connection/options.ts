@@ -2,10 +2,9 @@ import type { Clock } from '../../../core/contract/clock.ts'
 import type { EngineError } from '../../../core/contract/errors.ts'
 import type { Binding } from '../driver/binding.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
-import type { GrantNotice, Transaction } from '../storage/transaction.ts'
+import type { Notification, Transaction } from '../storage/transaction.ts'
 
-/** What a database is made of. */
-export interface DatabaseParts {
+export interface DatabaseOptions {
   readonly binding: Binding
   readonly path: string
   readonly clock: Clock
@@ -15,12 +14,12 @@ export interface DatabaseParts {
   readonly fenceTtlMs: number
   readonly random: () => number
   readonly migrations?: readonly string[]
-  /** News of places, right after the commit that made them. */
-  readonly onNews: (news: GrantNotice, transaction: Transaction) => void
-  /** Another process granted something to this one. */
-  readonly onRing: () => void
-  /** A file was opened anew: a ring may have been missed. */
+  /** Called right after the commit that caused the notification. */
+  readonly onNotification: (notification: Notification, transaction: Transaction) => void
+  /** Another process wrote to this engine's wake-up file. */
+  readonly onWake: () => void
+  /** The file was reopened, so a wake-up may have been missed. */
   readonly onReopened: () => void
-  /** All that was granted until now is gone. Nothing is granted before this was told. */
+  /** Every lease was lost. Called before anything else is granted. */
   readonly onLoss: (cause: EngineError) => void
 }

@@ -1,8 +1,8 @@
 import { systemRandom } from '../../../system/random.ts'
-import { fileMark, Presence, statOf } from '../disk/file-monitor.ts'
-import { Bells } from '../disk/notifications.ts'
-import { shareCompanions } from '../disk/permissions.ts'
-import type { Opening } from '../disk/preflight.ts'
+import { FileMonitor, readFileId, statIfExists } from '../disk/file-monitor.ts'
+import { WakeFiles } from '../disk/notifications.ts'
+import { inheritSidecarGroup } from '../disk/permissions.ts'
+import type { Preflight } from '../disk/preflight.ts'
 import {
   type Binding,
   prepare,
@@ -16,136 +16,132 @@ import {
 import { fileError, isBusy, isFull } from '../driver/errors.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
 import { Meta, otherMachineError } from '../storage/meta.ts'
-import { mendFarNumbers } from '../storage/overflow.ts'
-import { hasEnded, ownMark, Peers, type ProcessMark } from '../storage/peers.ts'
+import { repairOverflow } from '../storage/overflow.ts'
+import { currentProcess, hasExited, Peers, type ProcessIdentity } from '../storage/peers.ts'
 import {
   APPLICATION_ID,
   EARLIER_BOOT,
-  HOT,
+  HOT_STATEMENTS,
   MIGRATIONS,
   NEVER_US,
   STATEMENTS,
 } from '../storage/schema.ts'
-import { Room } from '../storage/space-reserve.ts'
-import type { Statements, Surroundings } from '../storage/transaction.ts'
+import { SpaceReserve } from '../storage/space-reserve.ts'
+import type { SessionContext, Statements } from '../storage/transaction.ts'
 
-/** What a session is opened with. */
-export interface SessionParts {
+export interface SessionOptions {
   readonly binding: Binding
   readonly path: string
-  readonly opening: Opening
+  readonly preflight: Preflight
   readonly machine: MachineClock
   readonly wallMicros: () => number
-  /** The file that this engine has used before: its boot is not over. */
-  readonly established: string | undefined
-  /** The bell under which this engine stood in a file that it lost. Its leases there are over. */
-  readonly lostBell: string | undefined
-  /** The bell under which it holds something in the file that it has used before. */
-  readonly keptBell: string | undefined
-  /** Called when another process granted something to this one. */
-  readonly onRing: () => void
-  /** Called when the file may no longer be what it was. */
+  /** The file that this engine last opened. Another boot ID in it means another machine. */
+  readonly previousFileId: string | undefined
+  /** Identifies this engine's registration before a loss. Removing it ends the lost leases. */
+  readonly lostWakeFile: string | undefined
+  /** Identifies an earlier registration that may still have queue entries. */
+  readonly previousWakeFile: string | undefined
+  readonly onWake: () => void
+  /** Called when the file watcher reports a change to the database. */
   readonly onChange: () => void
   readonly migrations?: readonly string[]
 }
 
-/** A connection to one file, in which this engine has a row and beside which it has a bell. */
+/** An open connection, with this engine's row in `process` and its wake-up file. */
 export interface Session {
   readonly sql: Statements
-  readonly bells: Bells
-  readonly presence: Presence
-  readonly room: Room
-  /** The name of its bell. */
-  readonly bell: string
-  readonly process: number
-  readonly mark: ProcessMark
-  /** The version of the file. */
+  readonly wakeFiles: WakeFiles
+  readonly monitor: FileMonitor
+  readonly reserve: SpaceReserve
+  readonly wakeFile: string
+  readonly processId: number
+  readonly identity: ProcessIdentity
+  /** The schema version. */
   readonly version: number
-  /** Which file it is. */
-  readonly file: string
-  /** Whether what was held in the file before is in this one. */
-  readonly isKnown: boolean
-  /** Makes numbers readable that a clock far ahead has left. */
-  mend(): void
+  readonly fileId: string
+  /** False if the earlier registration is missing, and with it this engine's queue entries. */
+  readonly isSameDatabase: boolean
+  repairOverflow(): void
   close(): void
 }
 
-/** Opens the file, makes or upgrades it. Throws what SQLite throws; `SQLITE_BUSY` may pass. */
-export function openSession(parts: SessionParts): Session {
-  const { binding, machine, migrations = MIGRATIONS } = parts
-  const path = parts.opening.prepare()
-  const rights = statOf(path)
-  if (rights === undefined) throw replacedError()
-  const before = fileMark(path)
+/** Opens, creates or migrates the database. SQLite's errors, such as `SQLITE_BUSY`, propagate. */
+export function openSession(options: SessionOptions): Session {
+  const { binding, machine, migrations = MIGRATIONS } = options
+  const path = options.preflight.prepare()
+  const permissions = statIfExists(path)
+  if (permissions === undefined) throw replacedError()
+  const fileId = readFileId(path)
   const connection = binding(path)
-  const bells = new Bells(`${path}-bells`, rights)
+  const wakeFiles = new WakeFiles(`${path}-bells`, permissions)
   try {
-    setUp(connection, path)
-    shareCompanions(path, rights)
-    const own = ownMark()
-    const bell = systemRandom.identity()
-    let isKnown = true
-    const enter = (): number => {
-      const fresh = upgrade(connection, path, migrations)
+    configure(connection, path)
+    inheritSidecarGroup(path, permissions)
+    const self = currentProcess()
+    const wakeFile = systemRandom.identity()
+    let isSameDatabase = true
+    const initialize = (): number => {
+      const wasMigrated = migrate(connection, path, migrations)
       const known = connection.prepare('SELECT bell FROM process').all()
       const names = new Set(known.map((row) => row['bell']))
-      parts.opening.bidFarewell(path, (name) => names.has(name))
-      if (startsBoot(connection, machine, fresh)) {
-        if (!fresh && parts.established === before) throw otherMachineError(path)
-        startBoot(connection, machine, parts.wallMicros())
+      options.preflight.drainPreviousUsers(path, (name) => names.has(name))
+      if (isNewBoot(connection, machine, wasMigrated)) {
+        if (!wasMigrated && options.previousFileId === fileId) throw otherMachineError(path)
+        resetAfterBoot(connection, machine, options.wallMicros())
       }
-      connection.prepare(STATEMENTS.dropBell).run(parts.lostBell ?? '')
-      // Files may share a number, one after the other. Nobody but this process makes that name.
-      isKnown = parts.keptBell === undefined || knows(connection, parts.keptBell)
-      const added = register(connection, bells, own, bell)
-      bells.hang(bell, parts.onRing)
+      connection.prepare(STATEMENTS.dropProcessByWakeFile).run(options.lostWakeFile ?? '')
+      // Inode numbers are reused, so only the random wake-up file name proves it is the same file.
+      isSameDatabase =
+        options.previousWakeFile === undefined || isRegistered(connection, options.previousWakeFile)
+      const added = register(connection, wakeFiles, self, wakeFile)
+      wakeFiles.listen(wakeFile, options.onWake)
       return added
     }
-    const room = new Room(connection, path)
-    let process: number
+    const reserve = new SpaceReserve(connection, path)
+    let processId: number
     try {
-      process = inTransaction(connection, enter)
+      processId = inTransaction(connection, initialize)
     } catch (error) {
       if (!isFull(error)) throw error
-      // The log is as long as the disk lets it be, and may start anew. A bell that nobody knows
-      // would be taken for one of another file.
-      bells.takeDown()
-      room.make()
-      process = inTransaction(connection, enter)
+      // Restart the WAL to reuse its space. The wake-up file goes first: its registration was
+      // rolled back, so it would be mistaken for that of a user of a replaced database.
+      wakeFiles.stopListening()
+      reserve.reclaim()
+      processId = inTransaction(connection, initialize)
     }
-    const opened = fileMark(path)
-    if (before !== opened) {
+    const opened = readFileId(path)
+    if (fileId !== opened) {
       throw replacedError()
     }
-    parts.opening.done()
-    const presence = new Presence(parts.path, path, () => isSound(binding, path))
-    presence.watch(parts.onChange)
-    room.keep()
+    options.preflight.markOpened()
+    const monitor = new FileMonitor(options.path, path, () => passesIntegrityCheck(binding, path))
+    monitor.watch(options.onChange)
+    reserve.replenish()
     return {
       sql: prepareAll(connection),
-      bells,
-      presence,
-      room,
-      bell,
-      process,
-      mark: own,
+      wakeFiles,
+      monitor,
+      reserve,
+      wakeFile,
+      processId,
+      identity: self,
       version: migrations.length,
-      file: opened,
-      isKnown,
-      mend: () => mendFarNumbers(connection),
+      fileId: opened,
+      isSameDatabase,
+      repairOverflow: () => repairOverflow(connection),
       close() {
-        presence.unwatch()
-        bells.close()
+        monitor.unwatch()
+        wakeFiles.close()
         try {
           connection.close()
         } catch {
-          // What was to be told was told by the transaction before.
+          // Every transaction has already reported its outcome.
         }
       },
     }
   } catch (error) {
     connection.close()
-    bells.close()
+    wakeFiles.close()
     throw error
   }
 }
@@ -154,20 +150,20 @@ function replacedError(): Error {
   return fileError('connect', 'the file was replaced meanwhile', { transient: true })
 }
 
-function setUp(connection: SqliteConnection, path: string): void {
-  // Rows are short, and a commit writes whole pages. Only a new file takes it.
+function configure(connection: SqliteConnection, path: string): void {
+  // Small pages, because rows are short and a commit writes whole pages. Affects new files only.
   connection.exec('PRAGMA busy_timeout = 0; PRAGMA page_size = 1024')
   const mode = pragma(connection, 'journal_mode = WAL')
   if (mode !== 'wal') {
     throw fileError('connect', `${JSON.stringify(path)} takes no write-ahead log (${mode})`)
   }
-  // A crash of the machine may take the last commits along, and takes every holder along too:
-  // the file stays sound, and fences grow past what was lost because they follow the calendar.
+  // A power failure may lose the last commits, but it also ends every holder. The file stays
+  // consistent, and fencing tokens still increase because they follow the wall clock.
   connection.exec('PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 4000')
 }
 
-/** Brings the file to the last version; refuses one that is newer or not ours. */
-export function upgrade(
+/** Returns whether any migration ran. Throws for a newer schema or another program's database. */
+export function migrate(
   connection: SqliteConnection,
   path: string,
   migrations: readonly string[],
@@ -192,26 +188,34 @@ export function upgrade(
   if (version === known) return false
   for (const migration of migrations.slice(version)) connection.exec(migration)
   connection.exec(
-    `UPDATE meta SET version = ${known}, era = era + 1; ${STATEMENTS.newEra}; ` +
+    `UPDATE meta SET version = ${known}, era = era + 1; ${STATEMENTS.propagateEra}; ` +
       `PRAGMA user_version = ${known}`,
   )
   return true
 }
 
-/** Whether this machine was started since the file was used last. */
-function startsBoot(connection: SqliteConnection, machine: MachineClock, fresh: boolean): boolean {
+/** Whether the machine has rebooted since the file was last used. */
+function isNewBoot(
+  connection: SqliteConnection,
+  machine: MachineClock,
+  wasMigrated: boolean,
+): boolean {
   const { boot } = machine.sources
   const meta = connection.prepare(STATEMENTS.meta).get() as Row
   if (meta['boot'] !== boot) return true
-  return boot === '' && (fresh || machine.monotonicUs() < (meta['seen_us'] as number))
+  return boot === '' && (wasMigrated || machine.monotonicUs() < (meta['seen_us'] as number))
 }
 
-/** Ends what an earlier boot left: all its holders have died with it. Fences stay. */
-function startBoot(connection: SqliteConnection, machine: MachineClock, micros: number): void {
+/** Removes the entries of the previous boot. Fencing tokens and minimum holds are preserved. */
+function resetAfterBoot(
+  connection: SqliteConnection,
+  machine: MachineClock,
+  wallMicros: number,
+): void {
   const nowUs = machine.monotonicUs()
-  const suspendedUs = machine.firstSuspendedUs()
-  mendFarNumbers(connection)
-  const rests = connection
+  const suspendedUs = machine.initialSuspendedUs()
+  repairOverflow(connection)
+  const cooldowns = connection
     .prepare(
       'SELECT kept.*, used_ms FROM (' +
         'SELECT lock, permits, fence, about, ends_us - granted_us AS length FROM rest ' +
@@ -224,64 +228,64 @@ function startBoot(connection: SqliteConnection, machine: MachineClock, micros: 
     'DELETE FROM holder; DELETE FROM waiter; DELETE FROM rest; DELETE FROM process; ' +
       `UPDATE lock SET taken = 0, waiting = 0, quiet_us = ${NEVER_US}, holder = ''`,
   )
-  for (const { lock, permits, fence, about, length, used_ms: usedMs } of rests) {
-    // A minimum hold outlives the machine: the fence says when it began by the calendar. Where that
-    // had been ahead once, fences are still ahead of it, and the last use says more.
+  for (const { lock, permits, fence, about, length, used_ms: usedMs } of cooldowns) {
+    // The fencing token is the wall-clock time of the grant, unless the clock was once set ahead.
+    // In that case the time of last use is the better estimate.
     const beganUs = Math.min(fence as number, (usedMs as number) * 1000)
-    // A calendar that is behind after the start tells nothing yet: see `Line`.
-    const sinceUs = Math.max(0, micros - beganUs)
-    const leftUs = (length as number) - sinceUs
+    // The wall clock may be behind after boot; `Queue.#expirePreBootCooldowns` corrects for that.
+    const elapsedUs = Math.max(0, wallMicros - beganUs)
+    const leftUs = (length as number) - elapsedUs
     if (leftUs <= 0) continue
-    const endsUs = nowUs + suspendedUs + leftUs
+    const expiresUs = nowUs + suspendedUs + leftUs
     connection
-      .prepare(STATEMENTS.addRest)
+      .prepare(STATEMENTS.addCooldown)
       .run(
         lock ?? 0,
         permits ?? 0,
-        endsUs,
+        expiresUs,
         fence ?? 0,
-        endsUs - (length as number),
+        expiresUs - (length as number),
         about ?? '',
         EARLIER_BOOT,
       )
     connection
       .prepare('UPDATE lock SET taken = taken + ?, quiet_us = min(quiet_us, ?) WHERE id = ?')
-      .run(permits ?? 0, endsUs, lock ?? 0)
+      .run(permits ?? 0, expiresUs, lock ?? 0)
   }
-  connection.prepare(STATEMENTS.reboot).run(machine.sources.boot, suspendedUs, nowUs)
-  connection.exec(STATEMENTS.newEra)
+  connection.prepare(STATEMENTS.recordBoot).run(machine.sources.boot, suspendedUs, nowUs)
+  connection.exec(STATEMENTS.propagateEra)
 }
 
-/** Adds this engine and removes those whose process has ended. */
+/** Unregisters exited processes, registers this engine and returns its ID. */
 function register(
   connection: SqliteConnection,
-  bells: Bells,
-  own: ProcessMark,
-  ownBell: string,
+  wakeFiles: WakeFiles,
+  self: ProcessIdentity,
+  ownWakeFile: string,
 ): number {
   const keep = new Set<string>()
   const known = connection.prepare('SELECT id, bell, pid, started, namespace FROM process').all()
-  for (const { id, bell, pid, started, namespace } of known) {
-    const mark = {
+  for (const { id, bell: wakeFile, pid, started, namespace } of known) {
+    const identity = {
       pid: Number(pid),
       started: String(started),
       namespace: String(namespace),
     }
-    if (hasEnded(mark, own)) connection.prepare(STATEMENTS.dropProcess).run(id ?? 0)
-    else keep.add(String(bell))
+    if (hasExited(identity, self)) connection.prepare(STATEMENTS.dropProcess).run(id ?? 0)
+    else keep.add(String(wakeFile))
   }
-  bells.sweep(keep)
+  wakeFiles.removeAllExcept(keep)
   const added = prepare(connection, STATEMENTS.addProcess).get(
-    ownBell,
-    own.pid,
-    own.started,
-    own.namespace,
+    ownWakeFile,
+    self.pid,
+    self.started,
+    self.namespace,
   )
   return Number(added?.['id'])
 }
 
-/** Asked of a new connection: one that is in use remembers pages that are gone. */
-function isSound(binding: Binding, path: string): boolean {
+/** Uses a new connection, because an existing one may have the missing pages cached. */
+function passesIntegrityCheck(binding: Binding, path: string): boolean {
   let connection: SqliteConnection | undefined
   try {
     connection = binding(path)
@@ -293,26 +297,25 @@ function isSound(binding: Binding, path: string): boolean {
   }
 }
 
-function knows(connection: SqliteConnection, bell: string): boolean {
-  return connection.prepare('SELECT 1 FROM process WHERE bell = ?').get(bell) !== undefined
+function isRegistered(connection: SqliteConnection, wakeFile: string): boolean {
+  return connection.prepare('SELECT 1 FROM process WHERE bell = ?').get(wakeFile) !== undefined
 }
 
-/** What the transactions of a session share. */
-export function surroundingsOf(
-  { sql, process, version, mark, bells }: Session,
-  parts: Pick<SessionParts, 'machine' | 'path'> & Pick<Surroundings, 'fenceTtlMs' | 'random'>,
-): Surroundings {
-  const { machine, path, fenceTtlMs, random } = parts
+export function createContext(
+  { sql, processId, version, identity, wakeFiles }: Session,
+  options: Pick<SessionOptions, 'machine' | 'path'> & Pick<SessionContext, 'fenceTtlMs' | 'random'>,
+): SessionContext {
+  const { machine, path, fenceTtlMs, random } = options
   return {
     sql,
-    process,
+    processId,
     lockIds: new Map(),
-    calm: new Map(),
+    uncontended: new Map(),
     meta: new Meta(sql, machine, version, path),
-    peers: new Peers(mark),
-    bells,
-    readProcess: (id) => sql.process.get(id),
-    buriedUs: new Map(),
+    peers: new Peers(identity),
+    wakeFiles,
+    readProcess: (id) => sql.processById.get(id),
+    livenessCheckedUs: new Map(),
     fenceTtlMs,
     random,
   }
@@ -320,7 +323,8 @@ export function surroundingsOf(
 
 function prepareAll(connection: SqliteConnection): Statements {
   const prepared: Record<string, Statement | TupleStatement> = {}
-  for (const [name, sql] of Object.entries(HOT)) prepared[name] = prepareTuples(connection, sql)
+  for (const [name, sql] of Object.entries(HOT_STATEMENTS))
+    prepared[name] = prepareTuples(connection, sql)
   for (const [name, sql] of Object.entries(STATEMENTS)) {
     prepared[name] = prepare(connection, sql)
   }
@@ -328,16 +332,16 @@ function prepareAll(connection: SqliteConnection): Statements {
 }
 
 function inTransaction<T>(connection: SqliteConnection, work: () => T): T {
-  connection.exec(HOT.begin)
+  connection.exec(HOT_STATEMENTS.begin)
   try {
     const result = work()
-    connection.exec(HOT.commit)
+    connection.exec(HOT_STATEMENTS.commit)
     return result
   } catch (error) {
     try {
       connection.exec(STATEMENTS.rollback)
     } catch {
-      // SQLite has rolled back by itself.
+      // SQLite already rolled back.
     }
     throw error
   }

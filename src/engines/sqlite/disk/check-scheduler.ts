@@ -1,60 +1,57 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../../system/timers.ts'
 
-/** How often to look where the system tells of no changes, or not of this one. */
-const LOOK_MS = 1_000
+/** Polling finds the changes that no file watcher reports. */
+const POLL_MS = 1_000
 
-/** Changes may come in thousands, when the log is tidied up: one look serves all of such a time. */
-const PAUSE_MS = 20
+/** A checkpoint can fire thousands of watcher events. */
+const THROTTLE_MS = 20
 
-/**
- * Has somebody look whether the files in use are still there: soon after a hint, and now and then
- * as long as anybody relies on them.
- */
-export class Lookout {
+/** Schedules checks for lost files: after watcher events, and periodically while leases last. */
+export class CheckScheduler {
   readonly #clock: Clock
-  readonly #look: () => void
-  #until = Number.NEGATIVE_INFINITY
-  #rounds: NodeJS.Timeout | undefined
-  #pause: NodeJS.Timeout | undefined
-  #again = false
+  readonly #check: () => void
+  #deadline = Number.NEGATIVE_INFINITY
+  #pollTimer: NodeJS.Timeout | undefined
+  #throttleTimer: NodeJS.Timeout | undefined
+  #checkPending = false
 
-  constructor(clock: Clock, look: () => void) {
+  constructor(clock: Clock, check: () => void) {
     this.#clock = clock
-    this.#look = look
+    this.#check = check
   }
 
-  /** Something is held in the files until this moment. */
-  relied(until: number): void {
-    if (until > this.#until) this.#until = until
-    this.#rounds ??= setInterval(() => this.#round(), LOOK_MS).unref()
+  /** Polls at least until `deadline`. */
+  monitorUntil(deadline: number): void {
+    if (deadline > this.#deadline) this.#deadline = deadline
+    this.#pollTimer ??= setInterval(() => this.#poll(), POLL_MS).unref()
   }
 
-  /** Something may have changed. */
-  hint(): void {
-    if (this.#pause !== undefined) {
-      this.#again = true
+  /** Checks now, or when the current throttle interval ends. */
+  requestCheck(): void {
+    if (this.#throttleTimer !== undefined) {
+      this.#checkPending = true
       return
     }
-    this.#pause = setTimeout(() => {
-      this.#pause = undefined
-      if (!this.#again) return
-      this.#again = false
-      this.hint()
-    }, PAUSE_MS).unref()
-    this.#look()
+    this.#throttleTimer = setTimeout(() => {
+      this.#throttleTimer = undefined
+      if (!this.#checkPending) return
+      this.#checkPending = false
+      this.requestCheck()
+    }, THROTTLE_MS).unref()
+    this.#check()
   }
 
   close(): void {
-    clearInterval(this.#rounds)
-    clearTimeout(this.#pause)
-    this.#rounds = undefined
-    this.#pause = undefined
+    clearInterval(this.#pollTimer)
+    clearTimeout(this.#throttleTimer)
+    this.#pollTimer = undefined
+    this.#throttleTimer = undefined
   }
 
-  #round(): void {
-    if (this.#clock.now() < this.#until) return this.#look()
-    clearInterval(this.#rounds)
-    this.#rounds = undefined
+  #poll(): void {
+    if (this.#clock.now() < this.#deadline) return this.#check()
+    clearInterval(this.#pollTimer)
+    this.#pollTimer = undefined
   }
 }

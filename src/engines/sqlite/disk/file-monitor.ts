@@ -1,13 +1,15 @@
 import { type FSWatcher, rmSync, type Stats, statSync, watch } from 'node:fs'
 
-/** The files that SQLite keeps beside a database that is open. */
-export const COMPANIONS = ['-wal', '-shm'] as const
+/** The sidecars of an open database: the write-ahead log (WAL) and its shared-memory index. */
+export const SIDECAR_SUFFIXES = ['-wal', '-shm'] as const
 
-/** What tells one file from another. While somebody has it open, no other gets the same number. */
-type Mark = Pick<Stats, 'dev' | 'ino'>
+/** Identifies a file. The number cannot be reused while the file is open. */
+type Inode = Pick<Stats, 'dev' | 'ino'>
 
-/** What is known of a file; `undefined` where there is none. */
-export function statOf(path: string): Stats | undefined {
+/** What happened to a lost database, as a phrase for the error message: "was replaced". */
+export type Loss = string
+
+export function statIfExists(path: string): Stats | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false })
   } catch (error) {
@@ -17,95 +19,98 @@ export function statOf(path: string): Stats | undefined {
 }
 
 /**
- * Systems where a file is watched without being opened. Elsewhere the end of a watch closes it, and
- * that drops the locks which SQLite has on it for this process.
+ * Platforms that watch a file without opening it. Elsewhere, closing the watcher closes a
+ * descriptor, which drops all of this process's POSIX locks on the file, including SQLite's.
  */
-const WATCHES_UNOPENED: readonly string[] = ['linux', 'android', 'win32']
+const SAFE_WATCH_PLATFORMS: readonly string[] = ['linux', 'android', 'win32']
 
 const MISSING = 'missing'
 const GONE = 'was deleted or moved away'
 
-/** Which file a path leads to now. */
-export function fileMark(path: string): string {
-  const stats = statOf(path)
+/** The device and inode number that a path currently resolves to. */
+export function readFileId(path: string): string {
+  const stats = statIfExists(path)
   return stats === undefined ? MISSING : `${stats.dev}:${stats.ino}`
 }
 
-/** What became of a file that had this mark. Never throws. */
-export function changeOf(path: string, mark: string): string | undefined {
+/** Checks whether a closed database is still at its path. Never throws. */
+export function detectLoss(path: string, fileId: string): Loss | undefined {
   try {
-    const now = fileMark(path)
-    if (now === mark) return undefined
-    return now === MISSING ? GONE : 'was replaced'
+    const current = readFileId(path)
+    if (current === fileId) return undefined
+    return current === MISSING ? GONE : 'was replaced'
   } catch {
     return undefined
   }
 }
 
 /**
- * The files of an open database, and whether their names still lead to them. A process that goes
- * on with files that others do not find excludes nobody, and two logs on one database damage it.
+ * Checks that the paths of an open database still lead to the files that were opened. Locks in an
+ * unlinked file exclude no other process, and two WALs on one database corrupt it.
  */
-export class Presence {
-  readonly #given: string
+export class FileMonitor {
+  readonly #configuredPath: string
   readonly #path: string
-  readonly #isSound: () => boolean
-  readonly #file: Mark
-  readonly #companions: readonly { readonly path: string; readonly mark: Mark | undefined }[]
+  readonly #passesIntegrityCheck: () => boolean
+  readonly #inode: Inode
+  readonly #sidecars: readonly { readonly path: string; readonly inode: Inode | undefined }[]
   #size: number
   #watcher: FSWatcher | undefined
 
-  /** `given` may lead to `path` by links. `isSound` reads all of the database. */
-  constructor(given: string, path: string, isSound: () => boolean) {
+  /**
+   * `path` is `configuredPath` with symlinks resolved. The integrity check reads the whole file.
+   */
+  constructor(configuredPath: string, path: string, passesIntegrityCheck: () => boolean) {
     const stats = statSync(path)
-    this.#isSound = isSound
-    this.#given = given
+    this.#passesIntegrityCheck = passesIntegrityCheck
+    this.#configuredPath = configuredPath
     this.#path = path
-    this.#file = stats
+    this.#inode = stats
     this.#size = stats.size
-    this.#companions = COMPANIONS.map((ending) => path + ending).map((companion) => ({
-      path: companion,
-      mark: statOf(companion),
+    this.#sidecars = SIDECAR_SUFFIXES.map((suffix) => path + suffix).map((sidecar) => ({
+      path: sidecar,
+      inode: statIfExists(sidecar),
     }))
   }
 
-  /** What became of the database, `undefined` if nothing. In every transaction; never throws. */
-  glance(): string | undefined {
-    let now: Stats | undefined
+  /** Checks the main file only, which is cheap enough for the hot path. Never throws. */
+  checkDatabase(): Loss | undefined {
+    let current: Stats | undefined
     try {
-      now = statOf(this.#given)
+      current = statIfExists(this.#configuredPath)
     } catch {
-      // Without the right to look, nobody can tell. Who opens it next is told why.
+      // An error such as EACCES does not prove a loss. The next attempt to open reports it.
       return undefined
     }
-    if (now === undefined) return GONE
-    if (now.ino !== this.#file.ino || now.dev !== this.#file.dev) return 'was replaced'
-    // Somebody may also have tidied it up.
-    if (now.size < this.#size && (now.size === 0 || !this.#isSound())) return 'was cut short'
-    this.#size = now.size
+    if (current === undefined) return GONE
+    if (current.ino !== this.#inode.ino || current.dev !== this.#inode.dev) return 'was replaced'
+    // VACUUM also shrinks the file, but leaves it valid.
+    if (current.size < this.#size && (current.size === 0 || !this.#passesIntegrityCheck()))
+      return 'was cut short'
+    this.#size = current.size
     return undefined
   }
 
-  /** What became of the database or one of its companions. Never throws. */
-  look(): string | undefined {
-    const seen = this.glance()
-    if (seen !== undefined) return seen
+  /** Checks the main file and its sidecars. Never throws. */
+  checkAll(): Loss | undefined {
+    const loss = this.checkDatabase()
+    if (loss !== undefined) return loss
     try {
-      const gone = this.#companions.find(({ path, mark }) => !isSame(statOf(path), mark))
+      const gone = this.#sidecars.find(({ path, inode }) => !isSameInode(statIfExists(path), inode))
       return gone && `lost its companion ${JSON.stringify(gone.path)}`
     } catch {
       return undefined
     }
   }
 
-  /** Calls `onChange` when the system tells of a change to the database, where it can. */
+  /** Watches the main file, if the platform allows it. */
   watch(onChange: () => void): void {
-    if (!WATCHES_UNOPENED.includes(process.platform)) return
+    if (!SAFE_WATCH_PLATFORMS.includes(process.platform)) return
     try {
       this.#watcher = watch(this.#path, { persistent: false }, onChange)
       this.#watcher.on('error', () => this.unwatch())
     } catch {
-      // No watches left: looking now and then has to do.
+      // The watch limit is reached; rely on polling.
     }
   }
 
@@ -115,24 +120,25 @@ export class Presence {
   }
 
   /**
-   * Removes what is left of a database that is gone, and what was emptied. A new one would take the
-   * old log for its own.
+   * Removes an emptied database and the sidecars of a lost one, because a new database would adopt
+   * the old WAL.
    */
-  clear(): void {
+  removeStaleFiles(): void {
     try {
-      const now = statOf(this.#path)
-      const isOurs = isSame(now, this.#file)
-      if (isOurs && now?.size !== 0) return
+      const current = statIfExists(this.#path)
+      const isOurs = isSameInode(current, this.#inode)
+      if (isOurs && current?.size !== 0) return
       if (isOurs) rmSync(this.#path, { force: true })
-      for (const { path, mark } of this.#companions) {
-        if (mark !== undefined && isSame(statOf(path), mark)) rmSync(path, { force: true })
+      for (const { path, inode } of this.#sidecars) {
+        if (inode !== undefined && isSameInode(statIfExists(path), inode))
+          rmSync(path, { force: true })
       }
     } catch {
-      // The next call that opens the file reports what stands in the way.
+      // The next attempt to open reports the problem.
     }
   }
 }
 
-function isSame(now: Mark | undefined, mark: Mark | undefined): boolean {
-  return now?.ino === mark?.ino && now?.dev === mark?.dev
+function isSameInode(current: Inode | undefined, inode: Inode | undefined): boolean {
+  return current?.ino === inode?.ino && current?.dev === inode?.dev
 }

@@ -14,20 +14,18 @@ import {
 import { join } from 'node:path'
 import { makeFolder } from '../../../system/folders.ts'
 import { monotonicMs } from '../../../system/timers.ts'
-import { type Rights, share } from './permissions.ts'
+import { inheritPermissions, type Permissions } from './permissions.ts'
 
-/** Bells of other processes that are kept open. */
-const OPEN_MAX = 128
+const MAX_OPEN_FILES = 128
 
-const MAKE_TRIES = 20
+const MAX_CREATE_ATTEMPTS = 20
 
-/** How long a bell counts as hanging once it was seen. A missed ring costs its process a look. */
-const SEEN_MS = 50
+/** How long to assume that a wake-up file still exists. Polling makes up for a missed wake-up. */
+const EXISTS_TTL_MS = 50
 
-const STROKE: Buffer = Buffer.from('.')
+const WAKE_BYTE: Buffer = Buffer.from('.')
 
-/** The names of the bells that hang there. */
-export function bellsIn(folder: string): readonly string[] {
+export function listWakeFiles(folder: string): readonly string[] {
   try {
     return readdirSync(folder)
   } catch {
@@ -35,143 +33,142 @@ export function bellsIn(folder: string): readonly string[] {
   }
 }
 
-/** Rings the bell of a process of which no more is known. */
-export function strike(path: string): void {
-  let bell: number | undefined
+/** Wakes another engine without caching the descriptor. */
+export function touchWakeFile(path: string): void {
+  let fd: number | undefined
   try {
-    bell = openSync(path, 'r+')
-    writeSync(bell, STROKE, 0, 1, 0)
+    fd = openSync(path, 'r+')
+    writeSync(fd, WAKE_BYTE, 0, 1, 0)
   } catch {
-    // Taken down meanwhile, or without room for its first byte.
+    // The file was just removed, or is empty and the disk is full.
   } finally {
-    if (bell !== undefined) closeSync(bell)
+    if (fd !== undefined) closeSync(fd)
   }
 }
 
 /**
- * One small file per process, next to the database. Who grants a place to another process writes a
- * byte to that process's bell, after the commit: a watch on the database itself would wake it
- * before there is anything to see.
+ * Cross-process notifications. Each engine watches a one-byte file of its own, which another engine
+ * writes to after committing a grant for it. Watching the database itself would wake the waiter
+ * before the commit is visible.
  */
-export class Bells {
+export class WakeFiles {
   readonly #folder: string
-  readonly #rights: Rights
-  readonly #open = new Map<string, number>()
-  /** When each was last seen to hang. */
-  readonly #seenMs = new Map<string, number>()
-  #own: string | undefined
+  readonly #permissions: Permissions
+  readonly #descriptors = new Map<string, number>()
+  /** When each open file was last confirmed to exist. */
+  readonly #checkedAtMs = new Map<string, number>()
+  #ownName: string | undefined
   #watcher: FSWatcher | undefined
 
-  /** Users who have these rights on the database may ring. */
-  constructor(folder: string, rights: Rights) {
+  /** `permissions` are the database's: every user who can write to it can send wake-ups. */
+  constructor(folder: string, permissions: Permissions) {
     this.#folder = folder
-    this.#rights = rights
+    this.#permissions = permissions
   }
 
-  /** Whether the operating system tells when the own bell rings. */
   get watched(): boolean {
     return this.#watcher !== undefined
   }
 
-  /** Hangs up the bell of this process. */
-  hang(name: string, onRing: () => void): void {
-    this.takeDown()
+  /** Creates and watches this engine's wake-up file. */
+  listen(name: string, onWake: () => void): void {
+    this.stopListening()
     const path = join(this.#folder, name)
-    const bell = this.#make(path)
-    this.#own = name
-    this.#open.set(name, bell)
+    const fd = this.#create(path)
+    this.#ownName = name
+    this.#descriptors.set(name, fd)
     try {
-      // Written once now, so that ringing needs no space on the disk.
-      writeSync(bell, STROKE, 0, 1, 0)
+      // Allocate the byte now, so that wake-ups still work on a full disk.
+      writeSync(fd, WAKE_BYTE, 0, 1, 0)
     } catch {
-      // There is none: looking now and then has to do.
+      // The disk is already full; rely on polling.
     }
     try {
-      this.#watcher = watch(path, { persistent: false }, onRing)
+      this.#watcher = watch(path, { persistent: false }, onWake)
       this.#watcher.on('error', () => this.#unwatch())
     } catch {
-      // No watches left on this machine: looking now and then has to do.
+      // The watch limit is reached; rely on polling.
     }
   }
 
-  /** Whether the own bell is still where the others look for it. */
-  get hangs(): boolean {
-    return this.#own !== undefined && this.has(this.#own)
+  /** Whether this engine's wake-up file still exists. */
+  get isListening(): boolean {
+    return this.#ownName !== undefined && this.has(this.#ownName)
   }
 
-  /** Whether it hangs. One that this process may not ring counts: its process looks by itself. */
+  /** Whether the file exists. It need not be writable, because its owner also polls. */
   has(name: string): boolean {
-    return this.#descriptor(name) !== undefined || existsSync(join(this.#folder, name))
+    return this.#open(name) !== undefined || existsSync(join(this.#folder, name))
   }
 
-  /** Wakes a process. Failing is no harm: it looks by itself now and then. */
-  ring(name: string): void {
-    // Whether it still hangs was seen when the place was granted.
-    const bell = this.#open.get(name) ?? this.#descriptor(name)
-    if (bell === undefined) return
+  /** Best effort: the other engine also polls. */
+  wake(name: string): void {
+    // `has` already checked the cached descriptor when the lock was granted.
+    const fd = this.#descriptors.get(name) ?? this.#open(name)
+    if (fd === undefined) return
     try {
-      writeSync(bell, STROKE, 0, 1, 0)
+      writeSync(fd, WAKE_BYTE, 0, 1, 0)
     } catch {
-      this.#forget(name)
+      this.#closeFile(name)
     }
   }
 
-  /** Removes the bells of processes that have ended. */
-  sweep(keep: ReadonlySet<string>): void {
-    for (const name of bellsIn(this.#folder)) if (!keep.has(name)) this.remove(name)
+  removeAllExcept(keep: ReadonlySet<string>): void {
+    for (const name of listWakeFiles(this.#folder)) if (!keep.has(name)) this.remove(name)
   }
 
   remove(name: string): void {
-    this.#forget(name)
+    this.#closeFile(name)
     try {
       rmSync(join(this.#folder, name), { force: true })
     } catch {
-      // A folder that turned read-only, for example: a bell that stays is no harm.
+      // A leftover file, as in a folder that became read-only, is harmless.
     }
   }
 
-  takeDown(): void {
+  stopListening(): void {
     this.#unwatch()
-    if (this.#own !== undefined) this.remove(this.#own)
-    this.#own = undefined
+    if (this.#ownName !== undefined) this.remove(this.#ownName)
+    this.#ownName = undefined
   }
 
   close(): void {
-    const hung = this.#own !== undefined
-    this.takeDown()
-    for (const name of this.#open.keys()) this.#forget(name)
-    if (!hung) return
+    const wasListening = this.#ownName !== undefined
+    this.stopListening()
+    for (const name of this.#descriptors.keys()) this.#closeFile(name)
+    if (!wasListening) return
     try {
       rmdirSync(this.#folder)
     } catch {
-      // Others still have theirs in it.
+      // Other engines still use the folder.
     }
   }
 
-  #make(path: string): number {
-    for (let tries = 1; ; tries++) {
+  #create(path: string): number {
+    for (let attempts = 1; ; attempts++) {
       try {
-        const made = makeFolder(this.#folder)
-        this.#shareFolder(made !== undefined)
-        const bell = openSync(path, 'wx', 0o600)
-        share(bell, this.#rights, true)
-        return bell
+        const created = makeFolder(this.#folder)
+        this.#setFolderPermissions(created !== undefined)
+        const fd = openSync(path, 'wx', 0o600)
+        inheritPermissions(fd, this.#permissions, true)
+        return fd
       } catch (error) {
-        // The process that took the last bell down has removed the folder in this very moment.
-        if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || tries === MAKE_TRIES) throw error
+        // ENOENT: the last engine to close has just removed the folder.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || attempts === MAX_CREATE_ATTEMPTS)
+          throw error
       }
     }
   }
 
-  #shareFolder(isNew: boolean): void {
+  #setFolderPermissions(isNew: boolean): void {
     if (process.platform === 'win32') return
     const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW } = constants
     let folder: number | undefined
     try {
       folder = openSync(this.#folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
-      share(folder, this.#rights, isNew)
+      inheritPermissions(folder, this.#permissions, isNew)
     } catch {
-      // Whatever is wrong with it shows when the bell is made.
+      // Creating the wake-up file reports any real problem.
     } finally {
       if (folder !== undefined) closeSync(folder)
     }
@@ -182,33 +179,35 @@ export class Bells {
     this.#watcher = undefined
   }
 
-  #descriptor(name: string): number | undefined {
-    const known = this.#open.get(name)
-    if (known !== undefined) {
+  #open(name: string): number | undefined {
+    const cached = this.#descriptors.get(name)
+    if (cached !== undefined) {
       const nowMs = monotonicMs()
-      if (nowMs - (this.#seenMs.get(name) ?? Number.NEGATIVE_INFINITY) < SEEN_MS) return known
-      if (fstatSync(known).nlink > 0) {
-        this.#seenMs.set(name, nowMs)
-        return known
+      if (nowMs - (this.#checkedAtMs.get(name) ?? Number.NEGATIVE_INFINITY) < EXISTS_TTL_MS)
+        return cached
+      if (fstatSync(cached).nlink > 0) {
+        this.#checkedAtMs.set(name, nowMs)
+        return cached
       }
-      this.#forget(name)
+      this.#closeFile(name)
     }
     try {
-      const opened = openSync(join(this.#folder, name), 'r+')
-      const oldest = this.#open.keys().next()
-      if (this.#open.size >= OPEN_MAX && oldest.done !== true) this.#forget(oldest.value)
-      this.#open.set(name, opened)
-      return opened
+      const fd = openSync(join(this.#folder, name), 'r+')
+      const oldest = this.#descriptors.keys().next()
+      if (this.#descriptors.size >= MAX_OPEN_FILES && oldest.done !== true)
+        this.#closeFile(oldest.value)
+      this.#descriptors.set(name, fd)
+      return fd
     } catch {
       return undefined
     }
   }
 
-  #forget(name: string): void {
-    const bell = this.#open.get(name)
-    if (bell === undefined) return
-    this.#open.delete(name)
-    this.#seenMs.delete(name)
-    closeSync(bell)
+  #closeFile(name: string): void {
+    const fd = this.#descriptors.get(name)
+    if (fd === undefined) return
+    this.#descriptors.delete(name)
+    this.#checkedAtMs.delete(name)
+    closeSync(fd)
   }
 }

@@ -1,55 +1,58 @@
 import { fchmodSync, fchownSync, fstatSync, lchownSync, type Stats } from 'node:fs'
-import { COMPANIONS, statOf } from './file-monitor.ts'
+import { SIDECAR_SUFFIXES, statIfExists } from './file-monitor.ts'
 
-/** Whose a file is, and who may use it. */
-export type Rights = Pick<Stats, 'uid' | 'gid' | 'mode'>
+export type Permissions = Pick<Stats, 'uid' | 'gid' | 'mode'>
 
 const READ_WRITE = 6
-const ALL = 7
-const SET_GROUP = 0o2000
+const READ_WRITE_EXECUTE = 7
+const SETGID = 0o2000
 
 /**
- * Lets those who may use the database use what lies beside it, whatever the umask says: an open
- * file or folder that this process has made, or that this user made earlier (`isNew` is false).
- * Root gives away only what is new: a path that another user can change may lead to anything.
+ * Gives every user who can read and write the database the same access to an open file or folder,
+ * regardless of the umask. Only the current user's files are changed. Root transfers ownership only
+ * of what it just created (`isNew`), since another user could have redirected an existing path.
  */
-export function share(descriptor: number, { uid, gid, mode }: Rights, isNew: boolean): void {
-  const own = process.getuid?.()
+export function inheritPermissions(
+  descriptor: number,
+  { uid, gid, mode }: Permissions,
+  isNew: boolean,
+): void {
+  const ownUid = process.getuid?.()
   const stats = fstatSync(descriptor)
-  if (own === undefined || stats.uid !== own) return
-  const owner = own === 0 && isNew ? uid : own
-  let isGroups = stats.gid === gid
-  if (!isGroups || owner !== own) {
+  if (ownUid === undefined || stats.uid !== ownUid) return
+  const owner = ownUid === 0 && isNew ? uid : ownUid
+  let hasGroup = stats.gid === gid
+  if (!hasGroup || owner !== ownUid) {
     try {
       fchownSync(descriptor, owner, gid)
-      isGroups = true
+      hasGroup = true
     } catch {
-      // This user is no member of that group. Another group gets nothing.
+      // The user is not in the database's group, so grant no group access.
     }
   }
-  const all = stats.isDirectory() ? ALL : READ_WRITE
-  const rightsAt = (shift: number): number =>
-    ((mode >> shift) & READ_WRITE) === READ_WRITE ? all << shift : 0
-  const wanted = (all << 6) | (isGroups ? rightsAt(3) : 0) | rightsAt(0)
+  const access = stats.isDirectory() ? READ_WRITE_EXECUTE : READ_WRITE
+  const accessAt = (shift: number): number =>
+    ((mode >> shift) & READ_WRITE) === READ_WRITE ? access << shift : 0
+  const wanted = (access << 6) | (hasGroup ? accessAt(3) : 0) | accessAt(0)
   if ((stats.mode & 0o777) === wanted) return
   try {
-    fchmodSync(descriptor, wanted | (stats.mode & SET_GROUP))
+    fchmodSync(descriptor, wanted | (stats.mode & SETGID))
   } catch {
-    // A file system that knows no rights.
+    // The file system does not support permissions.
   }
 }
 
-/** SQLite gives its log the rights of the database, but its group only when root runs it. */
-export function shareCompanions(path: string, { gid }: Rights): void {
-  const own = process.getuid?.()
-  if (own === undefined || own === 0) return
-  for (const companion of COMPANIONS.map((ending) => path + ending)) {
-    const stats = statOf(companion)
-    if (stats?.uid !== own || stats.gid === gid) continue
+/** SQLite copies the database's mode to the sidecars, but its group only when run as root. */
+export function inheritSidecarGroup(path: string, { gid }: Permissions): void {
+  const ownUid = process.getuid?.()
+  if (ownUid === undefined || ownUid === 0) return
+  for (const sidecar of SIDECAR_SUFFIXES.map((suffix) => path + suffix)) {
+    const stats = statIfExists(sidecar)
+    if (stats?.uid !== ownUid || stats.gid === gid) continue
     try {
-      lchownSync(companion, own, gid)
+      lchownSync(sidecar, ownUid, gid)
     } catch {
-      // This user is no member of that group.
+      // The user is not in the database's group.
     }
   }
 }

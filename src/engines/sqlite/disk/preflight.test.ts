@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it, vi } from 'vitest'
 import { loadBinding } from '../driver/binding.ts'
-import { Opening } from './preflight.ts'
+import { Preflight } from './preflight.ts'
 
 /** Does something right before a call on this path, as another process may. */
 const meanwhile = vi.hoisted(() => new Map<string, () => void>())
@@ -37,7 +37,7 @@ it('takes no file for a link that another process has just made', () => {
   for (const file of [path, `${path}-wal`]) {
     meanwhile.set(`lstat ${file}`, () => writeFileSync(file, ''))
   }
-  expect(new Opening(path, loadBinding()).prepare()).toBe(path)
+  expect(new Preflight(path, loadBinding()).prepare()).toBe(path)
   expect(meanwhile.size).toBe(0)
 })
 
@@ -48,6 +48,6 @@ it('goes on where another process has just removed the log', () => {
     chmodSync(file, 0o644)
   }
   meanwhile.set(`chmod ${path}-wal`, () => rmSync(`${path}-wal`))
-  expect(new Opening(path, loadBinding()).prepare()).toBe(path)
+  expect(new Preflight(path, loadBinding()).prepare()).toBe(path)
   expect(meanwhile.size).toBe(0)
 })

@@ -20,82 +20,83 @@ import type { Binding } from '../driver/binding.ts'
 import { fileError, isBusy } from '../driver/errors.ts'
 import { machinePath } from '../platform/machine-path.ts'
 import { isMountPoint, networkType } from '../platform/mounts.ts'
-import { COMPANIONS, statOf } from './file-monitor.ts'
-import { bellsIn, strike } from './notifications.ts'
-import { share } from './permissions.ts'
+import { SIDECAR_SUFFIXES, statIfExists } from './file-monitor.ts'
+import { listWakeFiles, touchWakeFile } from './notifications.ts'
+import { inheritPermissions } from './permissions.ts'
 
-/** How long a new file waits for those who used the one before to learn that it is gone. */
-const FAREWELL_MS = 1_500
+/** How long to wait for the users of a deleted or replaced database to notice the loss. */
+const DRAIN_TIMEOUT_MS = 1_500
 
-/** How often they are told. */
-const RING_MS = 100
+const WAKE_INTERVAL_MS = 100
 
-/** The end of the name under which a file is made, before it is linked into place. */
-const TEMPORARY = /-[\da-f]{12}$/
+/** A new database is created under a temporary name and then hard-linked to its path. */
+const TEMP_SUFFIX = /-[\da-f]{12}$/
 
-const FOR_OTHERS = 0o077
-const WRITE_FOR_OTHERS = 0o022
+const NON_OWNER_ACCESS = 0o077
+const NON_OWNER_WRITE = 0o022
 
-/** Makes the files fit to be opened: that they are files, that they belong together. */
-export class Opening {
-  readonly #given: string
+/** Validates the database path and creates missing files before SQLite opens them. */
+export class Preflight {
+  readonly #configuredPath: string
   readonly #binding: Binding
-  #waitedSinceMs: number | undefined
-  #rungAtMs = Number.NEGATIVE_INFINITY
-  /** The bells are gone together with the file. */
-  #isSevered = false
+  #drainStartMs: number | undefined
+  #wokenAtMs = Number.NEGATIVE_INFINITY
+  /** The wake-up folder was lost too, so the previous users cannot be found. */
+  #wakeFilesLost = false
 
-  constructor(given: string, binding: Binding) {
-    this.#given = given
+  constructor(configuredPath: string, binding: Binding) {
+    this.#configuredPath = configuredPath
     this.#binding = binding
   }
 
   /**
-   * The path without links, with a file behind it that may be opened; folder and file are made for
-   * this user only where they are missing. Throws `EngineError`, a transient one as long as others
-   * still use what was there before.
+   * Returns the path with symlinks resolved, creating a private folder and file if necessary.
+   * Throws `EngineError`, which is transient while other processes still use a previous file.
    */
   prepare(): string {
-    makeFolderOf(this.#given)
-    const folder = realpathSync(dirname(this.#given))
-    checkFileSystem(this.#given, folder)
-    refuseOthers(this.#given)
-    // Two paths of one file must lead to the same bells.
-    const path = withoutLinks(this.#given)
-    for (const ending of COMPANIONS) refuseOthers(path + ending)
-    if (statOf(`${path}-bells`)?.isDirectory() === false) {
+    createParentFolder(this.#configuredPath)
+    const folder = realpathSync(dirname(this.#configuredPath))
+    assertLocalFileSystem(this.#configuredPath, folder)
+    assertRegularFile(this.#configuredPath)
+    // Every path to a database must lead to the same wake-up folder.
+    const path = resolveSymlinks(this.#configuredPath)
+    for (const suffix of SIDECAR_SUFFIXES) assertRegularFile(path + suffix)
+    if (statIfExists(`${path}-bells`)?.isDirectory() === false) {
       throw fileError('connect', `${JSON.stringify(`${path}-bells`)} is in the way; remove it`)
     }
     if (existsSync(path)) {
-      refuseOtherNames(path)
-      tighten(path)
-      this.#reconcile(path)
+      assertSingleName(path)
+      revokeReadOnlyAccess(path)
+      this.#checkSidecars(path)
     } else {
-      this.bidFarewell(path)
-      this.#make(path)
+      this.drainPreviousUsers(path)
+      this.#create(path)
     }
     return path
   }
 
-  /** The path is open, and everybody else uses the same file or was waited for. */
-  done(): void {
-    this.#waitedSinceMs = undefined
-    this.#isSevered = false
+  markOpened(): void {
+    this.#drainStartMs = undefined
+    this.#wakeFilesLost = false
   }
 
-  /** The files that were opened last are gone; those who use them have to be waited for. */
-  lost(): void {
-    this.#isSevered = !existsSync(`${this.#given}-bells`)
+  markLost(): void {
+    this.#wakeFilesLost = !existsSync(`${this.#configuredPath}-bells`)
   }
 
   /**
-   * A new file grants what others may still hold in the one before: they are told first. They have
-   * bells that the new one does not know. Who does not answer has ended, or is stopped.
+   * Keeps a new database from granting locks that are still held in the one it replaces.
+   * Unregistered wake-up files belong to users of the old one: this wakes them and throws a
+   * transient error until they have closed it. After the timeout, they are assumed to be dead or
+   * stopped.
    */
-  bidFarewell(path: string, known: (bell: string) => boolean = () => false): void {
-    const names = bellsIn(`${path}-bells`).filter((name) => !known(name))
-    // A process that cannot be woken looks by itself in that time.
-    if ((names.length === 0 && !this.#isSevered) || !this.#waits(path, names)) return
+  drainPreviousUsers(
+    path: string,
+    isRegistered: (wakeFile: string) => boolean = () => false,
+  ): void {
+    const names = listWakeFiles(`${path}-bells`).filter((name) => !isRegistered(name))
+    // Without wake-up files, wait out the timeout so that the others notice by polling.
+    if ((names.length === 0 && !this.#wakeFilesLost) || !this.#wakeUsers(path, names)) return
     throw fileError(
       'connect',
       `${JSON.stringify(path)} was deleted or replaced, and others have not left it yet`,
@@ -104,25 +105,25 @@ export class Opening {
   }
 
   /**
-   * A database without one of its companions: nobody uses it, or somebody removed them under those
-   * who do. Two processes with two logs or two sets of file locks would damage it.
+   * A missing sidecar means that the database is either unused or lost the sidecar while in use. An
+   * exclusive lock rules out the latter, in which a second WAL or WAL index would corrupt it.
    */
-  #reconcile(path: string): void {
-    const size = statOf(path)?.size ?? 0
-    const there = COMPANIONS.filter((ending) => existsSync(path + ending)).length
-    if (size > 0 ? there === COMPANIONS.length : there === 0) return
+  #checkSidecars(path: string): void {
+    const size = statIfExists(path)?.size ?? 0
+    const sidecarCount = SIDECAR_SUFFIXES.filter((suffix) => existsSync(path + suffix)).length
+    if (size > 0 ? sidecarCount === SIDECAR_SUFFIXES.length : sidecarCount === 0) return
     const connection = this.#binding(path)
     try {
       connection.exec('PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE')
       connection.exec('BEGIN EXCLUSIVE; ROLLBACK')
     } catch (cause) {
-      // Any other problem is reported in better words by the next call that opens the file.
+      // Opening the file reports any other problem with a better message.
       if (!isBusy(cause)) return
-      this.#waits(path, bellsIn(`${path}-bells`))
-      const companions = COMPANIONS.map((ending) => basename(path) + ending).join(' or ')
+      this.#wakeUsers(path, listWakeFiles(`${path}-bells`))
+      const sidecars = SIDECAR_SUFFIXES.map((suffix) => basename(path) + suffix).join(' or ')
       throw fileError(
         'connect',
-        `${JSON.stringify(path)} is in use by a process that ${companions} was taken from, or that ` +
+        `${JSON.stringify(path)} is in use by a process that ${sidecars} was taken from, or that ` +
           'opens or closes it in this moment; end it if this goes on',
         { transient: true, cause },
       )
@@ -131,63 +132,66 @@ export class Opening {
     }
   }
 
-  #make(path: string): void {
-    // Left over from a file that was deleted alone: SQLite would take them for the new file's. What
-    // was not there before cannot be that, but another process's that has just made the file.
-    const left = COMPANIONS.map((ending) => path + ending).filter((each) => existsSync(each))
+  #create(path: string): void {
+    // SQLite would adopt the sidecars of a deleted database. List them before checking the path
+    // again: any that appear later belong to a database that another process has just created.
+    const stale = SIDECAR_SUFFIXES.map((suffix) => path + suffix).filter((sidecar) =>
+      existsSync(sidecar),
+    )
     if (existsSync(path)) return
-    for (const each of left) rmSync(each, { force: true })
-    // Linked into place: opening and closing the file itself would drop SQLite's locks on it.
-    const empty = `${path}-${systemRandom.identity().slice(0, 12)}`
-    const file = openSync(empty, 'wx', 0o600)
+    for (const sidecar of stale) rmSync(sidecar, { force: true })
+    // Use a temporary name: closing a descriptor of the live file would drop SQLite's locks.
+    const tempPath = `${path}-${systemRandom.identity().slice(0, 12)}`
+    const file = openSync(tempPath, 'wx', 0o600)
     try {
-      // The administrator says by the folder who may use the machine's file.
-      if (this.#given === machinePath()) share(file, statSync(dirname(path)), true)
+      // The folder's permissions decide which users share the machine-wide database.
+      if (this.#configuredPath === machinePath())
+        inheritPermissions(file, statSync(dirname(path)), true)
     } finally {
       closeSync(file)
     }
     try {
-      linkSync(empty, path)
+      linkSync(tempPath, path)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
-      // Another process was first.
+      // Another process created it first.
       if (code === 'EEXIST' || existsSync(path)) return
       if (code === 'ENOENT' || code === 'EACCES') throw error
-      // A file system without links. SQLite makes the file, for the same reason.
+      // Hard links are unsupported. Let SQLite create the file, which also preserves its locks.
       this.#binding(path).close()
       chmodSync(path, 0o600)
     } finally {
-      rmSync(empty, { force: true })
+      rmSync(tempPath, { force: true })
     }
   }
 
-  /** Wakes those who may still use the file; whether it is too early to go on without them. */
-  #waits(path: string, names: readonly string[]): boolean {
+  /** Wakes the given engines at intervals. Returns false once the drain timeout has passed. */
+  #wakeUsers(path: string, names: readonly string[]): boolean {
     const nowMs = monotonicMs()
-    this.#waitedSinceMs ??= nowMs
-    if (nowMs - this.#rungAtMs >= RING_MS) {
-      this.#rungAtMs = nowMs
-      for (const name of names) strike(join(`${path}-bells`, name))
+    this.#drainStartMs ??= nowMs
+    if (nowMs - this.#wokenAtMs >= WAKE_INTERVAL_MS) {
+      this.#wokenAtMs = nowMs
+      for (const name of names) touchWakeFile(join(`${path}-bells`, name))
     }
-    return nowMs - this.#waitedSinceMs < FAREWELL_MS
+    return nowMs - this.#drainStartMs < DRAIN_TIMEOUT_MS
   }
 }
 
 /**
- * The path of a file without links. Some runtimes open a file to learn its path, and to close it
- * again would drop SQLite's own locks on it.
+ * Avoids calling `realpath` on the file itself: some runtimes open and close it to do so, which
+ * drops SQLite's locks.
  */
-function withoutLinks(given: string): string {
-  let path = given
+function resolveSymlinks(configuredPath: string): string {
+  let path = configuredPath
   for (;;) {
     path = join(realpathSync(dirname(path)), basename(path))
-    // Where links went round, the look at the file has failed before.
+    // A symlink loop would already have failed in `assertRegularFile`.
     if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return path
     path = resolve(dirname(path), readlinkSync(path))
   }
 }
 
-function makeFolderOf(path: string): void {
+function createParentFolder(path: string): void {
   const folder = dirname(path)
   try {
     makeFolder(folder)
@@ -203,7 +207,7 @@ function makeFolderOf(path: string): void {
   }
 }
 
-function checkFileSystem(path: string, folder: string): void {
+function assertLocalFileSystem(path: string, folder: string): void {
   const type = networkType(folder)
   if (type === undefined) return
   throw fileError(
@@ -213,11 +217,11 @@ function checkFileSystem(path: string, folder: string): void {
   )
 }
 
-/** Whatever is no file is refused by name: SQLite would call it a disk that failed. */
-function refuseOthers(path: string): void {
-  const stats = statOf(path)
+/** Accepts a regular or missing file. SQLite would report anything else as a disk I/O error. */
+function assertRegularFile(path: string): void {
+  const stats = statIfExists(path)
   if (stats?.isFile() === true) return
-  // What is there now and was not a moment ago is a file that another process has just made.
+  // If only the second call finds a file, another process has just created it.
   const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true
   if (stats === undefined && !isLink) return
   const advice = stats?.isDirectory()
@@ -228,39 +232,39 @@ function refuseOthers(path: string): void {
     stats === undefined
       ? `${JSON.stringify(path)} is a link to ${JSON.stringify(readlinkSync(path))}, where nothing ` +
           'is; remove the link, or give the path of a file'
-      : `${JSON.stringify(path)} is ${kindOf(stats)}${advice}`,
+      : `${JSON.stringify(path)} is ${describeFileType(stats)}${advice}`,
   )
 }
 
 /**
- * SQLite finds the log of a file by its name. Under a second name the file would have a second log,
- * in which nobody sees what was granted in the first.
+ * SQLite derives the WAL's name from the database's. A hard link or bind mount would get a second
+ * WAL, whose users would not see the grants in the first.
  */
-function refuseOtherNames(path: string): void {
+function assertSingleName(path: string): void {
   const problem = isMountPoint(path)
     ? 'is mounted by itself, so that its log would lie elsewhere than that of others who use it; ' +
       'mount its folder instead'
-    : namesOf(path) > 1
+    : countHardLinks(path) > 1
       ? 'has other names (hard links), under which others would not see its log; remove them, or ' +
         'use symbolic links'
       : undefined
   if (problem !== undefined) throw fileError('connect', `${JSON.stringify(path)} ${problem}`)
 }
 
-/** How many names a file has, without those that a process is about to remove or could not. */
-function namesOf(path: string): number {
-  const stats = statOf(path)
+/** Removes any temporary links left by `#create` before counting. */
+function countHardLinks(path: string): number {
+  const stats = statIfExists(path)
   if (stats === undefined || stats.nlink <= 1) return 1
   const folder = dirname(path)
   for (const name of readdirSync(folder)) {
-    const isOurs = name.startsWith(`${basename(path)}-`) && TEMPORARY.test(name)
+    const isOurs = name.startsWith(`${basename(path)}-`) && TEMP_SUFFIX.test(name)
     const other = join(folder, name)
-    if (isOurs && statOf(other)?.ino === stats.ino) rmSync(other, { force: true })
+    if (isOurs && statIfExists(other)?.ino === stats.ino) rmSync(other, { force: true })
   }
-  return statOf(path)?.nlink ?? 1
+  return statIfExists(path)?.nlink ?? 1
 }
 
-function kindOf(stats: Stats): string {
+function describeFileType(stats: Stats): string {
   if (stats.isDirectory()) return 'a folder'
   if (stats.isFIFO()) return 'a named pipe'
   if (stats.isSocket()) return 'a socket'
@@ -268,20 +272,19 @@ function kindOf(stats: Stats): string {
 }
 
 /**
- * Takes from others the right to read a file of this user that they may not write. It gives them
- * nothing: locks are taken by writing. But a user who may read it can lock it, and so stop
- * everybody.
+ * Makes the current user's files private if other users have read-only access. They cannot acquire
+ * locks with it, but they could take a file lock and block every process.
  */
-function tighten(path: string): void {
+function revokeReadOnlyAccess(path: string): void {
   if (process.getuid === undefined) return
-  for (const file of [path, ...COMPANIONS.map((ending) => path + ending)]) {
-    const stats = statOf(file)
+  for (const file of [path, ...SIDECAR_SUFFIXES.map((suffix) => path + suffix)]) {
+    const stats = statIfExists(file)
     if (stats?.uid !== process.getuid()) continue
-    if ((stats.mode & FOR_OTHERS) === 0 || (stats.mode & WRITE_FOR_OTHERS) !== 0) continue
+    if ((stats.mode & NON_OWNER_ACCESS) === 0 || (stats.mode & NON_OWNER_WRITE) !== 0) continue
     try {
       chmodSync(file, stats.mode & 0o600)
     } catch (error) {
-      // The last process that had the database open has just removed its log.
+      // The last process to close the database has just removed the sidecar.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     }
   }

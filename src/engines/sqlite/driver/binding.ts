@@ -1,15 +1,14 @@
 import { UnsupportedError } from '../../../core/contract/errors.ts'
 import { loadPackage } from '../../../system/packages.ts'
 
-/** What a statement takes and gives. All numbers here are whole and below 2^53. */
+/** A parameter or column value. Numbers are always safe integers. */
 export type Value = string | number | null
 
 export type Row = Readonly<Record<string, Value>>
 
-/** A row as its values in the order of the columns: a third of the cost of a row with names. */
+/** A row as an array in column order, which costs a third as much as a `Row`. */
 export type Tuple = readonly Value[]
 
-/** A statement that answers with a tuple. */
 export interface TupleStatement {
   get(...values: readonly Value[]): Tuple | undefined
 }
@@ -29,7 +28,7 @@ export interface SqliteConnection {
   close(): void
 }
 
-/** Opens a connection that answers `SQLITE_BUSY` at once, instead of blocking the event loop. */
+/** Opens a connection that fails with `SQLITE_BUSY` instead of blocking the event loop. */
 export type Binding = (path: string) => SqliteConnection
 
 interface SqliteModule {
@@ -37,9 +36,9 @@ interface SqliteModule {
 }
 
 /**
- * A statement whose answer tells what has happened. One with RETURNING gives its first row before
- * the commit, and bindings drop the failure of a commit that they make while they let go of the
- * statement: on a full disk it would tell of a change that is not there. Taking all rows ends it.
+ * Prepares a statement, making sure that one with RETURNING runs to completion. It yields its first
+ * row before the autocommit, and drivers ignore a commit that fails while they reset the statement.
+ * On a full disk, a plain `get` would therefore report a change that was never written.
  */
 export function prepare(connection: SqliteConnection, sql: string): Statement {
   const statement = connection.prepare(sql)
@@ -51,19 +50,19 @@ export function prepare(connection: SqliteConnection, sql: string): Statement {
   }
 }
 
-/** The same, with tuples for answers. */
+/** Like `prepare`, but returns rows as tuples. */
 export function prepareTuples(connection: SqliteConnection, sql: string): TupleStatement {
   const statement = connection.prepare(sql)
-  const isWhole = sql.includes('RETURNING')
+  const hasReturning = sql.includes('RETURNING')
   if (statement.setReturnArrays !== undefined) {
     statement.setReturnArrays(true)
-    const answering = statement as unknown as { all(...values: readonly Value[]): Tuple[] }
-    if (!isWhole) return statement as unknown as TupleStatement
-    return { get: (...values) => answering.all(...values)[0] }
+    const tuples = statement as unknown as { all(...values: readonly Value[]): Tuple[] }
+    if (!hasReturning) return statement as unknown as TupleStatement
+    return { get: (...values) => tuples.all(...values)[0] }
   }
   return {
     get(...values) {
-      const row = isWhole ? statement.all(...values)[0] : statement.get(...values)
+      const row = hasReturning ? statement.all(...values)[0] : statement.get(...values)
       return row === undefined ? undefined : Object.values(row)
     },
   }
@@ -71,52 +70,52 @@ export function prepareTuples(connection: SqliteConnection, sql: string): TupleS
 
 const PEER = '@photostructure/sqlite'
 
-/** Where all copies of Holdfast in a process find the package that one of them has loaded. */
-const LOADED: symbol = Symbol.for('holdfast.sqlite')
+/** Global key through which all copies of Holdfast in a process share the loaded package. */
+const PEER_CACHE: symbol = Symbol.for('holdfast.sqlite')
 
 function loadPeer(): unknown {
-  const global = globalThis as { [LOADED]?: unknown }
-  global[LOADED] ??= loadPackage(PEER)
-  return global[LOADED]
+  const global = globalThis as { [PEER_CACHE]?: unknown }
+  global[PEER_CACHE] ??= loadPackage(PEER)
+  return global[PEER_CACHE]
 }
 
-/** SQLite as this Node has it, else as the optional package has it, else `UnsupportedError`. */
+/** Loads `node:sqlite` or else the optional peer dependency. Throws `UnsupportedError`. */
 export function loadBinding(
-  builtin: () => unknown = builtinModule,
+  builtin: () => unknown = loadBuiltin,
   peer: () => unknown = loadPeer,
 ): Binding {
-  // One process must not mix two copies of SQLite: each would undo the other's file locks.
-  const { DatabaseSync } = (builtin() ?? required(peer)) as SqliteModule
+  // Two copies of SQLite in one process would drop each other's file locks.
+  const { DatabaseSync } = (builtin() ?? requirePeer(peer)) as SqliteModule
   return (path) => new DatabaseSync(path, { timeout: 0 })
 }
 
-/** The package's second version does without Node 20. */
-function isBefore22(): boolean {
+/** Version 2 of the peer dependency does not support Node 20. */
+function isBeforeNode22(): boolean {
   return Number.parseInt(process.versions.node, 10) < 22
 }
 
-function required(peer: () => unknown): unknown {
+function requirePeer(peer: () => unknown): unknown {
   try {
     return peer()
   } catch (cause) {
     const error = new UnsupportedError(
       `This Node (${process.version}) has no node:sqlite, and the package ${PEER} does not load. ` +
-        `Use Node 22.13 or newer, or run: npm install ${PEER}${isBefore22() ? '@1' : ''}`,
+        `Use Node 22.13 or newer, or run: npm install ${PEER}${isBeforeNode22() ? '@1' : ''}`,
     )
     error.cause = cause
     throw error
   }
 }
 
-/** Node 22 calls the module experimental on standard error; the warning helps no user of a lock. */
-function builtinModule(): unknown {
+/** Suppresses Node 22's ExperimentalWarning, which Holdfast's users cannot act on. */
+function loadBuiltin(): unknown {
   const key = 'emitWarning'
-  const before = Object.getOwnPropertyDescriptor(process, key)
+  const original = Object.getOwnPropertyDescriptor(process, key)
   process[key] = () => undefined
   try {
     return process.getBuiltinModule?.('node:sqlite')
   } finally {
-    if (before === undefined) Reflect.deleteProperty(process, key)
-    else Object.defineProperty(process, key, before)
+    if (original === undefined) Reflect.deleteProperty(process, key)
+    else Object.defineProperty(process, key, original)
   }
 }

@@ -2,28 +2,39 @@ import { dirname } from 'node:path'
 import { EngineError, HoldfastError, type Outcome } from '../../../core/contract/errors.ts'
 import { machinePath } from '../platform/machine-path.ts'
 
-/** SQLite's primary result codes that the engine treats in their own way. */
-const CODE = { busy: 5, locked: 6, readonly: 8, full: 13, protocol: 15 } as const
+/** SQLite's primary result codes. */
+const CODE = {
+  perm: 3,
+  busy: 5,
+  locked: 6,
+  readonly: 8,
+  ioErr: 10,
+  corrupt: 11,
+  full: 13,
+  cantOpen: 14,
+  protocol: 15,
+  notADb: 26,
+} as const
 
-const BUSY =
+const BUSY_ADVICE =
   'other processes were in the file all the time; look for one that is stopped, or for a program ' +
   'that keeps the file locked'
 
-const ELSEWHERE = 'or name another file or a server in the URL or in HOLDFAST_URL'
+const OTHER_URL_ADVICE = 'or name another file or a server in the URL or in HOLDFAST_URL'
 
 const ADVICE: Readonly<Record<number, string>> = {
-  3: `access was denied; let this user read and write the file and its folder, ${ELSEWHERE}`,
-  5: BUSY,
-  6: BUSY,
-  8: `the file or its folder cannot be written; check permissions and the mount, ${ELSEWHERE}`,
-  10: 'the disk failed or is full, or something else wrote to the file',
-  11: 'the file is damaged; stop every process that uses it and delete it',
-  13: 'the disk is full; free some space',
-  14:
+  [CODE.perm]: `access was denied; let this user read and write the file and its folder, ${OTHER_URL_ADVICE}`,
+  [CODE.busy]: BUSY_ADVICE,
+  [CODE.locked]: BUSY_ADVICE,
+  [CODE.readonly]: `the file or its folder cannot be written; check permissions and the mount, ${OTHER_URL_ADVICE}`,
+  [CODE.ioErr]: 'the disk failed or is full, or something else wrote to the file',
+  [CODE.corrupt]: 'the file is damaged; stop every process that uses it and delete it',
+  [CODE.full]: 'the disk is full; free some space',
+  [CODE.cantOpen]:
     'the file cannot be opened; check that this user may read and write it and its folder, and ' +
     'that this process may open more files',
-  15: BUSY,
-  26: 'the file is no SQLite database; give the path of a new file, or remove this one',
+  [CODE.protocol]: BUSY_ADVICE,
+  [CODE.notADb]: 'the file is no SQLite database; give the path of a new file, or remove this one',
 }
 
 const MACHINE_ADVICE =
@@ -31,72 +42,71 @@ const MACHINE_ADVICE =
   `are in: install -d -m 2770 -g GROUP ${dirname(machinePath())}. Files that are there already ` +
   `need the same, while nobody uses them: chgrp GROUP ${machinePath()}*; chmod 660 ${machinePath()}*`
 
-const SYSTEM: Readonly<Record<string, number>> = {
-  EACCES: 3,
-  EPERM: 3,
-  EROFS: 8,
-  EIO: 10,
-  ENOSPC: 13,
-  EDQUOT: 13,
-  ENOENT: 14,
-  ENOTDIR: 14,
-  EISDIR: 14,
-  ELOOP: 14,
-  ENAMETOOLONG: 14,
-  EMFILE: 14,
+const CODE_BY_ERRNO: Readonly<Record<string, number>> = {
+  EACCES: CODE.perm,
+  EPERM: CODE.perm,
+  EROFS: CODE.readonly,
+  EIO: CODE.ioErr,
+  ENOSPC: CODE.full,
+  EDQUOT: CODE.full,
+  ENOENT: CODE.cantOpen,
+  ENOTDIR: CODE.cantOpen,
+  EISDIR: CODE.cantOpen,
+  ELOOP: CODE.cantOpen,
+  ENAMETOOLONG: CODE.cantOpen,
+  EMFILE: CODE.cantOpen,
 }
 
-/** SQLite's own words for its codes: Deno tells no more of what `exec` and opening threw. */
-const TEXTS: Readonly<Record<string, number>> = {
+/** Deno reports only a message for errors from `exec` and from opening a database. */
+const CODE_BY_MESSAGE: Readonly<Record<string, number>> = {
   'database is locked': CODE.busy,
   'database table is locked': CODE.locked,
   'attempt to write a readonly database': CODE.readonly,
-  'disk I/O error': 10,
-  'database disk image is malformed': 11,
+  'disk I/O error': CODE.ioErr,
+  'database disk image is malformed': CODE.corrupt,
   'database or disk is full': CODE.full,
-  'unable to open database file': 14,
+  'unable to open database file': CODE.cantOpen,
   'locking protocol': CODE.protocol,
-  'file is not a database': 26,
+  'file is not a database': CODE.notADb,
 }
 
-/** The primary result code of an error from SQLite; `undefined` for any other. */
+/** The primary result code, or `undefined` if the error is not from SQLite. */
 export function resultCode(error: unknown): number | undefined {
   const { errcode, code, message } = (error ?? {}) as Readonly<Record<string, unknown>>
   if (typeof errcode === 'number') return errcode & 0xff
-  return code === 'ERR_SQLITE_ERROR' ? TEXTS[String(message)] : undefined
+  return code === 'ERR_SQLITE_ERROR' ? CODE_BY_MESSAGE[String(message)] : undefined
 }
 
-/** Another process is in the file. */
+/** Whether another connection holds a conflicting file lock. */
 export function isBusy(error: unknown): boolean {
   const code = resultCode(error)
-  // `SQLITE_PROTOCOL` says that a process lost the race for the log's locks too often.
+  // `SQLITE_PROTOCOL` means that the connection repeatedly lost the race for the WAL's locks.
   return code === CODE.busy || code === CODE.locked || code === CODE.protocol
 }
 
-/** Worth another try in a moment: nothing was done. */
-export function mayPass(error: unknown): boolean {
+export function isRetryable(error: unknown): boolean {
   return isBusy(error) || (error instanceof EngineError && error.transient)
 }
 
 /**
- * The extended codes of a write that failed, and of a shared memory that could not grow. A quota or
- * a limit of the process that is used up shows so, and not as a full disk.
+ * `SQLITE_IOERR_WRITE` and `SQLITE_IOERR_SHMSIZE`. An exhausted quota or file size limit is
+ * reported as one of these, not as `SQLITE_FULL`.
  */
-const NO_ROOM: readonly unknown[] = [0x30a, 0x130a]
+const NO_SPACE_CODES: readonly unknown[] = [0x30a, 0x130a]
 
-/** There is no room for what was to be written, and none of it was. */
+/** Whether a write failed, without effect, for lack of space. */
 export function isFull(error: unknown): boolean {
   const { errcode } = (error ?? {}) as { errcode?: unknown }
-  return resultCode(error) === CODE.full || NO_ROOM.includes(errcode)
+  return resultCode(error) === CODE.full || NO_SPACE_CODES.includes(errcode)
 }
 
-/** Nothing was written, and the connection is as good as before once the cause is mended. */
+/** Whether nothing was written and the connection remains usable. */
 export function leavesFileIntact(error: unknown): boolean {
   return resultCode(error) === CODE.readonly || isFull(error)
 }
 
-/** A call would use up what renewals and releases may need. */
-export class NoSpareError extends Error {
+/** An acquire would use the pages that are reserved for renewals and releases. */
+export class ReserveExhaustedError extends Error {
   readonly errcode: number = CODE.full
 
   constructor() {
@@ -104,8 +114,8 @@ export class NoSpareError extends Error {
   }
 }
 
-/** Another process does the same in this moment. */
-export class AtItError extends Error {
+/** Another process is replenishing the space reserve. */
+export class ReserveBusyError extends Error {
   readonly errcode: number = CODE.busy
 
   constructor() {
@@ -113,7 +123,7 @@ export class AtItError extends Error {
   }
 }
 
-/** A failure that is put into words here. */
+/** An `EngineError` for a problem that the engine detects itself. */
 export function fileError(
   operation: string,
   problem: string,
@@ -130,8 +140,8 @@ export function fileError(
   })
 }
 
-/** What the core is told of a failed call; `outcome` says whether it may have been carried out. */
-export function engineError(
+/** Wraps a SQLite or system error, with advice. `outcome` says if the call may have had effect. */
+export function toEngineError(
   call: { readonly operation: string; readonly lock: string | undefined },
   path: string,
   error: unknown,
@@ -140,7 +150,7 @@ export function engineError(
   if (error instanceof HoldfastError) return error
   const code = isFull(error) ? CODE.full : (resultCode(error) ?? systemCode(error))
   const message = error instanceof Error ? error.message : String(error)
-  const isDenied = code === 3 || code === 8 || code === 14
+  const isDenied = code === CODE.perm || code === CODE.readonly || code === CODE.cantOpen
   const advice =
     isDenied && path === machinePath() ? MACHINE_ADVICE : code === undefined ? code : ADVICE[code]
   const { operation, lock } = call
@@ -155,8 +165,8 @@ export function engineError(
   })
 }
 
-/** The result code that says the same as an error of the file system. */
+/** Maps a file system error to the equivalent SQLite result code. */
 function systemCode(error: unknown): number | undefined {
   const code = (error as { code?: unknown } | null)?.code
-  return typeof code === 'string' ? SYSTEM[code] : undefined
+  return typeof code === 'string' ? CODE_BY_ERRNO[code] : undefined
 }

@@ -1,62 +1,58 @@
 import { existsSync, readFileSync, readlinkSync } from 'node:fs'
 import { mountOf, readMounts } from './mounts.ts'
 
-/** Files that engines put into their containers, and variables of platforms that run them. */
-const FILES = ['/.dockerenv', '/run/.containerenv']
-const VARIABLES = ['KUBERNETES_SERVICE_HOST', 'ECS_CONTAINER_METADATA_URI_V4', 'K_SERVICE']
+/** Set up by container runtimes and hosting platforms. */
+const MARKER_FILES = ['/.dockerenv', '/run/.containerenv']
+const MARKER_VARIABLES = ['KUBERNETES_SERVICE_HOST', 'ECS_CONTAINER_METADATA_URI_V4', 'K_SERVICE']
 
-const LAYERED = /^(overlay|fuse\.fuse-overlayfs|aufs)$/
+const OVERLAY_TYPES = /^(overlay|fuse\.fuse-overlayfs|aufs)$/
 
-/** Every kernel gives its first pid namespace this number, and no other. */
-const FIRST_PIDS = 'pid:[4026531836]'
+/** Linux reserves this inode number for the initial PID namespace. */
+const ROOT_PID_NAMESPACE = 'pid:[4026531836]'
 
-/** What tells a container from a machine. */
-export interface Signs {
-  /** The mounts that this process sees, and those that the first process sees. */
+/** The evidence that distinguishes a container from its host. */
+export interface ContainerHints {
+  /** The mount tables of this process and of PID 1. */
   readonly mounts: string
-  readonly firstMounts: string
-  /** The pid namespace of this process. */
-  readonly pids: string
+  readonly initMounts: string
+  readonly pidNamespace: string
   readonly env: Readonly<Record<string, string | undefined>>
   readonly exists: (path: string) => boolean
 }
 
-/**
- * Whether a folder belongs to the container that this process runs in, so that no other container
- * sees it: neither on a volume nor mounted from outside.
- */
-export function isInContainerOnly(folder: string, signs: Signs = readSigns()): boolean {
-  const { mounts, env, exists } = signs
+/** Whether a folder is on a container's root file system, which other containers cannot see. */
+export function isInContainerOnly(folder: string, hints: ContainerHints = readHints()): boolean {
+  const { mounts, env, exists } = hints
   const mount = mountOf(folder, mounts)
   if (mount?.point !== '/') return false
-  if (VARIABLES.some((name) => env[name] !== undefined)) return true
-  if (isMachine(signs)) return false
-  return LAYERED.test(mount.type) || FILES.some((path) => exists(path))
+  if (MARKER_VARIABLES.some((name) => env[name] !== undefined)) return true
+  if (isHost(hints)) return false
+  return OVERLAY_TYPES.test(mount.type) || MARKER_FILES.some((path) => exists(path))
 }
 
 /**
- * Whether this process sees the machine as its first process does. A virtual machine that was made
- * from the image of a container has the files of one, and a live system has layers.
+ * Recognises hosts that resemble containers: a VM built from a container image has the marker
+ * files, and a live system has an overlay root.
  */
-function isMachine({ mounts, firstMounts, pids }: Signs): boolean {
-  if (pids !== FIRST_PIDS) return false
-  // A container may be let into the first namespace (docker run --pid=host), with files of its own.
+function isHost({ mounts, initMounts, pidNamespace }: ContainerHints): boolean {
+  if (pidNamespace !== ROOT_PID_NAMESPACE) return false
+  // `docker run --pid=host` shares the PID namespace, but not the root file system.
   const origin = mountOf('/', mounts)?.origin
-  return origin !== undefined && origin === mountOf('/', firstMounts)?.origin
+  return origin !== undefined && origin === mountOf('/', initMounts)?.origin
 }
 
-function readSigns(): Signs {
-  const read = (ask: () => string): string => {
+function readHints(): ContainerHints {
+  const tryRead = (read: () => string): string => {
     try {
-      return ask()
+      return read()
     } catch {
       return ''
     }
   }
   return {
     mounts: readMounts(),
-    firstMounts: read(() => readFileSync('/proc/1/mountinfo', 'utf8')),
-    pids: read(() => readlinkSync('/proc/self/ns/pid')),
+    initMounts: tryRead(() => readFileSync('/proc/1/mountinfo', 'utf8')),
+    pidNamespace: tryRead(() => readlinkSync('/proc/self/ns/pid')),
     env: process.env,
     exists: existsSync,
   }

@@ -57,12 +57,12 @@ describe('the clock of a machine', () => {
     sources.broken = true
     const clock = new MachineClock(sources)
     expect(clock.suspendedUs(7)).toBe(7)
-    expect(clock.firstSuspendedUs()).toBe(0)
+    expect(clock.initialSuspendedUs()).toBe(0)
   })
 
   it('agrees with itself on this machine', () => {
     const clock = new MachineClock(machineSources())
-    const known = clock.firstSuspendedUs()
+    const known = clock.initialSuspendedUs()
     expect(clock.suspendedUs(known)).toBe(known)
     expect(new MachineClock(machineSources()).sources.boot).toBe(clock.sources.boot)
     if (process.platform === 'linux') expect(clock.sources.boot).toMatch(/^[0-9a-f-]{36}$/)

@@ -5,15 +5,15 @@ import { machineMicros } from '../../../system/monotonic.ts'
 import { type SuspendSources, Suspends } from '../../../system/suspends.ts'
 import { wallClockMs } from '../../../system/timers.ts'
 
-/** The clocks that all processes of one machine read alike: one zero for all of them. */
+/** Clocks that read the same in every process on the machine. */
 export interface MachineSources extends SuspendSources {
-  /** Names this boot; `''` where the system does not tell. */
+  /** The boot ID, or `''` if the platform has none. */
   readonly boot: string
 }
 
 /**
- * The moment on this machine: the monotonic clock, raised by the time that the machine was
- * suspended. How much that is stands in the file, so that all processes say the same.
+ * Machine time is the monotonic clock plus the time spent suspended. The suspend offset is stored
+ * in the database, so that all processes agree on it.
  */
 export class MachineClock extends Suspends {
   readonly sources: MachineSources
@@ -28,15 +28,15 @@ export class MachineClock extends Suspends {
   }
 
   /**
-   * For a boot that nobody has measured yet. A container may see an uptime of its own: a sum below
-   * zero would be a suspend to a process that sees the machine's.
+   * The offset to store for a new boot. A container with its own uptime may measure a negative one,
+   * which a process on the host would mistake for a suspend.
    */
-  firstSuspendedUs(): number {
+  initialSuspendedUs(): number {
     return Math.max(0, this.measure() ?? 0)
   }
 }
 
-/** The clocks of this machine. Throws `UnsupportedError` where this runtime cannot read them. */
+/** Throws `UnsupportedError` if this runtime cannot read the machine's monotonic clock. */
 export function machineSources(): MachineSources {
   machineMicros()
   return {
@@ -47,11 +47,11 @@ export function machineSources(): MachineSources {
   }
 }
 
-let known: string | undefined
+let cachedBootId: string | undefined
 
 function bootId(): string {
-  known ??= readBootId()
-  return known
+  cachedBootId ??= readBootId()
+  return cachedBootId
 }
 
 function readBootId(): string {
@@ -60,11 +60,11 @@ function readBootId(): string {
       return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
     }
     if (process.platform === 'darwin') {
-      const asked = ['-n', 'kern.bootsessionuuid']
-      return execFileSync('/usr/sbin/sysctl', asked, { encoding: 'utf8', timeout: 2000 }).trim()
+      const args = ['-n', 'kern.bootsessionuuid']
+      return execFileSync('/usr/sbin/sysctl', args, { encoding: 'utf8', timeout: 2000 }).trim()
     }
   } catch {
-    // Then a new boot shows by a monotonic clock that went back.
+    // Without a boot ID, a reboot is detected by the monotonic clock going backwards.
   }
   return ''
 }

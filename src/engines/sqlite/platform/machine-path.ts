@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 
-/** Where locks are kept for all users of the machine. */
+/** The machine-wide database that `sqlite://machine` refers to. */
 export function machinePath(
   platform: string = process.platform,
   env: Readonly<Record<string, string | undefined>> = process.env,

@@ -20,8 +20,8 @@ const NETWORK_MAGIC: Readonly<Record<number, string>> = {
 }
 
 /**
- * File systems that several machines share, or a virtual machine with its host: the last four of
- * the first line are those of containers on a desktop.
+ * File systems shared between machines, or between a VM and its host. The first four are used by
+ * desktop container runtimes.
  */
 const SHARED_TYPES: ReadonlySet<string> = new Set(
   (
@@ -31,7 +31,7 @@ const SHARED_TYPES: ReadonlySet<string> = new Set(
   ).split(' '),
 )
 
-/** The same for those that run as a process (FUSE), mounted buckets among them. */
+/** Shared FUSE file systems, including object storage mounts. */
 const SHARED_FUSE_TYPES: ReadonlySet<string> = new Set(
   (
     'sshfs rclone s3fs gcsfuse glusterfs ceph ceph-fuse davfs davfs2 curlftpfs smbnetfs ' +
@@ -43,15 +43,13 @@ const SHARED_FUSE_TYPES: ReadonlySet<string> = new Set(
 interface Mount {
   readonly point: string
   readonly type: string
-  /** Which part of which device it shows; `undefined` where the system does not say. */
+  /** The device and the path within it that is mounted. Linux only. */
   readonly origin: string | undefined
-  /**
-   * Whether the system calls it a file system of this machine; `undefined` where it says nothing.
-   */
+  /** The `local` mount flag. macOS and BSD only. */
   readonly local: boolean | undefined
 }
 
-/** The type of the shared file system a folder is on; `undefined` when it is on none. */
+/** The type of the shared file system that a folder is on, or `undefined` if it is local. */
 export function networkType(
   folder: string,
   mounts: string = readMounts(),
@@ -73,52 +71,50 @@ export function networkType(
   return isShared ? type : undefined
 }
 
-/** The type of the file system that a folder is on, where the system tells. */
 export function mountType(folder: string, mounts: string = readMounts()): string | undefined {
   return mountOf(folder, mounts)?.type
 }
 
-/** Whether a process of the user's may stand behind a type, so that nobody knows what it does. */
+/** Whether the file system runs in user space, where file locking may not be implemented. */
 export function isFuse(type: string): boolean {
   return /^(fuse|macfuse|osxfuse|fusefs)/.test(type)
 }
 
-/** Whether something is mounted at this very path. */
 export function isMountPoint(path: string, mounts: string = readMounts()): boolean {
-  return parse(mounts).some(({ point }) => point === path)
+  return parseMounts(mounts).some(({ point }) => point === path)
 }
 
-/** The last mount with the longest mount point above the folder is the one that counts. */
+/** The mount that contains a folder. The longest mount point wins, then the latest mount. */
 export function mountOf(folder: string, mounts: string = readMounts()): Mount | undefined {
   let best: Mount | undefined
-  for (const mount of parse(mounts)) {
+  for (const mount of parseMounts(mounts)) {
     const { point } = mount
-    const above = point === '/' || folder === point || folder.startsWith(`${point}/`)
-    if (above && point.length >= (best?.point.length ?? 0)) best = mount
+    const isAncestor = point === '/' || folder === point || folder.startsWith(`${point}/`)
+    if (isAncestor && point.length >= (best?.point.length ?? 0)) best = mount
   }
   return best
 }
 
-/** Lines of Linux's mountinfo, or of `mount` on macOS and BSD. */
-function parse(mounts: string): Mount[] {
+/** Parses Linux's mountinfo, or the output of `mount` on macOS and BSD. */
+function parseMounts(mounts: string): Mount[] {
   return mounts.split('\n').flatMap((line): Mount[] => {
     const [before = '', after] = line.split(' - ')
-    const [, , device, part, point] = before.split(' ')
+    const [, , device, root, point] = before.split(' ')
     if (after !== undefined && point !== undefined) {
       const octal = /\\(\d{3})/g
-      const character = (_: string, code: string) => String.fromCharCode(Number.parseInt(code, 8))
+      const decodeOctal = (_: string, code: string) => String.fromCharCode(Number.parseInt(code, 8))
       const type = after.split(' ')[0] ?? ''
-      const origin = `${device} ${part}`
-      return [{ point: point.replace(octal, character), type, origin, local: undefined }]
+      const origin = `${device} ${root}`
+      return [{ point: point.replace(octal, decodeOctal), type, origin, local: undefined }]
     }
-    const mounted = /^.+? on (\/.*) \(([^,)]+)(.*)\)$/.exec(line)
-    if (mounted === null) return []
-    const [, where = '', type = '', flags = ''] = mounted
-    return [{ point: where, type, origin: undefined, local: /, local\b/.test(flags) }]
+    const match = /^.+? on (\/.*) \(([^,)]+)(.*)\)$/.exec(line)
+    if (match === null) return []
+    const [, mountPoint = '', type = '', flags = ''] = match
+    return [{ point: mountPoint, type, origin: undefined, local: /, local\b/.test(flags) }]
   })
 }
 
-/** The mounts that this process sees, as the system lists them; `''` where it does not. */
+/** This process's raw mount table, or `''` if it is unavailable. */
 export function readMounts(): string {
   try {
     if (process.platform === 'linux') return readFileSync('/proc/self/mountinfo', 'utf8')
@@ -129,19 +125,19 @@ export function readMounts(): string {
   }
 }
 
-/** A letter may stand for a folder of another machine. */
+/** Detects UNC paths and mapped network drives. */
 function isRemoteOnWindows(folder: string): boolean {
   try {
     return folder.startsWith('\\\\') || realpathSync.native(folder).startsWith('\\\\')
   } catch {
-    // Some disks in memory have no other name.
+    // `realpath` fails on some RAM disks.
     return false
   }
 }
 
 function statfsMagic(folder: string): number | undefined {
   try {
-    // Some systems give the number with a sign.
+    // Some platforms return a signed value.
     return statfsSync(folder).type >>> 0
   } catch {
     return undefined

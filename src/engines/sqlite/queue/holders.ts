@@ -1,62 +1,58 @@
 import type { Row, Tuple } from '../driver/binding.ts'
 import type { Transaction } from '../storage/transaction.ts'
 
-/** Who holds permits of a lock. */
 export interface Holder {
   readonly identity: string
-  process: number
+  processId: number
   readonly permits: number
-  endsUs: number
+  expiresUs: number
   fence: number
   readonly grantedUs: number
   readonly minHoldUs: number
   readonly lockDelayUs: number
-  /** As stored. */
+  /** Owner info in its stored form; see `encodeOwnerInfo`. */
   readonly about: string
 }
 
-/** The holders of one lock, inside a transaction. */
+/** The holders of one lock, valid for one transaction. */
 export interface Holders {
   find(identity: string): Holder | undefined
-  /** All of them, the oldest grant first. */
+  /** In grant order, oldest first. */
   all(): readonly Holder[]
-  /** The one with the oldest grant. */
   first(): Holder | undefined
   add(holder: Holder): void
-  /** Writes back what was changed of a holder. */
+  /** Stores a holder's changed fields. */
   update(holder: Holder): void
-  /** Removes one. */
-  take(identity: string): Holder | undefined
-  /** Removes those whose time is over. */
-  takeOver(): readonly Holder[]
-  /** Lets the leases of a process end now. */
-  bury(process: number): void
+  remove(identity: string): Holder | undefined
+  removeExpired(): readonly Holder[]
+  /** Makes all leases of a process expire now. */
+  expireProcess(processId: number): void
 }
 
-/** When the permits of a holder that is never heard of again are free. */
-export function freeUs(holder: Holder): number {
-  return Math.max(holder.endsUs + holder.lockDelayUs, holder.grantedUs + holder.minHoldUs)
+/** When the permits become free if the lease expires without a release. */
+export function cooldownEndUs(holder: Holder): number {
+  return Math.max(holder.expiresUs + holder.lockDelayUs, holder.grantedUs + holder.minHoldUs)
 }
 
-/** The holder of a lock with one permit: a part of the lock's row, which the line saves. */
-export class OneHolder implements Holders {
+/** The holder of a lock of capacity 1, stored in the `lock` row. */
+export class InlineHolder implements Holders {
   readonly #tx: Transaction
   #holder: Holder | undefined
 
-  /** `row` has the holder's columns from `at` on; the fence is the lock's. */
-  constructor(tx: Transaction, row: Tuple, at: number, fence: number) {
+  /** The holder's columns start at `offset`. Its fencing token is the lock's. */
+  constructor(tx: Transaction, row: Tuple, offset: number, fence: number) {
     this.#tx = tx
-    if (row[at] === '') return
+    if (row[offset] === '') return
     this.#holder = {
-      identity: row[at] as string,
-      process: row[at + 1] as number,
+      identity: row[offset] as string,
+      processId: row[offset + 1] as number,
       permits: 1,
-      endsUs: row[at + 2] as number,
+      expiresUs: row[offset + 2] as number,
       fence,
-      grantedUs: row[at + 3] as number,
-      minHoldUs: row[at + 4] as number,
-      lockDelayUs: row[at + 5] as number,
-      about: row[at + 6] as string,
+      grantedUs: row[offset + 3] as number,
+      minHoldUs: row[offset + 4] as number,
+      lockDelayUs: row[offset + 5] as number,
+      about: row[offset + 6] as string,
     }
   }
 
@@ -77,57 +73,58 @@ export class OneHolder implements Holders {
   }
 
   update(): void {
-    // The holder is the row's own.
+    // `LockRow.save` writes the holder.
   }
 
-  take(identity: string): Holder | undefined {
-    const found = this.find(identity)
-    if (found !== undefined) this.#holder = undefined
-    return found
+  remove(identity: string): Holder | undefined {
+    const holder = this.find(identity)
+    if (holder !== undefined) this.#holder = undefined
+    return holder
   }
 
-  takeOver(): readonly Holder[] {
-    const found = this.#holder
-    if (found === undefined || found.endsUs > this.#tx.nowUs) return []
+  removeExpired(): readonly Holder[] {
+    const holder = this.#holder
+    if (holder === undefined || holder.expiresUs > this.#tx.nowUs) return []
     this.#holder = undefined
-    return [found]
+    return [holder]
   }
 
-  bury(process: number): void {
-    const found = this.#holder
-    if (found?.process === process) found.endsUs = Math.min(found.endsUs, this.#tx.nowUs)
+  expireProcess(processId: number): void {
+    const holder = this.#holder
+    if (holder?.processId === processId)
+      holder.expiresUs = Math.min(holder.expiresUs, this.#tx.nowUs)
   }
 }
 
-/** The holders of a lock with more permits: rows of their own. */
-export class ManyHolders implements Holders {
+/** The holders of any other lock, stored in the `holder` table. */
+export class HolderTable implements Holders {
   readonly #tx: Transaction
-  readonly #lock: number
+  readonly #lockId: number
 
-  constructor(tx: Transaction, lock: number) {
+  constructor(tx: Transaction, lockId: number) {
     this.#tx = tx
-    this.#lock = lock
+    this.#lockId = lockId
   }
 
   find(identity: string): Holder | undefined {
-    return readHolder(this.#tx.sql.holder.get(this.#lock, identity))
+    return readHolder(this.#tx.sql.holder.get(this.#lockId, identity))
   }
 
   all(): readonly Holder[] {
-    return this.#tx.sql.holders.all(this.#lock).map((row) => readHolder(row))
+    return this.#tx.sql.holders.all(this.#lockId).map((row) => readHolder(row))
   }
 
   first(): Holder | undefined {
-    return readHolder(this.#tx.sql.firstHolder.get(this.#lock))
+    return readHolder(this.#tx.sql.firstHolder.get(this.#lockId))
   }
 
   add(holder: Holder): void {
     this.#tx.sql.addHolder.run(
-      this.#lock,
+      this.#lockId,
       holder.identity,
-      holder.process,
+      holder.processId,
       holder.permits,
-      holder.endsUs,
+      holder.expiresUs,
       holder.fence,
       holder.grantedUs,
       holder.minHoldUs,
@@ -136,22 +133,22 @@ export class ManyHolders implements Holders {
     )
   }
 
-  update({ endsUs, process, fence, identity }: Holder): void {
-    this.#tx.sql.prolongHolder.run(endsUs, process, fence, this.#lock, identity)
+  update({ expiresUs, processId, fence, identity }: Holder): void {
+    this.#tx.sql.renewHolder.run(expiresUs, processId, fence, this.#lockId, identity)
   }
 
-  take(identity: string): Holder | undefined {
-    return readHolder(this.#tx.sql.takeHolder.get(this.#lock, identity))
+  remove(identity: string): Holder | undefined {
+    return readHolder(this.#tx.sql.dropHolder.get(this.#lockId, identity))
   }
 
-  takeOver(): readonly Holder[] {
-    return this.#tx.sql.takeHoldersOver
-      .all(this.#lock, this.#tx.nowUs)
+  removeExpired(): readonly Holder[] {
+    return this.#tx.sql.dropExpiredHolders
+      .all(this.#lockId, this.#tx.nowUs)
       .map((row) => readHolder(row))
   }
 
-  bury(process: number): void {
-    this.#tx.sql.bury.run(this.#tx.nowUs, this.#lock, process)
+  expireProcess(processId: number): void {
+    this.#tx.sql.expireHoldersOfProcess.run(this.#tx.nowUs, this.#lockId, processId)
   }
 }
 
@@ -161,9 +158,9 @@ function readHolder(row: Row | undefined): Holder | undefined {
   if (row === undefined) return undefined
   return {
     identity: row['identity'] as string,
-    process: row['process'] as number,
+    processId: row['process'] as number,
     permits: row['permits'] as number,
-    endsUs: row['ends_us'] as number,
+    expiresUs: row['ends_us'] as number,
     fence: row['fence'] as number,
     grantedUs: row['granted_us'] as number,
     minHoldUs: row['min_hold_us'] as number,

@@ -11,73 +11,79 @@ import type { Transaction } from '../storage/transaction.ts'
 import type { Holder } from './holders.ts'
 import type { LockRow } from './lock-row.ts'
 
-/** Who holds permits, or nobody while they stay taken. */
-type Taker = Pick<Holder, 'identity' | 'about' | 'permits' | 'fence' | 'endsUs' | 'grantedUs'>
+/** A holder, or a cooldown (with an empty identity). */
+type Occupancy = Pick<
+  Holder,
+  'identity' | 'about' | 'permits' | 'fence' | 'expiresUs' | 'grantedUs'
+>
 
-/** What a lock with places looks like. */
 export function inspect(tx: Transaction, lock: LockRow): LockState {
   return {
     name: lock.name,
     ...shapeOf(tx, lock),
-    holders: [...lock.holders.all(), ...rests(tx, lock)].map((taker) => stateOf(tx, taker)),
-    waiters: tx.sql.line.all(lock.id).map((row) => ({
+    holders: [...lock.holders.all(), ...readCooldowns(tx, lock)].map((occupancy) =>
+      toHolderState(tx, occupancy),
+    ),
+    waiters: tx.sql.waiters.all(lock.id).map((row) => ({
       identity: row['identity'] as string,
       permits: row['permits'] as number,
-      about: readAbout(row['about'] as string),
+      about: decodeOwnerInfo(row['about'] as string),
     })),
     waiting: lock.waiting,
   }
 }
 
-/** The lock as those see it who hold it, or else the first waiter: the largest capacity counts. */
+/** Reports the largest capacity among the holders and cooldowns, or else the first waiter's. */
 export function shapeOf(tx: Transaction, lock: LockRow): Shape {
-  const takers = [...lock.holders.all(), ...rests(tx, lock)]
-  const [front] = takers.length > 0 ? [] : tx.sql.line.all(lock.id)
-  const abouts = front === undefined ? takers.map(({ about }) => about) : [front['about'] as string]
-  const capacity = abouts.reduce(
-    (most, about) => Math.max(most, splitCapacity(about).capacity ?? lock.capacity),
+  const occupancies = [...lock.holders.all(), ...readCooldowns(tx, lock)]
+  const [firstWaiter] = occupancies.length > 0 ? [] : tx.sql.waiters.all(lock.id)
+  const ownerInfos =
+    firstWaiter === undefined
+      ? occupancies.map(({ about }) => about)
+      : [firstWaiter['about'] as string]
+  const capacity = ownerInfos.reduce(
+    (max, about) => Math.max(max, splitCapacity(about).capacity ?? lock.capacity),
     0,
   )
   return { kind: lock.kind, capacity }
 }
 
-/** The text about a place as the file keeps it. */
-export function storedAbout({ shape, about }: QueueEntry): string {
+/** The value of an `about` column. For a semaphore it includes the entry's capacity. */
+export function encodeOwnerInfo({ shape, about }: QueueEntry): string {
   return encode(shape.kind === 'semaphore' ? withCapacity(about, shape.capacity) : about)
 }
 
-function readAbout(stored: string): string {
+function decodeOwnerInfo(stored: string): string {
   return splitCapacity(decode(stored)).about
 }
 
-/** Who has been in the way for longest. */
+/** The oldest holder, or else the oldest cooldown. */
 export function occupantOf(tx: Transaction, lock: LockRow): { occupant?: Occupant } {
-  const taker: Taker | undefined = lock.holders.first() ?? rests(tx, lock)[0]
-  if (taker === undefined) return {}
-  const { identity, about } = taker
-  return { occupant: { identity, ours: true, about: readAbout(about) } }
+  const occupancy: Occupancy | undefined = lock.holders.first() ?? readCooldowns(tx, lock)[0]
+  if (occupancy === undefined) return {}
+  const { identity, about } = occupancy
+  return { occupant: { identity, ours: true, about: decodeOwnerInfo(about) } }
 }
 
-function stateOf(tx: Transaction, taker: Taker): HolderState {
+function toHolderState(tx: Transaction, occupancy: Occupancy): HolderState {
   return {
-    identity: taker.identity,
+    identity: occupancy.identity,
     ours: true,
-    about: readAbout(taker.about),
-    permits: taker.permits,
-    fence: taker.fence,
-    ttlMs: (taker.endsUs - tx.nowUs) / 1000,
-    heldMs: (tx.nowUs - taker.grantedUs) / 1000,
+    about: decodeOwnerInfo(occupancy.about),
+    permits: occupancy.permits,
+    fence: occupancy.fence,
+    ttlMs: (occupancy.expiresUs - tx.nowUs) / 1000,
+    heldMs: (tx.nowUs - occupancy.grantedUs) / 1000,
   }
 }
 
-/** Permits that nobody holds and that stay taken. */
-function rests(tx: Transaction, lock: LockRow): Taker[] {
-  return tx.sql.rests.all(lock.id).map((row) => ({
+function readCooldowns(tx: Transaction, lock: LockRow): Occupancy[] {
+  return tx.sql.cooldowns.all(lock.id).map((row) => ({
     identity: '',
     about: row['about'] as string,
     permits: row['permits'] as number,
     fence: row['fence'] as number,
-    endsUs: row['ends_us'] as number,
+    expiresUs: row['ends_us'] as number,
     grantedUs: row['granted_us'] as number,
   }))
 }

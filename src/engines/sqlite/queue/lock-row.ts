@@ -2,12 +2,12 @@ import type { Kind, Shape } from '../../../core/contract/engine.ts'
 import type { Tuple } from '../driver/binding.ts'
 import { encode, NEVER_US } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
-import { type Holder, type Holders, ManyHolders, OneHolder } from './holders.ts'
+import { type Holder, type Holders, HolderTable, InlineHolder } from './holders.ts'
 
-/** Where in a row the columns of its holder begin. */
-const HOLDER = 10
+/** Index of the `holder` column in the result of the `lock` and `lockById` statements. */
+const HOLDER_OFFSET = 10
 
-/** One lock inside a transaction: its counters and its holder. */
+/** A `lock` row, loaded for one operation and written back by `save`. */
 export class LockRow {
   readonly id: number
   readonly name: string
@@ -18,31 +18,31 @@ export class LockRow {
   joined: number
   taken: number
   waiting: number
-  /** No place or rest ends earlier. */
-  quietUs: number
+  /** A lower bound: no holder, waiter or cooldown expires earlier. */
+  nextExpiryUs: number
   holders: Holders
-  changed: 'nothing' | 'counters' | 'all' = 'nothing'
+  dirty: 'nothing' | 'counters' | 'all' = 'nothing'
   readonly #tx: Transaction
-  /** The holder of a lock with one permit is saved with the lock; others save themselves. */
-  #one: OneHolder | undefined
+  /** Set if the capacity is 1. */
+  #inlineHolder: InlineHolder | undefined
 
   static find(tx: Transaction, name: string): LockRow | undefined {
     const encoded = encode(name)
-    // By its number a lock is found with half the pages read; the name says whether it still is it.
+    // A lookup by ID reads half as many pages. IDs can be reused, so the name must match too.
     const id = tx.lockIds.get(name)
-    const known = id === undefined ? undefined : tx.sql.lockById.get(id, encoded)
-    const row = known ?? tx.sql.lock.get(encoded)
+    const byId = id === undefined ? undefined : tx.sql.lockById.get(id, encoded)
+    const row = byId ?? tx.sql.lock.get(encoded)
     if (row === undefined) return undefined
-    if (known === undefined) tx.lockIds.set(name, row[0] as number)
-    tx.confirm(row[9] as number)
+    if (byId === undefined) tx.lockIds.set(name, row[0] as number)
+    tx.syncEra(row[9] as number)
     return new LockRow(tx, name, row)
   }
 
   static add(tx: Transaction, name: string, { kind, capacity }: Shape): LockRow {
     const added = tx.sql.addLock.get(encode(name), kind, capacity, tx.wallMs)
     const { id, era, fence } = added as { id: number; era: number; fence: number }
-    tx.confirm(era)
-    tx.addedLock()
+    tx.syncEra(era)
+    tx.pruneUnusedLocks()
     return new LockRow(tx, name, [id, kind, capacity, fence, 0, 0, 0, 0, NEVER_US, era, ''])
   }
 
@@ -57,85 +57,83 @@ export class LockRow {
     this.joined = row[5] as number
     this.taken = row[6] as number
     this.waiting = row[7] as number
-    this.quietUs = row[8] as number
-    this.#one = this.capacity === 1 ? new OneHolder(tx, row, HOLDER, this.fence) : undefined
-    this.holders = this.#one ?? new ManyHolders(tx, this.id)
+    this.nextExpiryUs = row[8] as number
+    this.#inlineHolder =
+      this.capacity === 1 ? new InlineHolder(tx, row, HOLDER_OFFSET, this.fence) : undefined
+    this.holders = this.#inlineHolder ?? new HolderTable(tx, this.id)
   }
 
-  /** Whether nobody is here and nothing stays taken. */
-  get empty(): boolean {
+  /** Whether the lock has no holders, waiters or cooldowns. */
+  get isEmpty(): boolean {
     return this.taken === 0 && this.waiting === 0
   }
 
-  /** Makes an empty lock one of another shape. */
+  /** Changes the kind and capacity. The lock must be empty. */
   reshape({ kind, capacity }: Shape): void {
     this.kind = kind
     this.capacity = capacity
-    this.#one = capacity === 1 ? new OneHolder(this.#tx, [''], 0, 0) : undefined
-    this.holders = this.#one ?? new ManyHolders(this.#tx, this.id)
-    this.changed = 'all'
+    this.#inlineHolder = capacity === 1 ? new InlineHolder(this.#tx, [''], 0, 0) : undefined
+    this.holders = this.#inlineHolder ?? new HolderTable(this.#tx, this.id)
+    this.dirty = 'all'
   }
 
   /**
-   * Places of another capacity are here too. The row itself has room for one holder, and only while
-   * nobody comes with more than one permit.
+   * Lets entries of a different capacity join, and stores the smallest. A stored capacity of 1
+   * implies a single inline holder, so a mix that includes 1 is stored as 0 and uses the `holder`
+   * table.
    */
-  share(capacity: number): void {
-    const one = this.#one?.first()
+  mixCapacity(capacity: number): void {
+    const holder = this.#inlineHolder?.first()
     this.capacity = capacity === 1 || this.capacity === 1 ? 0 : Math.min(capacity, this.capacity)
-    this.#one = undefined
-    this.holders = new ManyHolders(this.#tx, this.id)
-    if (one !== undefined) this.holders.add(one)
-    this.changed = 'all'
+    this.#inlineHolder = undefined
+    this.holders = new HolderTable(this.#tx, this.id)
+    if (holder !== undefined) this.holders.add(holder)
+    this.dirty = 'all'
   }
 
-  /** A ticket behind all others. */
   nextTicket(): number {
     return Math.max(this.ticket + 1, this.#tx.wallMicros)
   }
 
-  /** A fence above all others, and no smaller than `least`. */
-  draw(least = 0): number {
-    this.fence = Math.max(this.fence + 1, this.#tx.wallMicros, least)
-    this.changed = 'all'
+  /** Issues a fencing token greater than all earlier ones, and at least `minFence`. */
+  nextFence(minFence = 0): number {
+    this.fence = Math.max(this.fence + 1, this.#tx.wallMicros, minFence)
+    this.dirty = 'all'
     return this.fence
   }
 
-  /** Keeps what was changed of a holder. */
   update(holder: Holder): void {
     this.holders.update(holder)
-    if (this.#one !== undefined) this.changed = 'all'
+    if (this.#inlineHolder !== undefined) this.dirty = 'all'
   }
 
-  /** A counter was changed, or one of those that live beside the row. */
-  count(): void {
-    if (this.changed === 'nothing') this.changed = 'counters'
+  markCountersDirty(): void {
+    if (this.dirty === 'nothing') this.dirty = 'counters'
   }
 
-  /** Something was added that ends then. */
-  expect(endsUs: number): void {
-    this.quietUs = Math.min(this.quietUs, endsUs)
-    this.count()
+  /** Must be called for every new holder, waiter and cooldown. */
+  trackExpiry(expiresUs: number): void {
+    this.nextExpiryUs = Math.min(this.nextExpiryUs, expiresUs)
+    this.markCountersDirty()
   }
 
-  /** Finds out when the next of all ends. */
-  findQuiet(): void {
-    const row = this.#tx.sql.quiet.get(this.id, this.id, this.id)
-    const quietUs = (row?.['us'] as number | null) ?? NEVER_US
-    this.quietUs = Math.min(quietUs, this.#one?.first()?.endsUs ?? NEVER_US)
-    this.changed = 'all'
+  recomputeNextExpiry(): void {
+    const row = this.#tx.sql.nextExpiry.get(this.id, this.id, this.id)
+    const nextExpiryUs = (row?.['us'] as number | null) ?? NEVER_US
+    this.nextExpiryUs = Math.min(nextExpiryUs, this.#inlineHolder?.first()?.expiresUs ?? NEVER_US)
+    this.dirty = 'all'
   }
 
   save(): void {
-    if (this.changed === 'nothing') return
-    const { sql, wallMs, calm } = this.#tx
-    if (this.empty) calm.set(this.name, this.id)
-    const quietUs = this.empty ? NEVER_US : this.quietUs
-    if (this.changed === 'counters') {
-      sql.saveCounters.get(this.ticket, this.joined, this.waiting, quietUs, wallMs, this.id)
+    if (this.dirty === 'nothing') return
+    const { sql, wallMs, uncontended } = this.#tx
+    if (this.isEmpty) uncontended.set(this.name, this.id)
+    const nextExpiryUs = this.isEmpty ? NEVER_US : this.nextExpiryUs
+    if (this.dirty === 'counters') {
+      sql.saveCounters.get(this.ticket, this.joined, this.waiting, nextExpiryUs, wallMs, this.id)
       return
     }
-    const holder = this.#one?.first()
+    const holder = this.#inlineHolder?.first()
     sql.saveLock.get(
       this.kind,
       this.capacity,
@@ -144,11 +142,11 @@ export class LockRow {
       this.joined,
       this.taken,
       this.waiting,
-      quietUs,
+      nextExpiryUs,
       wallMs,
       holder?.identity ?? '',
-      holder?.process ?? 0,
-      holder?.endsUs ?? 0,
+      holder?.processId ?? 0,
+      holder?.expiresUs ?? 0,
       holder?.grantedUs ?? 0,
       holder?.minHoldUs ?? 0,
       holder?.lockDelayUs ?? 0,

@@ -1,7 +1,7 @@
 import type { Occupant } from '../../../core/contract/engine.ts'
 
-/** Where a place stands, in microseconds left: the line knows no clock of any caller. */
-export type Spot =
+/** Like `EntryStatus`, but with the time left instead of a deadline on the caller's clock. */
+export type QueueStatus =
   | { readonly state: 'held'; readonly fence: number; readonly leftUs: number }
   | {
       readonly state: 'waiting'

@@ -9,45 +9,45 @@ import { ShapeError } from '../../../core/contract/errors.ts'
 import { splitCapacity } from '../../../core/contract/owner-info.ts'
 import { EARLIER_BOOT } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
-import { freeUs, type Holder } from './holders.ts'
-import { inspect, occupantOf, shapeOf, storedAbout } from './inspection.ts'
+import { cooldownEndUs, type Holder } from './holders.ts'
+import { encodeOwnerInfo, inspect, occupantOf, shapeOf } from './inspection.ts'
 import { LockRow } from './lock-row.ts'
-import type { Spot } from './queue-status.ts'
+import type { QueueStatus } from './queue-status.ts'
 
-/** How often the front of a line looks whether the process of a holder still runs. */
-const DEATH_LOOK_MS = 500
+/** How often the first waiter polls to detect a holder whose process has exited. */
+const LIVENESS_POLL_MS = 500
 
-/** A holder that was granted this short a while ago is not asked whether it still runs. */
-const FRESH_US = 50_000
+/** A holder granted this recently is assumed to be alive. */
+const RECENT_GRANT_US = 50_000
 
-/** A waiter of the line. */
 interface Waiter {
-  readonly endsUs: number
+  readonly expiresUs: number
   readonly ticket: number
   readonly joined: number
 }
 
 /**
- * The weighted line of one lock inside a transaction: sweep what is over, let the caller's place
- * join, stay or leave, grant from the front while permits last, and say where the caller stands.
+ * The weighted FIFO queue of one lock, inside a transaction. Each operation removes expired
+ * entries, applies the caller's change, grants to waiters while permits last, and returns the
+ * caller's status.
  */
-export class Line {
+export class Queue {
   readonly #tx: Transaction
   readonly #lock: LockRow
 
-  /** The line of a name; `undefined` when nobody used it for long. */
-  static find(tx: Transaction, name: string): Line | undefined {
+  /** Returns `undefined` if the lock was never used or has been pruned. */
+  static find(tx: Transaction, name: string): Queue | undefined {
     const lock = LockRow.find(tx, name)
-    return lock && new Line(tx, lock)
+    return lock && new Queue(tx, lock)
   }
 
-  /** The line of a name for a place of this shape, or `ShapeError` where it is another lock. */
-  static fitting(tx: Transaction, name: string, shape: Shape): Line {
+  /** Throws `ShapeError` if the lock is in use with an incompatible shape. */
+  static findOrCreate(tx: Transaction, name: string, shape: Shape): Queue {
     const lock = LockRow.find(tx, name)
-    if (lock === undefined) return new Line(tx, LockRow.add(tx, name, shape))
-    const found = new Line(tx, lock)
-    if (lock.kind !== shape.kind || lock.capacity !== shape.capacity) found.#reshape(shape)
-    return found
+    if (lock === undefined) return new Queue(tx, LockRow.add(tx, name, shape))
+    const queue = new Queue(tx, lock)
+    if (lock.kind !== shape.kind || lock.capacity !== shape.capacity) queue.#reshape(shape)
+    return queue
   }
 
   private constructor(tx: Transaction, lock: LockRow) {
@@ -55,106 +55,105 @@ export class Line {
     this.#lock = lock
   }
 
-  /** Whether permits are taken, as the last operation left it. */
-  get taken(): boolean {
+  get isTaken(): boolean {
     return this.#lock.taken > 0
   }
 
-  /** Writes the lock back. The last call of every operation. */
+  /** Must be called at the end of every operation. */
   save(): void {
     this.#lock.save()
   }
 
-  acquire(claim: Claim): Spot {
-    this.#sweep()
-    const holder = this.#holder(claim.identity)
-    if (holder !== undefined) return this.#stay(holder, claim)
-    let waiter = this.#waiter(claim.identity)
+  acquire(claim: Claim): QueueStatus {
+    this.#removeExpired()
+    const holder = this.#findHolder(claim.identity)
+    if (holder !== undefined) return this.#renewHolder(holder, claim)
+    let waiter = this.#findWaiter(claim.identity)
     if (waiter === undefined) {
       if (claim.ticket === undefined) {
-        // Waiters that came before are served first; then the newcomer needs no place in the line.
-        this.#admit()
-        if (!this.#fits(claim) && this.#bury()) this.#admit()
-        if (this.#fits(claim)) return this.#enter(claim)
+        // Serve existing waiters first. If permits remain, the claim needs no `waiter` row.
+        this.#grantWaiters()
+        if (!this.#fits(claim) && this.#reapDeadHolders()) this.#grantWaiters()
+        if (this.#fits(claim)) return this.#grantImmediately(claim)
         if (!claim.wait) return { state: 'absent', ...this.#occupant() }
-        this.#join(claim, this.#lock.nextTicket())
-        // Every ticket is smaller than the next one, and nobody was granted since.
-        return this.#waits(this.#lock.waiting - 1, this.#lock.ticket, claim)
+        this.#enqueue(claim, this.#lock.nextTicket())
+        // The new ticket is the largest, so every other waiter is ahead.
+        return this.#waitingStatus(this.#lock.waiting - 1, this.#lock.ticket, claim)
       }
-      waiter = this.#join(claim, claim.ticket)
+      waiter = this.#enqueue(claim, claim.ticket)
     } else {
-      this.#wait(claim, waiter)
+      this.#renewWaiter(claim, waiter)
     }
-    const granted = this.#admit(claim)
-    if (granted !== undefined) return this.#held(granted)
-    if (claim.wait) return this.#stands(claim, waiter)
-    this.#leave(claim.identity)
-    this.#admit()
+    const granted = this.#grantWaiters(claim)
+    if (granted !== undefined) return this.#heldStatus(granted)
+    if (claim.wait) return this.#waiterStatus(claim, waiter)
+    this.#dequeue(claim.identity)
+    this.#grantWaiters()
     return { state: 'absent', ...this.#occupant() }
   }
 
-  renew(place: QueueEntry): Spot {
-    if (place.shape.kind !== this.#lock.kind) return { state: 'absent' }
-    this.#sweep()
-    const holder = this.#holder(place.identity)
+  renew(entry: QueueEntry): QueueStatus {
+    if (entry.shape.kind !== this.#lock.kind) return { state: 'absent' }
+    this.#removeExpired()
+    const holder = this.#findHolder(entry.identity)
     if (holder !== undefined) {
-      if (place.fence !== undefined && place.fence > holder.fence) {
-        holder.fence = place.fence
-        this.#lock.fence = Math.max(this.#lock.fence, place.fence)
-        this.#lock.changed = 'all'
+      if (entry.fence !== undefined && entry.fence > holder.fence) {
+        holder.fence = entry.fence
+        this.#lock.fence = Math.max(this.#lock.fence, entry.fence)
+        this.#lock.dirty = 'all'
       }
-      return this.#stay(holder, place)
+      return this.#renewHolder(holder, entry)
     }
-    const waiter = this.#waiter(place.identity)
-    if (waiter !== undefined) this.#wait(place, waiter)
-    let granted = this.#admit(place)
+    const waiter = this.#findWaiter(entry.identity)
+    if (waiter !== undefined) this.#renewWaiter(entry, waiter)
+    let granted = this.#grantWaiters(entry)
     if (waiter === undefined) return { state: 'absent', ...this.#occupant() }
-    if (granted === undefined && this.#bury(place)) granted = this.#admit(place)
-    return granted === undefined ? this.#stands(place, waiter) : this.#held(granted)
+    if (granted === undefined && this.#reapDeadHolders(entry)) granted = this.#grantWaiters(entry)
+    return granted === undefined ? this.#waiterStatus(entry, waiter) : this.#heldStatus(granted)
   }
 
-  release(place: QueueEntry, force = false): boolean {
-    if (place.shape.kind !== this.#lock.kind) return false
-    this.#sweep()
-    const { identity } = place
-    const holder = this.#lock.taken === 0 ? undefined : this.#lock.holders.take(identity)
-    let there = true
+  release(entry: QueueEntry, force = false): boolean {
+    if (entry.shape.kind !== this.#lock.kind) return false
+    this.#removeExpired()
+    const { identity } = entry
+    const holder = this.#lock.taken === 0 ? undefined : this.#lock.holders.remove(identity)
+    let existed = true
     if (holder !== undefined) {
-      this.#free(holder, force ? 0 : holder.grantedUs + place.minHoldMs * 1000)
+      this.#freePermits(holder, force ? 0 : holder.grantedUs + entry.minHoldMs * 1000)
     } else if (
       this.#lock.waiting > 0 &&
-      this.#tx.sql.takeWaiter.get(this.#lock.id, identity) !== undefined
+      this.#tx.sql.dropWaiterIfPresent.get(this.#lock.id, identity) !== undefined
     ) {
-      this.#left()
-      this.#tx.news.push({ name: this.#lock.name, identity, grant: null })
+      this.#decrementWaiting()
+      this.#tx.notifications.push({ name: this.#lock.name, identity, grant: null })
     } else {
-      there = false
+      existed = false
     }
-    const cleared = force && this.#clear(place)
-    this.#admit()
-    return there || cleared
+    const cleared = force && this.#clearCooldowns(entry)
+    this.#grantWaiters()
+    return existed || cleared
   }
 
-  /** Lets time, and the end of processes, take effect. */
-  look(): void {
-    this.#sweep()
-    this.#bury()
-    this.#admit()
+  /** Removes expired entries and dead holders, and grants the freed permits. */
+  refresh(): void {
+    this.#removeExpired()
+    this.#reapDeadHolders()
+    this.#grantWaiters()
   }
 
   inspect(): LockState | null {
-    return this.#lock.empty ? null : inspect(this.#tx, this.#lock)
+    return this.#lock.isEmpty ? null : inspect(this.#tx, this.#lock)
   }
 
-  /** Makes room for a place of another shape than the lock has. */
+  /** Adapts the lock to a claim of a different shape, or throws `ShapeError`. */
   #reshape(shape: Shape): void {
     const lock = this.#lock
-    if (!lock.empty && this.#isShared(shape)) return
-    if (!lock.empty) this.look()
-    if (lock.empty) {
+    if (!lock.isEmpty && this.#isCompatible(shape)) return
+    if (!lock.isEmpty) this.refresh()
+    if (lock.isEmpty) {
       lock.reshape(shape)
-    } else if (lock.kind === shape.kind && this.#tellCapacity()) {
-      lock.share(shape.capacity)
+    } else if (lock.kind === shape.kind && this.#allEntriesStoreCapacity()) {
+      lock.mixCapacity(shape.capacity)
     } else {
       lock.save()
       throw new ShapeError(lock.name, shape, shapeOf(this.#tx, lock))
@@ -162,261 +161,277 @@ export class Line {
   }
 
   /**
-   * Whether a place of that shape may be here, as the lock is. An earlier version judges all by the
-   * lock's capacity: it lets nobody in too soon where that is smaller than the newcomer's.
+   * Whether the claim can join without changing the stored capacity. Older versions apply that
+   * capacity to every entry, which is safe if it is smaller than the claim's.
    */
-  #isShared({ kind, capacity }: Shape): boolean {
+  #isCompatible({ kind, capacity }: Shape): boolean {
     const lock = this.#lock
     return lock.kind === kind && lock.capacity !== 1 && lock.capacity < capacity
   }
 
   /**
-   * Whether everybody who is here says which capacity it came with. Places of an earlier version do
-   * not, and would lose their lease when the lock's capacity changes.
+   * Entries written by older versions do not, and would lose their leases if the lock's capacity
+   * changed.
    */
-  #tellCapacity(): boolean {
+  #allEntriesStoreCapacity(): boolean {
     const { id, holders, capacity } = this.#lock
-    const one = capacity === 1 ? holders.first() : undefined
-    if (one !== undefined && splitCapacity(one.about).capacity === undefined) return false
-    return this.#tx.sql.untold.get(id, id) === undefined
+    const inlineHolder = capacity === 1 ? holders.first() : undefined
+    if (inlineHolder !== undefined && splitCapacity(inlineHolder.about).capacity === undefined)
+      return false
+    return this.#tx.sql.entryWithoutCapacity.get(id, id) === undefined
   }
 
-  #holder(identity: string): Holder | undefined {
+  #findHolder(identity: string): Holder | undefined {
     return this.#lock.taken === 0 ? undefined : this.#lock.holders.find(identity)
   }
 
-  #waiter(identity: string): Waiter | undefined {
+  #findWaiter(identity: string): Waiter | undefined {
     if (this.#lock.waiting === 0) return undefined
     const row = this.#tx.sql.waiter.get(this.#lock.id, identity)
-    return row && { endsUs: row[0] as number, ticket: row[1] as number, joined: row[2] as number }
+    return (
+      row && { expiresUs: row[0] as number, ticket: row[1] as number, joined: row[2] as number }
+    )
   }
 
-  /** Removes every place whose time is over. */
-  #sweep(): void {
-    const { sql, nowUs, news } = this.#tx
-    if (nowUs < this.#lock.quietUs) return
-    for (const holder of this.#lock.holders.takeOver()) this.#free(holder, freeUs(holder))
-    for (const rest of sql.restsOver.all(this.#lock.id, nowUs)) {
-      this.#lock.taken -= rest['permits'] as number
+  #removeExpired(): void {
+    const { sql, nowUs, notifications } = this.#tx
+    if (nowUs < this.#lock.nextExpiryUs) return
+    for (const holder of this.#lock.holders.removeExpired())
+      this.#freePermits(holder, cooldownEndUs(holder))
+    for (const cooldown of sql.dropExpiredCooldowns.all(this.#lock.id, nowUs)) {
+      this.#lock.taken -= cooldown['permits'] as number
     }
-    for (const { identity } of sql.waitersOver.all(this.#lock.id, nowUs)) {
-      this.#leave(identity as string)
-      news.push({ name: this.#lock.name, identity: identity as string, grant: null })
+    for (const { identity } of sql.expiredWaiters.all(this.#lock.id, nowUs)) {
+      this.#dequeue(identity as string)
+      notifications.push({ name: this.#lock.name, identity: identity as string, grant: null })
     }
-    this.#lock.findQuiet()
-  }
-
-  /**
-   * Ends the leases of processes that provably ended, and holds from before the machine was started
-   * that are over; says whether there were any.
-   */
-  #bury(asking?: QueueEntry): boolean {
-    if (this.#lock.taken === 0 || this.#isFresh() || !this.#tx.mayBury(this.#lock.id)) return false
-    if (asking !== undefined && this.#lock.waiting > 1 && !this.#isFront(asking)) return false
-    let found = this.#endEarlierHolds()
-    for (const process of new Set(this.#lock.holders.all().map((holder) => holder.process))) {
-      if (!this.#tx.hasEnded(process)) continue
-      this.#lock.holders.bury(process)
-      found = true
-    }
-    if (found) {
-      this.#lock.quietUs = this.#tx.nowUs
-      this.#sweep()
-    }
-    return found
+    this.#lock.recomputeNextExpiry()
   }
 
   /**
-   * The calendar may have been behind when the machine was started, as without a battery, so that
-   * a minimum hold seemed to have begun just then. Once it is right, it tells what is over: a job
-   * would be skipped otherwise.
+   * Ends the leases of exited processes, and expired cooldowns from before a reboot. Returns
+   * whether it found any.
    */
-  #endEarlierHolds(): boolean {
+  #reapDeadHolders(caller?: QueueEntry): boolean {
+    if (
+      this.#lock.taken === 0 ||
+      this.#wasJustGranted() ||
+      !this.#tx.shouldCheckLiveness(this.#lock.id)
+    )
+      return false
+    if (caller !== undefined && this.#lock.waiting > 1 && !this.#isFirstWaiter(caller)) return false
+    let foundAny = this.#expirePreBootCooldowns()
+    for (const processId of new Set(this.#lock.holders.all().map((holder) => holder.processId))) {
+      if (!this.#tx.hasExited(processId)) continue
+      this.#lock.holders.expireProcess(processId)
+      foundAny = true
+    }
+    if (foundAny) {
+      this.#lock.nextExpiryUs = this.#tx.nowUs
+      this.#removeExpired()
+    }
+    return foundAny
+  }
+
+  /**
+   * Rechecks minimum holds from before a reboot against the wall clock. If that clock was behind at
+   * boot, as without an RTC battery, they restarted in full and could make a scheduled job skip a
+   * run.
+   */
+  #expirePreBootCooldowns(): boolean {
     const { sql, wallMicros } = this.#tx
-    const over = sql.heldBefore.all(this.#lock.id, EARLIER_BOOT, wallMicros)
-    for (const rest of over) this.#lock.taken -= rest['permits'] as number
-    return over.length > 0
+    const expired = sql.dropPreBootCooldowns.all(this.#lock.id, EARLIER_BOOT, wallMicros)
+    for (const cooldown of expired) this.#lock.taken -= cooldown['permits'] as number
+    return expired.length > 0
   }
 
-  /** Whether the only holder was granted just now: a busy lock looks for no dead holders. */
-  #isFresh(): boolean {
-    return this.#lock.capacity === 1 && Math.abs(this.#tx.wallMicros - this.#lock.fence) < FRESH_US
+  /** Saves liveness checks on a busy lock. The fencing token approximates the time of the grant. */
+  #wasJustGranted(): boolean {
+    return (
+      this.#lock.capacity === 1 &&
+      Math.abs(this.#tx.wallMicros - this.#lock.fence) < RECENT_GRANT_US
+    )
   }
 
-  #isFront(place: QueueEntry): boolean {
-    return this.#tx.sql.front.get(this.#lock.id)?.[0] === place.identity
+  #isFirstWaiter(entry: QueueEntry): boolean {
+    return this.#tx.sql.firstWaiter.get(this.#lock.id)?.[0] === entry.identity
   }
 
   /**
-   * Grants from the front while permits last. The first that does not fit blocks the rest. Returns
-   * what is granted to the place that asks.
+   * Grants in queue order and stops at the first waiter that does not fit. Returns the caller's
+   * grant, if any; other waiters get a notification.
    */
-  #admit(asking?: QueueEntry): Holder | undefined {
-    const { sql, nowUs, news } = this.#tx
-    let answer: Holder | undefined
+  #grantWaiters(caller?: QueueEntry): Holder | undefined {
+    const { sql, nowUs, notifications } = this.#tx
+    let callerGrant: Holder | undefined
     while (this.#lock.waiting > 0 && !this.#isFull()) {
-      const row = sql.front.get(this.#lock.id)
+      const row = sql.firstWaiter.get(this.#lock.id)
       if (row === undefined) break
       const permits = row[1] as number
       const { capacity = this.#lock.capacity } = splitCapacity(row[6] as string)
       if (this.#lock.taken + permits > capacity) break
       const identity = row[0] as string
-      const process = row[2] as number
-      const asks = identity === asking?.identity
-      this.#leave(identity)
-      if (!asks && !this.#tx.reaches(process)) {
-        // A grant that nobody hears would keep the lock for a whole lease. Should the process be
-        // alive after all, its ticket brings it back to this place.
-        news.push({ name: this.#lock.name, identity, grant: null })
+      const processId = row[2] as number
+      const isCaller = identity === caller?.identity
+      this.#dequeue(identity)
+      if (!isCaller && !this.#tx.canNotify(processId)) {
+        // An undelivered grant would block the lock for a whole lease. If the process is alive
+        // after all, the waiter rejoins at the same position with its ticket.
+        notifications.push({ name: this.#lock.name, identity, grant: null })
         continue
       }
-      const fence = this.#lock.draw()
-      const endsUs = nowUs + (asks ? asking.ttlMs * 1000 : (row[3] as number))
+      const fence = this.#lock.nextFence()
+      const expiresUs = nowUs + (isCaller ? caller.ttlMs * 1000 : (row[3] as number))
       const holder: Holder = {
         identity,
-        process,
+        processId,
         permits,
-        endsUs,
+        expiresUs,
         fence,
         grantedUs: nowUs,
         minHoldUs: row[4] as number,
         lockDelayUs: row[5] as number,
         about: row[6] as string,
       }
-      this.#grant(holder)
-      if (asks) answer = holder
-      else news.push({ name: this.#lock.name, identity, grant: { fence, endsUs, process } })
+      this.#addHolder(holder)
+      if (isCaller) callerGrant = holder
+      else
+        notifications.push({
+          name: this.#lock.name,
+          identity,
+          grant: { fence, expiresUs, processId },
+        })
     }
-    return answer
+    return callerGrant
   }
 
-  /** Whether no place can fit, whichever is next. Of a semaphore only its front knows. */
+  /** Never true for a semaphore, where each waiter is checked against its own capacity. */
   #isFull(): boolean {
     const { kind, taken, capacity } = this.#lock
     return kind !== 'semaphore' && taken >= capacity
   }
 
-  #grant(holder: Holder): void {
+  #addHolder(holder: Holder): void {
     this.#lock.holders.add(holder)
     this.#lock.taken += holder.permits
-    this.#lock.expect(holder.endsUs)
+    this.#lock.trackExpiry(holder.expiresUs)
   }
 
   #fits(claim: Claim): boolean {
     return this.#lock.waiting === 0 && this.#lock.taken + claim.permits <= claim.shape.capacity
   }
 
-  /** Grants a newcomer for whom there is room. */
-  #enter(claim: Claim): Spot {
-    const { nowUs, process } = this.#tx
-    const fence = this.#lock.draw(claim.fence)
+  #grantImmediately(claim: Claim): QueueStatus {
+    const { nowUs, processId } = this.#tx
+    const fence = this.#lock.nextFence(claim.fence)
     const leftUs = claim.ttlMs * 1000
     this.#lock.ticket = this.#lock.nextTicket()
-    this.#grant({
+    this.#addHolder({
       identity: claim.identity,
-      process,
+      processId,
       permits: claim.permits,
-      endsUs: nowUs + leftUs,
+      expiresUs: nowUs + leftUs,
       fence,
       grantedUs: nowUs,
       minHoldUs: claim.minHoldMs * 1000,
       lockDelayUs: claim.lockDelayMs * 1000,
-      about: storedAbout(claim),
+      about: encodeOwnerInfo(claim),
     })
     return { state: 'held', fence, leftUs }
   }
 
-  #join(claim: Claim, ticket: number): Waiter {
+  #enqueue(claim: Claim, ticket: number): Waiter {
     this.#lock.ticket = Math.max(this.#lock.ticket, ticket)
     this.#lock.joined += 1
-    const endsUs = this.#tx.nowUs + claim.waitTtlMs * 1000
+    const expiresUs = this.#tx.nowUs + claim.waitTtlMs * 1000
     this.#tx.sql.addWaiter.get(
       this.#lock.id,
       claim.identity,
-      this.#tx.process,
+      this.#tx.processId,
       claim.permits,
-      endsUs,
+      expiresUs,
       ticket,
       this.#lock.joined,
       claim.grantTtlMs * 1000,
       claim.minHoldMs * 1000,
       claim.lockDelayMs * 1000,
-      storedAbout(claim),
+      encodeOwnerInfo(claim),
     )
     this.#lock.waiting += 1
-    this.#lock.expect(endsUs)
-    return { endsUs, ticket, joined: this.#lock.joined }
+    this.#lock.trackExpiry(expiresUs)
+    return { expiresUs, ticket, joined: this.#lock.joined }
   }
 
-  /** A holder is out. Its permits stay taken until `untilUs`, when that is still to come. */
-  #free(holder: Holder, untilUs: number): void {
+  /** Frees a removed holder's permits, after a cooldown if `untilUs` is in the future. */
+  #freePermits(holder: Holder, untilUs: number): void {
     const { sql, nowUs } = this.#tx
-    this.#lock.changed = 'all'
+    this.#lock.dirty = 'all'
     if (untilUs > nowUs) {
       const { identity, permits, fence, grantedUs, about } = holder
-      sql.addRest.run(this.#lock.id, permits, untilUs, fence, grantedUs, about, identity)
-      this.#lock.expect(untilUs)
+      sql.addCooldown.run(this.#lock.id, permits, untilUs, fence, grantedUs, about, identity)
+      this.#lock.trackExpiry(untilUs)
     } else {
       this.#lock.taken -= holder.permits
     }
   }
 
-  /** Ends what stays taken after this identity, or after anybody where it is empty. */
-  #clear({ identity, fence }: QueueEntry): boolean {
+  /** Ends the identity's cooldowns. An empty identity matches by fencing token, or matches all. */
+  #clearCooldowns({ identity, fence }: QueueEntry): boolean {
     if (this.#lock.taken === 0) return false
     const { sql } = this.#tx
     const { id } = this.#lock
-    const rests =
+    const cooldowns =
       identity !== ''
-        ? sql.dropRestsOf.all(id, identity)
+        ? sql.dropCooldownsByIdentity.all(id, identity)
         : fence === undefined
-          ? sql.dropRests.all(id)
-          : sql.dropRestOf.all(id, fence)
-    for (const rest of rests) this.#lock.taken -= rest['permits'] as number
-    if (rests.length > 0) this.#lock.changed = 'all'
-    return rests.length > 0
+          ? sql.dropCooldowns.all(id)
+          : sql.dropCooldownByFence.all(id, fence)
+    for (const cooldown of cooldowns) this.#lock.taken -= cooldown['permits'] as number
+    if (cooldowns.length > 0) this.#lock.dirty = 'all'
+    return cooldowns.length > 0
   }
 
-  #leave(identity: string): void {
+  #dequeue(identity: string): void {
     this.#tx.sql.dropWaiter.get(this.#lock.id, identity)
-    this.#left()
+    this.#decrementWaiting()
   }
 
-  #left(): void {
+  #decrementWaiting(): void {
     this.#lock.waiting -= 1
-    this.#lock.count()
+    this.#lock.markCountersDirty()
   }
 
-  /** A holder lives on. A life is never cut short by a call that asks for less. */
-  #stay(holder: Holder, place: QueueEntry): Spot {
-    holder.endsUs = Math.max(holder.endsUs, this.#tx.nowUs + place.ttlMs * 1000)
-    holder.process = this.#tx.process
+  /** A renewal never shortens a lease. */
+  #renewHolder(holder: Holder, entry: QueueEntry): QueueStatus {
+    holder.expiresUs = Math.max(holder.expiresUs, this.#tx.nowUs + entry.ttlMs * 1000)
+    holder.processId = this.#tx.processId
     this.#lock.update(holder)
-    this.#admit()
-    return this.#held(holder)
+    this.#grantWaiters()
+    return this.#heldStatus(holder)
   }
 
-  /** A waiter lives on. */
-  #wait(place: QueueEntry, { endsUs }: Waiter): void {
-    const untilUs = Math.max(endsUs, this.#tx.nowUs + place.waitTtlMs * 1000)
-    this.#tx.sql.prolongWaiter.run(untilUs, this.#tx.process, this.#lock.id, place.identity)
+  #renewWaiter(entry: QueueEntry, { expiresUs }: Waiter): void {
+    const untilUs = Math.max(expiresUs, this.#tx.nowUs + entry.waitTtlMs * 1000)
+    this.#tx.sql.renewWaiter.run(untilUs, this.#tx.processId, this.#lock.id, entry.identity)
   }
 
-  #held({ fence, endsUs }: Holder): Spot {
-    return { state: 'held', fence, leftUs: endsUs - this.#tx.nowUs }
+  #heldStatus({ fence, expiresUs }: Holder): QueueStatus {
+    return { state: 'held', fence, leftUs: expiresUs - this.#tx.nowUs }
   }
 
-  #stands(place: QueueEntry, { ticket, joined }: Waiter): Spot {
-    const counted =
-      this.#lock.waiting > 1 ? this.#tx.sql.ahead.get(this.#lock.id, ticket, joined) : undefined
-    return this.#waits((counted?.['n'] as number | undefined) ?? 0, ticket, place)
+  #waiterStatus(entry: QueueEntry, { ticket, joined }: Waiter): QueueStatus {
+    const row =
+      this.#lock.waiting > 1
+        ? this.#tx.sql.countAhead.get(this.#lock.id, ticket, joined)
+        : undefined
+    return this.#waitingStatus((row?.['n'] as number | undefined) ?? 0, ticket, entry)
   }
 
-  #waits(ahead: number, ticket: number, place: QueueEntry): Spot {
-    // The front looks when the first lease can be over, and now and then for a holder that died.
-    // Behind the front nothing is due before the next renewal, which looks as well.
-    const leftMs = Math.ceil((this.#lock.quietUs - this.#tx.nowUs) / 1000)
-    const lookMs = ahead === 0 ? Math.min(DEATH_LOOK_MS, Math.max(0, leftMs)) : place.waitTtlMs
+  #waitingStatus(ahead: number, ticket: number, entry: QueueEntry): QueueStatus {
+    // The first waiter polls at the next expiry, or sooner to detect a dead holder. The others need
+    // only their renewals, which also poll.
+    const leftMs = Math.ceil((this.#lock.nextExpiryUs - this.#tx.nowUs) / 1000)
+    const lookMs = ahead === 0 ? Math.min(LIVENESS_POLL_MS, Math.max(0, leftMs)) : entry.waitTtlMs
     return { state: 'waiting', ahead, ticket, lookMs, ...this.#occupant() }
   }
 

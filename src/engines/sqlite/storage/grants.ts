@@ -1,52 +1,59 @@
 import { encode } from './schema.ts'
-import type { Surroundings } from './transaction.ts'
+import type { SessionContext } from './transaction.ts'
 
-/** A lease of this process, as the file says. */
-export interface Granted {
+export interface Grant {
   readonly identity: string
   readonly fence: number
   readonly leftUs: number
 }
 
-/** What this process holds of one lock. */
+/** This engine's leases on one lock. */
 export interface Grants {
-  /** `Clock.now()` from before the file was asked. */
+  /** `Clock.now()` from before the read. */
   readonly sentAt: number
-  readonly grants: readonly Granted[]
-  /** Whether a place, or what stays taken after one, is over and nobody has looked since. */
-  readonly isOver: boolean
+  readonly grants: readonly Grant[]
+  /** Whether an entry or cooldown may have expired without being removed yet. */
+  readonly hasExpiredEntry: boolean
 }
 
-type HeardRow = readonly [number, number, number, number, string, number, number, number]
+type GrantRow = readonly [number, number, number, number, string, number, number, number]
 
-/** Reads what this process holds of a lock, outside of a transaction. Throws as SQLite does. */
-export function readGrants(around: Surroundings, name: string, sentAt: number): Grants {
-  const { sql, process, meta } = around
+/** Reads without taking the write lock. SQLite's errors propagate. */
+export function readGrants(context: SessionContext, name: string, sentAt: number): Grants {
+  const { sql, processId, meta } = context
   const encoded = encode(name)
-  const id = around.lockIds.get(name)
+  const id = context.lockIds.get(name)
   const row =
-    (id === undefined ? undefined : sql.heardById.get(id, encoded)) ?? sql.heard.get(encoded)
-  if (row === undefined) return { sentAt, grants: [], isOver: false }
-  const [lock, capacity, fence, era, identity, owner, endsUs, quietUs] = row as HeardRow
+    (id === undefined ? undefined : sql.grantStateById.get(id, encoded)) ??
+    sql.grantState.get(encoded)
+  if (row === undefined) return { sentAt, grants: [], hasExpiredEntry: false }
+  const [lock, capacity, fence, era, identity, owner, expiresUs, nextExpiryUs] = row as GrantRow
   const leftUs = (us: number): number => meta.leftUs(us, era)
-  const isOver = leftUs(quietUs) <= 0
+  const hasExpiredEntry = leftUs(nextExpiryUs) <= 0
   if (capacity === 1) {
-    const isOwn = identity !== '' && owner === process
-    return { sentAt, grants: isOwn ? [{ identity, fence, leftUs: leftUs(endsUs) }] : [], isOver }
+    const isOwn = identity !== '' && owner === processId
+    return {
+      sentAt,
+      grants: isOwn ? [{ identity, fence, leftUs: leftUs(expiresUs) }] : [],
+      hasExpiredEntry,
+    }
   }
   const holders = sql.holders.all(lock)
   const grants = holders
-    .filter((each) => each['process'] === process)
-    .map((each) => ({
-      identity: each['identity'] as string,
-      fence: each['fence'] as number,
-      leftUs: leftUs(each['ends_us'] as number),
+    .filter((holder) => holder['process'] === processId)
+    .map((holder) => ({
+      identity: holder['identity'] as string,
+      fence: holder['fence'] as number,
+      leftUs: leftUs(holder['ends_us'] as number),
     }))
-  return { sentAt, grants, isOver }
+  return { sentAt, grants, hasExpiredEntry }
 }
 
-/** The first who waits for a lock, where that is a place of this process. Throws as SQLite does. */
-export function readFront({ sql, process }: Surroundings, name: string): string | undefined {
-  const row = sql.frontOf.get(encode(name))
-  return row?.['process'] === process ? (row['identity'] as string) : undefined
+/** The identity of the lock's first waiter, if it belongs to this engine. */
+export function readFirstLocalWaiter(
+  { sql, processId }: SessionContext,
+  name: string,
+): string | undefined {
+  const row = sql.firstWaiterByName.get(encode(name))
+  return row?.['process'] === processId ? (row['identity'] as string) : undefined
 }

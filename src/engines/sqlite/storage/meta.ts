@@ -2,10 +2,14 @@ import { fileError } from '../driver/errors.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
 import type { Statements } from './transaction.ts'
 
-/** How often a file of a system that names no boot is told that this one goes on. */
-const SEEN_US = 1_000_000
+/** How often `seen_us` is updated on platforms without a boot ID. */
+const HEARTBEAT_US = 1_000_000
 
-/** What the file says of the machine, read anew only when it may have changed. */
+/**
+ * Caches the `meta` row and derives machine time from it. A process that changes the boot ID,
+ * suspend offset or version increments `era` and copies it to every lock, so reading a lock also
+ * shows whether this cache is stale.
+ */
 export class Meta {
   readonly #sql: Statements
   readonly #machine: MachineClock
@@ -21,7 +25,7 @@ export class Meta {
     this.#path = path
   }
 
-  /** The moment by what is known: right if `holds` says so of a lock in the same transaction. */
+  /** Machine time, valid if the era of a lock read in the same transaction passes `isCurrent`. */
   now(): number {
     const { sources } = this.#machine
     if (this.#era === undefined || sources.boot === '') return this.read()
@@ -30,30 +34,28 @@ export class Meta {
     return sources.monotonicUs() + suspendedUs
   }
 
-  /** The era of what is known. */
   get era(): number | undefined {
     return this.#era
   }
 
-  /** Whether the moment can be told without reading or writing anything. */
-  get settled(): boolean {
+  /** Whether `now` needs no database access. */
+  get isCached(): boolean {
     if (this.#era === undefined || this.#machine.sources.boot === '') return false
     return this.#machine.suspendedUs(this.#suspendedUs) === this.#suspendedUs
   }
 
-  /** Whether what is known is of the era of a lock. */
-  holds(era: number): boolean {
+  isCurrent(era: number): boolean {
     return era === this.#era
   }
 
-  /** A transaction was undone, and what it read with it. */
-  forget(): void {
+  /** Must be called after a rollback, which may have undone the cached values. */
+  invalidate(): void {
     this.#era = undefined
   }
 
   /**
-   * The moment. The process that finds that the machine was suspended writes it down. Throws when
-   * the file belongs to a newer Holdfast or to another machine.
+   * Reloads the row, records any new suspend and returns machine time. Throws if a newer Holdfast
+   * or another machine has taken over the file.
    */
   read(): number {
     const { boot } = this.#machine.sources
@@ -65,31 +67,31 @@ export class Meta {
       )
     }
     if (row['boot'] !== boot) throw otherMachineError(this.#path)
-    const knownUs = row['suspended_us'] as number
-    const suspendedUs = this.#machine.suspendedUs(knownUs)
+    const storedUs = row['suspended_us'] as number
+    const suspendedUs = this.#machine.suspendedUs(storedUs)
     const monotonicUs = this.#machine.monotonicUs()
     this.#suspendedUs = suspendedUs
     this.#era = row['era'] as number
-    if (suspendedUs !== knownUs) {
-      this.#sql.suspend.run(suspendedUs, monotonicUs)
-      this.#sql.newEra.run()
+    if (suspendedUs !== storedUs) {
+      this.#sql.recordSuspend.run(suspendedUs, monotonicUs)
+      this.#sql.propagateEra.run()
       this.#era += 1
-    } else if (boot === '' && monotonicUs - (row['seen_us'] as number) > SEEN_US) {
-      this.#sql.seen.run(monotonicUs)
+    } else if (boot === '' && monotonicUs - (row['seen_us'] as number) > HEARTBEAT_US) {
+      this.#sql.recordHeartbeat.run(monotonicUs)
     }
     return monotonicUs + suspendedUs
   }
 
-  /** How long a lease lasts, outside a transaction; after a suspend rather less. */
-  leftUs(endsUs: number, era: number): number {
-    const known = this.holds(era)
+  /** The time left on a lease, including any suspend not recorded yet. Needs no transaction. */
+  leftUs(expiresUs: number, era: number): number {
+    const storedUs = this.isCurrent(era)
       ? this.#suspendedUs
       : ((this.#sql.meta.get()?.['suspended_us'] as number | undefined) ?? 0)
-    return endsUs - this.#machine.monotonicUs() - this.#machine.suspendedUs(known)
+    return expiresUs - this.#machine.monotonicUs() - this.#machine.suspendedUs(storedUs)
   }
 }
 
-/** Two machines, or two kernels, on one file would end each other's leases. */
+/** Two kernels sharing a file would each see a reboot and end the other's leases. */
 export function otherMachineError(path: string): Error {
   return fileError(
     'connect',

@@ -1,8 +1,7 @@
 import { LAST_WALL_MICROS } from '../../../system/clock.ts'
 import type { SqliteConnection } from '../driver/binding.ts'
 
-/** Columns that are drawn from the calendar clock, in microseconds. */
-const DRAWN = [
+const WALL_CLOCK_COLUMNS = [
   ['lock', 'fence'],
   ['lock', 'ticket'],
   ['holder', 'fence'],
@@ -10,23 +9,23 @@ const DRAWN = [
   ['rest', 'fence'],
 ] as const
 
-const MEND = DRAWN.map(
+const REPAIR_SQL = WALL_CLOCK_COLUMNS.map(
   ([table, column]) =>
     `UPDATE ${table} SET ${column} = ${LAST_WALL_MICROS} WHERE ${column} > ${Number.MAX_SAFE_INTEGER}`,
 ).join('; ')
 
 /**
- * Whether a number in the file is none that JavaScript holds exactly. Holdfast 0.1.0 writes such
- * ones while its calendar clock is beyond the year 2255, and no binding reads them.
+ * Whether the driver refused to read an integer above `Number.MAX_SAFE_INTEGER`. Holdfast 0.1.0
+ * writes such values if the wall clock is set beyond the year 2255.
  */
-export function isFarNumber(error: unknown): boolean {
+export function isOverflow(error: unknown): boolean {
   return (error as { code?: unknown } | null)?.code === 'ERR_OUT_OF_RANGE'
 }
 
 /**
- * Puts the largest number that a clock is believed in their place, from which fences go on: else
- * nobody could take, release or list these locks any more.
+ * Resets overflowed values to the latest accepted wall-clock time, from which fencing tokens
+ * continue. Otherwise these locks could never be acquired, released or listed again.
  */
-export function mendFarNumbers(connection: SqliteConnection): void {
-  connection.exec(MEND)
+export function repairOverflow(connection: SqliteConnection): void {
+  connection.exec(REPAIR_SQL)
 }

@@ -1,73 +1,73 @@
 import { readFileSync, readlinkSync } from 'node:fs'
 import type { Row } from '../driver/binding.ts'
 
-/** What tells one process of a machine from every other. */
-export interface ProcessMark {
+/** Identifies a process on this machine, even if its pid is reused. */
+export interface ProcessIdentity {
   readonly pid: number
-  /** When it started, in the kernel's own unit; `''` where that cannot be read. */
+  /** The start time in clock ticks since boot, or `''` if unavailable. */
   readonly started: string
-  /** The pid namespace in which `pid` means something; `''` where there is only one. */
+  /** The PID namespace, or `''` on platforms without namespaces. */
   readonly namespace: string
 }
 
-/** A process that was alive this short a while ago is not looked for again. */
-const FRESH_US = 250_000
+/** How long a process is assumed to stay alive after a check. */
+const LIVENESS_TTL_US = 250_000
 
-/** The kernel is asked for the start time less often: its answer costs more than a hand-off. */
-const START_US = 1_000_000
+/** Reading /proc costs more than a handoff, so it is done less often. */
+const THOROUGH_CHECK_US = 1_000_000
 
-/** The mark of this process. */
-export function ownMark(): ProcessMark {
+export function currentProcess(): ProcessIdentity {
   let namespace = ''
   if (process.platform === 'linux') {
     try {
       namespace = readlinkSync('/proc/self/ns/pid')
     } catch {
-      // Unknown is not the same as equal: nobody is taken for dead by a mark like this.
+      // `hasExited` never declares a process in an unknown namespace dead.
       namespace = 'unknown'
     }
   }
-  return { pid: process.pid, started: startOf('self')?.started ?? '', namespace }
+  return { pid: process.pid, started: readStat('self')?.started ?? '', namespace }
 }
 
 /**
- * Whether a process has provably ended. When in doubt it lives. Without `thorough` a zombie and
- * another process of the same number count as alive.
+ * Returns true only if the process has certainly exited. Only a `thorough` check detects zombies
+ * and reused pids.
  */
-export function hasEnded(mark: ProcessMark, own: ProcessMark, thorough = true): boolean {
-  if (mark.namespace !== own.namespace || mark.namespace === 'unknown') return false
-  if (mark.pid === own.pid && mark.started === own.started) return false
+export function hasExited(peer: ProcessIdentity, self: ProcessIdentity, thorough = true): boolean {
+  if (peer.namespace !== self.namespace || peer.namespace === 'unknown') return false
+  if (peer.pid === self.pid && peer.started === self.started) return false
   try {
-    process.kill(mark.pid, 0)
+    process.kill(peer.pid, 0)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return true
   }
   if (!thorough) return false
-  const now = startOf(String(mark.pid))
-  if (now === undefined) return false
-  // A zombie runs nothing any more; another start time is another process with the same number.
+  const stat = readStat(String(peer.pid))
+  if (stat === undefined) return false
+  // A different start time means that the pid was reused.
   return (
-    now.state === 'Z' || now.state === 'X' || (mark.started !== '' && now.started !== mark.started)
+    stat.state === 'Z' ||
+    stat.state === 'X' ||
+    (peer.started !== '' && stat.started !== peer.started)
   )
 }
 
-let knowsNumbers: boolean | undefined
+let procMatchesNamespace: boolean | undefined
 
-/** Whether /proc numbers processes as this one does: in a new pid namespace it may be the old. */
+/** In a new PID namespace, /proc may still show the pids of the parent namespace. */
 function isOwnProc(): boolean {
   try {
-    knowsNumbers ??= readlinkSync('/proc/self') === String(process.pid)
+    procMatchesNamespace ??= readlinkSync('/proc/self') === String(process.pid)
   } catch {
-    knowsNumbers = false
+    procMatchesNamespace = false
   }
-  return knowsNumbers
+  return procMatchesNamespace
 }
 
-function startOf(pid: string): { state: string; started: string } | undefined {
+function readStat(pid: string): { state: string; started: string } | undefined {
   if (process.platform !== 'linux' || !isOwnProc()) return undefined
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
-    // The name in brackets may hold anything, brackets and blanks included.
     const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
     return { state: fields[0] ?? '', started: fields[19] ?? '' }
   } catch {
@@ -75,55 +75,57 @@ function startOf(pid: string): { state: string; started: string } | undefined {
   }
 }
 
-/** The other processes that use the file: who they are, and whether they still run. */
+/** A cache of the other engines in the `process` table, and of whether they are alive. */
 export class Peers {
-  readonly #own: ProcessMark
-  readonly #known = new Map<number, ProcessMark & { readonly bell: string }>()
-  readonly #seenUs = new Map<number, number>()
-  readonly #startUs = new Map<number, number>()
-  readonly #ended = new Set<number>()
+  readonly #self: ProcessIdentity
+  readonly #cache = new Map<number, ProcessIdentity & { readonly wakeFile: string }>()
+  readonly #aliveAtUs = new Map<number, number>()
+  readonly #verifiedAtUs = new Map<number, number>()
+  readonly #exited = new Set<number>()
 
-  constructor(own: ProcessMark) {
-    this.#own = own
+  constructor(self: ProcessIdentity) {
+    this.#self = self
   }
 
-  /** The name of its bell; `undefined` for a process that has no row any more. */
-  bellOf(id: number, read: (id: number) => Row | undefined): string | undefined {
-    return this.#find(id, read)?.bell
+  /** Returns `undefined` if the engine is no longer registered. */
+  wakeFileOf(id: number, read: (id: number) => Row | undefined): string | undefined {
+    return this.#find(id, read)?.wakeFile
   }
 
-  hasEnded(id: number, nowUs: number, read: (id: number) => Row | undefined): boolean {
-    if (this.#ended.has(id)) return true
-    if (nowUs - (this.#seenUs.get(id) ?? Number.NEGATIVE_INFINITY) < FRESH_US) return false
-    // A row goes with its process, or with what the process held: when it lost the file meanwhile.
-    this.#known.delete(id)
-    const mark = this.#find(id, read)
-    const thorough = nowUs - (this.#startUs.get(id) ?? Number.NEGATIVE_INFINITY) >= START_US
-    if (mark === undefined || hasEnded(mark, this.#own, thorough)) {
-      this.#ended.add(id)
-      this.#startUs.delete(id)
-      this.#known.delete(id)
-      this.#seenUs.delete(id)
+  hasExited(id: number, nowUs: number, read: (id: number) => Row | undefined): boolean {
+    if (this.#exited.has(id)) return true
+    if (nowUs - (this.#aliveAtUs.get(id) ?? Number.NEGATIVE_INFINITY) < LIVENESS_TTL_US)
+      return false
+    // Reread the row: a live engine removes it to give up its leases after a loss.
+    this.#cache.delete(id)
+    const peer = this.#find(id, read)
+    const thorough =
+      nowUs - (this.#verifiedAtUs.get(id) ?? Number.NEGATIVE_INFINITY) >= THOROUGH_CHECK_US
+    if (peer === undefined || hasExited(peer, this.#self, thorough)) {
+      this.#exited.add(id)
+      this.#verifiedAtUs.delete(id)
+      this.#cache.delete(id)
+      this.#aliveAtUs.delete(id)
       return true
     }
-    this.#seenUs.set(id, nowUs)
-    if (thorough) this.#startUs.set(id, nowUs)
+    this.#aliveAtUs.set(id, nowUs)
+    if (thorough) this.#verifiedAtUs.set(id, nowUs)
     return false
   }
 
   #find(id: number, read: (id: number) => Row | undefined) {
-    const known = this.#known.get(id)
-    if (known !== undefined) return known
+    const cached = this.#cache.get(id)
+    if (cached !== undefined) return cached
     const row = read(id)
     if (row === undefined) return undefined
-    const { bell, pid, started, namespace } = row
-    const mark = {
-      bell: String(bell),
+    const { bell: wakeFile, pid, started, namespace } = row
+    const peer = {
+      wakeFile: String(wakeFile),
       pid: Number(pid),
       started: String(started),
       namespace: String(namespace),
     }
-    this.#known.set(id, mark)
-    return mark
+    this.#cache.set(id, peer)
+    return peer
   }
 }

@@ -1,26 +1,26 @@
 import type { Statements } from './transaction.ts'
 
 /**
- * Visits two locks for each that is added and removes those that nobody used since `beforeMs`: the
- * file shrinks to what is in use without ever being searched.
+ * Samples two locks and removes those unused since `cutoffMs`. Running this for every new lock
+ * keeps the table proportional to the locks in use, without a full scan.
  */
-export function patrol(
+export function pruneLocks(
   sql: Statements,
   nowUs: number,
-  beforeMs: number,
+  cutoffMs: number,
   random: () => number,
 ): void {
-  const last = (sql.lastLock.get()?.['id'] as number | null) ?? 0
-  for (const row of sql.patrol.all(Math.floor(random() * last))) {
+  const maxId = (sql.maxLockId.get()?.['id'] as number | null) ?? 0
+  for (const row of sql.pruneCandidates.all(Math.floor(random() * maxId))) {
     const id = row['id'] as number
-    if ((row['used_ms'] as number) >= beforeMs) continue
-    // Leases may be renewed for long without another use; and some that are over nobody came for.
+    if ((row['used_ms'] as number) >= cutoffMs) continue
+    // Renewals need not update `used_ms`, and expired entries may linger, so go by expiry times.
     if ((row['used_until_us'] as number) > nowUs) continue
     sql.dropHolders.run(id)
     sql.dropWaiters.run(id)
-    sql.dropRests.all(id)
-    // The clock of this process may be ahead, so that others would draw smaller ones.
+    sql.dropCooldowns.all(id)
+    // This process's clock may be ahead; without a floor, others could then issue smaller tokens.
     const fence = sql.dropLock.get(id)?.['fence'] ?? 0
-    sql.forget.run(fence)
+    sql.raiseFenceFloor.run(fence)
   }
 }

@@ -1,35 +1,17 @@
-/** Marks a file as ours: the letters HOLD. */
+/** `PRAGMA application_id`: "HOLD" in ASCII. */
 export const APPLICATION_ID = 0x484f4c44
 
 /**
- * In place of the identity after which a permit stays taken: its hold began before the machine was
- * started, and goes by the calendar. Nobody is left who could ask for it by its identity.
+ * Stored as the identity of a cooldown that was carried over a reboot and so also expires by the
+ * wall clock. The original identity is not needed, because its process is gone.
  */
 export const EARLIER_BOOT = 'earlier boot'
 
-/** In place of a moment that never comes. */
 export const NEVER_US: number = Number.MAX_SAFE_INTEGER
 
 /**
- * Each brings a file from one version to the next, the first makes it. Never change one that was
- * released.
- *
- * Moments (`_us`) are microseconds of the machine's clock, which starts anew with every boot.
- *
- * - `meta`: the boot that the moments belong to, and what the monotonic clock has to be raised by.
- *   A process that changes it raises `era` there and in every lock: so one that reads a lock knows
- *   whether what it remembers of `meta` still holds.
- * - `process`: engines that use the file. A missing row is a process that has provably ended.
- * - `lock`: one row for a lock and its counters, kept for its fence after the last use. `quiet_us`:
- *   no place or rest ends earlier. `joined` counts places, to order equal tickets. The holder of a
- *   lock with one permit stands in this row, from `holder` on ('' for none): its fence is the
- *   lock's. To take and to leave such a lock writes one page.
- * - `holder`: the holders of a lock of more permits.
- * - `about` of a semaphore's place begins with the capacity that it came with and is judged by. The
- *   lock's `capacity` is the smallest of them, by which earlier versions judge everybody; or 0,
- *   which keeps them out, where places of one permit and of more are there.
- * - `waiter`: the places that wait.
- * - `rest`: permits that stay taken by nobody, after a short hold or a holder that vanished.
+ * Migration N upgrades the schema from version N to N + 1. Never change a released migration.
+ * docs/internals/sqlite.md describes the tables and columns.
  */
 export const MIGRATIONS: readonly string[] = [
   `
@@ -149,10 +131,10 @@ export const MIGRATIONS: readonly string[] = [
 ]
 
 /**
- * What every hand-off runs, prepared once per connection. They answer with tuples, and those that
- * answer nothing are asked with `get` too: `run` makes an object that counts changes.
+ * Statements on the handoff path, which return tuples. Even those without a result are run with
+ * `get`, because `run` allocates an object for the change count.
  */
-export const HOT = {
+export const HOT_STATEMENTS = {
   begin: 'BEGIN IMMEDIATE',
   commit: 'COMMIT',
   freePages: 'PRAGMA freelist_count',
@@ -163,9 +145,9 @@ export const HOT = {
   lockById: `SELECT id, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us, era, holder,
       process, ends_us, granted_us, min_hold_us, lock_delay_us, about FROM lock
       WHERE id = ? AND name = ?`,
-  heard: `SELECT id, capacity, fence, era, holder, process, ends_us, quiet_us FROM lock
+  grantState: `SELECT id, capacity, fence, era, holder, process, ends_us, quiet_us FROM lock
       WHERE name = ?`,
-  heardById: `SELECT id, capacity, fence, era, holder, process, ends_us, quiet_us FROM lock
+  grantStateById: `SELECT id, capacity, fence, era, holder, process, ends_us, quiet_us FROM lock
       WHERE id = ? AND name = ?`,
   saveCounters: `UPDATE lock SET ticket = ?, joined = ?, waiting = ?, quiet_us = ?, used_ms = ?
       WHERE id = ?`,
@@ -173,43 +155,43 @@ export const HOT = {
       waiting = ?, quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
       min_hold_us = ?, lock_delay_us = ?, about = ? WHERE id = ?`,
 
-  quickTake: `UPDATE lock SET fence = max(fence + 1, ?), ticket = max(ticket + 1, ?), taken = 1,
+  fastAcquire: `UPDATE lock SET fence = max(fence + 1, ?), ticket = max(ticket + 1, ?), taken = 1,
       quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
       min_hold_us = ?, lock_delay_us = ?, about = ?
       WHERE id = ? AND name = ? AND kind = ? AND era = ? AND capacity = 1
       AND taken = 0 AND waiting = 0 RETURNING fence`,
-  quickLeave: `UPDATE lock SET taken = 0, quiet_us = 9007199254740991, used_ms = ?, holder = ''
+  fastRelease: `UPDATE lock SET taken = 0, quiet_us = 9007199254740991, used_ms = ?, holder = ''
       WHERE id = ? AND name = ? AND holder = ? AND quiet_us > ? AND era = ? AND capacity = 1
       AND taken = 1 AND waiting = 0 RETURNING 1`,
 
   waiter: 'SELECT ends_us, ticket, joined FROM waiter WHERE lock = ? AND identity = ?',
   addWaiter: `INSERT INTO waiter (lock, identity, process, permits, ends_us, ticket, joined,
       grant_ttl_us, min_hold_us, lock_delay_us, about) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-  takeWaiter: 'DELETE FROM waiter WHERE lock = ? AND identity = ? RETURNING 1',
+  dropWaiterIfPresent: 'DELETE FROM waiter WHERE lock = ? AND identity = ? RETURNING 1',
   dropWaiter: 'DELETE FROM waiter WHERE lock = ? AND identity = ?',
-  front: `SELECT identity, permits, process, grant_ttl_us, min_hold_us, lock_delay_us, about
+  firstWaiter: `SELECT identity, permits, process, grant_ttl_us, min_hold_us, lock_delay_us, about
       FROM waiter WHERE lock = ? ORDER BY ticket, joined LIMIT 1`,
 } as const
 
 /**
- * The other statements of the engine, prepared once per connection.
+ * All other statements, which return named columns.
  *
- * The row of the name `char(1)`, which `encode` gives to no lock, keeps the largest fence of all
- * rows that were removed: new locks go on from there, whatever the calendar says.
+ * The lock named `char(1)`, which `encode` never produces, stores the fence floor: the largest
+ * fencing token of any pruned lock. New locks continue from it even if the wall clock goes back.
  */
 export const STATEMENTS = {
   rollback: 'ROLLBACK',
 
   meta: 'SELECT version, boot, suspended_us, seen_us, era FROM meta',
-  seen: 'UPDATE meta SET seen_us = ?',
-  suspend: 'UPDATE meta SET suspended_us = ?, seen_us = ?, era = era + 1',
-  reboot: 'UPDATE meta SET boot = ?, suspended_us = ?, seen_us = ?, era = era + 1',
-  newEra: 'UPDATE lock SET era = (SELECT era FROM meta)',
+  recordHeartbeat: 'UPDATE meta SET seen_us = ?',
+  recordSuspend: 'UPDATE meta SET suspended_us = ?, seen_us = ?, era = era + 1',
+  recordBoot: 'UPDATE meta SET boot = ?, suspended_us = ?, seen_us = ?, era = era + 1',
+  propagateEra: 'UPDATE lock SET era = (SELECT era FROM meta)',
 
   addProcess:
     'INSERT INTO process (bell, pid, started, namespace) VALUES (?, ?, ?, ?) RETURNING id',
-  process: 'SELECT bell, pid, started, namespace FROM process WHERE id = ?',
-  dropBell: 'DELETE FROM process WHERE bell = ?',
+  processById: 'SELECT bell, pid, started, namespace FROM process WHERE id = ?',
+  dropProcessByWakeFile: 'DELETE FROM process WHERE bell = ?',
   dropProcess: 'DELETE FROM process WHERE id = ?',
   dropIdleProcess: `DELETE FROM process WHERE id = ?
       AND NOT EXISTS (SELECT 1 FROM waiter WHERE process = process.id)
@@ -222,8 +204,8 @@ export const STATEMENTS = {
       9007199254740991, ?, (SELECT era FROM meta)) RETURNING id, era, fence`,
   lockNames: `SELECT name, quiet_us FROM lock WHERE name > ? AND name >= ? AND taken > 0
       ORDER BY name LIMIT ?`,
-  lastLock: 'SELECT max(id) AS id FROM lock',
-  patrol: `SELECT id, used_ms, max(
+  maxLockId: 'SELECT max(id) AS id FROM lock',
+  pruneCandidates: `SELECT id, used_ms, max(
       iif(holder = '', 0, max(ends_us + lock_delay_us, granted_us + min_hold_us)),
       coalesce((SELECT max(max(ends_us + lock_delay_us, granted_us + min_hold_us)) FROM holder
       WHERE holder.lock = lock.id), 0),
@@ -231,53 +213,55 @@ export const STATEMENTS = {
       coalesce((SELECT max(ends_us) FROM rest WHERE rest.lock = lock.id), 0)) AS used_until_us
       FROM lock WHERE id > ? ORDER BY id LIMIT 2`,
   dropLock: 'DELETE FROM lock WHERE id = ? RETURNING fence',
-  forget: `INSERT INTO lock (name, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us,
+  raiseFenceFloor: `INSERT INTO lock (name, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us,
       used_ms) VALUES (char(1), 'mutex', 1, ?, 0, 0, 0, 0, 9007199254740991, 9007199254740991)
       ON CONFLICT (name) DO UPDATE SET fence = excluded.fence WHERE fence < excluded.fence`,
   dropHolders: 'DELETE FROM holder WHERE lock = ?',
   dropWaiters: 'DELETE FROM waiter WHERE lock = ?',
 
-  untold: `SELECT 1 FROM holder WHERE lock = ? AND about NOT GLOB '{"of":*'
+  entryWithoutCapacity: `SELECT 1 FROM holder WHERE lock = ? AND about NOT GLOB '{"of":*'
       UNION ALL SELECT 1 FROM waiter WHERE lock = ? AND about NOT GLOB '{"of":*' LIMIT 1`,
   holder: 'SELECT * FROM holder WHERE lock = ? AND identity = ?',
   holders: 'SELECT * FROM holder WHERE lock = ? ORDER BY fence',
   firstHolder: 'SELECT * FROM holder WHERE lock = ? ORDER BY fence LIMIT 1',
   addHolder: `INSERT INTO holder (lock, identity, process, permits, ends_us, fence, granted_us,
       min_hold_us, lock_delay_us, about) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-  takeHolder: 'DELETE FROM holder WHERE lock = ? AND identity = ? RETURNING *',
-  takeHoldersOver: 'DELETE FROM holder WHERE lock = ? AND ends_us <= ? RETURNING *',
-  prolongHolder: `UPDATE holder SET ends_us = ?, process = ?, fence = ?
+  dropHolder: 'DELETE FROM holder WHERE lock = ? AND identity = ? RETURNING *',
+  dropExpiredHolders: 'DELETE FROM holder WHERE lock = ? AND ends_us <= ? RETURNING *',
+  renewHolder: `UPDATE holder SET ends_us = ?, process = ?, fence = ?
       WHERE lock = ? AND identity = ?`,
-  bury: 'UPDATE holder SET ends_us = min(ends_us, ?) WHERE lock = ? AND process = ?',
+  expireHoldersOfProcess:
+    'UPDATE holder SET ends_us = min(ends_us, ?) WHERE lock = ? AND process = ?',
 
-  prolongWaiter: 'UPDATE waiter SET ends_us = ?, process = ? WHERE lock = ? AND identity = ?',
-  frontOf: `SELECT identity, process FROM waiter
+  renewWaiter: 'UPDATE waiter SET ends_us = ?, process = ? WHERE lock = ? AND identity = ?',
+  firstWaiterByName: `SELECT identity, process FROM waiter
       WHERE lock = (SELECT id FROM lock WHERE name = ?) ORDER BY ticket, joined LIMIT 1`,
-  waitersOver: 'SELECT identity FROM waiter WHERE lock = ? AND ends_us <= ?',
-  line: `SELECT identity, permits, about FROM waiter WHERE lock = ?
+  expiredWaiters: 'SELECT identity FROM waiter WHERE lock = ? AND ends_us <= ?',
+  waiters: `SELECT identity, permits, about FROM waiter WHERE lock = ?
       ORDER BY ticket, joined LIMIT 100`,
-  ahead: 'SELECT count(*) AS n FROM waiter WHERE lock = ? AND (ticket, joined) < (?, ?)',
+  countAhead: 'SELECT count(*) AS n FROM waiter WHERE lock = ? AND (ticket, joined) < (?, ?)',
 
-  rests: 'SELECT permits, ends_us, fence, granted_us, about FROM rest WHERE lock = ? ORDER BY id',
-  restsOver: 'DELETE FROM rest WHERE lock = ? AND ends_us <= ? RETURNING permits',
-  heldBefore: `DELETE FROM rest WHERE lock = ? AND identity = ?
+  cooldowns:
+    'SELECT permits, ends_us, fence, granted_us, about FROM rest WHERE lock = ? ORDER BY id',
+  dropExpiredCooldowns: 'DELETE FROM rest WHERE lock = ? AND ends_us <= ? RETURNING permits',
+  dropPreBootCooldowns: `DELETE FROM rest WHERE lock = ? AND identity = ?
       AND fence + ends_us - granted_us <= ? RETURNING permits`,
-  addRest: `INSERT INTO rest (lock, permits, ends_us, fence, granted_us, about, identity)
+  addCooldown: `INSERT INTO rest (lock, permits, ends_us, fence, granted_us, about, identity)
       VALUES (?, ?, ?, ?, ?, ?, ?)`,
-  dropRests: 'DELETE FROM rest WHERE lock = ? RETURNING permits',
-  dropRestsOf: 'DELETE FROM rest WHERE lock = ? AND identity = ? RETURNING permits',
-  dropRestOf: 'DELETE FROM rest WHERE lock = ? AND fence = ? RETURNING permits',
-  quiet: `SELECT min(ends_us) AS us FROM (SELECT ends_us FROM holder WHERE lock = ?
+  dropCooldowns: 'DELETE FROM rest WHERE lock = ? RETURNING permits',
+  dropCooldownsByIdentity: 'DELETE FROM rest WHERE lock = ? AND identity = ? RETURNING permits',
+  dropCooldownByFence: 'DELETE FROM rest WHERE lock = ? AND fence = ? RETURNING permits',
+  nextExpiry: `SELECT min(ends_us) AS us FROM (SELECT ends_us FROM holder WHERE lock = ?
       UNION ALL SELECT ends_us FROM waiter WHERE lock = ?
       UNION ALL SELECT ends_us FROM rest WHERE lock = ?)`,
 } as const
 
-export type HotName = keyof typeof HOT
+export type HotName = keyof typeof HOT_STATEMENTS
 export type StatementName = keyof typeof STATEMENTS
 
 /**
- * SQLite text with a NUL is cut short by some bindings, so that two names would become one. Every
- * character keeps its own code: a prefix of a text stays a prefix.
+ * Escapes NUL, at which some drivers truncate text, making distinct names collide. The encoding
+ * preserves prefixes, which `list` relies on.
  */
 export function encode(text: string): string {
   if (!text.includes('\0') && !text.includes('\u0001')) return text

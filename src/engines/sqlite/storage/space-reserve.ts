@@ -1,31 +1,28 @@
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs'
-import { statOf } from '../disk/file-monitor.ts'
+import { statIfExists } from '../disk/file-monitor.ts'
 import type { SqliteConnection } from '../driver/binding.ts'
-import { AtItError, isBusy } from '../driver/errors.ts'
+import { isBusy, ReserveBusyError } from '../driver/errors.ts'
 
-/** Pages that a file gets free for what comes, and how few of them are too few. */
-const FREE_PAGES = 64
-const LOW_PAGES = 32
+/** The freelist is refilled to at least the target when it drops below the minimum. */
+const TARGET_FREE_PAGES = 64
+const MIN_FREE_PAGES = 32
 
-/** Pages that its log has room for. */
-const LOG_PAGES = 48
+/** Pages preallocated in the WAL. */
+const WAL_PAGES = 48
 
-/** Of those, what only renewals and releases may use. */
-export const SPARE_PAGES = 16
+/** Free pages that an acquire must leave for renewals and releases. */
+export const RESERVED_PAGES = 16
 
-/**
- * By how many pages a file grows at once: a part of what it has, and less where the disk is small.
- */
-const LEAST_GROWTH = 24
-const LONGEST_GROWTH = 2048
+/** The file grows by a quarter at a time, or by the minimum if the disk is nearly full. */
+const MIN_GROWTH_PAGES = 24
+const MAX_GROWTH_PAGES = 2048
 
 /**
- * Room on the disk that is taken in advance, so that what is held goes on when the disk is full. A
- * commit needs room in the log, which starts anew once all of it is in the file; and for that every
- * page needs its room in the file. So pages are added while the disk has room, all at once, and
- * used later.
+ * Preallocates disk space so that existing leases keep working on a full disk. A commit needs space
+ * in the WAL, the WAL is reused only after a complete checkpoint, and a checkpoint needs space for
+ * every page in the main file. Pages are therefore allocated in bulk and kept on the freelist.
  */
-export class Room {
+export class SpaceReserve {
   readonly #connection: SqliteConnection
   readonly #path: string
 
@@ -35,63 +32,63 @@ export class Room {
   }
 
   /**
-   * Takes what is missing, where the disk has it. Throws nothing: a full one has to do. Returns
-   * what was in the way where another process was, which may have done it.
+   * Tops up the reserve as far as the disk allows. Never throws, but returns the busy error if
+   * another process interfered, which may have been doing the same.
    */
-  keep(): unknown {
+  replenish(): unknown {
     try {
       const pageBytes = this.#number('page_size')
       const pages = this.#number('page_count')
       const free = this.#number('freelist_count')
-      if (free < LOW_PAGES) {
-        const wanted = Math.min(LONGEST_GROWTH, Math.max(FREE_PAGES, Math.ceil(pages / 4)))
-        // What grew into the log and finds no room in the file would keep the log from ever ending.
-        const more = [wanted, LEAST_GROWTH].find((each) =>
-          this.#hasRoom(pages * pageBytes, (free + 2 * each) * pageBytes),
+      if (free < MIN_FREE_PAGES) {
+        const wanted = Math.min(MAX_GROWTH_PAGES, Math.max(TARGET_FREE_PAGES, Math.ceil(pages / 4)))
+        // Probe first: pages that fit in the WAL but not in the file would block every checkpoint.
+        const growth = [wanted, MIN_GROWTH_PAGES].find((count) =>
+          this.#canGrow(pages * pageBytes, (free + 2 * count) * pageBytes),
         )
-        if (more !== undefined) {
-          this.#write((free + more) * pageBytes)
-          this.#startLogAnew()
+        if (growth !== undefined) {
+          this.#allocate((free + growth) * pageBytes)
+          this.#checkpoint()
         }
-      } else if ((statOf(`${this.#path}-wal`)?.size ?? 0) < LOG_PAGES * pageBytes) {
-        this.#write(LOG_PAGES * pageBytes)
+      } else if ((statIfExists(`${this.#path}-wal`)?.size ?? 0) < WAL_PAGES * pageBytes) {
+        this.#allocate(WAL_PAGES * pageBytes)
       }
-      // Left by a process that could not finish.
-      if ((statOf(this.#path)?.size ?? 0) < pages * pageBytes) this.#startLogAnew()
+      // Finish another process's interrupted growth.
+      if ((statIfExists(this.#path)?.size ?? 0) < pages * pageBytes) this.#checkpoint()
       return undefined
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EEXIST') return new AtItError()
+      if ((error as NodeJS.ErrnoException).code === 'EEXIST') return new ReserveBusyError()
       return isBusy(error) ? error : undefined
     }
   }
 
-  /** A write found no room: makes some where that can be. Returns what `keep` does. */
-  make(): unknown {
+  /** Frees space after a failed write. Returns the result of `replenish`. */
+  reclaim(): unknown {
     try {
-      this.#startLogAnew()
+      this.#checkpoint()
     } catch {
-      // What is in the log needs room in the file too.
+      // The checkpoint itself may run out of space.
     }
-    return this.keep()
+    return this.replenish()
   }
 
-  /** Brings all of the log into the file, so that the next commit may write over it. */
-  #startLogAnew(): void {
+  /** Copies the WAL into the main file, so that the next commit can overwrite it. */
+  #checkpoint(): void {
     this.#connection.prepare('PRAGMA wal_checkpoint(PASSIVE)').all()
   }
 
   /**
-   * Whether a file as long as this one can be longer by so much. Only a write tells, since users
-   * have quotas and processes have limits.
+   * Tests whether a file of `length` bytes can grow by `bytes`. Only a real write accounts for
+   * quotas and file size limits.
    */
-  #hasRoom(length: number, bytes: number): boolean {
+  #canGrow(length: number, bytes: number): boolean {
     const path = `${this.#path}-room`
     rmSync(path, { force: true })
     const file = openSync(path, 'wx', 0o600)
     try {
-      let done = 0
-      while (done < bytes)
-        done += writeSync(file, Buffer.alloc(bytes - done), 0, null, length + done)
+      let written = 0
+      while (written < bytes)
+        written += writeSync(file, Buffer.alloc(bytes - written), 0, null, length + written)
       return true
     } catch {
       return false
@@ -101,10 +98,10 @@ export class Room {
     }
   }
 
-  /** Writes pages, and gives them free: in two commits, since one would leave them out. */
-  #write(bytes: number): void {
+  /** Writes and frees pages in two commits. Within one, SQLite would skip writing them. */
+  #allocate(bytes: number): void {
     try {
-      // The rest of a lock that is none, and over since ever.
+      // The filler is an expired cooldown of a lock ID that does not exist.
       this.#connection
         .prepare(
           `INSERT INTO rest (lock, permits, ends_us, fence, granted_us, about, identity)

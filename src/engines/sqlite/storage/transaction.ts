@@ -1,141 +1,137 @@
-import type { Bells } from '../disk/notifications.ts'
+import type { WakeFiles } from '../disk/notifications.ts'
 import type { Row, Statement, TupleStatement } from '../driver/binding.ts'
 import type { Meta } from './meta.ts'
 import type { Peers } from './peers.ts'
-import { patrol } from './prune.ts'
+import { pruneLocks } from './prune.ts'
 import type { HotName, StatementName } from './schema.ts'
 
 export type Statements = Readonly<
   Record<StatementName, Statement> & Record<HotName, TupleStatement>
 >
 
-/**
- * What a waiter learns without asking: that it was granted, or (`grant` is null) that it no longer
- * stands in the line.
- */
-export interface GrantNotice {
+/** Reports that a waiter was granted the lock or, if `grant` is null, removed from the queue. */
+export interface Notification {
   readonly name: string
   readonly identity: string
   readonly grant: {
     readonly fence: number
-    readonly endsUs: number
-    /** The process that waits for it. */
-    readonly process: number
+    readonly expiresUs: number
+    readonly processId: number
   } | null
 }
 
-/** What all transactions on one open file share. */
-export interface Surroundings {
+/** State shared by all transactions of one session. */
+export interface SessionContext {
   readonly sql: Statements
-  /** This engine's row in `process`. */
-  readonly process: number
-  /** Numbers of locks by their names, as seen last. */
+  /** The ID of this engine's row in `process`. */
+  readonly processId: number
+  /** Cached lock IDs by name; may be stale. */
   readonly lockIds: Map<string, number>
-  /** Numbers of locks that nobody had or wanted when they were seen last. */
-  readonly calm: Map<string, number>
+  /** The same for locks last seen empty, which are candidates for the fast path. */
+  readonly uncontended: Map<string, number>
   readonly meta: Meta
   readonly peers: Peers
-  readonly bells: Bells
+  readonly wakeFiles: WakeFiles
   readonly readProcess: (id: number) => Row | undefined
-  /** When locks were last asked for holders that died. */
-  readonly buriedUs: Map<number, number>
+  /** When each lock was last checked for dead holders, by lock ID. */
+  readonly livenessCheckedUs: Map<number, number>
   readonly fenceTtlMs: number
   readonly random: () => number
 }
 
-/** Wakes the processes of those who were granted, each once. */
-export function ring(
-  { peers, bells, readProcess }: Surroundings,
-  notices: readonly GrantNotice[],
+/** Wakes each engine that received a grant, once. */
+export function wakeGrantees(
+  { peers, wakeFiles, readProcess }: SessionContext,
+  notifications: readonly Notification[],
 ): void {
-  const rung: number[] = []
-  for (const { grant } of notices) {
-    if (grant === null || rung.includes(grant.process)) continue
-    rung.push(grant.process)
-    const bell = peers.bellOf(grant.process, readProcess)
-    if (bell !== undefined) bells.ring(bell)
+  const woken: number[] = []
+  for (const { grant } of notifications) {
+    if (grant === null || woken.includes(grant.processId)) continue
+    woken.push(grant.processId)
+    const wakeFile = peers.wakeFileOf(grant.processId, readProcess)
+    if (wakeFile !== undefined) wakeFiles.wake(wakeFile)
   }
 }
 
-/** How often the holders of one lock are asked whether they still run. */
-const BURY_US = 50_000
+/** Minimum time between two checks of a lock for dead holders. */
+const LIVENESS_INTERVAL_US = 50_000
 
-/** Most locks of which that is remembered. */
-const BURIED_MAX = 1000
+const MAX_LIVENESS_ENTRIES = 1000
 
-/** One transaction: its statements, the moment at which all of it happens, what it finds out. */
+/** The statements, timestamps and pending notifications of one transaction. */
 export class Transaction {
   readonly sql: Statements
-  readonly process: number
+  readonly processId: number
   readonly lockIds: Map<string, number>
-  readonly calm: Map<string, number>
-  /** The caller's `Clock.now()`, read before `nowUs`. */
+  readonly uncontended: Map<string, number>
+  /** The caller's `Clock.now()`, read before `nowUs` so that deadlines err on the early side. */
   readonly sentAt: number
-  /** The calendar clock, from which fences and tickets are drawn. */
+  /** The basis of fencing tokens and tickets. */
   readonly wallMicros: number
-  /** To be told after the commit, in this order. */
-  news: GrantNotice[] = []
-  readonly #around: Surroundings
+  /** Delivered in order after the commit. */
+  notifications: Notification[] = []
+  readonly #context: SessionContext
   #nowUs: number
 
-  constructor(around: Surroundings, sentAt: number, wallMicros: number) {
-    this.#around = around
-    this.sql = around.sql
-    this.process = around.process
-    this.lockIds = around.lockIds
-    this.calm = around.calm
+  constructor(context: SessionContext, sentAt: number, wallMicros: number) {
+    this.#context = context
+    this.sql = context.sql
+    this.processId = context.processId
+    this.lockIds = context.lockIds
+    this.uncontended = context.uncontended
     this.sentAt = sentAt
     this.wallMicros = wallMicros
-    this.#nowUs = around.meta.now()
+    this.#nowUs = context.meta.now()
   }
 
-  /** The machine's clock. */
+  /** Machine time; see `MachineClock`. */
   get nowUs(): number {
     return this.#nowUs
   }
 
-  /** The era in which `nowUs` is right, -1 while none is known. */
+  /** The era that `nowUs` is valid in, or -1 if unknown; see `Meta`. */
   get era(): number {
-    return this.#around.meta.era ?? -1
+    return this.#context.meta.era ?? -1
   }
 
   get wallMs(): number {
     return Math.floor(this.wallMicros / 1000)
   }
 
-  /** A lock was found to be of this era: corrects the moment where it rests on an older one. */
-  confirm(era: number): void {
-    const { meta } = this.#around
-    if (!meta.holds(era)) this.#nowUs = meta.read()
+  /** Recomputes `nowUs` if a lock's era shows that the cached `meta` row is stale. */
+  syncEra(era: number): void {
+    const { meta } = this.#context
+    if (!meta.isCurrent(era)) this.#nowUs = meta.read()
   }
 
-  /** Whether a grant that is pushed now would reach this process. */
-  reaches(process: number): boolean {
-    if (process === this.process) return true
-    const { peers, bells, readProcess } = this.#around
-    if (peers.hasEnded(process, this.#nowUs, readProcess)) return false
-    const bell = peers.bellOf(process, readProcess)
-    return bell !== undefined && bells.has(bell)
+  canNotify(processId: number): boolean {
+    if (processId === this.processId) return true
+    const { peers, wakeFiles, readProcess } = this.#context
+    if (peers.hasExited(processId, this.#nowUs, readProcess)) return false
+    const wakeFile = peers.wakeFileOf(processId, readProcess)
+    return wakeFile !== undefined && wakeFiles.has(wakeFile)
   }
 
-  /** Whether this process has provably ended. */
-  hasEnded(process: number): boolean {
-    const { peers, readProcess } = this.#around
-    return process !== this.process && peers.hasEnded(process, this.#nowUs, readProcess)
+  hasExited(processId: number): boolean {
+    const { peers, readProcess } = this.#context
+    return processId !== this.processId && peers.hasExited(processId, this.#nowUs, readProcess)
   }
 
-  /** Whether it is time again to look for holders of this lock whose process has ended. */
-  mayBury(lock: number): boolean {
-    const { buriedUs } = this.#around
-    if (this.#nowUs - (buriedUs.get(lock) ?? Number.NEGATIVE_INFINITY) < BURY_US) return false
-    if (buriedUs.size > BURIED_MAX) buriedUs.clear()
-    buriedUs.set(lock, this.#nowUs)
+  /** Rate-limits checks for dead holders. Returning true starts the next interval. */
+  shouldCheckLiveness(lockId: number): boolean {
+    const { livenessCheckedUs } = this.#context
+    if (
+      this.#nowUs - (livenessCheckedUs.get(lockId) ?? Number.NEGATIVE_INFINITY) <
+      LIVENESS_INTERVAL_US
+    )
+      return false
+    if (livenessCheckedUs.size > MAX_LIVENESS_ENTRIES) livenessCheckedUs.clear()
+    livenessCheckedUs.set(lockId, this.#nowUs)
     return true
   }
 
-  /** A row was added for a lock: time to remove some that nobody uses. */
-  addedLock(): void {
-    const { fenceTtlMs, random } = this.#around
-    patrol(this.sql, this.#nowUs, this.wallMicros / 1000 - fenceTtlMs, random)
+  pruneUnusedLocks(): void {
+    const { fenceTtlMs, random } = this.#context
+    pruneLocks(this.sql, this.#nowUs, this.wallMicros / 1000 - fenceTtlMs, random)
   }
 }
