@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { closedError, HoldfastError } from '../../../core/contract/errors.ts'
+import { backoffMs } from '../../../core/timing/backoff.ts'
 import { isLogging, logCommand } from '../../../system/command-log.ts'
 import {
   clearTimeout,
@@ -364,7 +365,7 @@ export class Database {
       setImmediate(() => this.#flush())
       return
     }
-    const maxJitterMs = Math.min(2 ** (this.#attempts - IMMEDIATE_RETRIES), MAX_BACKOFF_MS)
+    const maxJitterMs = backoffMs(this.#attempts - IMMEDIATE_RETRIES, 1, MAX_BACKOFF_MS)
     this.#flushIn(1 + this.#options.random() * maxJitterMs)
   }
 

@@ -1,4 +1,5 @@
-import { readFileSync, readlinkSync } from 'node:fs'
+import { readlinkSync } from 'node:fs'
+import { type ProcStat, readProcStat } from '../../../system/proc.ts'
 import type { Row } from '../driver/binding.ts'
 
 /** Identifies a process on this machine, even if its pid is reused. */
@@ -26,7 +27,7 @@ export function currentProcess(): ProcessIdentity {
       namespace = 'unknown'
     }
   }
-  return { pid: process.pid, started: readStat('self')?.started ?? '', namespace }
+  return { pid: process.pid, started: readStat('self')?.startTime ?? '', namespace }
 }
 
 /**
@@ -42,14 +43,11 @@ export function hasExited(peer: ProcessIdentity, self: ProcessIdentity, thorough
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return true
   }
   if (!thorough) return false
-  const stat = readStat(String(peer.pid))
+  const stat = readStat(peer.pid)
   if (stat === undefined) return false
+  if (stat.state === 'Z' || stat.state === 'X') return true
   // A different start time means that the pid was reused.
-  return (
-    stat.state === 'Z' ||
-    stat.state === 'X' ||
-    (peer.started !== '' && stat.started !== peer.started)
-  )
+  return peer.started !== '' && stat.startTime !== peer.started
 }
 
 let procMatchesNamespace: boolean | undefined
@@ -64,15 +62,8 @@ function isOwnProc(): boolean {
   return procMatchesNamespace
 }
 
-function readStat(pid: string): { state: string; started: string } | undefined {
-  if (process.platform !== 'linux' || !isOwnProc()) return undefined
-  try {
-    const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
-    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
-    return { state: fields[0] ?? '', started: fields[19] ?? '' }
-  } catch {
-    return undefined
-  }
+function readStat(pid: number | 'self'): ProcStat | undefined {
+  return process.platform === 'linux' && isOwnProc() ? readProcStat(pid) : undefined
 }
 
 /** A cache of the other engines in the `process` table, and of whether they are alive. */
