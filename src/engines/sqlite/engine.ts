@@ -17,29 +17,14 @@ import type { Finding } from '../../core/contract/finding.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import { Database } from './connection/database.ts'
+import type { SqliteSettings } from './connection/options.ts'
 import { fileFindings, observe } from './diagnosis.ts'
-import type { Binding } from './driver/binding.ts'
 import { toEngineError } from './driver/errors.ts'
-import type { MachineClock } from './platform/machine-clock.ts'
 import { tryFastAcquire, tryFastRelease } from './queue/fast-path.ts'
+import { listLocks } from './queue/list.ts'
 import { Queue } from './queue/queue.ts'
 import type { QueueStatus } from './queue/queue-status.ts'
-import { decode, encode } from './storage/schema.ts'
 import type { Notification, Transaction } from './storage/transaction.ts'
-
-/** The engine's dependencies and its options, with defaults applied. */
-export interface SqliteSettings {
-  readonly binding: Binding
-  readonly path: string
-  readonly clock: Clock
-  readonly machine: MachineClock
-  readonly wallMicros: () => number
-  readonly random: () => number
-  readonly commandTimeoutMs: number
-  readonly fenceTtlMs: number
-  /** Overrides the schema in tests. */
-  readonly migrations?: readonly string[]
-}
 
 const GUARANTEES: Guarantees = {
   fence: true,
@@ -52,8 +37,6 @@ const GUARANTEES: Guarantees = {
 /** Poll intervals: as a fallback for missed wake-ups, and when there is no file watcher. */
 const POLL_MS = 250
 const UNWATCHED_POLL_MS = 20
-
-const MAX_PAGE_SIZE = 500
 
 /** Stores locks in a file shared by the processes of one machine. Each call is atomic. */
 export class SqliteEngine implements Engine {
@@ -119,7 +102,7 @@ export class SqliteEngine implements Engine {
   }
 
   async renew(entries: readonly QueueEntry[]): Promise<readonly (EntryStatus | Unknown)[]> {
-    this.#assertOpen()
+    if (this.#closed) throw closedError(undefined)
     return await Promise.all(entries.map((entry) => this.#renew(entry)))
   }
 
@@ -192,10 +175,6 @@ export class SqliteEngine implements Engine {
     clearInterval(this.#pollTimer)
     this.#mailboxes.close()
     this.#database.close()
-  }
-
-  #assertOpen(lock?: string): void {
-    if (this.#closed) throw closedError(lock)
   }
 
   #runForEntry(
@@ -304,26 +283,4 @@ export class SqliteEngine implements Engine {
     }
     this.#firstWaiters = firstWaiters
   }
-}
-
-/** Returns the page after the cursor, omitting locks whose leases have all expired. */
-function listLocks(transaction: Transaction, query: ListQuery): LockPage {
-  const limit = Math.min(query.limit, MAX_PAGE_SIZE)
-  const prefix = encode(query.prefix)
-  const names: string[] = []
-  const rows = transaction.sql.lockNames.all(query.cursor ?? '', prefix, limit)
-  let last = ''
-  for (const row of rows) {
-    const name = row['name'] as string
-    if (!name.startsWith(prefix)) return { names }
-    last = name
-    if ((row['quiet_us'] as number) <= transaction.nowUs) {
-      const queue = Queue.find(transaction, decode(name))
-      queue?.refresh()
-      queue?.save()
-      if (queue?.isTaken !== true) continue
-    }
-    names.push(decode(name))
-  }
-  return rows.length < limit ? { names } : { names, cursor: last }
 }

@@ -14,8 +14,9 @@ export function defaultPath(
   if (platform === 'win32') {
     return join(env['LOCALAPPDATA'] ?? join(findHome(homeSources), 'AppData', 'Local'), ...tail)
   }
-  if (platform === 'darwin')
+  if (platform === 'darwin') {
     return join(findHome(homeSources), 'Library', 'Application Support', ...tail)
+  }
   const state = env['XDG_STATE_HOME']
   // The XDG Base Directory specification says to ignore a relative path.
   const base =
@@ -52,15 +53,17 @@ function findHome(homeSources: readonly (() => string)[]): string {
 
 /** Resolves a path or `sqlite:` URL to an absolute path, without percent-decoding. */
 export function resolvePath(input: unknown): string {
-  if (typeof input !== 'string')
+  if (typeof input !== 'string') {
     throw new TypeError(`path must be a string, got ${formatValue(input)}.`)
+  }
   // Only URLs are trimmed: a file name may end in whitespace.
   const url = /^\s*sqlite:/i.test(input) ? input.trim() : input
   if (/^sqlite:\/\/machine$/i.test(url)) return machinePath()
   const path = url.replace(/^sqlite:(\/\/(?=\/|$))?/i, '')
   if (path === '') return defaultPath()
-  if (path.includes('\0'))
+  if (path.includes('\0')) {
     throw new RangeError(`path must not hold NUL, got ${formatValue(input)}.`)
+  }
   if (path === ':memory:' || /^(file|sqlite):/i.test(path) || path.startsWith('//')) {
     throw new RangeError(
       `path must be a path of a file such as ./locks.db, got ${formatValue(input)}. ` +

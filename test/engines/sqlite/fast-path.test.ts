@@ -2,7 +2,7 @@ import { place } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, Held, QueueEntry } from '../../../src/core/contract/engine.ts'
 import { type Binding, loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
-import { HOT_STATEMENTS } from '../../../src/engines/sqlite/storage/schema.ts'
+import { HOT_STATEMENTS } from '../../../src/engines/sqlite/storage/statements.ts'
 import { Machine, scratch } from './support.ts'
 
 const engines: Engine[] = []

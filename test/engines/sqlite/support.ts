@@ -6,8 +6,9 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Clock } from '../../../src/core/contract/clock.ts'
+import type { SqliteSettings } from '../../../src/engines/sqlite/connection/options.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
-import { SqliteEngine, type SqliteSettings } from '../../../src/engines/sqlite/engine.ts'
+import { SqliteEngine } from '../../../src/engines/sqlite/engine.ts'
 import {
   MachineClock,
   type MachineSources,

@@ -2,9 +2,9 @@ import { monotonicMs } from '../../../system/timers.ts'
 import { detectLoss, type Loss } from '../disk/file-monitor.ts'
 import { Preflight } from '../disk/preflight.ts'
 import { isBusy } from '../driver/errors.ts'
-import { type SessionContext, Transaction } from '../storage/transaction.ts'
+import { Transaction } from '../storage/transaction.ts'
 import type { DatabaseOptions } from './options.ts'
-import { createContext, openSession, type Session } from './session.ts'
+import { openSession, type Session } from './session.ts'
 
 /** Identifies this engine's row in the `process` table of one database file. */
 interface Registration {
@@ -24,7 +24,6 @@ const MAX_CACHED_IDS = 10_000
  */
 export class DatabaseFile {
   session: Session | undefined
-  context: SessionContext | undefined
   readonly #options: DatabaseOptions
   readonly #preflight: Preflight
   readonly #onChange: () => void
@@ -76,15 +75,15 @@ export class DatabaseFile {
 
   /** Reads the clocks for a transaction. The file must be open. */
   transaction(): Transaction {
-    const context = this.context as SessionContext
-    if (context.lockIds.size > MAX_CACHED_IDS) context.lockIds.clear()
-    if (context.uncontended.size > MAX_CACHED_IDS) context.uncontended.clear()
+    const session = this.session as Session
+    if (session.lockIds.size > MAX_CACHED_IDS) session.lockIds.clear()
+    if (session.uncontended.size > MAX_CACHED_IDS) session.uncontended.clear()
     const sentAt = this.#options.clock.now()
-    return new Transaction(context, sentAt, this.#options.wallMicros())
+    return new Transaction(session, sentAt, this.#options.wallMicros())
   }
 
   rollback(): void {
-    this.context?.meta.invalidate()
+    this.session?.meta.invalidate()
     try {
       this.session?.sql.rollback.run()
     } catch {
@@ -97,7 +96,6 @@ export class DatabaseFile {
     const session = this.session
     if (session === undefined) return
     this.session = undefined
-    this.context = undefined
     try {
       if (session.monitor.checkAll() === undefined) {
         const dropped = session.sql.dropIdleProcess.get(session.processId)
@@ -145,7 +143,6 @@ export class DatabaseFile {
     const { fileId, wakeFile } = session
     const isFirst = this.#previousFileId === undefined
     this.session = session
-    this.context = createContext(session, this.#options)
     this.#previousFileId = fileId
     this.#lostWakeFile = undefined
     this.#registration = { fileId, wakeFile }

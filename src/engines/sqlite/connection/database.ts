@@ -34,7 +34,7 @@ import { DatabaseFile } from './database-file.ts'
 import { createJob, type Job } from './job.ts'
 import type { DatabaseOptions } from './options.ts'
 
-/** Calls per transaction. Every other process is blocked while a transaction runs. */
+/** Calls per transaction. Every other writer is blocked while a transaction runs. */
 const MAX_BATCH_SIZE = 32
 
 /** After this many, yield to the event loop so that timers and I/O are not starved. */
@@ -110,12 +110,12 @@ export class Database {
 
   /** This engine's leases on a lock, or `undefined` if the file cannot be read right now. */
   readGrants(name: string): Grants | undefined {
-    return this.#read((context) => readGrants(context, name, this.#options.clock.now()))
+    return this.#read((session) => readGrants(session, name, this.#options.clock.now()))
   }
 
   /** The identity of the lock's first waiter, if it is this engine's and the file is readable. */
   firstLocalWaiter(name: string): string | undefined {
-    return this.#read((context) => readFirstLocalWaiter(context, name))
+    return this.#read((session) => readFirstLocalWaiter(session, name))
   }
 
   /** Keeps checking the files until a lease's deadline. */
@@ -166,11 +166,11 @@ export class Database {
     })
   }
 
-  #read<T>(read: (context: SessionContext) => T): T | undefined {
-    const { context } = this.#file
-    if (context === undefined || this.#closed) return undefined
+  #read<T>(read: (session: SessionContext) => T): T | undefined {
+    const { session } = this.#file
+    if (session === undefined || this.#closed) return undefined
     try {
-      return read(context)
+      return read(session)
     } catch {
       return undefined
     }
@@ -234,9 +234,9 @@ export class Database {
   /** Returns false if the job needs a full transaction. */
   #tryFastPath(job: Job): boolean {
     if (job.fastPath === undefined || job.lock === undefined) return false
-    const { context } = this.#file
+    const { session } = this.#file
     // Contention is tested first, so that a contended lock does not pay for reading the clock.
-    if (context?.uncontended.has(job.lock) !== true || !context.meta.isCached) return false
+    if (session?.uncontended.has(job.lock) !== true || !session.meta.isCached) return false
     if (!this.#file.wasJustChecked) return false
     let callback: (() => void) | undefined
     try {
@@ -277,13 +277,16 @@ export class Database {
       transaction.notifications = []
       for (const notification of notifications) {
         callbacks.push(() => this.#options.onNotification(notification, transaction))
-        if (notification.grant !== null && notification.grant.processId !== transaction.processId)
+        const { grant } = notification
+        if (grant !== null && grant.processId !== transaction.processId) {
           remoteGrants.push(notification)
+        }
       }
     }
-    const { context } = this.#file
-    if (remoteGrants.length > 0 && context !== undefined)
-      callbacks.unshift(() => wakeGrantees(context, remoteGrants))
+    const { session } = this.#file
+    if (remoteGrants.length > 0 && session !== undefined) {
+      callbacks.unshift(() => wakeGrantees(session, remoteGrants))
+    }
     return callbacks
   }
 
@@ -345,9 +348,7 @@ export class Database {
     return true
   }
 
-  /**
-   * Rejects the jobs that have timed out and retries the others, with jitter against collisions.
-   */
+  /** Rejects timed-out jobs and retries the others, with jitter to avoid repeated collisions. */
   #retry(error: unknown): void {
     const nowMs = monotonicMs()
     // All jobs have the same timeout, so they are ordered by deadline.

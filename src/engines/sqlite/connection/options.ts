@@ -4,7 +4,8 @@ import type { Binding } from '../driver/binding.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
 import type { Notification, Transaction } from '../storage/transaction.ts'
 
-export interface DatabaseOptions {
+/** The engine's dependencies and its options, with defaults applied. */
+export interface SqliteSettings {
   readonly binding: Binding
   readonly path: string
   readonly clock: Clock
@@ -13,7 +14,11 @@ export interface DatabaseOptions {
   readonly commandTimeoutMs: number
   readonly fenceTtlMs: number
   readonly random: () => number
+  /** Overrides the schema in tests. */
   readonly migrations?: readonly string[]
+}
+
+export interface DatabaseOptions extends SqliteSettings {
   /** Called right after the commit that caused the notification. */
   readonly onNotification: (notification: Notification, transaction: Transaction) => void
   /** Another process wrote to this engine's wake-up file. */

@@ -1,7 +1,9 @@
 import { type FSWatcher, rmSync, type Stats, statSync, watch } from 'node:fs'
 
 /** The sidecars of an open database: the write-ahead log (WAL) and its shared-memory index. */
-export const SIDECAR_SUFFIXES = ['-wal', '-shm'] as const
+export function sidecarsOf(path: string): string[] {
+  return [`${path}-wal`, `${path}-shm`]
+}
 
 /** Identifies a file. The number cannot be reused while the file is open. */
 type Inode = Pick<Stats, 'dev' | 'ino'>
@@ -67,7 +69,7 @@ export class FileMonitor {
     this.#path = path
     this.#inode = stats
     this.#size = stats.size
-    this.#sidecars = SIDECAR_SUFFIXES.map((suffix) => path + suffix).map((sidecar) => ({
+    this.#sidecars = sidecarsOf(path).map((sidecar) => ({
       path: sidecar,
       inode: statIfExists(sidecar),
     }))
@@ -85,8 +87,9 @@ export class FileMonitor {
     if (current === undefined) return GONE
     if (current.ino !== this.#inode.ino || current.dev !== this.#inode.dev) return 'was replaced'
     // VACUUM also shrinks the file, but leaves it valid.
-    if (current.size < this.#size && (current.size === 0 || !this.#passesIntegrityCheck()))
+    if (current.size < this.#size && (current.size === 0 || !this.#passesIntegrityCheck())) {
       return 'was cut short'
+    }
     this.#size = current.size
     return undefined
   }
@@ -130,8 +133,9 @@ export class FileMonitor {
       if (isOurs && current?.size !== 0) return
       if (isOurs) rmSync(this.#path, { force: true })
       for (const { path, inode } of this.#sidecars) {
-        if (inode !== undefined && isSameInode(statIfExists(path), inode))
+        if (inode !== undefined && isSameInode(statIfExists(path), inode)) {
           rmSync(path, { force: true })
+        }
       }
     } catch {
       // The next attempt to open reports the problem.

@@ -25,6 +25,10 @@ const EXISTS_TTL_MS = 50
 
 const WAKE_BYTE: Buffer = Buffer.from('.')
 
+export function wakeFolderOf(databasePath: string): string {
+  return `${databasePath}-bells`
+}
+
 export function listWakeFiles(folder: string): readonly string[] {
   try {
     return readdirSync(folder)
@@ -154,8 +158,12 @@ export class WakeFiles {
         return fd
       } catch (error) {
         // ENOENT: the last engine to close has just removed the folder.
-        if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || attempts === MAX_CREATE_ATTEMPTS)
+        if (
+          (error as NodeJS.ErrnoException).code !== 'ENOENT' ||
+          attempts === MAX_CREATE_ATTEMPTS
+        ) {
           throw error
+        }
       }
     }
   }
@@ -183,8 +191,9 @@ export class WakeFiles {
     const cached = this.#descriptors.get(name)
     if (cached !== undefined) {
       const nowMs = monotonicMs()
-      if (nowMs - (this.#checkedAtMs.get(name) ?? Number.NEGATIVE_INFINITY) < EXISTS_TTL_MS)
+      if (nowMs - (this.#checkedAtMs.get(name) ?? Number.NEGATIVE_INFINITY) < EXISTS_TTL_MS) {
         return cached
+      }
       if (fstatSync(cached).nlink > 0) {
         this.#checkedAtMs.set(name, nowMs)
         return cached
@@ -194,8 +203,9 @@ export class WakeFiles {
     try {
       const fd = openSync(join(this.#folder, name), 'r+')
       const oldest = this.#descriptors.keys().next()
-      if (this.#descriptors.size >= MAX_OPEN_FILES && oldest.done !== true)
+      if (this.#descriptors.size >= MAX_OPEN_FILES && oldest.done !== true) {
         this.#closeFile(oldest.value)
+      }
       this.#descriptors.set(name, fd)
       return fd
     } catch {

@@ -1,5 +1,5 @@
 import { fchmodSync, fchownSync, fstatSync, lchownSync, type Stats } from 'node:fs'
-import { SIDECAR_SUFFIXES, statIfExists } from './file-monitor.ts'
+import { sidecarsOf, statIfExists } from './file-monitor.ts'
 
 export type Permissions = Pick<Stats, 'uid' | 'gid' | 'mode'>
 
@@ -46,7 +46,7 @@ export function inheritPermissions(
 export function inheritSidecarGroup(path: string, { gid }: Permissions): void {
   const ownUid = process.getuid?.()
   if (ownUid === undefined || ownUid === 0) return
-  for (const sidecar of SIDECAR_SUFFIXES.map((suffix) => path + suffix)) {
+  for (const sidecar of sidecarsOf(path)) {
     const stats = statIfExists(sidecar)
     if (stats?.uid !== ownUid || stats.gid === gid) continue
     try {

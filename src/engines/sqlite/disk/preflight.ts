@@ -20,8 +20,8 @@ import type { Binding } from '../driver/binding.ts'
 import { fileError, isBusy } from '../driver/errors.ts'
 import { machinePath } from '../platform/machine-path.ts'
 import { isMountPoint, networkType } from '../platform/mounts.ts'
-import { SIDECAR_SUFFIXES, statIfExists } from './file-monitor.ts'
-import { listWakeFiles, touchWakeFile } from './notifications.ts'
+import { sidecarsOf, statIfExists } from './file-monitor.ts'
+import { listWakeFiles, touchWakeFile, wakeFolderOf } from './notifications.ts'
 import { inheritPermissions } from './permissions.ts'
 
 /** How long to wait for the users of a deleted or replaced database to notice the loss. */
@@ -60,9 +60,9 @@ export class Preflight {
     assertRegularFile(this.#configuredPath)
     // Every path to a database must lead to the same wake-up folder.
     const path = resolveSymlinks(this.#configuredPath)
-    for (const suffix of SIDECAR_SUFFIXES) assertRegularFile(path + suffix)
-    if (statIfExists(`${path}-bells`)?.isDirectory() === false) {
-      throw fileError('connect', `${JSON.stringify(`${path}-bells`)} is in the way; remove it`)
+    for (const sidecar of sidecarsOf(path)) assertRegularFile(sidecar)
+    if (statIfExists(wakeFolderOf(path))?.isDirectory() === false) {
+      throw fileError('connect', `${JSON.stringify(wakeFolderOf(path))} is in the way; remove it`)
     }
     if (existsSync(path)) {
       assertSingleName(path)
@@ -81,7 +81,7 @@ export class Preflight {
   }
 
   markLost(): void {
-    this.#wakeFilesLost = !existsSync(`${this.#configuredPath}-bells`)
+    this.#wakeFilesLost = !existsSync(wakeFolderOf(this.#configuredPath))
   }
 
   /**
@@ -94,7 +94,7 @@ export class Preflight {
     path: string,
     isRegistered: (wakeFile: string) => boolean = () => false,
   ): void {
-    const names = listWakeFiles(`${path}-bells`).filter((name) => !isRegistered(name))
+    const names = listWakeFiles(wakeFolderOf(path)).filter((name) => !isRegistered(name))
     // Without wake-up files, wait out the timeout so that the others notice by polling.
     if ((names.length === 0 && !this.#wakeFilesLost) || !this.#wakeUsers(path, names)) return
     throw fileError(
@@ -110,8 +110,8 @@ export class Preflight {
    */
   #checkSidecars(path: string): void {
     const size = statIfExists(path)?.size ?? 0
-    const sidecarCount = SIDECAR_SUFFIXES.filter((suffix) => existsSync(path + suffix)).length
-    if (size > 0 ? sidecarCount === SIDECAR_SUFFIXES.length : sidecarCount === 0) return
+    const present = sidecarsOf(path).map((sidecar) => existsSync(sidecar))
+    if (size > 0 ? present.every(Boolean) : !present.some(Boolean)) return
     const connection = this.#binding(path)
     try {
       connection.exec('PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE')
@@ -119,8 +119,8 @@ export class Preflight {
     } catch (cause) {
       // Opening the file reports any other problem with a better message.
       if (!isBusy(cause)) return
-      this.#wakeUsers(path, listWakeFiles(`${path}-bells`))
-      const sidecars = SIDECAR_SUFFIXES.map((suffix) => basename(path) + suffix).join(' or ')
+      this.#wakeUsers(path, listWakeFiles(wakeFolderOf(path)))
+      const sidecars = sidecarsOf(basename(path)).join(' or ')
       throw fileError(
         'connect',
         `${JSON.stringify(path)} is in use by a process that ${sidecars} was taken from, or that ` +
@@ -135,9 +135,7 @@ export class Preflight {
   #create(path: string): void {
     // SQLite would adopt the sidecars of a deleted database. List them before checking the path
     // again: any that appear later belong to a database that another process has just created.
-    const stale = SIDECAR_SUFFIXES.map((suffix) => path + suffix).filter((sidecar) =>
-      existsSync(sidecar),
-    )
+    const stale = sidecarsOf(path).filter((sidecar) => existsSync(sidecar))
     if (existsSync(path)) return
     for (const sidecar of stale) rmSync(sidecar, { force: true })
     // Use a temporary name: closing a descriptor of the live file would drop SQLite's locks.
@@ -145,8 +143,9 @@ export class Preflight {
     const file = openSync(tempPath, 'wx', 0o600)
     try {
       // The folder's permissions decide which users share the machine-wide database.
-      if (this.#configuredPath === machinePath())
+      if (this.#configuredPath === machinePath()) {
         inheritPermissions(file, statSync(dirname(path)), true)
+      }
     } finally {
       closeSync(file)
     }
@@ -171,7 +170,7 @@ export class Preflight {
     this.#drainStartMs ??= nowMs
     if (nowMs - this.#wokenAtMs >= WAKE_INTERVAL_MS) {
       this.#wokenAtMs = nowMs
-      for (const name of names) touchWakeFile(join(`${path}-bells`, name))
+      for (const name of names) touchWakeFile(join(wakeFolderOf(path), name))
     }
     return nowMs - this.#drainStartMs < DRAIN_TIMEOUT_MS
   }
@@ -277,7 +276,7 @@ function describeFileType(stats: Stats): string {
  */
 function revokeReadOnlyAccess(path: string): void {
   if (process.getuid === undefined) return
-  for (const file of [path, ...SIDECAR_SUFFIXES.map((suffix) => path + suffix)]) {
+  for (const file of [path, ...sidecarsOf(path)]) {
     const stats = statIfExists(file)
     if (stats?.uid !== process.getuid()) continue
     if ((stats.mode & NON_OWNER_ACCESS) === 0 || (stats.mode & NON_OWNER_WRITE) !== 0) continue

@@ -68,6 +68,11 @@ export function prepareTuples(connection: SqliteConnection, sql: string): TupleS
   }
 }
 
+/** Runs a PRAGMA and returns its first value. */
+export function pragma(connection: SqliteConnection, text: string): Value {
+  return Object.values(connection.prepare(`PRAGMA ${text}`).get() ?? {})[0] ?? null
+}
+
 const PEER = '@photostructure/sqlite'
 
 /** Global key through which all copies of Holdfast in a process share the loaded package. */

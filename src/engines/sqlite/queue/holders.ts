@@ -91,8 +91,9 @@ export class InlineHolder implements Holders {
 
   expireProcess(processId: number): void {
     const holder = this.#holder
-    if (holder?.processId === processId)
+    if (holder?.processId === processId) {
       holder.expiresUs = Math.min(holder.expiresUs, this.#tx.nowUs)
+    }
   }
 }
 

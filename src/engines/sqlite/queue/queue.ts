@@ -169,15 +169,11 @@ export class Queue {
     return lock.kind === kind && lock.capacity !== 1 && lock.capacity < capacity
   }
 
-  /**
-   * Entries written by older versions do not, and would lose their leases if the lock's capacity
-   * changed.
-   */
+  /** Older versions store no capacity per entry, and lose their leases if the lock's changes. */
   #allEntriesStoreCapacity(): boolean {
     const { id, holders, capacity } = this.#lock
-    const inlineHolder = capacity === 1 ? holders.first() : undefined
-    if (inlineHolder !== undefined && splitCapacity(inlineHolder.about).capacity === undefined)
-      return false
+    const holder = capacity === 1 ? holders.first() : undefined
+    if (holder !== undefined && splitCapacity(holder.about).capacity === undefined) return false
     return this.#tx.sql.entryWithoutCapacity.get(id, id) === undefined
   }
 
@@ -188,16 +184,16 @@ export class Queue {
   #findWaiter(identity: string): Waiter | undefined {
     if (this.#lock.waiting === 0) return undefined
     const row = this.#tx.sql.waiter.get(this.#lock.id, identity)
-    return (
-      row && { expiresUs: row[0] as number, ticket: row[1] as number, joined: row[2] as number }
-    )
+    if (row === undefined) return undefined
+    return { expiresUs: row[0] as number, ticket: row[1] as number, joined: row[2] as number }
   }
 
   #removeExpired(): void {
     const { sql, nowUs, notifications } = this.#tx
     if (nowUs < this.#lock.nextExpiryUs) return
-    for (const holder of this.#lock.holders.removeExpired())
+    for (const holder of this.#lock.holders.removeExpired()) {
       this.#freePermits(holder, cooldownEndUs(holder))
+    }
     for (const cooldown of sql.dropExpiredCooldowns.all(this.#lock.id, nowUs)) {
       this.#lock.taken -= cooldown['permits'] as number
     }
@@ -213,12 +209,8 @@ export class Queue {
    * whether it found any.
    */
   #reapDeadHolders(caller?: QueueEntry): boolean {
-    if (
-      this.#lock.taken === 0 ||
-      this.#wasJustGranted() ||
-      !this.#tx.shouldCheckLiveness(this.#lock.id)
-    )
-      return false
+    if (this.#lock.taken === 0 || this.#wasJustGranted()) return false
+    if (!this.#tx.shouldCheckLiveness(this.#lock.id)) return false
     if (caller !== undefined && this.#lock.waiting > 1 && !this.#isFirstWaiter(caller)) return false
     let foundAny = this.#expirePreBootCooldowns()
     for (const processId of new Set(this.#lock.holders.all().map((holder) => holder.processId))) {
@@ -247,10 +239,8 @@ export class Queue {
 
   /** Saves liveness checks on a busy lock. The fencing token approximates the time of the grant. */
   #wasJustGranted(): boolean {
-    return (
-      this.#lock.capacity === 1 &&
-      Math.abs(this.#tx.wallMicros - this.#lock.fence) < RECENT_GRANT_US
-    )
+    const { capacity, fence } = this.#lock
+    return capacity === 1 && Math.abs(this.#tx.wallMicros - fence) < RECENT_GRANT_US
   }
 
   #isFirstWaiter(entry: QueueEntry): boolean {
@@ -263,12 +253,14 @@ export class Queue {
    */
   #grantWaiters(caller?: QueueEntry): Holder | undefined {
     const { sql, nowUs, notifications } = this.#tx
+    const { name } = this.#lock
     let callerGrant: Holder | undefined
     while (this.#lock.waiting > 0 && !this.#isFull()) {
       const row = sql.firstWaiter.get(this.#lock.id)
       if (row === undefined) break
       const permits = row[1] as number
-      const { capacity = this.#lock.capacity } = splitCapacity(row[6] as string)
+      const about = row[6] as string
+      const { capacity = this.#lock.capacity } = splitCapacity(about)
       if (this.#lock.taken + permits > capacity) break
       const identity = row[0] as string
       const processId = row[2] as number
@@ -277,11 +269,12 @@ export class Queue {
       if (!isCaller && !this.#tx.canNotify(processId)) {
         // An undelivered grant would block the lock for a whole lease. If the process is alive
         // after all, the waiter rejoins at the same position with its ticket.
-        notifications.push({ name: this.#lock.name, identity, grant: null })
+        notifications.push({ name, identity, grant: null })
         continue
       }
       const fence = this.#lock.nextFence()
-      const expiresUs = nowUs + (isCaller ? caller.ttlMs * 1000 : (row[3] as number))
+      const grantTtlUs = row[3] as number
+      const expiresUs = nowUs + (isCaller ? caller.ttlMs * 1000 : grantTtlUs)
       const holder: Holder = {
         identity,
         processId,
@@ -291,16 +284,11 @@ export class Queue {
         grantedUs: nowUs,
         minHoldUs: row[4] as number,
         lockDelayUs: row[5] as number,
-        about: row[6] as string,
+        about,
       }
       this.#addHolder(holder)
       if (isCaller) callerGrant = holder
-      else
-        notifications.push({
-          name: this.#lock.name,
-          identity,
-          grant: { fence, expiresUs, processId },
-        })
+      else notifications.push({ name, identity, grant: { fence, expiresUs, processId } })
     }
     return callerGrant
   }
@@ -420,10 +408,8 @@ export class Queue {
   }
 
   #waiterStatus(entry: QueueEntry, { ticket, joined }: Waiter): QueueStatus {
-    const row =
-      this.#lock.waiting > 1
-        ? this.#tx.sql.countAhead.get(this.#lock.id, ticket, joined)
-        : undefined
+    const { id, waiting } = this.#lock
+    const row = waiting > 1 ? this.#tx.sql.countAhead.get(id, ticket, joined) : undefined
     return this.#waitingStatus((row?.['n'] as number | undefined) ?? 0, ticket, entry)
   }
 

@@ -1,6 +1,6 @@
 import { fileError } from '../driver/errors.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
-import type { Statements } from './transaction.ts'
+import type { Statements } from './statements.ts'
 
 /** How often `seen_us` is updated on platforms without a boot ID. */
 const HEARTBEAT_US = 1_000_000

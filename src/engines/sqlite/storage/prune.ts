@@ -1,4 +1,4 @@
-import type { Statements } from './transaction.ts'
+import type { Statements } from './statements.ts'
 
 /**
  * Samples two locks and removes those unused since `cutoffMs`. Running this for every new lock

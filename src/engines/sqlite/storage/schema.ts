@@ -1,3 +1,7 @@
+import { pragma, type SqliteConnection } from '../driver/binding.ts'
+import { fileError } from '../driver/errors.ts'
+import { STATEMENTS } from './statements.ts'
+
 /** `PRAGMA application_id`: "HOLD" in ASCII. */
 export const APPLICATION_ID = 0x484f4c44
 
@@ -7,6 +11,7 @@ export const APPLICATION_ID = 0x484f4c44
  */
 export const EARLIER_BOOT = 'earlier boot'
 
+/** The expiry time of an empty lock. The statements spell it out as 9007199254740991. */
 export const NEVER_US: number = Number.MAX_SAFE_INTEGER
 
 /**
@@ -130,134 +135,37 @@ export const MIGRATIONS: readonly string[] = [
   `,
 ]
 
-/**
- * Statements on the handoff path, which return tuples. Even those without a result are run with
- * `get`, because `run` allocates an object for the change count.
- */
-export const HOT_STATEMENTS = {
-  begin: 'BEGIN IMMEDIATE',
-  commit: 'COMMIT',
-  freePages: 'PRAGMA freelist_count',
-
-  lock: `SELECT id, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us, era, holder,
-      process, ends_us, granted_us, min_hold_us, lock_delay_us, about FROM lock
-      WHERE name = ?`,
-  lockById: `SELECT id, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us, era, holder,
-      process, ends_us, granted_us, min_hold_us, lock_delay_us, about FROM lock
-      WHERE id = ? AND name = ?`,
-  grantState: `SELECT id, capacity, fence, era, holder, process, ends_us, quiet_us FROM lock
-      WHERE name = ?`,
-  grantStateById: `SELECT id, capacity, fence, era, holder, process, ends_us, quiet_us FROM lock
-      WHERE id = ? AND name = ?`,
-  saveCounters: `UPDATE lock SET ticket = ?, joined = ?, waiting = ?, quiet_us = ?, used_ms = ?
-      WHERE id = ?`,
-  saveLock: `UPDATE lock SET kind = ?, capacity = ?, fence = ?, ticket = ?, joined = ?, taken = ?,
-      waiting = ?, quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
-      min_hold_us = ?, lock_delay_us = ?, about = ? WHERE id = ?`,
-
-  fastAcquire: `UPDATE lock SET fence = max(fence + 1, ?), ticket = max(ticket + 1, ?), taken = 1,
-      quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
-      min_hold_us = ?, lock_delay_us = ?, about = ?
-      WHERE id = ? AND name = ? AND kind = ? AND era = ? AND capacity = 1
-      AND taken = 0 AND waiting = 0 RETURNING fence`,
-  fastRelease: `UPDATE lock SET taken = 0, quiet_us = 9007199254740991, used_ms = ?, holder = ''
-      WHERE id = ? AND name = ? AND holder = ? AND quiet_us > ? AND era = ? AND capacity = 1
-      AND taken = 1 AND waiting = 0 RETURNING 1`,
-
-  waiter: 'SELECT ends_us, ticket, joined FROM waiter WHERE lock = ? AND identity = ?',
-  addWaiter: `INSERT INTO waiter (lock, identity, process, permits, ends_us, ticket, joined,
-      grant_ttl_us, min_hold_us, lock_delay_us, about) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-  dropWaiterIfPresent: 'DELETE FROM waiter WHERE lock = ? AND identity = ? RETURNING 1',
-  dropWaiter: 'DELETE FROM waiter WHERE lock = ? AND identity = ?',
-  firstWaiter: `SELECT identity, permits, process, grant_ttl_us, min_hold_us, lock_delay_us, about
-      FROM waiter WHERE lock = ? ORDER BY ticket, joined LIMIT 1`,
-} as const
-
-/**
- * All other statements, which return named columns.
- *
- * The lock named `char(1)`, which `encode` never produces, stores the fence floor: the largest
- * fencing token of any pruned lock. New locks continue from it even if the wall clock goes back.
- */
-export const STATEMENTS = {
-  rollback: 'ROLLBACK',
-
-  meta: 'SELECT version, boot, suspended_us, seen_us, era FROM meta',
-  recordHeartbeat: 'UPDATE meta SET seen_us = ?',
-  recordSuspend: 'UPDATE meta SET suspended_us = ?, seen_us = ?, era = era + 1',
-  recordBoot: 'UPDATE meta SET boot = ?, suspended_us = ?, seen_us = ?, era = era + 1',
-  propagateEra: 'UPDATE lock SET era = (SELECT era FROM meta)',
-
-  addProcess:
-    'INSERT INTO process (bell, pid, started, namespace) VALUES (?, ?, ?, ?) RETURNING id',
-  processById: 'SELECT bell, pid, started, namespace FROM process WHERE id = ?',
-  dropProcessByWakeFile: 'DELETE FROM process WHERE bell = ?',
-  dropProcess: 'DELETE FROM process WHERE id = ?',
-  dropIdleProcess: `DELETE FROM process WHERE id = ?
-      AND NOT EXISTS (SELECT 1 FROM waiter WHERE process = process.id)
-      AND NOT EXISTS (SELECT 1 FROM holder WHERE process = process.id)
-      AND NOT EXISTS (SELECT 1 FROM lock WHERE process = process.id AND holder <> '') RETURNING 1`,
-
-  addLock: `INSERT INTO lock (name, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us,
-      used_ms, era) VALUES (?, ?, ?,
-      coalesce((SELECT fence FROM lock WHERE name = char(1)), 0), 0, 0, 0, 0,
-      9007199254740991, ?, (SELECT era FROM meta)) RETURNING id, era, fence`,
-  lockNames: `SELECT name, quiet_us FROM lock WHERE name > ? AND name >= ? AND taken > 0
-      ORDER BY name LIMIT ?`,
-  maxLockId: 'SELECT max(id) AS id FROM lock',
-  pruneCandidates: `SELECT id, used_ms, max(
-      iif(holder = '', 0, max(ends_us + lock_delay_us, granted_us + min_hold_us)),
-      coalesce((SELECT max(max(ends_us + lock_delay_us, granted_us + min_hold_us)) FROM holder
-      WHERE holder.lock = lock.id), 0),
-      coalesce((SELECT max(ends_us) FROM waiter WHERE waiter.lock = lock.id), 0),
-      coalesce((SELECT max(ends_us) FROM rest WHERE rest.lock = lock.id), 0)) AS used_until_us
-      FROM lock WHERE id > ? ORDER BY id LIMIT 2`,
-  dropLock: 'DELETE FROM lock WHERE id = ? RETURNING fence',
-  raiseFenceFloor: `INSERT INTO lock (name, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us,
-      used_ms) VALUES (char(1), 'mutex', 1, ?, 0, 0, 0, 0, 9007199254740991, 9007199254740991)
-      ON CONFLICT (name) DO UPDATE SET fence = excluded.fence WHERE fence < excluded.fence`,
-  dropHolders: 'DELETE FROM holder WHERE lock = ?',
-  dropWaiters: 'DELETE FROM waiter WHERE lock = ?',
-
-  entryWithoutCapacity: `SELECT 1 FROM holder WHERE lock = ? AND about NOT GLOB '{"of":*'
-      UNION ALL SELECT 1 FROM waiter WHERE lock = ? AND about NOT GLOB '{"of":*' LIMIT 1`,
-  holder: 'SELECT * FROM holder WHERE lock = ? AND identity = ?',
-  holders: 'SELECT * FROM holder WHERE lock = ? ORDER BY fence',
-  firstHolder: 'SELECT * FROM holder WHERE lock = ? ORDER BY fence LIMIT 1',
-  addHolder: `INSERT INTO holder (lock, identity, process, permits, ends_us, fence, granted_us,
-      min_hold_us, lock_delay_us, about) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-  dropHolder: 'DELETE FROM holder WHERE lock = ? AND identity = ? RETURNING *',
-  dropExpiredHolders: 'DELETE FROM holder WHERE lock = ? AND ends_us <= ? RETURNING *',
-  renewHolder: `UPDATE holder SET ends_us = ?, process = ?, fence = ?
-      WHERE lock = ? AND identity = ?`,
-  expireHoldersOfProcess:
-    'UPDATE holder SET ends_us = min(ends_us, ?) WHERE lock = ? AND process = ?',
-
-  renewWaiter: 'UPDATE waiter SET ends_us = ?, process = ? WHERE lock = ? AND identity = ?',
-  firstWaiterByName: `SELECT identity, process FROM waiter
-      WHERE lock = (SELECT id FROM lock WHERE name = ?) ORDER BY ticket, joined LIMIT 1`,
-  expiredWaiters: 'SELECT identity FROM waiter WHERE lock = ? AND ends_us <= ?',
-  waiters: `SELECT identity, permits, about FROM waiter WHERE lock = ?
-      ORDER BY ticket, joined LIMIT 100`,
-  countAhead: 'SELECT count(*) AS n FROM waiter WHERE lock = ? AND (ticket, joined) < (?, ?)',
-
-  cooldowns:
-    'SELECT permits, ends_us, fence, granted_us, about FROM rest WHERE lock = ? ORDER BY id',
-  dropExpiredCooldowns: 'DELETE FROM rest WHERE lock = ? AND ends_us <= ? RETURNING permits',
-  dropPreBootCooldowns: `DELETE FROM rest WHERE lock = ? AND identity = ?
-      AND fence + ends_us - granted_us <= ? RETURNING permits`,
-  addCooldown: `INSERT INTO rest (lock, permits, ends_us, fence, granted_us, about, identity)
-      VALUES (?, ?, ?, ?, ?, ?, ?)`,
-  dropCooldowns: 'DELETE FROM rest WHERE lock = ? RETURNING permits',
-  dropCooldownsByIdentity: 'DELETE FROM rest WHERE lock = ? AND identity = ? RETURNING permits',
-  dropCooldownByFence: 'DELETE FROM rest WHERE lock = ? AND fence = ? RETURNING permits',
-  nextExpiry: `SELECT min(ends_us) AS us FROM (SELECT ends_us FROM holder WHERE lock = ?
-      UNION ALL SELECT ends_us FROM waiter WHERE lock = ?
-      UNION ALL SELECT ends_us FROM rest WHERE lock = ?)`,
-} as const
-
-export type HotName = keyof typeof HOT_STATEMENTS
-export type StatementName = keyof typeof STATEMENTS
+/** Returns whether any migration ran. Throws for a newer schema or another program's database. */
+export function migrate(
+  connection: SqliteConnection,
+  path: string,
+  migrations: readonly string[],
+): boolean {
+  const version = Number(pragma(connection, 'user_version'))
+  const application = Number(pragma(connection, 'application_id'))
+  const latest = migrations.length
+  if (application !== APPLICATION_ID) {
+    const tables = connection.prepare('SELECT count(*) AS n FROM sqlite_schema').get()
+    if (application !== 0 || version !== 0 || tables?.['n'] !== 0) {
+      throw fileError('connect', `${JSON.stringify(path)} is a database of another program`)
+    }
+    connection.exec(`PRAGMA application_id = ${APPLICATION_ID}`)
+  }
+  if (version > latest) {
+    throw fileError(
+      'connect',
+      `${JSON.stringify(path)} was made by a newer Holdfast (version ${version} of the file, ` +
+        `this one knows ${latest}); update holdfast in this program`,
+    )
+  }
+  if (version === latest) return false
+  for (const migration of migrations.slice(version)) connection.exec(migration)
+  connection.exec(
+    `UPDATE meta SET version = ${latest}, era = era + 1; ${STATEMENTS.propagateEra}; ` +
+      `PRAGMA user_version = ${latest}`,
+  )
+  return true
+}
 
 /**
  * Escapes NUL, at which some drivers truncate text, making distinct names collide. The encoding

@@ -1,6 +1,6 @@
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs'
 import { statIfExists } from '../disk/file-monitor.ts'
-import type { SqliteConnection } from '../driver/binding.ts'
+import { pragma, type SqliteConnection } from '../driver/binding.ts'
 import { isBusy, ReserveBusyError } from '../driver/errors.ts'
 
 /** The freelist is refilled to at least the target when it drops below the minimum. */
@@ -37,9 +37,9 @@ export class SpaceReserve {
    */
   replenish(): unknown {
     try {
-      const pageBytes = this.#number('page_size')
-      const pages = this.#number('page_count')
-      const free = this.#number('freelist_count')
+      const pageBytes = Number(pragma(this.#connection, 'page_size'))
+      const pages = Number(pragma(this.#connection, 'page_count'))
+      const free = Number(pragma(this.#connection, 'freelist_count'))
       if (free < MIN_FREE_PAGES) {
         const wanted = Math.min(MAX_GROWTH_PAGES, Math.max(TARGET_FREE_PAGES, Math.ceil(pages / 4)))
         // Probe first: pages that fit in the WAL but not in the file would block every checkpoint.
@@ -87,8 +87,9 @@ export class SpaceReserve {
     const file = openSync(path, 'wx', 0o600)
     try {
       let written = 0
-      while (written < bytes)
+      while (written < bytes) {
         written += writeSync(file, Buffer.alloc(bytes - written), 0, null, length + written)
+      }
       return true
     } catch {
       return false
@@ -111,10 +112,5 @@ export class SpaceReserve {
     } finally {
       this.#connection.exec('DELETE FROM rest WHERE lock = 0')
     }
-  }
-
-  #number(name: string): number {
-    const row = this.#connection.prepare(`PRAGMA ${name}`).get()
-    return Number(Object.values(row ?? {})[0])
   }
 }

@@ -1,13 +1,8 @@
 import type { WakeFiles } from '../disk/notifications.ts'
-import type { Row, Statement, TupleStatement } from '../driver/binding.ts'
 import type { Meta } from './meta.ts'
 import type { Peers } from './peers.ts'
 import { pruneLocks } from './prune.ts'
-import type { HotName, StatementName } from './schema.ts'
-
-export type Statements = Readonly<
-  Record<StatementName, Statement> & Record<HotName, TupleStatement>
->
+import type { Statements } from './statements.ts'
 
 /** Reports that a waiter was granted the lock or, if `grant` is null, removed from the queue. */
 export interface Notification {
@@ -32,7 +27,6 @@ export interface SessionContext {
   readonly meta: Meta
   readonly peers: Peers
   readonly wakeFiles: WakeFiles
-  readonly readProcess: (id: number) => Row | undefined
   /** When each lock was last checked for dead holders, by lock ID. */
   readonly livenessCheckedUs: Map<number, number>
   readonly fenceTtlMs: number
@@ -41,14 +35,14 @@ export interface SessionContext {
 
 /** Wakes each engine that received a grant, once. */
 export function wakeGrantees(
-  { peers, wakeFiles, readProcess }: SessionContext,
+  { peers, wakeFiles }: SessionContext,
   notifications: readonly Notification[],
 ): void {
   const woken: number[] = []
   for (const { grant } of notifications) {
     if (grant === null || woken.includes(grant.processId)) continue
     woken.push(grant.processId)
-    const wakeFile = peers.wakeFileOf(grant.processId, readProcess)
+    const wakeFile = peers.wakeFileOf(grant.processId)
     if (wakeFile !== undefined) wakeFiles.wake(wakeFile)
   }
 }
@@ -106,25 +100,22 @@ export class Transaction {
 
   canNotify(processId: number): boolean {
     if (processId === this.processId) return true
-    const { peers, wakeFiles, readProcess } = this.#context
-    if (peers.hasExited(processId, this.#nowUs, readProcess)) return false
-    const wakeFile = peers.wakeFileOf(processId, readProcess)
+    const { peers, wakeFiles } = this.#context
+    if (peers.hasExited(processId, this.#nowUs)) return false
+    const wakeFile = peers.wakeFileOf(processId)
     return wakeFile !== undefined && wakeFiles.has(wakeFile)
   }
 
   hasExited(processId: number): boolean {
-    const { peers, readProcess } = this.#context
-    return processId !== this.processId && peers.hasExited(processId, this.#nowUs, readProcess)
+    const { peers } = this.#context
+    return processId !== this.processId && peers.hasExited(processId, this.#nowUs)
   }
 
   /** Rate-limits checks for dead holders. Returning true starts the next interval. */
   shouldCheckLiveness(lockId: number): boolean {
     const { livenessCheckedUs } = this.#context
-    if (
-      this.#nowUs - (livenessCheckedUs.get(lockId) ?? Number.NEGATIVE_INFINITY) <
-      LIVENESS_INTERVAL_US
-    )
-      return false
+    const checkedUs = livenessCheckedUs.get(lockId) ?? Number.NEGATIVE_INFINITY
+    if (this.#nowUs - checkedUs < LIVENESS_INTERVAL_US) return false
     if (livenessCheckedUs.size > MAX_LIVENESS_ENTRIES) livenessCheckedUs.clear()
     livenessCheckedUs.set(lockId, this.#nowUs)
     return true
