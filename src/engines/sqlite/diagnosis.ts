@@ -18,7 +18,7 @@ export interface ObservedFile {
   readonly fileSystem: string | undefined
   /** Whether this is the per-user default path. */
   readonly isDefault: boolean
-  readonly isInContainerOnly: boolean
+  readonly isContainerLocal: boolean
   readonly freeBytes: number
   readonly blockBytes: number
   readonly sqliteVersion: string
@@ -56,7 +56,7 @@ export function observe(binding: Binding, path: string, watched: boolean): Obser
     foreignOwnerUid: uid === 0 || uid === process.getuid?.() ? undefined : uid,
     fileSystem: mountType(folder),
     isDefault: isDefaultPath(path),
-    isInContainerOnly: isInContainerOnly(folder),
+    isContainerLocal: isInContainerOnly(folder),
     freeBytes: bavail * bsize,
     blockBytes: bsize,
     sqliteVersion: readSqliteVersion(binding),
@@ -76,147 +76,132 @@ function readSqliteVersion(binding: Binding): string {
 /** Reports what puts the engine's guarantees at risk. */
 export function fileFindings(observed: ObservedFile): Finding[] {
   return [
-    ...checkPermissions(observed),
-    ...checkOwner(observed),
-    ...checkFileSystem(observed),
-    ...checkDefaultPath(observed),
-    ...checkFreeSpace(observed),
-    ...checkBlockSize(observed),
-    ...checkVersion(observed),
-    ...checkWatch(observed),
-  ]
+    checkPermissions(observed),
+    checkOwner(observed),
+    checkFileSystem(observed),
+    checkDefaultPath(observed),
+    checkFreeSpace(observed),
+    checkBlockSize(observed),
+    checkVersion(observed),
+    checkWatch(observed),
+  ].filter((finding) => finding !== undefined)
 }
 
-function checkPermissions({ path, fileMode = 0, folderMode = 0 }: ObservedFile): Finding[] {
+function checkPermissions({
+  path,
+  fileMode = 0,
+  folderMode = 0,
+}: ObservedFile): Finding | undefined {
   const folder = (folderMode & STICKY) > 0 ? 0 : folderMode
   const isWorldWritable = ((fileMode | folder) & OTHERS_MAY_WRITE) > 0
   const isGroupWritable = ((fileMode | folder) & GROUP_MAY_WRITE) > 0
-  if (!isWorldWritable && !isGroupWritable) return []
-  return [
-    {
-      code: 'file-rights',
-      severity: isWorldWritable ? 'danger' : 'note',
-      seen: `${isWorldWritable ? 'Every user' : 'The group'} may write to ${JSON.stringify(path)} or replace it.`,
-      endangers: 'Users who may write there can take away locks that are held, or forge leases.',
-      advice: isWorldWritable
-        ? 'Allow it to this user only: chmod 600 for the file, 700 for its folder.'
-        : 'Nothing, where the users of this group are to share the locks. Otherwise: chmod 600 for ' +
-          'the file, 700 for its folder.',
-    },
-  ]
+  if (!isWorldWritable && !isGroupWritable) return undefined
+  return {
+    code: 'file-rights',
+    severity: isWorldWritable ? 'danger' : 'note',
+    seen: `${isWorldWritable ? 'Every user' : 'The group'} may write to ${JSON.stringify(path)} or replace it.`,
+    endangers: 'Users who may write there can take away locks that are held, or forge leases.',
+    advice: isWorldWritable
+      ? 'Allow it to this user only: chmod 600 for the file, 700 for its folder.'
+      : 'Nothing, where the users of this group are to share the locks. Otherwise: chmod 600 for ' +
+        'the file, 700 for its folder.',
+  }
 }
 
 /** Catches root using another user's file. `checkPermissions` covers files shared by a group. */
-function checkOwner({ path, foreignOwnerUid, fileMode = 0 }: ObservedFile): Finding[] {
-  if (foreignOwnerUid === undefined || (fileMode & GROUP_MAY_WRITE) > 0) return []
-  return [
-    {
-      code: 'file-owner',
-      severity: 'danger',
-      seen: `${JSON.stringify(path)} belongs to the user with the number ${foreignOwnerUid}.`,
-      endangers: 'That user can take away locks that are held, forge leases, or stop everybody.',
-      advice: 'Use a file in a folder of your own, or give this one to the user who uses it.',
-    },
-  ]
+function checkOwner({ path, foreignOwnerUid, fileMode = 0 }: ObservedFile): Finding | undefined {
+  if (foreignOwnerUid === undefined || (fileMode & GROUP_MAY_WRITE) > 0) return undefined
+  return {
+    code: 'file-owner',
+    severity: 'danger',
+    seen: `${JSON.stringify(path)} belongs to the user with the number ${foreignOwnerUid}.`,
+    endangers: 'That user can take away locks that are held, forge leases, or stop everybody.',
+    advice: 'Use a file in a folder of your own, or give this one to the user who uses it.',
+  }
 }
 
 /** Checks only for FUSE: network file systems are rejected when the file is opened. */
-function checkFileSystem({ path, fileSystem: type }: ObservedFile): Finding[] {
-  if (type === undefined || !isFuse(type)) return []
-  return [
-    {
-      code: 'file-system',
-      severity: 'warning',
-      seen: `${JSON.stringify(path)} is on a file system of type ${type}.`,
-      endangers: 'File locks that such a file system does not keep let two holders in at once.',
-      advice: 'Use a path on a local disk.',
-    },
-  ]
+function checkFileSystem({ path, fileSystem: type }: ObservedFile): Finding | undefined {
+  if (type === undefined || !isFuse(type)) return undefined
+  return {
+    code: 'file-system',
+    severity: 'warning',
+    seen: `${JSON.stringify(path)} is on a file system of type ${type}.`,
+    endangers: 'File locks that such a file system does not keep let two holders in at once.',
+    advice: 'Use a path on a local disk.',
+  }
 }
 
 /** The default file is per user and per container, which is easy to overlook. */
 function checkDefaultPath({
   path,
   isDefault,
-  isInContainerOnly: isIsolated,
-}: ObservedFile): Finding[] {
-  if (!isDefault) return []
+  isContainerLocal,
+}: ObservedFile): Finding | undefined {
+  if (!isDefault) return undefined
   const seen = `No engine was chosen, and the locks are in ${JSON.stringify(path)}`
-  if (isIsolated) {
-    return [
-      {
-        code: 'container-file',
-        severity: 'danger',
-        seen: `${seen}, inside this container.`,
-        endangers:
-          'Other containers have a file of their own: all of them get the same lock at once.',
-        advice: 'Set HOLDFAST_URL to a server, or to a file on a volume that they share.',
-      },
-    ]
+  if (isContainerLocal) {
+    return {
+      code: 'container-file',
+      severity: 'danger',
+      seen: `${seen}, inside this container.`,
+      endangers:
+        'Other containers have a file of their own: all of them get the same lock at once.',
+      advice: 'Set HOLDFAST_URL to a server, or to a file on a volume that they share.',
+    }
   }
-  return [
-    {
-      code: 'user-file',
-      severity: 'note',
-      seen: `${seen}, of this user.`,
-      endangers: "No promise; but other users, as root's cron is one, have a file of their own.",
-      advice: 'For one file of all users of this machine set HOLDFAST_URL=sqlite://machine.',
-    },
-  ]
+  return {
+    code: 'user-file',
+    severity: 'note',
+    seen: `${seen}, of this user.`,
+    endangers: "No promise; but other users, as root's cron is one, have a file of their own.",
+    advice: 'For one file of all users of this machine set HOLDFAST_URL=sqlite://machine.',
+  }
 }
 
-function checkFreeSpace({ path, freeBytes }: ObservedFile): Finding[] {
-  if (freeBytes >= MIN_FREE_BYTES) return []
-  return [
-    {
-      code: 'disk-space',
-      severity: 'warning',
-      seen: `${freeBytes} bytes are free where ${JSON.stringify(path)} is.`,
-      endangers: 'When the disk is full, no new locks can be made; those that are held go on.',
-      advice: 'Free some space, or use a path on another disk.',
-    },
-  ]
+function checkFreeSpace({ path, freeBytes }: ObservedFile): Finding | undefined {
+  if (freeBytes >= MIN_FREE_BYTES) return undefined
+  return {
+    code: 'disk-space',
+    severity: 'warning',
+    seen: `${freeBytes} bytes are free where ${JSON.stringify(path)} is.`,
+    endangers: 'When the disk is full, no new locks can be made; those that are held go on.',
+    advice: 'Free some space, or use a path on another disk.',
+  }
 }
 
 /** The WAL index is memory-mapped, so failing to allocate a block raises SIGBUS. */
-function checkBlockSize({ path, blockBytes }: ObservedFile): Finding[] {
-  if (blockBytes >= MIN_BLOCK_BYTES) return []
-  return [
-    {
-      code: 'small-blocks',
-      severity: 'warning',
-      seen: `${JSON.stringify(path)} is on a file system with blocks of ${blockBytes} bytes.`,
-      endangers:
-        'When the disk is full, the system may kill a process that uses the file (SIGBUS).',
-      advice: 'Use a path on a disk with blocks of 4096 bytes, as all but very small ones have.',
-    },
-  ]
+function checkBlockSize({ path, blockBytes }: ObservedFile): Finding | undefined {
+  if (blockBytes >= MIN_BLOCK_BYTES) return undefined
+  return {
+    code: 'small-blocks',
+    severity: 'warning',
+    seen: `${JSON.stringify(path)} is on a file system with blocks of ${blockBytes} bytes.`,
+    endangers: 'When the disk is full, the system may kill a process that uses the file (SIGBUS).',
+    advice: 'Use a path on a disk with blocks of 4096 bytes, as all but very small ones have.',
+  }
 }
 
-function checkVersion({ sqliteVersion }: ObservedFile): Finding[] {
+function checkVersion({ sqliteVersion }: ObservedFile): Finding | undefined {
   const [major = 0, minor = 0, patch = 0] = sqliteVersion.split('.').map(Number)
   const fixedPatch = WAL_FIX_PATCHES[`${major}.${minor}`] ?? Number.POSITIVE_INFINITY
-  if (major > 3 || minor >= WAL_FIX_MINOR || patch >= fixedPatch) return []
-  return [
-    {
-      code: 'sqlite-version',
-      severity: 'warning',
-      seen: `SQLite is ${sqliteVersion}.`,
-      endangers: 'In rare cases two processes that tidy up its log at one instant damage the file.',
-      advice: 'Use a Node or an @photostructure/sqlite with SQLite 3.51.3 or newer.',
-    },
-  ]
+  if (major > 3 || minor >= WAL_FIX_MINOR || patch >= fixedPatch) return undefined
+  return {
+    code: 'sqlite-version',
+    severity: 'warning',
+    seen: `SQLite is ${sqliteVersion}.`,
+    endangers: 'In rare cases two processes that tidy up its log at one instant damage the file.',
+    advice: 'Use a Node or an @photostructure/sqlite with SQLite 3.51.3 or newer.',
+  }
 }
 
-function checkWatch({ watched }: ObservedFile): Finding[] {
-  if (watched) return []
-  return [
-    {
-      code: 'no-watch',
-      severity: 'note',
-      seen: 'The system does not tell this process of changes to files.',
-      endangers: 'No promise; waiters look every 20 ms, which costs processor time.',
-      advice: 'On Linux, raise fs.inotify.max_user_instances and max_user_watches.',
-    },
-  ]
+function checkWatch({ watched }: ObservedFile): Finding | undefined {
+  if (watched) return undefined
+  return {
+    code: 'no-watch',
+    severity: 'note',
+    seen: 'The system does not tell this process of changes to files.',
+    endangers: 'No promise; waiters look every 20 ms, which costs processor time.',
+    advice: 'On Linux, raise fs.inotify.max_user_instances and max_user_watches.',
+  }
 }

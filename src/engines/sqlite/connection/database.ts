@@ -24,15 +24,10 @@ import {
 import { type Grants, readFirstLocalWaiter, readGrants } from '../storage/grants.ts'
 import { isOverflow } from '../storage/overflow.ts'
 import { RESERVED_PAGES } from '../storage/space-reserve.ts'
-import {
-  type Notification,
-  type SessionContext,
-  type Transaction,
-  wakeGrantees,
-} from '../storage/transaction.ts'
+import { type Notification, type Transaction, wakeGrantees } from '../storage/transaction.ts'
 import { DatabaseFile } from './database-file.ts'
-import { createJob, type Job } from './job.ts'
 import type { DatabaseOptions } from './options.ts'
+import type { Session } from './session.ts'
 
 /** Calls per transaction. Every other writer is blocked while a transaction runs. */
 const MAX_BATCH_SIZE = 32
@@ -48,6 +43,21 @@ const MAX_BACKOFF_MS = 4
 const MAX_RECLAIM_ATTEMPTS = 5
 
 const noop = (): void => undefined
+
+/** A queued call. Its result types are erased so that different calls can share a batch. */
+interface Job {
+  readonly operation: string
+  readonly lock: string | undefined
+  /** When to stop retrying, on the monotonic clock. */
+  readonly deadlineMs: number
+  /** Runs inside the transaction and returns a callback for after the commit. */
+  readonly work: (transaction: Transaction) => () => void
+  /** Like `work`, but in autocommit mode. Returns `undefined` if it changed nothing. */
+  readonly fastPath: ((transaction: Transaction) => (() => void) | undefined) | undefined
+  readonly reject: (error: Error) => void
+  /** An acquire may not use the pages that are reserved for renewals and releases. */
+  readonly isAcquire: boolean
+}
 
 /**
  * Queues engine calls and runs them in short transactions, batching concurrent calls. While another
@@ -97,15 +107,29 @@ export class Database {
     onCommit: (result: T, transaction: Transaction) => R,
     fastPath?: (transaction: Transaction) => T | undefined,
   ): Promise<R> {
-    const result = new Promise<R>((resolve, reject) => {
+    const promise = new Promise<R>((resolve, reject) => {
       if (this.#closed) return reject(closedError(lock))
-      const settle = { resolve, reject }
-      const task = { operation, lock, work, onCommit, fastPath }
-      this.#jobs.push(createJob(task, this.#options.commandTimeoutMs, settle))
+      this.#jobs.push({
+        operation,
+        lock,
+        deadlineMs: monotonicMs() + this.#options.commandTimeoutMs,
+        reject,
+        isAcquire: operation === 'acquire',
+        work: (transaction) => {
+          const result = work(transaction)
+          return () => resolve(onCommit(result, transaction))
+        },
+        fastPath:
+          fastPath &&
+          ((transaction) => {
+            const result = fastPath(transaction)
+            return result === undefined ? undefined : () => resolve(onCommit(result, transaction))
+          }),
+      })
       if (this.#retryTimer === undefined && !this.#lossPending) this.#schedule()
     })
-    if (isLogging) void logCommand({ engine: 'sqlite', operation, lock }, result)
-    return result
+    if (isLogging) void logCommand({ engine: 'sqlite', operation, lock }, promise)
+    return promise
   }
 
   /** This engine's leases on a lock, or `undefined` if the file cannot be read right now. */
@@ -166,7 +190,7 @@ export class Database {
     })
   }
 
-  #read<T>(read: (session: SessionContext) => T): T | undefined {
+  #read<T>(read: (session: Session) => T): T | undefined {
     const { session } = this.#file
     if (session === undefined || this.#closed) return undefined
     try {
