@@ -1,0 +1,145 @@
+import { execFileSync } from 'node:child_process'
+import { readFileSync, realpathSync, statfsSync } from 'node:fs'
+
+/** Magic numbers of statfs(2) on Linux. */
+const NETWORK_MAGIC: Readonly<Record<number, string>> = {
+  0x6969: 'nfs',
+  0x517b: 'smb',
+  0xfe534d42: 'smb2',
+  0xff534d42: 'cifs',
+  0x01021997: '9p',
+  0x5346414f: 'afs',
+  0x73757245: 'coda',
+  0x00c36400: 'ceph',
+  0x0bd00bd0: 'lustre',
+  0x47504653: 'gpfs',
+  0x01161970: 'gfs2',
+  0x7461636f: 'ocfs2',
+  0x19830326: 'beegfs',
+  0x20030528: 'orangefs',
+}
+
+/**
+ * File systems shared between machines, or between a VM and its host. The first four are used by
+ * desktop container runtimes.
+ */
+const SHARED_TYPES: ReadonlySet<string> = new Set(
+  (
+    'virtiofs fakeowner osxfs grpcfuse ' +
+    'nfs nfs4 cifs smb smb2 smb3 smbfs 9p afs coda ceph lustre gpfs gfs2 ocfs2 beegfs orangefs ' +
+    'pvfs2 afpfs webdav ftp vboxsf vmhgfs prl_fs'
+  ).split(' '),
+)
+
+/** Shared FUSE file systems, including object storage mounts. */
+const SHARED_FUSE_TYPES: ReadonlySet<string> = new Set(
+  (
+    'sshfs rclone s3fs gcsfuse glusterfs ceph ceph-fuse davfs davfs2 curlftpfs smbnetfs ' +
+    'vmhgfs-fuse osxfs grpcfuse juicefs mfs moosefs lizardfs saunafs seaweedfs beegfs orangefs ' +
+    'mount-s3 mountpoint-s3 geesefs goofys blobfuse blobfuse2 ossfs ossfs2 cosfs obsfs'
+  ).split(' '),
+)
+
+interface Mount {
+  readonly point: string
+  readonly type: string
+  /** The device and the path within it that is mounted. Linux only. */
+  readonly origin: string | undefined
+  /** The `local` mount flag. macOS and BSD only. */
+  readonly local: boolean | undefined
+}
+
+/** The type of the shared file system that a folder is on, or `undefined` if it is local. */
+export function networkType(
+  folder: string,
+  mounts: string = readMounts(),
+  magic: number | undefined = statfsMagic(folder),
+  platform: string = process.platform,
+): string | undefined {
+  if (platform === 'win32') return isRemoteOnWindows(folder) ? 'network drive' : undefined
+  if (platform === 'linux') {
+    const byMagic = magic === undefined ? undefined : NETWORK_MAGIC[magic]
+    if (byMagic !== undefined) return byMagic
+  }
+  const mount = mountOf(folder, mounts)
+  if (mount === undefined) return undefined
+  const { type, local } = mount
+  const isShared =
+    SHARED_TYPES.has(type) ||
+    SHARED_FUSE_TYPES.has(type.replace(/^fuse\./, '')) ||
+    (local === false && !isFuse(type))
+  return isShared ? type : undefined
+}
+
+export function mountType(folder: string, mounts: string = readMounts()): string | undefined {
+  return mountOf(folder, mounts)?.type
+}
+
+/** Whether the file system runs in user space, where file locking may not be implemented. */
+export function isFuse(type: string): boolean {
+  return /^(fuse|macfuse|osxfuse|fusefs)/.test(type)
+}
+
+export function isMountPoint(path: string, mounts: string = readMounts()): boolean {
+  return parseMounts(mounts).some(({ point }) => point === path)
+}
+
+/** The mount that contains a folder. The longest mount point wins, then the latest mount. */
+export function mountOf(folder: string, mounts: string = readMounts()): Mount | undefined {
+  let best: Mount | undefined
+  for (const mount of parseMounts(mounts)) {
+    const { point } = mount
+    const isAncestor = point === '/' || folder === point || folder.startsWith(`${point}/`)
+    if (isAncestor && point.length >= (best?.point.length ?? 0)) best = mount
+  }
+  return best
+}
+
+/** Parses Linux's mountinfo, or the output of `mount` on macOS and BSD. */
+function parseMounts(mounts: string): Mount[] {
+  return mounts.split('\n').flatMap((line): Mount[] => {
+    const [before = '', after] = line.split(' - ')
+    const [, , device, root, point] = before.split(' ')
+    if (after !== undefined && point !== undefined) {
+      const octal = /\\(\d{3})/g
+      const decodeOctal = (_: string, code: string) => String.fromCharCode(Number.parseInt(code, 8))
+      const type = after.split(' ')[0] ?? ''
+      const origin = `${device} ${root}`
+      return [{ point: point.replace(octal, decodeOctal), type, origin, local: undefined }]
+    }
+    const match = /^.+? on (\/.*) \(([^,)]+)(.*)\)$/.exec(line)
+    if (match === null) return []
+    const [, mountPoint = '', type = '', flags = ''] = match
+    return [{ point: mountPoint, type, origin: undefined, local: /, local\b/.test(flags) }]
+  })
+}
+
+/** This process's raw mount table, or `''` if it is unavailable. */
+export function readMounts(): string {
+  try {
+    if (process.platform === 'linux') return readFileSync('/proc/self/mountinfo', 'utf8')
+    if (process.platform === 'win32') return ''
+    return execFileSync('/sbin/mount', { encoding: 'utf8', timeout: 2000 })
+  } catch {
+    return ''
+  }
+}
+
+/** Detects UNC paths and mapped network drives. */
+function isRemoteOnWindows(folder: string): boolean {
+  try {
+    return folder.startsWith('\\\\') || realpathSync.native(folder).startsWith('\\\\')
+  } catch {
+    // `realpath` fails on some RAM disks.
+    return false
+  }
+}
+
+function statfsMagic(folder: string): number | undefined {
+  try {
+    // Some platforms return a signed value.
+    return statfsSync(folder).type >>> 0
+  } catch {
+    return undefined
+  }
+}

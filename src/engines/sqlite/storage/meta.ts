@@ -1,0 +1,101 @@
+import { fileError } from '../driver/errors.ts'
+import type { MachineClock } from '../platform/machine-clock.ts'
+import type { Statements } from './statements.ts'
+
+/** How often `seen_us` is updated on platforms without a boot ID. */
+const HEARTBEAT_US = 1_000_000
+
+/**
+ * Caches the `meta` row and derives machine time from it. A process that changes the boot ID,
+ * suspend offset or version increments `era` and copies it to every lock, so reading a lock also
+ * shows whether this cache is stale.
+ */
+export class Meta {
+  readonly #sql: Statements
+  readonly #machine: MachineClock
+  readonly #version: number
+  readonly #path: string
+  #era: number | undefined
+  #suspendedUs = 0
+
+  constructor(sql: Statements, machine: MachineClock, version: number, path: string) {
+    this.#sql = sql
+    this.#machine = machine
+    this.#version = version
+    this.#path = path
+  }
+
+  /** Machine time, valid if the era of a lock read in the same transaction passes `isCurrent`. */
+  now(): number {
+    const { sources } = this.#machine
+    if (this.#era === undefined || sources.boot === '') return this.read()
+    const suspendedUs = this.#machine.suspendedUs(this.#suspendedUs)
+    if (suspendedUs !== this.#suspendedUs) return this.read()
+    return sources.monotonicUs() + suspendedUs
+  }
+
+  get era(): number | undefined {
+    return this.#era
+  }
+
+  /** Whether `now` needs no database access. */
+  get isCached(): boolean {
+    if (this.#era === undefined || this.#machine.sources.boot === '') return false
+    return this.#machine.suspendedUs(this.#suspendedUs) === this.#suspendedUs
+  }
+
+  isCurrent(era: number): boolean {
+    return era === this.#era
+  }
+
+  /** Must be called after a rollback, which may have undone the cached values. */
+  invalidate(): void {
+    this.#era = undefined
+  }
+
+  /**
+   * Reloads the row, records any new suspend and returns machine time. Throws if a newer Holdfast
+   * or another machine has taken over the file.
+   */
+  read(): number {
+    const { boot } = this.#machine.sources
+    const row = this.#sql.meta.get() ?? {}
+    if (row['version'] !== this.#version) {
+      throw fileError(
+        'connect',
+        `${JSON.stringify(this.#path)} was upgraded by a newer Holdfast; restart`,
+      )
+    }
+    if (row['boot'] !== boot) throw otherMachineError(this.#path)
+    const storedUs = row['suspended_us'] as number
+    const suspendedUs = this.#machine.suspendedUs(storedUs)
+    const monotonicUs = this.#machine.monotonicUs()
+    this.#suspendedUs = suspendedUs
+    this.#era = row['era'] as number
+    if (suspendedUs !== storedUs) {
+      this.#sql.recordSuspend.run(suspendedUs, monotonicUs)
+      this.#sql.propagateEra.run()
+      this.#era += 1
+    } else if (boot === '' && monotonicUs - (row['seen_us'] as number) > HEARTBEAT_US) {
+      this.#sql.recordHeartbeat.run(monotonicUs)
+    }
+    return monotonicUs + suspendedUs
+  }
+
+  /** The time left on a lease, including any suspend not recorded yet. Needs no transaction. */
+  leftUs(expiresUs: number, era: number): number {
+    const storedUs = this.isCurrent(era)
+      ? this.#suspendedUs
+      : ((this.#sql.meta.get()?.['suspended_us'] as number | undefined) ?? 0)
+    return expiresUs - this.#machine.monotonicUs() - this.#machine.suspendedUs(storedUs)
+  }
+}
+
+/** Two kernels sharing a file would each see a reboot and end the other's leases. */
+export function otherMachineError(path: string): Error {
+  return fileError(
+    'connect',
+    `${JSON.stringify(path)} is in use on another machine too, which has a clock of its own; ` +
+      'use Redis for more than one machine',
+  )
+}
