@@ -37,7 +37,7 @@ const doors = Object.values(exports)
 /** Files of the command line that are started or found by their names. */
 const programs = [
   'cli/main',
-  'cli/bench/runner',
+  'cli/commands/bench/worker',
   'cli/demo/index',
   'cli/demo/keeper',
   'cli/demo/worker',
@@ -48,7 +48,7 @@ const groups = [
   {
     name: 'cli/run/run',
     // What both engines need is in neither of their files.
-    test: /\/(core|system)\/|\/cli\/(commands|run\/(index|elect))\.js$/,
+    test: /\/(core|system)\/|\/cli\/(dispatcher|commands\/(run|elect))\.js$/,
     priority: 2,
   },
   { name: 'cli/run/redis', test: /\/engines\/redis\/index\.js$/, priority: 1 },

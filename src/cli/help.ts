@@ -1,6 +1,6 @@
-import { CATALOGUE } from './catalogue.ts'
 import { EXIT_TABLE } from './common/exit.ts'
 import type { CommandSpec, OptionSpec } from './common/spec.ts'
+import { CATALOGUE } from './specs/index.ts'
 import { columns, wrap } from './terminal/text.ts'
 
 /** What the environment may say; also in the man page. */

@@ -9,7 +9,7 @@ async function main(args: readonly string[]): Promise<void> {
     if (process.pid !== 1) restoreEnvironment(process.env)
     else if (args[0] === 'run' || args[0] === 'elect') giveWayToInit()
   }
-  const { runCli, tellWarnings } = await import('./commands.ts')
+  const { runCli, tellWarnings } = await import('./dispatcher.ts')
   tellWarnings(args)
   // Set instead of calling process.exit, so that a pipe gets all that was written.
   process.exitCode = await runCli(args, process)

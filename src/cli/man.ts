@@ -1,7 +1,7 @@
-import { CATALOGUE } from './catalogue.ts'
 import { EXIT_TABLE } from './common/exit.ts'
 import type { CommandSpec, OptionSpec } from './common/spec.ts'
 import { ENVIRONMENT, GIVEN } from './help.ts'
+import { CATALOGUE } from './specs/index.ts'
 
 /** The man page of `holdfast`, in the macros that every man program knows. */
 export function manPage(version: string): string {

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { CATALOGUE } from '../../src/cli/catalogue.ts'
+import { CATALOGUE } from '../../src/cli/specs/index.ts'
 import { isInstalled, unpacked, within } from '../support/unpacked.ts'
 import { Desk, main, type Run, until } from './support.ts'
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { CATALOGUE } from '../../src/cli/catalogue.ts'
+import { CATALOGUE } from '../../src/cli/specs/index.ts'
 import { freePort } from '../support/servers.ts'
 import { Desk, main, type Result, type Run, until } from './support.ts'
 

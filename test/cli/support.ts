@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { cacheFolder } from '../../scripts/servers.mjs'
-import { runCli } from '../../src/cli/commands.ts'
+import { runCli } from '../../src/cli/dispatcher.ts'
 import { reaper } from '../support/reaper.ts'
 import { type UntilOptions, until as untilSoon } from '../support/until.ts'
 

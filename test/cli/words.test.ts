@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { CATALOGUE } from '../../src/cli/catalogue.ts'
 import { EXIT, EXIT_TABLE } from '../../src/cli/common/exit.ts'
 import { exitsOf } from '../../src/cli/help.ts'
+import { CATALOGUE } from '../../src/cli/specs/index.ts'
 import { Desk, main, root } from './support.ts'
 
 let desk: Desk
@@ -113,7 +113,9 @@ describe('docs/cli.md', () => {
     )
     const folder = `${root}src/cli/`
     const source = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-      .filter((file) => /^(run\/[^/]+|problem|commands)\.ts$/.test(file))
+      .filter((file) =>
+        /^(run\/.+|commands\/(run|elect)|common\/problem|dispatcher)\.ts$/.test(file),
+      )
       .map((file) => readFileSync(folder + file, 'utf8'))
       .join('\n')
     const types = [...source.matchAll(/\b(?:say|whisper|note|warn)\(\s*'(\w+)'/g)].map(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { RUN } from '../specs/running.ts'
+import { RUN } from '../specs/run.ts'
 import { parse, readMs, wordsOf } from './arguments.ts'
 
 describe('parse', () => {

@@ -16,7 +16,7 @@ export const IN_VAIN = 'unknown-option'
 export function tellWarningsDaily(subject: string, tell: (message: string) => void): void {
   listen(({ code, message }) => {
     // Loaded when there is something to tell.
-    const telling = import('./daily.ts').then(({ isNews }) => {
+    const telling = import('./warning-throttle.ts').then(({ isNews }) => {
       // Most messages have figures that change. Those in vain have one code, and each its own name.
       const what = code === undefined || code === IN_VAIN ? message : code
       if (isNews(`${what} ${subject}`)) tell(message)

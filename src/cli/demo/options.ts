@@ -1,7 +1,7 @@
 import { parse, readInteger, textOf, wordsOf } from '../common/arguments.ts'
 import { urlOf } from '../common/connection.ts'
 import { usageError } from '../common/exit.ts'
-import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../specs/running.ts'
+import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../specs/demo.ts'
 
 /** Which story is played: everybody in turn, everybody once, or a holder that dies. */
 export type Scene = 'line' | 'try' | 'crash'

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { findShell } from './shell.ts'
+import { findShell } from './process/shell.ts'
 
 const SCRIPT = fileURLToPath(new URL('./init.sh', import.meta.url))
 

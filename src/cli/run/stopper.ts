@@ -1,7 +1,7 @@
 import { machineMs } from '../../system/monotonic.ts'
-import { Family, isAlive, type Root } from './processes.ts'
-import { stopAll } from './stop.ts'
-import { Voice } from './voice.ts'
+import { Voice } from './logger.ts'
+import { stopAll } from './process/kill-tree.ts'
+import { Family, isAlive, type Root } from './process/tree.ts'
 
 /*
  * What the guardian runs: stops the command of a holdfast that was killed, or that is stopped
