@@ -17,95 +17,99 @@ import { fileURLToPath } from 'node:url'
 import { Script } from 'node:vm'
 
 /**
- * Keeps what V8 compiled of the command line in a folder of this user: half the time that a command
- * takes to start would be compiling. Node has a cache of its own since version 22, without what is
- * compiled when it is first called, and in a folder for all, where others could lay code for root.
+ * Caches V8 bytecode for the CLI in a per-user folder, because compiling is about half of the
+ * start-up time. The cache built into Node 22 omits lazily compiled functions, and defaults to a
+ * shared folder in which another user could plant code for root.
  */
-export function keepCompiled(env: NodeJS.ProcessEnv): void {
+export function enableCompileCache(env: NodeJS.ProcessEnv): void {
   const { XDG_CACHE_HOME: cache, HOME: home = env['LOCALAPPDATA'] } = env
   const parent = cache?.startsWith('/') ? cache : home && `${home}/.cache`
   if (!parent || env['NODE_DISABLE_COMPILE_CACHE'] || !isNode()) return
   const folder = join(parent, 'holdfast/compiled')
-  if (!isOwn(folder)) return
+  if (!isTrusted(folder)) return
   const main = fileURLToPath(import.meta.url)
-  const own = dirname(main) + sep
-  const extensions = createRequire(main).extensions as unknown as { '.js': Load }
-  const load = extensions['.js']
+  const cliFolder = dirname(main) + sep
+  const extensions = createRequire(main).extensions as unknown as { '.js': ModuleLoader }
+  const defaultLoader = extensions['.js']
   extensions['.js'] = (module, file) => {
-    return file.startsWith(own) ? loadKept(folder, module, file) : load(module, file)
+    return file.startsWith(cliFolder)
+      ? loadWithCache(folder, module, file)
+      : defaultLoader(module, file)
   }
 }
 
-/** Whether it is this user's, or nobody's yet: `sudo` may leave root with the home of another. */
-function isOwn(folder: string): boolean {
+/** The folder must be missing or owned by this user: `sudo` may keep another user's HOME. */
+function isTrusted(folder: string): boolean {
   try {
-    const found = statSync(folder, { throwIfNoEntry: false })
-    return found === undefined || process.getuid === undefined || found.uid === process.getuid()
+    const stats = statSync(folder, { throwIfNoEntry: false })
+    return stats === undefined || process.getuid === undefined || stats.uid === process.getuid()
   } catch {
     return false
   }
 }
 
-/** Others that call themselves Node compile in ways of their own. */
+/** Bun and Deno emulate Node but have their own module loaders. */
 function isNode(): boolean {
   const { bun, deno } = process.versions
   return bun === undefined && deno === undefined
 }
 
-type Load = (module: NodeJS.Module, file: string) => unknown
+type ModuleLoader = (module: NodeJS.Module, file: string) => unknown
 
-/** What Node puts around the code of a module. */
-const HEAD = '(function (exports, require, module, __filename, __dirname) { '
-const TAIL = '\n})'
+/** Node's CommonJS module wrapper. */
+const WRAPPER_START = '(function (exports, require, module, __filename, __dirname) { '
+const WRAPPER_END = '\n})'
 
-/** What is older goes, and is compiled anew if it is still used. */
-const MOST_AGE_MS = 30 * 86_400_000
+const MAX_AGE_MS = 30 * 86_400_000
 
-/** What lives longer has lost part of what it compiled, and does not care how fast it starts. */
-const MOST_UPTIME_S = 10
+/** In a long-running process V8 has discarded some bytecode, so its cache would be incomplete. */
+const MAX_UPTIME_S = 10
 
-/** What the next command is to find compiled, and where. */
-const fresh = new Map<string, Script>()
+/** Scripts to save at exit, by cache file. */
+const uncached = new Map<string, Script>()
 
-function loadKept(folder: string, module: NodeJS.Module, file: string): void {
-  const { code, state } = readCode(file)
-  const kept = join(folder, `${basename(file, '.js')}-${process.version}-${process.arch}-${state}`)
-  const cachedData = read(kept)
-  const script = new Script(HEAD + code + TAIL, {
+function loadWithCache(folder: string, module: NodeJS.Module, file: string): void {
+  const { code, fileId } = readSource(file)
+  const cacheFile = join(
+    folder,
+    `${basename(file, '.js')}-${process.version}-${process.arch}-${fileId}`,
+  )
+  const cachedData = readEntry(cacheFile)
+  const script = new Script(WRAPPER_START + code + WRAPPER_END, {
     filename: file,
-    columnOffset: -HEAD.length,
+    columnOffset: -WRAPPER_START.length,
     ...(cachedData === undefined ? {} : { cachedData }),
   })
   if (script.cachedDataRejected !== false) {
-    // By then it has what ran as well.
-    if (fresh.size === 0) process.once('exit', keepFresh)
-    fresh.set(kept, script)
+    // Saving at exit includes the functions that were compiled lazily.
+    if (uncached.size === 0) process.once('exit', saveUncached)
+    uncached.set(cacheFile, script)
   }
-  const run = script.runInThisContext() as (...scope: unknown[]) => void
-  run(module.exports, createRequire(file), module, file, dirname(file))
+  const wrapper = script.runInThisContext() as (...scope: unknown[]) => void
+  wrapper(module.exports, createRequire(file), module, file, dirname(file))
 }
 
-function keepFresh(): void {
-  if (process.uptime() > MOST_UPTIME_S) return
-  for (const [file, script] of fresh) write(file, script.createCachedData())
+function saveUncached(): void {
+  if (process.uptime() > MAX_UPTIME_S) return
+  for (const [file, script] of uncached) writeEntry(file, script.createCachedData())
 }
 
 /**
- * The text of a file, and what tells it from every other: V8 compares no more than the lengths, and
- * npm gives all files the same date. Both by one descriptor, since an upgrade may come in between.
+ * Reads a module and identifies its version: V8 checks only the source length, and npm gives every
+ * file the same mtime. Both use one descriptor, in case an upgrade replaces the file in between.
  */
-function readCode(file: string): { readonly code: string; readonly state: string } {
-  const open = openSync(file, 'r')
+function readSource(file: string): { readonly code: string; readonly fileId: string } {
+  const fd = openSync(file, 'r')
   try {
-    const { ctimeMs, ino, size } = fstatSync(open)
-    const state = [ino, size, Math.round(ctimeMs)].map((number) => number.toString(36)).join('-')
-    return { code: readFileSync(open, 'latin1'), state }
+    const { ctimeMs, ino, size } = fstatSync(fd)
+    const fileId = [ino, size, Math.round(ctimeMs)].map((number) => number.toString(36)).join('-')
+    return { code: readFileSync(fd, 'latin1'), fileId }
   } finally {
-    closeSync(open)
+    closeSync(fd)
   }
 }
 
-function read(file: string): Buffer | undefined {
+function readEntry(file: string): Buffer | undefined {
   try {
     return readFileSync(file)
   } catch {
@@ -113,42 +117,42 @@ function read(file: string): Buffer | undefined {
   }
 }
 
-/** Written whole or not at all: V8 would run what is left of it after a loss of power. */
-function write(file: string, data: Buffer): void {
-  const draft = `${file}.${process.pid}`
+/** Writes atomically, because V8 would execute a file left incomplete by a power failure. */
+function writeEntry(file: string, data: Buffer): void {
+  const tempFile = `${file}.${process.pid}`
   try {
     makeFolders(dirname(file))
-    const open = openSync(draft, 'wx', 0o600)
+    const fd = openSync(tempFile, 'wx', 0o600)
     try {
-      writeFileSync(open, data)
-      fsyncSync(open)
+      writeFileSync(fd, data)
+      fsyncSync(fd)
     } finally {
-      closeSync(open)
+      closeSync(fd)
     }
-    renameSync(draft, file)
-    removeOld(dirname(file))
+    renameSync(tempFile, file)
+    removeExpired(dirname(file))
   } catch {
-    // A full disk, or a home that cannot be written: the next one compiles again.
-    rmSync(draft, { force: true })
+    // The disk is full or read-only. The next run compiles again.
+    rmSync(tempFile, { force: true })
   }
 }
 
-/** Apart from `system/folders.ts`, since nothing may be loaded before the cache is looked at. */
+/** Does not use `system/folders.ts`: importing it would load the main bundle uncached. */
 function makeFolders(folder: string): void {
-  for (const each of [dirname(dirname(folder)), dirname(folder), folder]) {
+  for (const path of [dirname(dirname(folder)), dirname(folder), folder]) {
     try {
-      mkdirSync(each, { mode: 0o700 })
+      mkdirSync(path, { mode: 0o700 })
     } catch {
-      // It is there, or the next step fails too.
+      // It already exists, or the write will fail too.
     }
   }
 }
 
-/** Every version of Node and of Holdfast leaves files of its own. */
-function removeOld(folder: string): void {
-  const oldest = Date.now() - MOST_AGE_MS
+/** Each upgrade of Node or Holdfast leaves unused entries behind. */
+function removeExpired(folder: string): void {
+  const cutoff = Date.now() - MAX_AGE_MS
   for (const name of readdirSync(folder)) {
     const file = join(folder, name)
-    if (statSync(file).mtimeMs < oldest) rmSync(file)
+    if (statSync(file).mtimeMs < cutoff) rmSync(file)
   }
 }

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream'
 import { describe, expect, it } from 'vitest'
 import { runCli } from './dispatcher.ts'
-import { CATALOGUE } from './specs/index.ts'
+import { COMMAND_SPECS } from './specs/index.ts'
 
 async function cli(...args: string[]): Promise<{ code: number; out: string; err: string }> {
   const stdout = new PassThrough()
@@ -97,7 +97,7 @@ describe('the command line', () => {
     },
   )
 
-  it.each(CATALOGUE)('explains $name with its options and two examples', async (spec) => {
+  it.each(COMMAND_SPECS)('explains $name with its options and two examples', async (spec) => {
     const { code, out, err } = await cli(spec.name, '--help')
     expect({ code, err }).toEqual({ code: 0, err: '' })
     for (const { name } of spec.options) expect(out).toContain(`--${name}`)

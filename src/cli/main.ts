@@ -1,17 +1,17 @@
 #!/usr/bin/env node
-import { keepCompiled } from './compile-cache.ts'
+import { enableCompileCache } from './compile-cache.ts'
 
 async function main(args: readonly string[]): Promise<void> {
-  // Must come before the rest is loaded.
-  keepCompiled(process.env)
+  // Only modules loaded after this call are cached, hence the dynamic imports below.
+  enableCompileCache(process.env)
   if (process.pid === 1 || process.env['HOLDFAST_INIT'] !== undefined) {
-    const { giveWayToInit, restoreEnvironment } = await import('./run/init.ts')
+    const { execInit, restoreEnvironment } = await import('./run/init.ts')
     if (process.pid !== 1) restoreEnvironment(process.env)
-    else if (args[0] === 'run' || args[0] === 'elect') giveWayToInit()
+    else if (args[0] === 'run' || args[0] === 'elect') execInit()
   }
-  const { runCli, tellWarnings } = await import('./dispatcher.ts')
-  tellWarnings(args)
-  // Set instead of calling process.exit, so that a pipe gets all that was written.
+  const { runCli, logWarnings } = await import('./dispatcher.ts')
+  logWarnings(args)
+  // process.exit() could truncate output that is still buffered for a pipe.
   process.exitCode = await runCli(args, process)
 }
 

@@ -1,18 +1,18 @@
 import { EXIT_TABLE } from './common/exit.ts'
 import type { CommandSpec, OptionSpec } from './common/spec.ts'
-import { ENVIRONMENT, GIVEN } from './help.ts'
-import { CATALOGUE } from './specs/index.ts'
+import { CHILD_ENVIRONMENT, ENVIRONMENT } from './help.ts'
+import { COMMAND_SPECS } from './specs/index.ts'
 
-/** The man page of `holdfast`, in the macros that every man program knows. */
+/** Renders the man page at build time, using only portable man(7) macros. */
 export function manPage(version: string): string {
   const lines = [
     `.TH HOLDFAST 1 "" "holdfast ${roff(version)}" "Holdfast"`,
     '.SH NAME',
     'holdfast \\- distributed locks: leases that renew themselves, waiters in line, fences',
     '.SH SYNOPSIS',
-    ...CATALOGUE.flatMap(({ usage }) => usage.map((form) => `.B holdfast ${roff(form)}\n.br`)),
+    ...COMMAND_SPECS.flatMap(({ usage }) => usage.map((form) => `.B holdfast ${roff(form)}\n.br`)),
     '.SH COMMANDS',
-    ...CATALOGUE.flatMap(section),
+    ...COMMAND_SPECS.flatMap(commandSection),
     '.SH TIMES',
     'A time is in seconds, or says its unit: 500ms, 30s, 5m, 1h, 1d.',
     '.SH "EXIT STATUS"',
@@ -21,9 +21,9 @@ export function manPage(version: string): string {
     ...ENVIRONMENT.flatMap(([name, meaning]) => item(bold(name), meaning)),
     '.PP',
     'A command under a lock finds:',
-    ...GIVEN.flatMap(([name, meaning]) => item(bold(name), meaning)),
+    ...CHILD_ENVIRONMENT.flatMap(([name, meaning]) => item(bold(name), meaning)),
     '.SH EXAMPLES',
-    ...CATALOGUE.flatMap(({ examples }) => examples).flatMap(({ text, line }) => [
+    ...COMMAND_SPECS.flatMap(({ examples }) => examples).flatMap(({ text, line }) => [
       '.PP',
       roff(text),
       '.PP',
@@ -58,25 +58,25 @@ const CRONTAB = [
     "'tar czf /var/backups/srv-$(date +\\%F).tgz -C / srv'",
 ]
 
-function section({
+function commandSection({
   summary,
   usage,
-  about,
+  description,
   options,
   notes = [],
-  exits = [],
+  exitCodes = [],
 }: CommandSpec): string[] {
   return [
     ...usage.map((form) => `.SS holdfast ${roff(form)}`).slice(0, 1),
     roff(summary),
-    ...about.flatMap((paragraph) => ['.PP', roff(paragraph)]),
-    ...options.flatMap((option) => item(form(option), option.text)),
+    ...description.flatMap((paragraph) => ['.PP', roff(paragraph)]),
+    ...options.flatMap((option) => item(formatOption(option), option.text)),
     ...notes.flatMap((paragraph) => ['.PP', roff(paragraph)]),
-    ...exits.flatMap(([code, meaning]) => item(`exit status ${roff(code)}`, meaning)),
+    ...exitCodes.flatMap(([code, meaning]) => item(`exit status ${roff(code)}`, meaning)),
   ]
 }
 
-function form({ name, short, value }: OptionSpec): string {
+function formatOption({ name, short, value }: OptionSpec): string {
   const long = bold(`--${name}`)
   const both = short === undefined ? long : `${bold(`-${short}`)}, ${long}`
   return value === undefined ? both : `${both} \\fI${roff(value)}\\fR`
@@ -90,7 +90,7 @@ function bold(text: string): string {
   return `\\fB${roff(text)}\\fR`
 }
 
-/** Text without meaning to the formatter. */
+/** Escapes text for roff. */
 function roff(text: string): string {
   return text
     .replaceAll('\\', '\\e')

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { CATALOGUE } from '../../src/cli/specs/index.ts'
+import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { isInstalled, unpacked, within } from '../support/unpacked.ts'
 import { Desk, main, type Run, until } from './support.ts'
 
@@ -200,7 +200,7 @@ describe('completion', () => {
     async (shell) => {
       const { code, out } = await desk.ask(['completion', shell])
       expect(code).toBe(0)
-      for (const { name, options } of CATALOGUE) {
+      for (const { name, options } of COMMAND_SPECS) {
         expect(out).toMatch(new RegExp(`\\b${name}\\b`))
         for (const option of options) expect(out).toContain(option.name)
       }

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { CATALOGUE } from '../../src/cli/specs/index.ts'
+import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { freePort } from '../support/servers.ts'
 import { Desk, main, type Result, type Run, until } from './support.ts'
 
@@ -54,9 +54,9 @@ const names = Object.keys(CALLS)
 
 describe('--json', () => {
   it('is known to every command but those that print scripts', () => {
-    const known = CATALOGUE.filter(({ options }) => options.some(({ name }) => name === 'json'))
+    const known = COMMAND_SPECS.filter(({ options }) => options.some(({ name }) => name === 'json'))
     expect(known.map(({ name }) => name)).toEqual(names)
-    expect(CATALOGUE.length - known.length).toBe(2)
+    expect(COMMAND_SPECS.length - known.length).toBe(2)
   })
 
   it('makes every line of every command an object', async () => {

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { EXIT, EXIT_TABLE } from '../../src/cli/common/exit.ts'
-import { exitsOf } from '../../src/cli/help.ts'
-import { CATALOGUE } from '../../src/cli/specs/index.ts'
+import { exitCodesFor } from '../../src/cli/help.ts'
+import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
 import { Desk, main, root } from './support.ts'
 
 let desk: Desk
@@ -11,13 +11,14 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-const names = CATALOGUE.map(({ name }) => name)
+const names = COMMAND_SPECS.map(({ name }) => name)
 
 describe('help', () => {
   it('lists every command and every exit code', async () => {
     const { code, out } = await desk.holdfast(['--help']).end()
     expect(code).toBe(0)
-    for (const { name, summary } of CATALOGUE) expect(out).toContain(`${name}`.padEnd(12) + summary)
+    for (const { name, summary } of COMMAND_SPECS)
+      expect(out).toContain(`${name}`.padEnd(12) + summary)
     const words = out.replace(/\s+/g, ' ')
     for (const [exit, meaning] of EXIT_TABLE) expect(words).toContain(`${exit} ${meaning}`)
   })
@@ -45,7 +46,7 @@ describe('the man page', () => {
   it('is built, named in the package, and tells everything', () => {
     const manifest = JSON.parse(readFileSync(`${root}package.json`, 'utf8')) as { man: string[] }
     const page = readFileSync(`${root}${manifest.man[0]}`, 'utf8').replaceAll('\\-', '-')
-    for (const { name, options } of CATALOGUE) {
+    for (const { name, options } of COMMAND_SPECS) {
       expect(page).toContain(`holdfast ${name}`)
       for (const option of options) expect(page).toContain(`--${option.name}`)
     }
@@ -77,13 +78,14 @@ describe('the exit codes', () => {
   })
 
   it('in the help of a command come from the table or from the command', async () => {
-    for (const spec of CATALOGUE.filter(({ name }) => /^(run|elect|show|demo)$/.test(name))) {
+    for (const spec of COMMAND_SPECS.filter(({ name }) => /^(run|elect|show|demo)$/.test(name))) {
       const { out } = await desk.ask([spec.name, '--help'])
       const words = out.slice(out.indexOf('Exit codes:')).replace(/\s+/g, ' ')
-      for (const [code, meaning] of exitsOf(spec)) expect(words).toContain(` ${code} ${meaning}`)
-      const own = spec.exits ?? [['0', 'Done.']]
+      for (const [code, meaning] of exitCodesFor(spec))
+        expect(words).toContain(` ${code} ${meaning}`)
+      const own = spec.exitCodes ?? [['0', 'Done.']]
       const known = [...EXIT_TABLE, ...own].map((row) => row.join(' '))
-      for (const row of exitsOf(spec)) expect(known).toContain(row.join(' '))
+      for (const row of exitCodesFor(spec)) expect(known).toContain(row.join(' '))
     }
   })
 })
@@ -118,7 +120,7 @@ describe('docs/cli.md', () => {
       )
       .map((file) => readFileSync(folder + file, 'utf8'))
       .join('\n')
-    const types = [...source.matchAll(/\b(?:say|whisper|note|warn)\(\s*'(\w+)'/g)].map(
+    const types = [...source.matchAll(/\b(?:error|warn|info|verbose)\(\s*'(\w+)'/g)].map(
       ([, type]) => type,
     )
     expect(new Set(told)).toEqual(new Set([...types, 'error', 'warning']))

@@ -1,68 +1,64 @@
 import type { Finding } from '../../index.ts'
 import { parse, wordsOf } from '../common/arguments.ts'
-import { explained, open, urlOf } from '../common/connection.ts'
+import { urlOf, withHoldfast } from '../common/connection.ts'
 import { EXIT } from '../common/exit.ts'
-import { problemLine } from '../common/problem.ts'
+import { formatProblem } from '../common/problem.ts'
 import { shownUrl, withoutSecrets } from '../common/secret.ts'
-import { IN_VAIN, tellWarnings } from '../common/warnings.ts'
+import { onWarning, UNKNOWN_OPTION } from '../common/warnings.ts'
 import { DOCTOR } from '../specs/diagnostics.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { type Style, styleFor, widthFor } from '../terminal/style.ts'
 import { count, jsonLine, visible, wrap } from '../terminal/text.ts'
 
-/** Checks the engine; exits with 1 when something endangers a promise. */
-export async function doctor(args: readonly string[], world: CommandStreams): Promise<number> {
+/** `holdfast doctor`: exits with 1 if any finding is more severe than a note. */
+export async function doctor(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parse(DOCTOR, args)
   wordsOf(DOCTOR, parsed, 0)
-  const url = urlOf(parsed, world.env)
-  tellWarnings((message, code) => {
-    // The others are among the findings.
-    if (code !== IN_VAIN) return
-    const teller = { command: DOCTOR.name, args, env: world.env }
-    world.stderr.write(problemLine(teller, 'warning', message))
+  const url = urlOf(parsed, io.env)
+  onWarning((message, code) => {
+    // All other warnings are also reported as findings.
+    if (code !== UNKNOWN_OPTION) return
+    const source = { command: DOCTOR.name, args, env: io.env }
+    io.stderr.write(formatProblem(source, 'warning', message))
   })
-  const holdfast = await open(url)
-  try {
-    const found = await explained(url, async () => await holdfast.diagnose())
-    const findings = found.map((finding) => masked(finding, url))
+  return await withHoldfast(url, async (holdfast) => {
+    const findings = (await holdfast.diagnose()).map((finding) => redactFinding(finding, url))
     if (parsed.options['json']) {
-      for (const finding of findings) world.stdout.write(`${jsonLine(finding)}\n`)
+      for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
     } else {
-      const where = url === undefined ? 'the file of this user' : shownUrl(url)
-      const lines = picture(findings, styleFor(world), Math.min(100, widthFor(world)))
-      world.stdout.write(`${holdfast.engine.name}: ${where}\n\n${lines.join('\n')}\n`)
+      const location = url === undefined ? 'the file of this user' : shownUrl(url)
+      const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
+      io.stdout.write(`${holdfast.engine.name}: ${location}\n\n${lines.join('\n')}\n`)
     }
-    return findings.some(endangers) ? EXIT.failed : EXIT.ok
-  } finally {
-    await holdfast.close()
-  }
+    return findings.some(isSerious) ? EXIT.failed : EXIT.ok
+  })
 }
 
-function endangers({ severity }: Finding): boolean {
+function isSerious({ severity }: Finding): boolean {
   return severity !== 'note'
 }
 
-/** A finding may repeat a message of the client, which may repeat the URL. */
-function masked(finding: Finding, url: string | undefined): Finding {
-  const clean = (text: string): string => withoutSecrets(text, url ?? '')
-  const { seen, endangers: promise, advice } = finding
-  return { ...finding, seen: clean(seen), endangers: clean(promise), advice: clean(advice) }
+/** A finding may quote a driver error that contains the URL. */
+function redactFinding(finding: Finding, url: string | undefined): Finding {
+  const redact = (text: string): string => withoutSecrets(text, url ?? '')
+  const { seen, endangers, advice } = finding
+  return { ...finding, seen: redact(seen), endangers: redact(endangers), advice: redact(advice) }
 }
 
-function picture(findings: readonly Finding[], style: Style, width: number): string[] {
+function formatFindings(findings: readonly Finding[], style: Style, width: number): string[] {
   const paint = { danger: style.bad, warning: style.warn, note: style.dim }
-  const lines = findings.flatMap(({ severity, code, seen, endangers: promise, advice }) => [
+  const lines = findings.flatMap(({ severity, code, seen, endangers, advice }) => [
     `${paint[severity](severity)}  ${style.bold(code)}`,
-    ...[seen, `Endangers: ${promise}`, `To do: ${advice}`].flatMap((text) =>
+    ...[seen, `Endangers: ${endangers}`, `To do: ${advice}`].flatMap((text) =>
       wrap(visible(text), width - 2).map((line) => `  ${line}`),
     ),
     '',
   ])
-  const serious = findings.filter(endangers).length
+  const serious = findings.filter(isSerious).length
   if (serious > 0) return [...lines, style.bad(`${count(serious, 'finding')} to look at.`)]
-  // Nobody may take a look that was refused for a good one.
-  const isBlind = findings.some(({ code }) => code === 'not-checked')
-  const verdict = isBlind
+  // A check that could not run must not be reported as passed.
+  const isIncomplete = findings.some(({ code }) => code === 'not-checked')
+  const verdict = isIncomplete
     ? style.warn('Nothing was found, but not everything could be looked at.')
     : style.good('Nothing endangers a promise.')
   return [...lines, verdict]

@@ -4,10 +4,10 @@ import { EXIT, usageError } from '../common/exit.ts'
 import { POSTGRES } from '../specs/setup.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 
-/** Prints the statements that make the schema of the locks in PostgreSQL. */
-export async function postgres(args: readonly string[], world: CommandStreams): Promise<number> {
-  const [what] = wordsOf(POSTGRES, parse(POSTGRES, args), 1)
-  if (what !== 'schema') throw usageError('say what to print: holdfast postgres schema.')
-  world.stdout.write(postgresSchema())
+/** `holdfast postgres schema`: prints the SQL that creates the schema. */
+export async function postgres(args: readonly string[], io: CommandStreams): Promise<number> {
+  const [subcommand] = wordsOf(POSTGRES, parse(POSTGRES, args), 1)
+  if (subcommand !== 'schema') throw usageError('say what to print: holdfast postgres schema.')
+  io.stdout.write(postgresSchema())
   return EXIT.ok
 }

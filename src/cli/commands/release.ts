@@ -1,18 +1,18 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { HolderReport, Holdfast, LockReport } from '../../index.ts'
-import { onlyName, parse } from '../common/arguments.ts'
-import { explained, open, urlOf } from '../common/connection.ts'
+import { parse, readLockName } from '../common/arguments.ts'
+import { urlOf, withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/exit.ts'
-import { lockJson, who } from '../common/lock-format.ts'
+import { describeOwner, lockToJson } from '../common/lock-format.ts'
 import { RELEASE } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { duration, fill, jsonLine, visible } from '../terminal/text.ts'
 
-/** Takes a lock away from its holders, after it said who they are. */
-export async function release(args: readonly string[], world: CommandStreams): Promise<number> {
+/** `holdfast release`: force-releases a lock, after confirmation unless `--yes` is given. */
+export async function release(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parse(RELEASE, args)
-  const name = onlyName(RELEASE, parsed)
+  const name = readLockName(RELEASE, parsed)
   const { force, yes, json } = parsed.options
   if (!force) {
     throw usageError(
@@ -20,101 +20,94 @@ export async function release(args: readonly string[], world: CommandStreams): P
         'A holder of yours releases by ending.',
     )
   }
-  const asks = !yes
-  if (asks && !process.stdin.isTTY) {
+  const interactive = !yes
+  if (interactive && !process.stdin.isTTY) {
     throw usageError('there is no terminal to ask on: add --yes.')
   }
-  const url = urlOf(parsed, world.env)
-  const holdfast = await open(url)
-  try {
-    return await explained(url, async () => {
-      return await breakLock(holdfast, name, { asks, json: json === true }, world)
-    })
-  } finally {
-    await holdfast.close()
-  }
+  return await withHoldfast(urlOf(parsed, io.env), (holdfast) =>
+    forceRelease(holdfast, name, { interactive, json: json === true }, io),
+  )
 }
 
-async function breakLock(
+async function forceRelease(
   holdfast: Holdfast,
   name: string,
-  { asks, json }: { asks: boolean; json: boolean },
+  { interactive, json }: { interactive: boolean; json: boolean },
   { stdout, stderr }: CommandStreams,
 ): Promise<number> {
-  const shown = visible(name)
-  for (let turn = 0; ; turn++) {
-    const seen = await holdfast.inspect(name)
-    if (seen === null || seen.holders.length === 0) {
-      const outcome = turn === 0 ? 'nobody holds it' : 'it was released meanwhile'
-      stdout.write(json ? `${jsonLine({ name, broken: [] })}\n` : `${shown}: ${outcome}.\n`)
+  const displayName = visible(name)
+  for (let attempt = 0; ; attempt++) {
+    const report = await holdfast.inspect(name)
+    if (report === null || report.holders.length === 0) {
+      const outcome = attempt === 0 ? 'nobody holds it' : 'it was released meanwhile'
+      stdout.write(json ? `${jsonLine({ name, broken: [] })}\n` : `${displayName}: ${outcome}.\n`)
       return EXIT.ok
     }
-    if (asks) {
-      if (turn > 0) stderr.write('They have let go meanwhile, and nothing was changed.\n')
-      if (!(await ask(seen, stderr))) return EXIT.failed
+    if (interactive) {
+      if (attempt > 0) stderr.write('They have let go meanwhile, and nothing was changed.\n')
+      if (!(await confirmRelease(report, stderr))) return EXIT.failed
     }
-    // A holder that came while the question stood was not meant.
-    const only = asks ? idsOf(seen) : undefined
-    if (asks && only === undefined && !(await isNameless(holdfast, name))) continue
+    // Spare any holder that acquired the lock while the prompt was open.
+    const only = interactive ? holderIds(report) : undefined
+    if (interactive && only === undefined && !(await hasAnonymousHolder(holdfast, name))) continue
     const { broken } = await holdfast.forceRelease(name, { only })
     if (broken.length === 0) continue
     if (json) {
-      const { holders } = lockJson(name, { ...seen, holders: broken }) as { holders: object[] }
+      const { holders } = lockToJson(name, { ...report, holders: broken }) as { holders: object[] }
       stdout.write(`${jsonLine({ name, broken: holders })}\n`)
     } else {
-      stdout.write(`${shown}: broke the lease of\n${broken.map(holderLine).join('')}`)
+      stdout.write(`${displayName}: broke the lease of\n${broken.map(formatHolder).join('')}`)
     }
     return EXIT.ok
   }
 }
 
 /**
- * What tells these holders from every later one; `undefined` where one has nothing of that kind, such
- * as a program that keeps the lock by an empty text.
+ * The identity or fencing token of each holder. Returns `undefined` if a holder has neither, such
+ * as another program that stored an empty value.
  */
-function idsOf({ holders }: LockReport): (string | number)[] | undefined {
+function holderIds({ holders }: LockReport): (string | number)[] | undefined {
   const ids = holders.map(({ identity, fence }) => identity || fence)
   return ids.includes(0) ? undefined : ids
 }
 
-/** Whether a holder that has nothing to be told by is still there. */
-async function isNameless(holdfast: Holdfast, name: string): Promise<boolean> {
-  const seen = await holdfast.inspect(name)
-  return seen !== null && idsOf(seen) === undefined
+async function hasAnonymousHolder(holdfast: Holdfast, name: string): Promise<boolean> {
+  const report = await holdfast.inspect(name)
+  return report !== null && holderIds(report) === undefined
 }
 
-/** Says who would be broken, and asks whether they shall be. */
-async function ask(seen: LockReport, stderr: NodeJS.WritableStream): Promise<boolean> {
-  const { name, holders, waiting } = seen
-  const next = waiting === 0 ? '' : ` ${waiting} ${waiting === 1 ? 'waits' : 'wait'} for it.`
+async function confirmRelease(report: LockReport, stderr: NodeJS.WritableStream): Promise<boolean> {
+  const { name, holders, waiting } = report
+  const waitersNote = waiting === 0 ? '' : ` ${waiting} ${waiting === 1 ? 'waits' : 'wait'} for it.`
   const notice =
-    `${visible(name)} is held by\n${holders.map(holderLine).join('')}` +
-    `They work on until they notice: two may be at work.${next}`
-  // A serial console or the like says 0.
+    `${visible(name)} is held by\n${holders.map(formatHolder).join('')}` +
+    `They work on until they notice: two may be at work.${waitersNote}`
+  // Some terminals, such as serial consoles, report 0 columns.
   const width = Math.max(20, (stderr as Partial<NodeJS.WriteStream>).columns || 80)
   const lines = notice.split('\n').flatMap((line) => {
     const [indent = ''] = /^ */.exec(line) ?? []
     return fill(line.slice(indent.length), width - indent.length).map((part) => indent + part)
   })
   stderr.write(`${lines.join('\n')}\n`)
-  const isMeant = await confirmed(`Break ${holders.length === 1 ? 'this lease' : 'these leases'}?`)
-  if (!isMeant) stderr.write('Nothing was changed.\n')
-  return isMeant
+  const isConfirmed = await promptYesNo(
+    `Break ${holders.length === 1 ? 'this lease' : 'these leases'}?`,
+  )
+  if (!isConfirmed) stderr.write('Nothing was changed.\n')
+  return isConfirmed
 }
 
-function holderLine(holder: HolderReport): string {
+function formatHolder(holder: HolderReport): string {
   const held = holder.heldMs === 0 ? '' : `, held for ${duration(holder.heldMs)}`
   const fence = holder.fence === 0 ? '' : `, fence ${holder.fence}`
-  return `  ${who(holder)}${held}${fence}\n`
+  return `  ${describeOwner(holder)}${held}${fence}\n`
 }
 
-/** Asks on the terminal; anything but yes is no. */
-async function confirmed(question: string): Promise<boolean> {
+async function promptYesNo(question: string): Promise<boolean> {
   const lines = createInterface({ input: process.stdin, output: process.stderr })
   try {
-    const asked = new Promise<string>((resolve) => lines.question(`${question} [y/N] `, resolve))
-    // Ctrl-C and Ctrl-D are no answer, and so no yes.
-    const answer = await Promise.race([asked, once(lines, 'close').then(() => '')])
+    const input = new Promise<string>((resolve) => lines.question(`${question} [y/N] `, resolve))
+    // Ctrl-C and Ctrl-D close the prompt, which counts as no.
+    const answer = await Promise.race([input, once(lines, 'close').then(() => '')])
     return /^\s*y(es)?\s*$/i.test(answer)
   } finally {
     lines.close()

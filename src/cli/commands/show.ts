@@ -1,30 +1,27 @@
-import { onlyName, parse } from '../common/arguments.ts'
-import { explained, open, urlOf } from '../common/connection.ts'
+import { parse, readLockName } from '../common/arguments.ts'
+import { urlOf, withHoldfast } from '../common/connection.ts'
 import { EXIT } from '../common/exit.ts'
-import { lockJson, lockLines } from '../common/lock-format.ts'
+import { formatLockDetails, lockToJson } from '../common/lock-format.ts'
 import { SHOW } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { paperFor } from '../terminal/style.ts'
 import { jsonLine, visible } from '../terminal/text.ts'
 
-/** Shows one lock; exits with 1 when nobody holds it or waits for it. */
-export async function showLock(args: readonly string[], world: CommandStreams): Promise<number> {
+/** `holdfast show`: prints one lock. Exits with 1 if it has no holders or waiters. */
+export async function show(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parse(SHOW, args)
-  const name = onlyName(SHOW, parsed)
-  const url = urlOf(parsed, world.env)
-  const holdfast = await open(url)
-  try {
-    const report = await explained(url, async () => await holdfast.inspect(name))
+  const name = readLockName(SHOW, parsed)
+  const url = urlOf(parsed, io.env)
+  return await withHoldfast(url, async (holdfast) => {
+    const report = await holdfast.inspect(name)
     if (parsed.options['json']) {
-      world.stdout.write(`${jsonLine(lockJson(name, report))}\n`)
+      io.stdout.write(`${jsonLine(lockToJson(name, report))}\n`)
     } else if (report === null) {
-      world.stdout.write(`${visible(name)}: nobody holds it or waits for it.\n`)
+      io.stdout.write(`${visible(name)}: nobody holds it or waits for it.\n`)
     } else {
-      const lines = lockLines(report, paperFor(world))
-      world.stdout.write(`${lines.join('\n')}\n`)
+      const lines = formatLockDetails(report, paperFor(io))
+      io.stdout.write(`${lines.join('\n')}\n`)
     }
     return report === null ? EXIT.failed : EXIT.ok
-  } finally {
-    await holdfast.close()
-  }
+  })
 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { RUN } from '../specs/run.ts'
-import { parse, readMs, wordsOf } from './arguments.ts'
+import { parse, readDurationMs, wordsOf } from './arguments.ts'
 
 describe('parse', () => {
   it('leaves everything after -- as it is', () => {
@@ -42,7 +42,7 @@ describe('readMs', () => {
     ['1.', 1000],
     ['0.0001', 1],
   ])('reads %s', (text, ms) => {
-    expect(readMs('--wait', text, 0)).toBe(ms)
+    expect(readDurationMs('--wait', text, 0)).toBe(ms)
   })
 
   it.each([
@@ -59,6 +59,8 @@ describe('readMs', () => {
     '30d',
     'NaN',
   ])('refuses %j', (text) => {
-    expect(() => readMs('--wait', text, 0)).toThrow(/^--wait must be a time from 0 to 24\.8 days/)
+    expect(() => readDurationMs('--wait', text, 0)).toThrow(
+      /^--wait must be a time from 0 to 24\.8 days/,
+    )
   })
 })

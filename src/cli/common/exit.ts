@@ -1,7 +1,6 @@
-/**
- * What the command line's exit codes mean: those of sysexits.h where one fits, and 128 + n for a
- * signal, as shells count.
- */
+import { constants } from 'node:os'
+
+/** Exit codes follow sysexits.h if one fits, and the shell convention of 128 + n for signal n. */
 export const EXIT = {
   ok: 0,
   failed: 1,
@@ -17,7 +16,7 @@ export const EXIT = {
   signal: 128,
 } as const
 
-/** The table of `holdfast --help`, of the man page and of docs/cli.md. */
+/** Shown in `holdfast --help`, the man page and docs/cli.md. */
 export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] = [
   ['0', 'Done. With run and elect: the command ended with 0.'],
   [
@@ -38,7 +37,7 @@ export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] =
   ['other', "With run and elect: the command's own exit code."],
 ]
 
-/** A problem that one line on stderr explains, and the exit code that goes with it. */
+/** An expected failure, reported as one line on stderr without a stack trace. */
 export class CliError extends Error {
   override readonly name = 'CliError'
   readonly exitCode: number
@@ -51,4 +50,8 @@ export class CliError extends Error {
 
 export function usageError(message: string): CliError {
   return new CliError(EXIT.usage, message)
+}
+
+export function signalExitCode(signal: NodeJS.Signals): number {
+  return EXIT.signal + constants.signals[signal]
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { locksTable } from './lock-format.ts'
+import { formatLockTable } from './lock-format.ts'
 
 const name = 'billing:export:eu-west:42'
 const report = {
@@ -20,7 +20,7 @@ const report = {
   waiters: [],
   waiting: 3,
 }
-const lines = (width: number) => locksTable([report], { width, title: (text) => text })
+const lines = (width: number) => formatLockTable([report], { width, title: (text) => text })
 
 describe('a table that is wider than its terminal', () => {
   it('gives way in other columns than the name of the lock', () => {

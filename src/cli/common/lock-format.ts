@@ -1,9 +1,9 @@
-import type { HolderReport, Holdfast, LockReport, WaiterReport } from '../../index.ts'
+import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { type Column, type Paper, table } from '../terminal/table.ts'
 import { count, duration, fill, visible } from '../terminal/text.ts'
 
-/** A lock as `--json` prints it: plain values only, durations in milliseconds. */
-export function lockJson(name: string, report: LockReport | null): object {
+/** The `--json` representation of a lock. */
+export function lockToJson(name: string, report: LockReport | null): object {
   if (report === null) return { name, held: false, holders: [], waiters: [], waiting: 0 }
   const { kind, capacity, holders, waiters, waiting } = report
   return {
@@ -17,7 +17,7 @@ export function lockJson(name: string, report: LockReport | null): object {
       ours,
       permits,
       fence,
-      // JSON has no infinity: a foreign key without a TTL.
+      // Another program's key may have no TTL, and JSON cannot represent Infinity.
       ttlMs: Number.isFinite(ttlMs) ? Math.round(ttlMs) : null,
       heldMs: Math.round(heldMs),
     })),
@@ -30,43 +30,42 @@ export function lockJson(name: string, report: LockReport | null): object {
   }
 }
 
-/** What kind of lock it is, in words. */
-export function kindOf({ kind, capacity }: Pick<LockReport, 'kind' | 'capacity'>): string {
+export function describeKind({ kind, capacity }: Pick<LockReport, 'kind' | 'capacity'>): string {
   return kind === 'semaphore' ? `semaphore of ${capacity}` : kind
 }
 
-/** Who stands at a place: `process 42 on host (label)`. */
-export function who({ about, ...place }: HolderReport | WaiterReport): string {
+/** For example, `process 42 on host (label)`. */
+export function describeOwner({ about, ...entry }: HolderReport | WaiterReport): string {
   const { host, pid, label } = about
-  if ('ours' in place && !place.ours) return 'another program'
-  const where = host === undefined ? '' : ` on ${host}`
-  const named = label === undefined ? '' : ` (${label})`
-  const process = visible(
-    `${pid === undefined ? place.identity : `process ${pid}`}${where}${named}`,
+  if ('ours' in entry && !entry.ours) return 'another program'
+  const hostSuffix = host === undefined ? '' : ` on ${host}`
+  const labelSuffix = label === undefined ? '' : ` (${label})`
+  const owner = visible(
+    `${pid === undefined ? entry.identity : `process ${pid}`}${hostSuffix}${labelSuffix}`,
   )
-  if (place.identity !== '') return process
+  if (entry.identity !== '') return owner
   return pid === undefined
     ? 'a pause after the server lost its locks'
-    : `a minimum hold, lock delay or guarded transaction after ${process}`
+    : `a minimum hold, lock delay or guarded transaction after ${owner}`
 }
 
-/** Since when, as a time of this day or a date. */
-export function since(heldMs: number, now: Date = new Date()): string {
+/** The local time `heldMs` ago, with the date unless it is today. */
+export function formatStartTime(heldMs: number, now: Date = new Date()): string {
   if (heldMs === 0) return '?'
-  const at = new Date(now.getTime() - heldMs)
-  const two = (n: number): string => String(n).padStart(2, '0')
-  const time = `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`
-  if (at.toDateString() === now.toDateString()) return time
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${time}`
+  const start = new Date(now.getTime() - heldMs)
+  const pad = (n: number): string => String(n).padStart(2, '0')
+  const time = `${pad(start.getHours())}:${pad(start.getMinutes())}:${pad(start.getSeconds())}`
+  if (start.toDateString() === now.toDateString()) return time
+  return `${start.getFullYear()}-${pad(start.getMonth() + 1)}-${pad(start.getDate())} ${time}`
 }
 
-/** Stands in place of the host where nobody is at work any more. */
+/** Shown in the HOST column during a cooldown or recovery pause. */
 const ENDED = '(ended)'
 const ENDED_NOTE =
   `${ENDED}: nobody holds the lock, but it is kept for a minimum hold, a lock delay, a guarded ` +
   'transaction, or because its server lost its locks.'
 
-const LOCKS: readonly Column[] = [
+const LOCK_COLUMNS: readonly Column[] = [
   { title: 'LOCK', least: 12, wanted: 24 },
   { title: 'KIND', least: 9, spare: 3 },
   { title: 'HOST', least: 8, spare: 2 },
@@ -77,42 +76,46 @@ const LOCKS: readonly Column[] = [
   { title: 'WAIT', right: true },
 ]
 
-/** One line per lock; of several holders the first. */
-export function locksTable(reports: readonly LockReport[], paper: Paper): string[] {
+/** One row per lock, showing its first holder. */
+export function formatLockTable(reports: readonly LockReport[], style: Paper): string[] {
   const rows = reports.map((report) => {
     const { name, holders, waiting } = report
     const [first] = holders
     const others = holders.length > 1 ? ` +${holders.length - 1}` : ''
     return [
       visible(name),
-      kindOf(report),
-      first === undefined ? '' : hostOf(first),
-      `${first === undefined ? '' : pidOf(first)}${others}`,
+      describeKind(report),
+      first === undefined ? '' : hostCell(first),
+      `${first === undefined ? '' : pidCell(first)}${others}`,
       visible(first?.about.label ?? ''),
       first === undefined || first.heldMs === 0 ? '' : duration(first.heldMs),
       first === undefined ? '' : duration(first.ttlMs),
       String(waiting),
     ]
   })
-  const isKept = reports.some(({ holders: [first] }) => first !== undefined && hasEnded(first))
-  return [...table(LOCKS, rows, paper), ...(isKept ? fill(ENDED_NOTE, paper.width) : [])]
+  const hasCooldown = reports.some(
+    ({ holders: [first] }) => first !== undefined && isCooldown(first),
+  )
+  return [
+    ...table(LOCK_COLUMNS, rows, style),
+    ...(hasCooldown ? fill(ENDED_NOTE, style.width) : []),
+  ]
 }
 
-function hasEnded({ identity, ours }: HolderReport): boolean {
+function isCooldown({ identity, ours }: HolderReport): boolean {
   return ours && identity === ''
 }
 
-function pidOf(holder: HolderReport): string {
-  return hasEnded(holder) ? '' : String(holder.about.pid ?? '')
+function pidCell(holder: HolderReport): string {
+  return isCooldown(holder) ? '' : String(holder.about.pid ?? '')
 }
 
-/** The host of a holder, or what stands there instead. */
-function hostOf(holder: HolderReport): string {
-  if (hasEnded(holder)) return ENDED
-  return holder.about.pid === undefined ? who(holder) : visible(holder.about.host ?? '?')
+function hostCell(holder: HolderReport): string {
+  if (isCooldown(holder)) return ENDED
+  return holder.about.pid === undefined ? describeOwner(holder) : visible(holder.about.host ?? '?')
 }
 
-const HOLDERS: readonly Column[] = [
+const HOLDER_COLUMNS: readonly Column[] = [
   { title: 'HOST', least: 8 },
   { title: 'PID', right: true },
   { title: 'LABEL', least: 8, spare: 1 },
@@ -123,7 +126,7 @@ const HOLDERS: readonly Column[] = [
   { title: 'FENCE', right: true },
 ]
 
-const WAITERS: readonly Column[] = [
+const WAITER_COLUMNS: readonly Column[] = [
   { title: '#', right: true },
   { title: 'HOST', least: 8 },
   { title: 'PID', right: true },
@@ -132,67 +135,47 @@ const WAITERS: readonly Column[] = [
   { title: 'PERMITS', right: true, spare: 2 },
 ]
 
-/** All there is to say of one lock. */
-export function lockLines(report: LockReport, paper: Paper): string[] {
+/** A summary of one lock, followed by tables of its holders and waiters. */
+export function formatLockDetails(report: LockReport, style: Paper): string[] {
   const { holders, waiters, waiting } = report
-  const counts = report.kind === 'semaphore' || report.kind === 'read-write'
-  // Permits of a mutex say nothing: there is one.
-  const shape = (columns: readonly Column[]): Column[] =>
-    columns.filter(({ title }) => counts || title !== 'PERMITS')
-  const permits = (n: number): string[] => (counts ? [n > 1_000_000 ? 'all' : String(n)] : [])
-  const held = holders.map((holder) => {
+  const showsPermits = report.kind === 'semaphore' || report.kind === 'read-write'
+  const selectColumns = (columns: readonly Column[]): Column[] =>
+    columns.filter(({ title }) => showsPermits || title !== 'PERMITS')
+  const permits = (n: number): string[] => (showsPermits ? [n > 1_000_000 ? 'all' : String(n)] : [])
+  const holderRows = holders.map((holder) => {
     const { about, ttlMs, heldMs, fence } = holder
     return [
-      hostOf(holder),
-      pidOf(holder),
+      hostCell(holder),
+      pidCell(holder),
       visible(about.label ?? ''),
       visible(about.note ?? ''),
-      since(heldMs),
+      formatStartTime(heldMs),
       duration(ttlMs),
       ...permits(holder.permits),
       fence === 0 ? '' : String(fence),
     ]
   })
-  const line = waiters.map(({ about, permits: asked }, index) => [
+  const waiterRows = waiters.map(({ about, permits: requested }, index) => [
     String(index + 1),
     visible(about.host ?? '?'),
     String(about.pid ?? ''),
     visible(about.label ?? ''),
     visible(about.note ?? ''),
-    ...permits(asked),
+    ...permits(requested),
   ])
   const hidden = waiting - waiters.length
   const title =
-    `${visible(report.name)}: ${kindOf(report)}, ${count(holders.length, 'holder')}, ` +
+    `${visible(report.name)}: ${describeKind(report)}, ${count(holders.length, 'holder')}, ` +
     count(waiting, 'waiter')
   return [
-    ...fill(title, paper.width),
-    ...(held.length === 0 ? [] : ['', ...table(shape(HOLDERS), held, paper)]),
-    ...(holders.some(hasEnded) ? fill(ENDED_NOTE, paper.width) : []),
-    ...(line.length === 0 ? [] : ['', 'Waiting:', ...table(shape(WAITERS), line, paper)]),
+    ...fill(title, style.width),
+    ...(holderRows.length === 0
+      ? []
+      : ['', ...table(selectColumns(HOLDER_COLUMNS), holderRows, style)]),
+    ...(holders.some(isCooldown) ? fill(ENDED_NOTE, style.width) : []),
+    ...(waiterRows.length === 0
+      ? []
+      : ['', 'Waiting:', ...table(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
     ...(hidden > 0 ? [`… and ${hidden} more`] : []),
   ]
-}
-
-/** Names of all held locks that start with `prefix`, sorted. */
-export async function allNames(holdfast: Holdfast, prefix: string): Promise<string[]> {
-  const names: string[] = []
-  // Large pages: with thousands of locks each costs a way to the server.
-  for await (const name of holdfast.names({ prefix, limit: 1000 })) names.push(name)
-  return names.sort()
-}
-
-const AT_ONCE = 32
-
-/** What the locks look like; those that were let go meanwhile are left out. */
-export async function inspectAll(
-  holdfast: Holdfast,
-  names: readonly string[],
-): Promise<LockReport[]> {
-  const reports: LockReport[] = []
-  for (let from = 0; from < names.length; from += AT_ONCE) {
-    const some = names.slice(from, from + AT_ONCE).map(async (name) => await holdfast.inspect(name))
-    for (const report of await Promise.all(some)) if (report !== null) reports.push(report)
-  }
-  return reports
 }

@@ -1,14 +1,13 @@
 import { fstatSync } from 'node:fs'
 
-/** How often it is looked whether somebody reads. */
-const EVERY_MS = 500
+const POLL_INTERVAL_MS = 500
 
-/** Time for one look, during which nothing else runs here; a limit of 0 would not look at all. */
-const LOOK_NS = 2_000_000n
+/** Each poll blocks the event loop for this long. With 0 it would not check the descriptor. */
+const POLL_TIMEOUT_NS = 2_000_000n
 
 /**
- * The program that reads the output, such as `head`. A pipe tells that its reader left when it is
- * written to; this one notices it also while there is nothing to write.
+ * Detects that the program reading stdout, such as `head`, has exited. A pipe reports that only on
+ * a write, so this class also polls while there is nothing to write.
  */
 export class Reader {
   readonly #controller = new AbortController()
@@ -18,21 +17,20 @@ export class Reader {
     stdout.on('error', () => this.#controller.abort())
     const { fd } = stdout
     if (fd === undefined || !isPipe(fd)) return
-    let look: Promise<() => boolean> | undefined
+    let probe: Promise<() => boolean> | undefined
     this.#timer = setInterval(() => {
-      // Loaded when it takes so long that somebody may have left.
-      look ??= lookAt(fd)
-      look.then((isGone) => isGone() && this.#controller.abort()).catch(() => this.close())
-    }, EVERY_MS)
+      // Created lazily, so that short commands never load WASI.
+      probe ??= createProbe(fd)
+      probe.then((isClosed) => isClosed() && this.#controller.abort()).catch(() => this.close())
+    }, POLL_INTERVAL_MS)
     this.#timer.unref()
   }
 
-  /** Aborts when nobody reads any more, or the output cannot be written. */
+  /** Aborts when stdout is closed by its reader, or a write fails. */
   get gone(): AbortSignal {
     return this.#controller.signal
   }
 
-  /** Looks no longer. */
   close(): void {
     clearInterval(this.#timer)
   }
@@ -48,14 +46,14 @@ function isPipe(fd: number): boolean {
   }
 }
 
-/** A WebAssembly module that hands on `poll_oneoff`, the only poll(2) that Node has. */
-const MODULE = Buffer.from(
+/** A WebAssembly module that re-exports WASI's `poll_oneoff`, Node's only access to poll(2). */
+const POLL_MODULE = Buffer.from(
   [
     '0061736d01000000',
-    // Its type: four numbers in, one out.
+    // Type and import sections: (i32, i32, i32, i32) -> i32.
     '010901 60047f7f7f7f017f',
     `0226 01 16${hex('wasi_snapshot_preview1')} 0b${hex('poll_oneoff')} 0000`,
-    // One page of memory; memory and function are exported.
+    // Memory section (one page) and export section.
     '0503 010001',
     `0711 02 06${hex('memory')} 0200 04${hex('poll')} 0000`,
   ]
@@ -68,7 +66,7 @@ function hex(text: string): string {
   return Buffer.from(text).toString('hex')
 }
 
-/** What is used of WebAssembly, which the types of Node leave out. */
+/** The part of the WebAssembly API used here, which @types/node does not declare. */
 interface Wasm {
   instantiate(
     module: Uint8Array,
@@ -78,40 +76,43 @@ interface Wasm {
 
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer }
-  readonly poll: (asked: number, events: number, how: number, count: number) => number
+  readonly poll: (subscriptions: number, events: number, length: number, count: number) => number
 }
 
-const READ = 1
-const EVENTS = 256
-const COUNT = 512
+const EVENT_FD_READ = 1
+const EVENTS_OFFSET = 256
+const COUNT_OFFSET = 512
 
-/** Resolves to a function that tells whether the other end of a pipe or socket was closed. */
-async function lookAt(fd: number): Promise<() => boolean> {
+/** Creates a function that checks whether the other end of a pipe or socket is closed. */
+async function createProbe(fd: number): Promise<() => boolean> {
   const { WASI } = await import('node:wasi')
   const { WebAssembly } = globalThis as unknown as { readonly WebAssembly: Wasm }
   const wasi = new WASI({ version: 'preview1', stdout: fd })
-  const { instance } = await WebAssembly.instantiate(MODULE, {
+  const { instance } = await WebAssembly.instantiate(POLL_MODULE, {
     wasi_snapshot_preview1: wasi.wasiImport,
   })
   wasi.initialize(instance)
   const { memory, poll } = instance.exports
   return () => {
     const view = new DataView(memory.buffer)
-    new Uint8Array(memory.buffer).fill(0, 0, COUNT + 4)
-    // Two subscriptions of 48 bytes: to reading from stdout, which only a closed one ends, and to
-    // the clock.
-    view.setUint8(8, READ)
+    new Uint8Array(memory.buffer).fill(0, 0, COUNT_OFFSET + 4)
+    // Two 48-byte subscriptions: stdout becoming readable, which includes closing, and a timeout.
+    view.setUint8(8, EVENT_FD_READ)
     view.setUint32(16, 1, true)
     view.setBigUint64(48, 1n, true)
     view.setUint32(48 + 16, 1, true)
-    view.setBigUint64(48 + 24, LOOK_NS, true)
-    if (poll(0, EVENTS, 2, COUNT) !== 0) throw new Error('poll_oneoff failed')
-    const events = Array.from({ length: view.getUint32(COUNT, true) }, (_, at) => EVENTS + at * 32)
-    // An error, as for a pipe, or the flag of a hang-up, as for a socket. Without either, it was
-    // something that the other end wrote.
-    return events.some((at) => {
-      const isOutput = view.getBigUint64(at, true) === 0n
-      return isOutput && (view.getUint16(at + 8, true) !== 0 || view.getUint16(at + 24, true) === 1)
+    view.setBigUint64(48 + 24, POLL_TIMEOUT_NS, true)
+    if (poll(0, EVENTS_OFFSET, 2, COUNT_OFFSET) !== 0) throw new Error('poll_oneoff failed')
+    const length = view.getUint32(COUNT_OFFSET, true)
+    const events = Array.from({ length }, (_, index) => EVENTS_OFFSET + index * 32)
+    // A closed pipe reports an error, and a closed socket sets the hangup flag. Any other event
+    // means that the peer sent data.
+    return events.some((offset) => {
+      const isOutput = view.getBigUint64(offset, true) === 0n
+      return (
+        isOutput &&
+        (view.getUint16(offset + 8, true) !== 0 || view.getUint16(offset + 24, true) === 1)
+      )
     })
   }
 }

@@ -1,43 +1,39 @@
 import { jsonLine, visible } from '../terminal/text.ts'
 import { hasSecret, withoutSecrets } from './secret.ts'
 
-/** Who tells of a problem on stderr, and how. */
 export interface ProblemSource {
-  /** The command, as `list`; `undefined` where none is known. */
+  /** The command name, such as `list`, if it is known. */
   readonly command: string | undefined
   readonly args: readonly string[]
   readonly env: NodeJS.ProcessEnv
 }
 
-/**
- * What goes wrong as a line of stderr: for people, or as an object where the arguments ask for
- * JSON, however wrong they are otherwise.
- */
-export function problemLine(
+/** Formats an error or warning for stderr. Honours `--json` even if the arguments are invalid. */
+export function formatProblem(
   { command, args, env }: ProblemSource,
   type: 'error' | 'warning',
   message: string,
   fields: Readonly<Record<string, unknown>> = {},
 ): string {
-  const text = withoutSecretsOf([...args, env['HOLDFAST_URL'] ?? ''], message)
+  const text = redactArguments([...args, env['HOLDFAST_URL'] ?? ''], message)
   if (wantsJson(args)) {
-    const who = command === undefined ? {} : { command }
-    return `${jsonLine({ type, ...who, ...fields, message: text })}\n`
+    const origin = command === undefined ? {} : { command }
+    return `${jsonLine({ type, ...origin, ...fields, message: text })}\n`
   }
-  const who = command === undefined ? 'holdfast' : `holdfast ${command}`
-  return `${who}: ${visible(type === 'warning' ? `warning: ${text}` : text)}\n`
+  const origin = command === undefined ? 'holdfast' : `holdfast ${command}`
+  return `${origin}: ${visible(type === 'warning' ? `warning: ${text}` : text)}\n`
 }
 
 function wantsJson(args: readonly string[]): boolean {
-  const dashes = args.indexOf('--')
-  return (dashes === -1 ? args : args.slice(0, dashes)).includes('--json')
+  const separator = args.indexOf('--')
+  return (separator === -1 ? args : args.slice(0, separator)).includes('--json')
 }
 
-/** An argument in a wrong place may hold a password as well. */
-function withoutSecretsOf(words: readonly string[], message: string): string {
-  return words.filter(hasSecret).reduce((text, word) => {
-    // Messages also quote what they name.
-    const quoted = JSON.stringify(word).slice(1, -1)
-    return withoutSecrets(withoutSecrets(text, word), quoted)
+/** Checks every argument, because a URL with a password may be in the wrong position. */
+function redactArguments(args: readonly string[], message: string): string {
+  return args.filter(hasSecret).reduce((text, arg) => {
+    // Messages may contain the argument in JSON-escaped form.
+    const escaped = JSON.stringify(arg).slice(1, -1)
+    return withoutSecrets(withoutSecrets(text, arg), escaped)
   }, message)
 }

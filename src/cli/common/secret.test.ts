@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { hasSecret, isMasked, maskedUrl, shownUrl, withoutSecrets } from './secret.ts'
+import { hasSecret, isMasked, maskPasswords, shownUrl, withoutSecrets } from './secret.ts'
 
 describe('secrets', () => {
   it('are not in a URL that is shown', () => {
@@ -45,15 +45,15 @@ describe('secrets', () => {
   it('are masked where they stand, and all else is handed on', () => {
     const url = 'redis+sentinel://me:x@a:1,b:2/main?sentinelPassword=s3cret&db=2#f'
     const masked = 'redis+sentinel://me:***@a:1,b:2/main?sentinelPassword=***&db=2#f'
-    expect(maskedUrl(url)).toBe(masked)
+    expect(maskPasswords(url)).toBe(masked)
     expect([url, masked].map(isMasked)).toEqual([false, true])
     const query = 'redis+sentinel://a:1/main?db=2&sentinelPassword=s3cret'
-    expect(isMasked(maskedUrl(query))).toBe(true)
+    expect(isMasked(maskPasswords(query))).toBe(true)
     const list = 'quorum:redis://me:one@a:1,redis://me:two@b:2,redis://c:3?family=6'
-    expect(maskedUrl(list)).toBe(
+    expect(maskPasswords(list)).toBe(
       'quorum:redis://me:***@a:1,redis://me:***@b:2,redis://c:3?family=6',
     )
-    expect(maskedUrl('sqlite:./a:b@c?token=d')).toBe('sqlite:./a:b@c?token=d')
+    expect(maskPasswords('sqlite:./a:b@c?token=d')).toBe('sqlite:./a:b@c?token=d')
   })
 
   it('are not seen where there are none', () => {

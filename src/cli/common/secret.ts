@@ -1,11 +1,11 @@
-/** The URL as it may be shown: without its passwords, query and fragment. */
+/** Formats a URL for display: masks passwords and drops the query and fragment. */
 export function shownUrl(url: string): string {
-  // The rest of it is a path as it stands, and holds no secret.
+  // A SQLite URL is a literal path and has no credentials.
   if (/^sqlite:/i.test(url)) return url
   // A host without a scheme.
   if (/^[\w.-]+(:\d+)?(\/\d*)?$/.test(url)) return url
-  const masked = maskedUrl(url)
-  // Several addresses in one: the parser would take them for a path.
+  const masked = maskPasswords(url)
+  // A quorum: URL contains other URLs, which the URL parser would treat as a path.
   if (!/^[a-z][a-z0-9+.-]*:\/\//i.test(url)) {
     return /^[a-z][a-z0-9+.-]*:[a-z]/i.test(url) ? masked.replace(/[?#].*/s, '') : 'the given URL'
   }
@@ -18,67 +18,67 @@ export function shownUrl(url: string): string {
   }
 }
 
-const IN_FRONT = /(:\/\/[^/?#]*?:)(.*)(?=@)/s
-const IN_QUERY = /([?&](?:\w*password|auth|token)=)([^&#]*)/gi
+const USERINFO_PASSWORD = /(:\/\/[^/?#]*?:)(.*)(?=@)/s
+const QUERY_PASSWORD = /([?&](?:\w*password|auth|token)=)([^&#]*)/gi
 
-/** The URL with *** for each password in it, and all else as it is. */
-export function maskedUrl(url: string): string {
+/** Replaces each password with `***` and changes nothing else. */
+export function maskPasswords(url: string): string {
   if (/^sqlite:/i.test(url)) return url
-  const addresses = url.split(BETWEEN)
-  return addresses.map((one) => one.replace(IN_FRONT, '$1***').replace(IN_QUERY, '$1***')).join(',')
+  const addresses = url.split(URL_SEPARATOR)
+  return addresses
+    .map((address) => address.replace(USERINFO_PASSWORD, '$1***').replace(QUERY_PASSWORD, '$1***'))
+    .join(',')
 }
 
-/** Whether a URL has *** where a password was. */
+/** Whether the URL has `***` as a password. */
 export function isMasked(url: string): boolean {
-  return !/^sqlite:/i.test(url) && secretsIn(url).includes('***')
+  return !/^sqlite:/i.test(url) && findRawPasswords(url).includes('***')
 }
 
-/** Whether a URL carries something that must not be shown. */
 export function hasSecret(url: string): boolean {
-  return passwordsIn(url).length > 0
+  return findPasswords(url).length > 0
 }
 
-/** `text` without the URL and the passwords in it, in case a message repeats them. */
+/** Redacts the URL and its passwords wherever they occur in `text`. */
 export function withoutSecrets(text: string, url: string): string {
   if (url === '') return text
-  // What is shown of the URL must not be searched: a password may be a part of anything.
-  const pieces = text.split(url).map((piece) => withoutPasswords(piece, url))
+  // Redact around the URL, since the password may also be a substring of its host or scheme.
+  const pieces = text.split(url).map((piece) => redactPasswords(piece, url))
   return pieces.join(shownUrl(url))
 }
 
-function withoutPasswords(text: string, url: string): string {
-  return passwordsIn(url).reduce((shown, password) => {
-    if (password.length >= LEAST_LENGTH) return shown.replaceAll(password, '***')
-    // So short a one is a part of most words: only where a URL or quotes set it apart.
-    const exact = password.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
-    return shown.replace(new RegExp(`(?<=[:='"])${exact}(?=[@&'"]|$)`, 'g'), '***')
+function redactPasswords(text: string, url: string): string {
+  return findPasswords(url).reduce((redacted, password) => {
+    if (password.length >= MIN_DISTINCTIVE_LENGTH) return redacted.replaceAll(password, '***')
+    // A very short password occurs in ordinary words, so match it only between delimiters.
+    const escaped = password.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+    return redacted.replace(new RegExp(`(?<=[:='"])${escaped}(?=[@&'"]|$)`, 'g'), '***')
   }, text)
 }
 
-/** Shorter passwords are looked for with what stands around them. */
-const LEAST_LENGTH = 3
+const MIN_DISTINCTIVE_LENGTH = 3
 
-const BETWEEN = /,(?=[a-z][a-z0-9+.-]*:\/\/)/i
+const URL_SEPARATOR = /,(?=[a-z][a-z0-9+.-]*:\/\/)/i
 
-function secretsIn(url: string): string[] {
-  // Read as text, since an unreadable URL holds a password just as well.
+function findRawPasswords(url: string): string[] {
+  // Uses patterns instead of the URL parser, because an invalid URL can contain a password too.
   return url
-    .split(BETWEEN)
-    .flatMap((one) => [
-      IN_FRONT.exec(one)?.[2] ?? '',
-      ...[...one.matchAll(IN_QUERY)].map(([, , secret = '']) => secret),
+    .split(URL_SEPARATOR)
+    .flatMap((address) => [
+      USERINFO_PASSWORD.exec(address)?.[2] ?? '',
+      ...[...address.matchAll(QUERY_PASSWORD)].map(([, , secret = '']) => secret),
     ])
 }
 
-/** Every password in a URL or in a list of them, as it stands there and decoded, longest first. */
-function passwordsIn(url: string): string[] {
-  const found = secretsIn(url)
-  return [...new Set([...found, ...found.map(decoded)])]
+/** The passwords in a URL or URL list, both raw and percent-decoded, longest first. */
+function findPasswords(url: string): string[] {
+  const raw = findRawPasswords(url)
+  return [...new Set([...raw, ...raw.map(tryDecode)])]
     .filter((password) => password !== '' && password !== '***')
     .sort((a, b) => b.length - a.length)
 }
 
-function decoded(text: string): string {
+function tryDecode(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch {

@@ -1,46 +1,38 @@
-/** One option of a command. */
 export interface OptionSpec {
   readonly name: string
   readonly short?: string
-  /** What stands for the value in the help; a switch has none. */
+  /** Placeholder for the value in the help. Absent for a boolean flag. */
   readonly value?: string
   readonly text: string
 }
 
-/** A command line and what it does. */
 export interface Example {
   readonly text: string
   readonly line: string
 }
 
-/**
- * What a command is called with. Parsing, `--help`, the man page and the shell completions all come
- * from it.
- */
+/** The single source for a command's parser, `--help`, man page section and completions. */
 export interface CommandSpec {
   readonly name: string
   readonly summary: string
-  /** What may follow `holdfast <name>`, one form per line. */
+  /** Synopsis lines, without the leading `holdfast`. */
   readonly usage: readonly string[]
-  /** Paragraphs that explain it. */
-  readonly about: readonly string[]
+  /** Paragraphs shown before the options. */
+  readonly description: readonly string[]
   readonly options: readonly OptionSpec[]
   readonly examples: readonly [Example, Example, ...Example[]]
-  /** Paragraphs that come after the options. */
+  /** Paragraphs shown after the options. */
   readonly notes?: readonly string[]
-  /** What its exit codes mean, where that differs from the common table. */
-  readonly exits?: readonly (readonly [code: string, meaning: string])[]
-  /** What the first argument is, for completions. */
-  readonly completes?: 'lock' | readonly string[]
-  /** Whether a command to run follows after `--`. */
-  readonly runs?: true
-  /** Further names of its options, as other programs have them: a letter, or a long name. */
+  /** Overrides entries of `EXIT_TABLE`. */
+  readonly exitCodes?: readonly (readonly [code: string, meaning: string])[]
+  /** What shells complete as the first argument: lock names, or a fixed list. */
+  readonly firstArgument?: 'lock' | readonly string[]
+  /** Whether a child command follows `--`. */
+  readonly takesCommand?: true
+  /** Maps alternative short or long names, such as those of flock(1), to option names. */
   readonly aliases?: Readonly<Record<string, string>>
-  /**
-   * Options of other programs that have no counterpart here, and what to say of them; nothing where
-   * they may as well be given.
-   */
-  readonly foreign?: Readonly<Record<string, string>>
+  /** Maps flags of similar tools to an error message, or to `''` to ignore the flag. */
+  readonly unsupported?: Readonly<Record<string, string>>
 }
 
 export const URL_OPTION: OptionSpec = {
@@ -55,7 +47,6 @@ export const URL_OPTION: OptionSpec = {
 
 export const HELP_OPTION: OptionSpec = { name: 'help', short: 'h', text: 'Show this help.' }
 
-/** The `--json` of a command that prints `what`. */
-export function jsonOption(what: string): OptionSpec {
-  return { name: 'json', text: `Print ${what} as JSON, one object per line.` }
+export function jsonOption(subject: string): OptionSpec {
+  return { name: 'json', text: `Print ${subject} as JSON, one object per line.` }
 }

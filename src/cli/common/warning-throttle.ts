@@ -5,35 +5,35 @@ import { dirname, join } from 'node:path'
 import { defaultPath } from '../../engines/sqlite/files.ts'
 import { makeFolder } from '../../system/folders.ts'
 
-/** A little less than a day: a job that runs once a day must not miss every second time. */
-const DAY_MS = 23 * 3_600_000
+/** Just under a day, so that a daily job does not skip the warning on every other run. */
+const INTERVAL_MS = 23 * 3_600_000
 
 /**
- * Whether this user has not been told this for a day, and notes that it is told now. Where nothing
- * can be noted the answer is yes.
+ * Returns `true` once a day per user and key, using the mtime of a marker file. Always returns
+ * `true` if the marker cannot be written.
  */
-export function isNews(subject: string): boolean {
-  const name = createHash('sha256').update(subject).digest('hex').slice(0, 32)
-  for (const ask of [besideLocks, temporary]) {
+export function shouldLogWarning(key: string): boolean {
+  const name = createHash('sha256').update(key).digest('hex').slice(0, 32)
+  for (const getFolder of [stateFolder, tempFolder]) {
     try {
-      const folder = ask()
+      const folder = getFolder()
       makeFolder(folder)
       const file = join(folder, name)
-      const found = statSync(file, { throwIfNoEntry: false })
-      if (found !== undefined && Math.abs(Date.now() - found.mtimeMs) < DAY_MS) return false
+      const marker = statSync(file, { throwIfNoEntry: false })
+      if (marker !== undefined && Math.abs(Date.now() - marker.mtimeMs) < INTERVAL_MS) return false
       writeFileSync(file, `${new Date().toISOString()}\n`)
       return true
     } catch {
-      // No home, or one that cannot be written: a job of cron may run so.
+      // Cron jobs may have no writable home directory.
     }
   }
   return true
 }
 
-function besideLocks(): string {
+function stateFolder(): string {
   return join(dirname(defaultPath()), 'told')
 }
 
-function temporary(): string {
+function tempFolder(): string {
   return join(tmpdir(), `holdfast-told-${userInfo().uid}`)
 }

@@ -1,42 +1,29 @@
-/**
- * Hands what the library warns of to `tell`, in place of Node's own lines. Warnings of Node itself
- * are not meant for users of a program, and are left out.
- */
-export function tellWarnings(tell: (message: string, code: string | undefined) => void): void {
-  listen(({ code, message }) => tell(message, code))
-}
+/** The code of warnings about unknown URL options. `diagnose()` does not report these. */
+export const UNKNOWN_OPTION = 'unknown-option'
 
-/** The code of what a URL asks for in vain, which no look at the engine finds. */
-export const IN_VAIN = 'unknown-option'
+let pending: Promise<unknown> = Promise.resolve()
 
-/**
- * The same, each warning about `subject` once a day: who runs a job every minute reads it, and may
- * be unable to change the server.
- */
-export function tellWarningsDaily(subject: string, tell: (message: string) => void): void {
-  listen(({ code, message }) => {
-    // Loaded when there is something to tell.
-    const telling = import('./warning-throttle.ts').then(({ isNews }) => {
-      // Most messages have figures that change. Those in vain have one code, and each its own name.
-      const what = code === undefined || code === IN_VAIN ? message : code
-      if (isNews(`${what} ${subject}`)) tell(message)
-    })
-    underWay = Promise.all([underWay, telling])
-  })
-}
-
-let underWay: Promise<unknown> = Promise.resolve()
-
-/** Resolves when all that was warned of so far is told. */
-export async function warningsTold(): Promise<void> {
-  await underWay
-}
-
-type Warning = Error & { readonly code?: string }
-
-function listen(hear: (warning: Warning) => void): void {
+/** Replaces all warning listeners. Node's own warnings are dropped: users cannot act on them. */
+export function onWarning(listener: (message: string, code: string | undefined) => void): void {
   process.removeAllListeners('warning')
-  process.on('warning', (warning) => {
-    if (warning.name === 'HoldfastWarning') hear(warning)
+  process.on('warning', ({ name, message, code }: NodeJS.ErrnoException) => {
+    if (name === 'HoldfastWarning') listener(message, code)
   })
+}
+
+/** Like `onWarning`, but once a day per warning and `scope`, so frequent jobs do not flood logs. */
+export function onWarningDaily(scope: string, listener: (message: string) => void): void {
+  onWarning((message, code) => {
+    const delivery = import('./warning-throttle.ts').then(({ shouldLogWarning }) => {
+      // Prefer the code, since messages contain changing numbers. Unknown options share one code.
+      const key = code === undefined || code === UNKNOWN_OPTION ? message : code
+      if (shouldLogWarning(`${key} ${scope}`)) listener(message)
+    })
+    pending = Promise.all([pending, delivery])
+  })
+}
+
+/** Resolves when every warning so far has been delivered or suppressed. */
+export async function flushWarnings(): Promise<void> {
+  await pending
 }

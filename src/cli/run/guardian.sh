@@ -1,41 +1,45 @@
-# Stops the command of a holdfast run that is killed, or that cannot renew its lease.
+# The watchdog process. Stops the command if holdfast dies or stops reporting lease renewals.
 #
-# Its input says which process to guard and how long the lease is good for, again after each renewal.
-# When the input ends without "done", or nothing was said in time, it has the command stopped. Shells
-# differ in whether a limit may be a fraction, and whether there is one at all.
+# Reads one message per line from watchdog.ts:
+#   group|child <pid> <start time>  the command; "group" if it leads a process group
+#   left <seconds> <kill at>        act unless another message arrives within <seconds>
+#   stop <seconds> <kill at>        the same, but holdfast has already sent SIGTERM
+#   done                            exit without acting
 #
-# Within braces all of it is read at once: the file may be replaced while a command runs.
+# The braces make the shell parse the whole file first, since an upgrade may replace it.
 {
-  # Whoever signals every process of a service must not leave the command without a guard.
+  # Survive signals that a service manager sends to every process.
   trap '' HUP INT QUIT TERM USR1 USR2
   node=$1 stopper=$2 holdfast=$3 holder=$4 grace=$5 lock=$6 json=$7
-  child=0 start= leads=0 left= timed= by= stopping=0
-  # No process for a question whose answer is known.
-  if [ "${BASH_VERSION%%.*}" -ge 4 ] 2>/dev/null; then timed=fraction
-  elif err=$( { read -r -t 0.01 _ </dev/null; } 2>&1 ); [ -z "$err" ]; then timed=fraction
-  elif err=$( { read -r -t 1 _ </dev/null; } 2>&1 ); [ -z "$err" ]; then timed=whole
+  child=0 start_time= is_leader=0 timeout= precision= kill_at= stopping=0
+  # `read -t` may take fractions, take whole seconds, or be missing. Bash 4+ needs no probe.
+  if [ "${BASH_VERSION%%.*}" -ge 4 ] 2>/dev/null; then precision=fraction
+  elif err=$( { read -r -t 0.01 _ </dev/null; } 2>&1 ); [ -z "$err" ]; then precision=fraction
+  elif err=$( { read -r -t 1 _ </dev/null; } 2>&1 ); [ -z "$err" ]; then precision=whole
   fi
   while :; do
-    if [ -n "$timed" ] && [ -n "$left" ]
-    then read -r -t "$left" what value more || break
-    else read -r what value more || break
+    if [ -n "$precision" ] && [ -n "$timeout" ]
+    then read -r -t "$timeout" message arg1 arg2 || break
+    else read -r message arg1 arg2 || break
     fi
-    case $what in
-      group) child=$value start=$more leads=1 ;;
-      child) child=$value start=$more ;;
+    case $message in
+      group) child=$arg1 start_time=$arg2 is_leader=1 ;;
+      child) child=$arg1 start_time=$arg2 ;;
       left|stop)
-        left=$value by=$more
-        [ "$what" = left ] || stopping=1
-        if [ "$timed" = whole ]; then
-          left=${value%%.*}
-          [ "${left:-0}" -gt 0 ] || left=1
+        timeout=$arg1 kill_at=$arg2
+        [ "$message" = left ] || stopping=1
+        if [ "$precision" = whole ]; then
+          timeout=${arg1%%.*}
+          [ "${timeout:-0}" -gt 0 ] || timeout=1
         fi ;;
       done) exit 0 ;;
     esac
   done
-  "$node" "$stopper" "$holdfast" "$child" "$start" "$leads" "$holder" "$grace" "$lock" "$stopping" "$by" "$json" && exit
+  "$node" "$stopper" "$holdfast" "$child" "$start_time" "$is_leader" "$holder" "$grace" "$lock" \
+    "$stopping" "$kill_at" "$json" && exit
+  # The stopper failed, so signal the command or its group directly.
   [ "$child" = 0 ] && exit
-  [ "$leads" = 1 ] && child=-$child
+  [ "$is_leader" = 1 ] && child=-$child
   kill -TERM -- "$child"
   sleep 1
   kill -KILL -- "$child"

@@ -1,21 +1,21 @@
-# The first process of a container, in front of a holdfast run or elect: hands signals on to it, ends
-# as it does, and takes notice of the orphans that end meanwhile, as every shell does while it waits.
+# Runs as PID 1 of a container, with holdfast as its child. Forwards signals, exits with holdfast's
+# status, and reaps orphans, as any shell does during `wait`.
 {
-  child= early= again=
+  child= pending= interrupted=
   for signal in HUP INT QUIT TERM USR1 USR2; do
-    trap "again=1; if [ -n \"\$child\" ]; then kill -s $signal \"\$child\"; else early=$signal; fi" $signal
+    trap "interrupted=1; if [ -n \"\$child\" ]; then kill -s $signal \"\$child\"; else pending=$signal; fi" $signal
   done
-  # What is started in the background has no input, unless it is given one.
+  # A background job reads from /dev/null unless its stdin is redirected.
   exec 9<&0
   HOLDFAST_INIT=1 "$@" <&9 9<&- &
   child=$!
   exec 9<&-
-  [ -z "$early" ] || kill -s "$early" "$child"
+  [ -z "$pending" ] || kill -s "$pending" "$child"
   while :; do
-    again=
+    interrupted=
     wait "$child"
     code=$?
-    # A signal ends the wait as well.
-    [ -n "$again" ] || exit "$code"
+    # `wait` also returns when a trapped signal arrives.
+    [ -n "$interrupted" ] || exit "$code"
   done
 }

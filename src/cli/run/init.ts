@@ -4,41 +4,40 @@ import { findShell } from './process/shell.ts'
 
 const SCRIPT = fileURLToPath(new URL('./init.sh', import.meta.url))
 
-/** Set by the script for the holdfast that it starts. */
-const MARK = 'HOLDFAST_INIT'
+/** Set by init.sh for the holdfast process that it starts. */
+const INIT_VARIABLE = 'HOLDFAST_INIT'
 
-/** What replaces a process by another program, keeping its number: Node 22.15 and newer. */
-type Replace = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => void
+/** `process.execve`, available from Node 22.15. */
+type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => void
 
 /**
- * The first process of a container has to take notice of every orphan that ends there, and Node
- * waits for its own children only. So a shell takes the place of this process and starts holdfast
- * anew. Where that cannot be, this process goes on as it is.
+ * PID 1 of a container must reap orphans, but Node reaps only its own children. This replaces the
+ * process with init.sh, which starts holdfast again as its child. Returns if that is not possible.
  */
-export function giveWayToInit(): void {
-  const { execve } = process as { execve?: Replace }
+export function execInit(): void {
+  const { execve } = process as { execve?: Execve }
   const shell = findShell()
   if (execve === undefined || shell === undefined) return
   const args = [...shell.flags, SCRIPT, process.execPath, ...process.execArgv]
   try {
     execve.call(process, shell.path, [shell.path, ...args, ...process.argv.slice(1)], process.env)
   } catch {
-    // It may be forbidden; orphans are then left as they are.
+    // execve may be denied. Continue without reaping orphans.
   }
 }
 
-/** The environment as it was before the shell: that sets some variables, and may drop others. */
+/** Restores the container's original environment, because the shell adds and drops variables. */
 export function restoreEnvironment(env: NodeJS.ProcessEnv): void {
-  delete env[MARK]
-  let before: string[]
+  delete env[INIT_VARIABLE]
+  let original: string[]
   try {
-    before = readFileSync('/proc/1/environ', 'utf8').split('\0')
+    original = readFileSync('/proc/1/environ', 'utf8').split('\0')
   } catch {
     return
   }
-  const pairs = before.flatMap((one) => {
-    const at = one.indexOf('=', 1)
-    return at === -1 ? [] : [[one.slice(0, at), one.slice(at + 1)] as const]
+  const pairs = original.flatMap((entry) => {
+    const index = entry.indexOf('=', 1)
+    return index === -1 ? [] : [[entry.slice(0, index), entry.slice(index + 1)] as const]
   })
   if (pairs.length === 0) return
   for (const name of Object.keys(env)) delete env[name]

@@ -1,83 +1,88 @@
 import { write } from 'node:fs'
-import { setTimeout as wait } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { jsonLine, visible } from '../terminal/text.ts'
 
 const STDERR = 2
-const writeTo = promisify(write)
+const writeAsync = promisify(write)
 
-export interface Manner {
-  /** As JSON, one object per line. */
+export interface LoggerOptions {
   readonly json: boolean
-  readonly verbose: boolean
-  /** Errors only. */
+  readonly verbose?: boolean
   readonly quiet?: boolean
-  /** Takes secrets out of a message. */
-  readonly clean: (text: string) => string
+  /** Removes secrets from a message. */
+  readonly redact?: (text: string) => string
 }
 
+type Fields = Readonly<Record<string, unknown>>
+
 /**
- * What `holdfast run` tells beside its command. It writes to the descriptor itself: `process.stderr`
- * would switch the pipe that it shares with the command to non-blocking, and the command's own
- * writes would fail. It writes beside the event loop: where nobody reads the pipe, renewals go on.
+ * Logs to stderr as text, or as JSON with a `type` and extra fields. It avoids `process.stderr`,
+ * which would make a pipe shared with the command non-blocking and so break the command's writes.
+ * Writes run in the thread pool, so a full pipe does not block lease renewal.
  */
-export class Voice {
-  readonly #manner: Manner
-  #written: Promise<void> = Promise.resolve()
+export class Logger {
+  readonly #options: LoggerOptions
+  #flushed: Promise<void> = Promise.resolve()
 
-  constructor(manner: Manner) {
-    this.#manner = manner
+  constructor(options: LoggerOptions) {
+    this.#options = options
   }
 
-  /** Resolves when all that was said so far is written. */
-  get written(): Promise<void> {
-    return this.#written
+  /** Resolves when everything logged so far has been written. */
+  get flushed(): Promise<void> {
+    return this.#flushed
   }
 
-  /** Whether it tells objects. */
   get json(): boolean {
-    return this.#manner.json
+    return this.#options.json
   }
 
-  /** Whether it tells everything. */
   get isVerbose(): boolean {
-    return this.#manner.verbose
+    return this.#options.verbose === true
   }
 
-  /** Tells a line for people, or the object of it. */
-  say(type: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    const { json, clean } = this.#manner
-    const text = clean(message)
+  error(type: string, message: string, fields?: Fields): void {
+    this.#log(type, message, fields)
+  }
+
+  warn(type: string, message: string, fields?: Fields): void {
+    if (!this.#options.quiet || this.json) this.#log(type, message, fields)
+  }
+
+  info(type: string, message: string, fields?: Fields): void {
+    if (!this.#options.quiet) this.#log(type, message, fields)
+  }
+
+  verbose(type: string, message: string, fields?: Fields): void {
+    if (this.isVerbose) this.#log(type, message, fields)
+  }
+
+  #log(type: string, message: string, fields?: Fields): void {
+    const { json, redact } = this.#options
+    const text = redact?.(message) ?? message
     const line = json ? jsonLine({ type, ...fields, message: text }) : `holdfast: ${visible(text)}`
-    this.#written = this.#written.then(async () => await writeAll(`${line}\n`))
+    this.#flushed = this.#flushed.then(async () => await writeAll(`${line}\n`))
   }
+}
 
-  /** Tells what is no error, unless `--quiet` says no. */
-  note(type: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    if (this.#manner.quiet !== true) this.say(type, message, fields)
-  }
-
-  /** Tells of a danger that may pass, unless `--quiet` says no. Programs read it all the same. */
-  warn(type: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    if (this.#manner.quiet !== true || this.#manner.json) this.say(type, message, fields)
-  }
-
-  /** Tells what only `--verbose` wants to know. */
-  whisper(type: string, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    if (this.#manner.verbose) this.say(type, message, fields)
-  }
+/** Reports processes that survived SIGKILL, if there are any. */
+export function logSurvivors(logger: Logger, lock: string, pids: readonly number[]): void {
+  if (pids.length === 0) return
+  const message = `lock ${JSON.stringify(lock)}: could not stop the processes ${pids.join(', ')}.`
+  logger.error('left', message, { lock, pids })
 }
 
 async function writeAll(text: string): Promise<void> {
-  let left: Uint8Array = Buffer.from(text)
-  while (left.length > 0) {
+  let remaining: Uint8Array = Buffer.from(text)
+  while (remaining.length > 0) {
     try {
-      const { bytesWritten } = await writeTo(STDERR, left)
-      left = left.subarray(bytesWritten)
+      const { bytesWritten } = await writeAsync(STDERR, remaining)
+      remaining = remaining.subarray(bytesWritten)
     } catch (error) {
-      // Somebody else may have made the pipe non-blocking: a full one is tried again.
+      // Another process may have made the pipe non-blocking. Retry while it is full.
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return
-      await wait(20)
+      await sleep(20)
     }
   }
 }

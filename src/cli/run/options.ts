@@ -2,26 +2,26 @@ import { basename } from 'node:path'
 import {
   type Arguments,
   MAX_DURATION_MS,
+  readDurationMs,
   readInteger,
-  readMs,
   textOf,
 } from '../common/arguments.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import type { CommandSpec } from '../common/spec.ts'
 
-/** Which permits of which lock. */
-export type Share =
+export type LockMode =
   | { readonly kind: 'mutex' | 'read' | 'write' }
   | { readonly kind: 'semaphore'; readonly capacity: number; readonly permits: number }
 
-/** The lease of a command and the command itself. */
-export interface Wish {
+/** The options that `run` and `elect` share. */
+export interface RunOptions {
   readonly name: string
+  /** A program and its arguments, or a string for the shell. */
   readonly command: readonly string[] | string
-  /** `undefined`: as long as it takes. */
+  /** The value of `--wait`. `undefined` waits indefinitely. */
   readonly timeoutMs: number | undefined
-  /** When the time to wait is over, by `performance.now()`; in the past where none was given. */
-  readonly untilMs: number
+  /** When `--wait` expires, by `performance.now()`. Without it, `-Infinity`: connect only once. */
+  readonly deadline: number
   readonly ttlMs: number
   readonly graceMs: number
   readonly lockDelayMs: number
@@ -31,74 +31,76 @@ export interface Wish {
 
 const DEFAULT_TTL_MS = 30_000
 const DEFAULT_GRACE_MS = 5000
-const MOST_PERMITS = 2_147_483_647
+const MAX_PERMITS = 2_147_483_647
 
-/** Reads what run and elect have in common. */
-export function readWish(spec: CommandSpec, args: Arguments): Wish {
+export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
   const { name, command } = readCommand(spec, args)
-  const time = (option: string, least: number, usual: number, most = MAX_DURATION_MS): number => {
+  const readMs = (option: string, min: number, fallback: number, max = MAX_DURATION_MS): number => {
     const text = textOf(args, option)
-    return text === undefined ? usual : readMs(`--${option}`, text, least, most)
+    return text === undefined ? fallback : readDurationMs(`--${option}`, text, min, max)
   }
-  const ttlMs = time('ttl', 1000, DEFAULT_TTL_MS, MAX_DURATION_MS / 2)
-  const lockDelayMs = time('lock-delay', 0, 0, MAX_DURATION_MS / 2)
-  // Renewals start after a third of the ttl and must get their chance before the stop begins.
-  const mostGraceMs = ttlMs / 2 + lockDelayMs
-  const graceMs = time('grace', 0, Math.min(DEFAULT_GRACE_MS, ttlMs / 4), mostGraceMs)
+  const ttlMs = readMs('ttl', 1000, DEFAULT_TTL_MS, MAX_DURATION_MS / 2)
+  const lockDelayMs = readMs('lock-delay', 0, 0, MAX_DURATION_MS / 2)
+  // Renewal starts after a third of the TTL, and needs time to succeed before SIGTERM is due.
+  const maxGraceMs = ttlMs / 2 + lockDelayMs
+  const graceMs = readMs('grace', 0, Math.min(DEFAULT_GRACE_MS, ttlMs / 4), maxGraceMs)
   const wait = textOf(args, 'wait')
-  const timeoutMs = wait === undefined ? undefined : readMs('--wait', wait, 0)
-  // As oncePer of the library does, and for its reasons.
-  const periodMs = time('once-per', 1000, 0)
+  const timeoutMs = wait === undefined ? undefined : readDurationMs('--wait', wait, 0)
+  // Like oncePer(), hold for half the period, to tolerate clock skew between machines.
+  const periodMs = readMs('once-per', 1000, 0)
   return {
     name,
     command,
     timeoutMs,
-    untilMs: performance.now() + (timeoutMs ?? Number.NEGATIVE_INFINITY),
+    deadline: deadlineAfter(timeoutMs),
     ttlMs,
     graceMs,
     lockDelayMs,
-    minHoldMs: time('min-hold', 0, Math.floor(periodMs / 2)),
-    label: textOf(args, 'label') ?? usualLabel(command),
+    minHoldMs: readMs('min-hold', 0, Math.floor(periodMs / 2)),
+    label: textOf(args, 'label') ?? defaultLabel(command),
   }
 }
 
-const EMPTY = 'the command must not be empty.'
+export function deadlineAfter(timeoutMs: number | undefined): number {
+  return performance.now() + (timeoutMs ?? Number.NEGATIVE_INFINITY)
+}
 
-/** The lock's name and the command, from `<name> -- command args` or `<name> -c 'line'`. */
+const EMPTY_COMMAND = 'the command must not be empty.'
+
+/** Parses `<name> -- command args` or `<name> -c 'shell command'`. */
 function readCommand(
   spec: CommandSpec,
   args: Arguments,
 ): { name: string; command: readonly string[] | string } {
   let [name, extra] = args.positionals
   let { rest } = args
-  // A name that starts with a dash stands between two `--`.
+  // A name that starts with a dash is written as `-- <name> -- command`.
   if (name === undefined && rest !== undefined && rest.includes('--')) {
-    const second = rest.indexOf('--')
-    ;[name, extra] = rest.slice(0, second)
-    rest = rest.slice(second + 1)
+    const separator = rest.indexOf('--')
+    ;[name, extra] = rest.slice(0, separator)
+    rest = rest.slice(separator + 1)
   }
-  const line = textOf(args, 'command')
-  const see = `See holdfast ${spec.name} --help.`
-  if (name === undefined) throw usageError(`name the lock. ${see}`)
+  const shellCommand = textOf(args, 'command')
+  const seeHelp = `See holdfast ${spec.name} --help.`
+  if (name === undefined) throw usageError(`name the lock. ${seeHelp}`)
   if (name === '') throw usageError('the name of a lock must not be empty.')
   if (extra !== undefined) {
-    const shown = JSON.stringify(extra)
-    throw usageError(`${shown} is too much in front of the command. Quote a name that has spaces.`)
+    const quoted = JSON.stringify(extra)
+    throw usageError(`${quoted} is too much in front of the command. Quote a name that has spaces.`)
   }
-  if (line !== undefined && rest !== undefined) {
+  if (shellCommand !== undefined && rest !== undefined) {
     throw usageError('-c takes the place of a command after --: give one of them.')
   }
-  if (line === '') throw usageError(EMPTY)
-  if (line !== undefined) return { name, command: line }
+  if (shellCommand === '') throw usageError(EMPTY_COMMAND)
+  if (shellCommand !== undefined) return { name, command: shellCommand }
   if (rest === undefined || rest.length === 0) {
-    throw usageError(`give the command after --, or a line of shell with -c. ${see}`)
+    throw usageError(`give the command after --, or a line of shell with -c. ${seeHelp}`)
   }
-  if (rest[0] === '') throw usageError(EMPTY)
+  if (rest[0] === '') throw usageError(EMPTY_COMMAND)
   return { name, command: rest }
 }
 
-/** Which share of the lock `run` asks for. */
-export function readShare(args: Arguments): Share {
+export function readLockMode(args: Arguments): LockMode {
   const { shared, exclusive } = args.options
   const capacity = textOf(args, 'capacity')
   const permits = textOf(args, 'permits')
@@ -110,15 +112,15 @@ export function readShare(args: Arguments): Share {
   if (shared || exclusive) {
     throw usageError('--capacity makes a semaphore; it goes with neither --shared nor --exclusive.')
   }
-  const all = readInteger('--capacity', capacity, 1, MOST_PERMITS)
+  const total = readInteger('--capacity', capacity, 1, MAX_PERMITS)
   return {
     kind: 'semaphore',
-    capacity: all,
-    permits: readInteger('--permits', permits ?? '1', 1, all),
+    capacity: total,
+    permits: readInteger('--permits', permits ?? '1', 1, total),
   }
 }
 
-/** The exit codes for a lock that was not granted, at once or within the time. */
+/** The exit codes for an unavailable lock under `--nonblock`, `--wait` and `--once-per`. */
 export function readConflictCodes(
   args: Arguments,
 ): Readonly<Record<'conflict' | 'timeout' | 'once', number>> {
@@ -128,8 +130,8 @@ export function readConflictCodes(
   return { conflict: code, timeout: code, once: code }
 }
 
-/** The name of the program: its arguments may hold what others must not see. */
-function usualLabel(command: readonly string[] | string): string | undefined {
+/** Only the program name: labels are visible to other clients, and arguments may hold secrets. */
+function defaultLabel(command: readonly string[] | string): string | undefined {
   if (typeof command === 'string') return undefined
   return basename(command[0] ?? '').slice(0, 200) || undefined
 }

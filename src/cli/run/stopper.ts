@@ -1,42 +1,32 @@
 import { machineMs } from '../../system/monotonic.ts'
-import { Voice } from './logger.ts'
-import { stopAll } from './process/kill-tree.ts'
-import { Family, isAlive, type Root } from './process/tree.ts'
+import { Logger, logSurvivors } from './logger.ts'
+import { killTree } from './process/kill-tree.ts'
+import { isAlive } from './process/table.ts'
+import { ProcessTree, type TreeRoot } from './process/tree.ts'
 
-/*
- * What the guardian runs: stops the command of a holdfast that was killed, or that is stopped
- * itself and cannot renew its lease.
- */
-const [holdfast, pid, start = '', leads, holder = '', grace, lock = '', begun, by, json] =
-  process.argv.slice(2)
+// The program that the watchdog (guardian.sh) runs to stop the command.
 
-const voice = new Voice({ json: json === '1', verbose: false, clean: (text) => text })
-const name = JSON.stringify(lock)
-const root: Root = { pid: Number(pid), start, leads: leads === '1', holder }
-/** Holdfast sent SIGTERM already. */
-const signalled = begun === '1'
+const [holdfastPid, pid, startTime = '', isLeader, holder = '', ...rest] = process.argv.slice(2)
+const [graceMs, lock = '', stopping, killAt, json] = rest
+const root: TreeRoot = { pid: Number(pid), startTime, isGroupLeader: isLeader === '1', holder }
+const sigtermSent = stopping === '1'
 
-/** The grace began when this process did, or before: its start-up must not come on top. */
-function graceLeftMs(): number {
-  const sinceStart = Number(grace) - performance.now()
-  return by ? Math.min(sinceStart, Number(by) - machineMs()) : sinceStart
+function remainingGraceMs(): number {
+  if (sigtermSent) return Number(killAt) - machineMs()
+  // This process's start-up time counts against the grace period.
+  const remainingMs = Number(graceMs) - performance.now()
+  return killAt ? Math.min(remainingMs, Number(killAt) - machineMs()) : remainingMs
 }
 
 async function stop(): Promise<void> {
-  const who = `holdfast (process ${holdfast})`
-  const why = isAlive(Number(holdfast))
-    ? `${who} does not ${signalled ? 'end the stop that it began' : 'renew the lease'}`
-    : `${who} was killed`
-  voice.say('stopping', `lock ${name}: ${why}; the command is stopped.`, { lock })
-  // After a SIGTERM of holdfast's the grace runs from that.
-  const left = await stopAll(root, signalled ? Number(by) - machineMs() : graceLeftMs(), signalled)
-  if (left.length > 0) {
-    voice.say('left', `lock ${name}: could not stop the processes ${left.join(', ')}.`, {
-      lock,
-      pids: left,
-    })
-  }
+  const logger = new Logger({ json: json === '1' })
+  const subject = `lock ${JSON.stringify(lock)}: holdfast (process ${holdfastPid})`
+  const reason = isAlive(Number(holdfastPid))
+    ? `does not ${sigtermSent ? 'end the stop that it began' : 'renew the lease'}`
+    : 'was killed'
+  logger.error('stopping', `${subject} ${reason}; the command is stopped.`, { lock })
+  logSurvivors(logger, lock, await killTree(root, remainingGraceMs(), sigtermSent))
 }
 
-// Holdfast may have done all there was to do.
-if (!signalled || new Family(root).members().length > 0) void stop()
+// Log nothing if holdfast has already stopped every process.
+if (!sigtermSent || new ProcessTree(root).members().length > 0) void stop()

@@ -1,64 +1,59 @@
 import { isatty } from 'node:tty'
-import type { Occupant } from '../../index.ts'
-import type { Voice } from './logger.ts'
+import { type Occupant, ReplicaError } from '../../index.ts'
+import type { Logger } from './logger.ts'
 
-/** Somebody at a terminal wonders after this long. */
-const WONDER_MS = 1000
+/** Shorter waits and outages are not reported by default. */
+const NOTICE_DELAY_MS = 1000
 
-/** Tells who waits in line why nothing happens yet. */
-export class Queue {
-  readonly #voice: Voice
+/** Reports the queue position: once on a terminal, or on every change with `--verbose`. */
+export class QueueReporter {
+  readonly #logger: Logger
   readonly #lock: string
-  readonly #around: readonly string[]
-  #reason = ''
+  readonly #outerHolders: readonly string[]
+  #holderText = ''
   #ahead = 0
   #timer: NodeJS.Timeout | undefined
-  #warned = false
+  #deadlockReported = false
 
-  constructor(voice: Voice, lock: string, env: NodeJS.ProcessEnv) {
-    this.#voice = voice
+  constructor(logger: Logger, lock: string, env: NodeJS.ProcessEnv) {
+    this.#logger = logger
     this.#lock = lock
-    this.#around = (env['HOLDFAST_WITHIN'] ?? '').split(' ').filter((one) => one !== '')
+    this.#outerHolders = (env['HOLDFAST_WITHIN'] ?? '').split(' ').filter((holder) => holder !== '')
   }
 
-  /** The place in the line, at the beginning and whenever it moved. */
-  stands(ahead: number, occupant: Occupant | undefined): void {
+  update(ahead: number, occupant: Occupant | undefined): void {
     this.#ahead = ahead
-    this.#reason = occupant === undefined ? '' : ` ${holderOf(occupant)},`
-    if (occupant !== undefined && this.#around.includes(occupant.identity)) this.#warn()
-    if (this.#voice.isVerbose) this.#tell()
-    else this.#timer ??= isatty(2) && !this.#voice.json ? this.#later() : undefined
+    this.#holderText = occupant === undefined ? '' : ` ${describeHolder(occupant)},`
+    if (occupant !== undefined && this.#outerHolders.includes(occupant.identity))
+      this.#reportDeadlock()
+    if (this.#logger.isVerbose) this.#report()
+    else if (isatty(2) && !this.#logger.json) {
+      this.#timer ??= setTimeout(() => this.#report(), NOTICE_DELAY_MS).unref()
+    }
   }
 
-  /** It waits no more. */
-  leave(): void {
+  close(): void {
     clearTimeout(this.#timer)
   }
 
-  #later(): NodeJS.Timeout {
-    return setTimeout(() => this.#tell(), WONDER_MS).unref()
+  #report(): void {
+    const position = `${this.#ahead} ahead in the line; waiting.`
+    const message = `lock ${JSON.stringify(this.#lock)}:${this.#holderText} ${position}`
+    this.#logger.info('waiting', message, { lock: this.#lock, ahead: this.#ahead })
   }
 
-  #tell(): void {
-    const place = `${this.#ahead} ahead in the line; waiting.`
-    this.#voice.note('waiting', `lock ${JSON.stringify(this.#lock)}:${this.#reason} ${place}`, {
-      lock: this.#lock,
-      ahead: this.#ahead,
-    })
-  }
-
-  /** The holder waits for the end of this very process. */
-  #warn(): void {
-    if (this.#warned) return
-    this.#warned = true
+  /** An enclosing `holdfast run` holds the lock and is waiting for this process to exit. */
+  #reportDeadlock(): void {
+    if (this.#deadlockReported) return
+    this.#deadlockReported = true
     const message =
       `lock ${JSON.stringify(this.#lock)}: the holdfast run around this one holds it, so that this ` +
       'one waits for itself.'
-    this.#voice.say('deadlock', message, { lock: this.#lock })
+    this.#logger.error('deadlock', message, { lock: this.#lock })
   }
 }
 
-function holderOf({ ours, identity, about }: Occupant): string {
+function describeHolder({ ours, identity, about }: Occupant): string {
   if (!ours) return 'held by another program'
   if (identity === '') return 'held by nobody, but kept (holdfast show tells more)'
   try {
@@ -66,5 +61,53 @@ function holderOf({ ours, identity, about }: Occupant): string {
     return pid === undefined ? 'held' : `held by process ${pid} on ${host}`
   } catch {
     return 'held'
+  }
+}
+
+/** Reports the start and end of an engine outage while connecting or waiting for the lock. */
+export class OutageReporter {
+  readonly #logger: Logger
+  readonly #lock: string
+  #timer: NodeJS.Timeout | undefined
+  #isReported = false
+  #lacksReplicas = false
+
+  constructor(logger: Logger, lock: string) {
+    this.#logger = logger
+    this.#lock = lock
+  }
+
+  onFailure(error: Error, afterMs: number = NOTICE_DELAY_MS): void {
+    this.#lacksReplicas = error instanceof ReplicaError
+    if (this.#isReported || this.#timer !== undefined) return
+    this.#timer = setTimeout(() => {
+      this.#isReported = true
+      const status = this.#lacksReplicas ? 'too few replicas' : 'no answer'
+      const problem = error.message.replace(/\.$/, '')
+      const message = `lock ${JSON.stringify(this.#lock)}: ${status}, it is tried again (${problem}).`
+      this.#logger.info('stalled', message, { lock: this.#lock })
+    }, afterMs)
+    this.#timer.unref()
+  }
+
+  /** Cancels a scheduled report. An outage that was already reported stays open. */
+  cancelPending(): void {
+    clearTimeout(this.#timer)
+    this.#timer = undefined
+  }
+
+  /** A reply does not end a replica shortage: polls succeed even while every grant fails. */
+  onReply(): void {
+    if (!this.#lacksReplicas) this.onSuccess()
+  }
+
+  /** Call after connecting or acquiring the lock. */
+  onSuccess(): void {
+    this.cancelPending()
+    if (!this.#isReported) return
+    this.#isReported = false
+    const status = this.#lacksReplicas ? 'enough replicas confirm' : 'the engine answers'
+    const message = `lock ${JSON.stringify(this.#lock)}: ${status} again.`
+    this.#logger.info('resumed', message, { lock: this.#lock })
   }
 }

@@ -1,95 +1,86 @@
 import { type ChildProcess, spawn } from 'node:child_process'
-import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { machineMs } from '../../system/monotonic.ts'
-import { findShell } from './process/shell.ts'
-import type { Root } from './process/tree.ts'
+import { findShell, unrefShell } from './process/shell.ts'
+import type { TreeRoot } from './process/tree.ts'
 
-const STOPPER = fileURLToPath(new URL('./stopper.js', import.meta.url))
+// Keep the paths, arguments and messages of these two files stable. A holdfast process that was
+// started before an upgrade runs the new files.
 const SCRIPT = fileURLToPath(new URL('./guardian.sh', import.meta.url))
+const STOPPER = fileURLToPath(new URL('./stopper.js', import.meta.url))
 
-export interface Guarding {
+export interface WatchdogOptions {
   readonly holder: string
   readonly lock: string
   readonly graceMs: number
-  /** Whether it tells what it does as JSON. */
+  /** How long the watchdog waits for holdfast to act first. It does not postpone SIGKILL. */
+  readonly slackMs: number
   readonly json: boolean
 }
 
 /**
- * A small shell in a session of its own. It stops the command when this process ends without
- * having said so, or does not say in time that the lease was renewed.
+ * Controls a shell in a separate session, which stops the command if holdfast dies or misses a
+ * heartbeat. The help calls it the guardian.
  */
-export class Guardian {
+export class Watchdog {
   readonly #shell: ChildProcess | undefined
   readonly #graceMs: number
-  /** When it stops the command, unless it hears something before; by `performance.now()`. */
-  #actsAt = Number.POSITIVE_INFINITY
+  readonly #slackMs: number
+  #firesAt = Number.POSITIVE_INFINITY
 
-  /** Starts it, before the command: no moment is left in which nobody guards that. */
-  constructor({ holder, lock, graceMs, json }: Guarding) {
+  constructor({ holder, lock, graceMs, slackMs, json }: WatchdogOptions) {
     this.#graceMs = graceMs
+    this.#slackMs = slackMs
     const shell = findShell()
     if (shell === undefined) return
-    const who = [process.execPath, STOPPER, process.pid, holder]
-    const facts = [...who, graceMs, lock, json ? 1 : 0].map(String)
-    this.#shell = spawn(shell.path, [...shell.flags, SCRIPT, ...facts], {
+    const args = [process.execPath, STOPPER, process.pid, holder, graceMs, lock, json ? 1 : 0]
+    this.#shell = spawn(shell.path, [...shell.flags, SCRIPT, ...args.map(String)], {
       detached: true,
-      // Not where the command works: the folder may have to be unmounted.
+      // Do not prevent the working directory from being unmounted.
       cwd: '/',
       stdio: ['pipe', 'ignore', 'inherit'],
-      // Not the marks of an enclosing run, which would take it for a part of the command.
+      // With HOLDFAST_WITHIN, an outer holdfast would treat the watchdog as part of its command.
       env: { PATH: process.env['PATH'] },
     })
-    this.#shell.unref()
-    // A pipe to a child is a socket, whatever its declared type says; but not on Bun.
-    ;(this.#shell.stdin as Partial<Socket> | null)?.unref?.()
-    for (const part of [this.#shell, this.#shell.stdin]) part?.on('error', () => {})
+    unrefShell(this.#shell)
   }
 
-  /** Whether there is one. */
-  get watches(): boolean {
+  get isStarted(): boolean {
     return this.#shell?.pid !== undefined
   }
 
-  /** Whether it was not told in time, and so has stopped the command itself. */
-  get hasActed(): boolean {
-    return performance.now() >= this.#actsAt
+  /** Whether the last heartbeat has expired, which makes the watchdog stop the command. */
+  get hasFired(): boolean {
+    return this.isStarted && performance.now() >= this.#firesAt
   }
 
-  /** Says which process it guards, and whether that leads a group of its own. */
-  guard({ pid, start, leads }: Omit<Root, 'holder'>): void {
-    this.#tell(`${leads ? 'group' : 'child'} ${pid} ${start}`)
+  watch({ pid, startTime, isGroupLeader }: TreeRoot): void {
+    this.#send(`${isGroupLeader ? 'group' : 'child'} ${pid} ${startTime}`)
   }
 
-  /**
-   * Says that the command has to be stopped unless another word comes within `leftMs`. It waits
-   * `spareMs` more for that of a holdfast that stops the command itself; the end stays the same.
-   */
-  good(leftMs: number, spareMs: number): void {
-    this.#actsAt = performance.now() + leftMs + spareMs
-    this.#tell(
-      `left ${seconds(leftMs + spareMs)} ${Math.round(machineMs() + leftMs + this.#graceMs)}`,
-    )
+  /** Allows the command to run for another `stopInMs`. */
+  heartbeat(stopInMs: number): void {
+    this.#firesAt = performance.now() + stopInMs + this.#slackMs
+    const killAt = Math.round(machineMs() + stopInMs + this.#graceMs)
+    this.#send(`left ${toSeconds(stopInMs + this.#slackMs)} ${killAt}`)
   }
 
-  /** Says that holdfast began to stop the command, and should be done `spareMs` after the grace. */
-  stop(spareMs: number): void {
-    const killBy = Math.round(machineMs() + this.#graceMs)
-    this.#tell(`stop ${seconds(this.#graceMs + spareMs)} ${killBy}`)
+  /** Holdfast is sending SIGTERM itself. The watchdog takes over only if it does not finish. */
+  markStopping(): void {
+    const killAt = Math.round(machineMs() + this.#graceMs)
+    this.#send(`stop ${toSeconds(this.#graceMs + this.#slackMs)} ${killAt}`)
   }
 
-  /** Says that nothing is left to guard. */
-  dismiss(): void {
-    this.#tell('done')
+  close(): void {
+    this.#send('done')
     this.#shell?.stdin?.end()
   }
 
-  #tell(line: string): void {
-    this.#shell?.stdin?.write(`${line}\n`)
+  #send(message: string): void {
+    this.#shell?.stdin?.write(`${message}\n`)
   }
 }
 
-function seconds(ms: number): string {
+function toSeconds(ms: number): string {
   return (ms / 1000).toFixed(3)
 }

@@ -1,6 +1,5 @@
 import { type CommandSpec, HELP_OPTION } from '../common/spec.ts'
 
-/** Bounds that the help of the demo tells and its parser keeps. */
 export const MAX_PROCESSES = 50
 export const MAX_TASK_MS = 3_600_000
 
@@ -8,7 +7,7 @@ export const DEMO: CommandSpec = {
   name: 'demo',
   summary: 'Watch processes compete for one lock.',
   usage: ['demo [options]'],
-  about: [
+  description: [
     'Real processes compete for one lock. Each tells what it does, and a timeline shows who held ' +
       'the lock when, and that one at a time held it.',
   ],
@@ -69,7 +68,7 @@ export const DEMO: CommandSpec = {
       line: 'holdfast demo --crash --processes 3 --redis',
     },
   ],
-  exits: [
+  exitCodes: [
     ['0', 'Nobody overlapped and everybody got what was due.'],
     ['1', 'Otherwise.'],
     ['69', 'No place for the lock, or it cannot be used.'],

@@ -4,7 +4,7 @@ export const DOCTOR: CommandSpec = {
   name: 'doctor',
   summary: 'Check whether the engine can keep its promises.',
   usage: ['doctor [options]'],
-  about: [
+  description: [
     'Looks at the settings, version, permissions, clock and speed of the engine. Each finding ' +
       'says what it endangers and what to do.',
   ],
@@ -16,7 +16,7 @@ export const DOCTOR: CommandSpec = {
       line: 'HOLDFAST_URL="rediss://app:$PASSWORD@redis.example:6379" holdfast doctor',
     },
   ],
-  exits: [
+  exitCodes: [
     ['0', 'Nothing endangers a promise.'],
     ['1', 'Something does.'],
   ],
@@ -26,7 +26,7 @@ export const BENCH: CommandSpec = {
   name: 'bench',
   summary: 'Measure this engine from this machine.',
   usage: ['bench [options]'],
-  about: [
+  description: [
     'Takes and releases a lock of its own, first from one process, then handed over between ' +
       'two, and tells how long each takes and what it costs. Meant for a first impression: it ' +
       'takes some seconds, and other work on the machine shows.',

@@ -5,8 +5,8 @@ import { LIST, RELEASE, SHOW, WATCH } from './locks.ts'
 import { ELECT, RUN } from './run.ts'
 import { COMPLETION, POSTGRES } from './setup.ts'
 
-/** Every command, in the order of the help. */
-export const CATALOGUE: readonly CommandSpec[] = [
+/** All commands, in the order that the help lists them. */
+export const COMMAND_SPECS: readonly CommandSpec[] = [
   RUN,
   ELECT,
   LIST,

@@ -4,7 +4,7 @@ export const LIST: CommandSpec = {
   name: 'list',
   summary: 'List the locks that are held.',
   usage: ['list [prefix] [options]'],
-  about: [
+  description: [
     'Prints each held lock with its holder. Locks that come and go meanwhile may be missing.',
   ],
   options: [
@@ -20,14 +20,14 @@ export const LIST: CommandSpec = {
       line: 'holdfast list report: --json',
     },
   ],
-  completes: 'lock',
+  firstArgument: 'lock',
 }
 
 export const SHOW: CommandSpec = {
   name: 'show',
   summary: 'Show who holds a lock and who waits for it.',
   usage: ['show <name> [options]'],
-  about: [
+  description: [
     'Prints the holders with host, process, time, fence and the life left of the lease, and the ' +
       'line of waiters. It changes nothing.',
   ],
@@ -39,18 +39,18 @@ export const SHOW: CommandSpec = {
       line: "holdfast show report:daily --json | jq '.holders[0].fence'",
     },
   ],
-  exits: [
+  exitCodes: [
     ['0', 'Somebody holds the lock or waits for it.'],
     ['1', 'Nobody does.'],
   ],
-  completes: 'lock',
+  firstArgument: 'lock',
 }
 
 export const WATCH: CommandSpec = {
   name: 'watch',
   summary: 'Watch holders and waiters come and go.',
   usage: ['watch [name] [options]'],
-  about: [
+  description: [
     'Redraws the locks, or one of them, until q or Ctrl-C. Where the output is no terminal, it ' +
       'prints a line at each change.',
   ],
@@ -69,14 +69,14 @@ export const WATCH: CommandSpec = {
     { text: 'Everything that is held.', line: 'holdfast watch' },
     { text: 'One lock, into a file.', line: 'holdfast watch report:daily >> report.log' },
   ],
-  completes: 'lock',
+  firstArgument: 'lock',
 }
 
 export const RELEASE: CommandSpec = {
   name: 'release',
   summary: 'Take a lock away from its holder.',
   usage: ['release <name> --force [options]'],
-  about: [
+  description: [
     'Ends the leases of all holders and lets the next in line in. It says whose leases they ' +
       'are, and asks first; a holder who gets the lock meanwhile keeps it. The holders learn it at their next renewal; until then they work on, ' +
       'so a resource should check the fence.',
@@ -92,9 +92,9 @@ export const RELEASE: CommandSpec = {
     { text: 'After a look at who holds it.', line: 'holdfast release report:daily --force' },
     { text: 'In a script.', line: 'holdfast release report:daily --force --yes' },
   ],
-  exits: [
+  exitCodes: [
     ['0', 'The lock was released, or nobody held it.'],
     ['1', 'You said no.'],
   ],
-  completes: 'lock',
+  firstArgument: 'lock',
 }

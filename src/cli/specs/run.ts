@@ -1,6 +1,5 @@
 import { type CommandSpec, HELP_OPTION, type OptionSpec, URL_OPTION } from '../common/spec.ts'
 
-/** What run and elect share: the lease, and how the command is kept and stopped. */
 const LEASE_OPTIONS: readonly OptionSpec[] = [
   {
     name: 'ttl',
@@ -40,7 +39,7 @@ export const RUN: CommandSpec = {
   name: 'run',
   summary: 'Run a command while holding a lock.',
   usage: ['run <name> [options] -- <command> [args]', "run <name> [options] -c '<shell line>'"],
-  about: [
+  description: [
     'Waits in line for the lock, runs the command, releases the lock, and exits as the command ' +
       'did. Standard input, output and error are the command\u2019s own, as are other ' +
       'descriptors on Linux; signals are forwarded to it.',
@@ -105,8 +104,8 @@ export const RUN: CommandSpec = {
     nonblocking: 'nonblock',
     timeout: 'wait',
   },
-  foreign: {
-    // No command ever gets a descriptor of the lock.
+  unsupported: {
+    // The child never inherits a lock descriptor, so there is nothing to close.
     o: '',
     close: '',
     F: 'holdfast cannot give way to its command, because it renews the lease. Leave it out.',
@@ -130,16 +129,16 @@ export const RUN: CommandSpec = {
       line: "holdfast run --capacity 4 encode -c 'ffmpeg -i in.mkv out.mp4 && rm in.mkv'",
     },
   ],
-  exits: [['1', 'The lock is taken and --nonblock was given (-E changes it).']],
-  completes: 'lock',
-  runs: true,
+  exitCodes: [['1', 'The lock is taken and --nonblock was given (-E changes it).']],
+  firstArgument: 'lock',
+  takesCommand: true,
 }
 
 export const ELECT: CommandSpec = {
   name: 'elect',
   summary: 'Run a command while being the leader.',
   usage: ['elect <name> [options] -- <command> [args]', "elect <name> [options] -c '<shell line>'"],
-  about: [
+  description: [
     'Campaigns in the election, and runs the command once it leads. When the command ends, it ' +
       'resigns and exits as the command did. When leadership is lost, the command is stopped as ' +
       'with holdfast run; --again then campaigns anew.',
@@ -166,6 +165,6 @@ export const ELECT: CommandSpec = {
       line: 'holdfast elect --again primary -- ./serve --as-primary',
     },
   ],
-  completes: 'lock',
-  runs: true,
+  firstArgument: 'lock',
+  takesCommand: true,
 }

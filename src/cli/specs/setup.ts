@@ -4,7 +4,7 @@ export const POSTGRES: CommandSpec = {
   name: 'postgres',
   summary: 'Print the schema of the locks in PostgreSQL.',
   usage: ['postgres schema'],
-  about: [
+  description: [
     'Prints the SQL that makes the schema. It is needed only where programs may not make it ' +
       'themselves, or where migrations are kept.',
   ],
@@ -13,14 +13,16 @@ export const POSTGRES: CommandSpec = {
     { text: 'As the owner of the database.', line: 'holdfast postgres schema | psql "$DATABASE"' },
     { text: 'As a migration.', line: 'holdfast postgres schema > migrations/0042_holdfast.sql' },
   ],
-  completes: ['schema'],
+  firstArgument: ['schema'],
 }
 
 export const COMPLETION: CommandSpec = {
   name: 'completion',
   summary: 'Print the completions for a shell.',
   usage: ['completion <bash|zsh|fish>'],
-  about: ['Prints a script that lets the shell complete commands, options and names of locks.'],
+  description: [
+    'Prints a script that lets the shell complete commands, options and names of locks.',
+  ],
   options: [HELP_OPTION],
   examples: [
     { text: 'In ~/.bashrc.', line: 'source <(holdfast completion bash)' },
@@ -29,5 +31,5 @@ export const COMPLETION: CommandSpec = {
       line: 'holdfast completion fish > ~/.config/fish/completions/holdfast.fish',
     },
   ],
-  completes: ['bash', 'zsh', 'fish'],
+  firstArgument: ['bash', 'zsh', 'fish'],
 }

@@ -1,18 +1,17 @@
-/** Counts what this process sends to a server, whatever else goes on there. */
+/** Counts commands on the client side, so that other traffic on the server is not included. */
 export class CommandCounter {
-  /** Whether there is a server, and so something to count. */
-  readonly counts: boolean
+  readonly hasServer: boolean
   readonly #traffic: { readonly commands: number }
-  readonly #before: number
+  readonly #baseline: number
 
-  private constructor(counts: boolean, traffic: { readonly commands: number }) {
-    this.counts = counts
+  private constructor(hasServer: boolean, traffic: { readonly commands: number }) {
+    this.hasServer = hasServer
     this.#traffic = traffic
-    this.#before = traffic.commands
+    this.#baseline = traffic.commands
   }
 
   get sent(): number {
-    return this.#traffic.commands - this.#before
+    return this.#traffic.commands - this.#baseline
   }
 
   static async start(url: string | undefined): Promise<CommandCounter> {

@@ -2,44 +2,52 @@ import { machineMs } from '../../../system/monotonic.ts'
 import { open } from '../../common/connection.ts'
 import { CommandCounter } from './command-counter.ts'
 
-/* One of the two processes that hand a lock over: measures from the other's release to its grant. */
+// One of the two processes that contend for a lock in the handoff benchmark.
 
 interface BenchTask {
   readonly name: string
   readonly url?: string
-  readonly lastMs: number
+  readonly durationMs: number
 }
 
-/** One grant: when it was there, and when it began to be given back. */
-export interface BenchTurn {
+/** When a lease was granted and when its release began, by `machineMs()`. */
+export interface GrantTiming {
   readonly fence: number
   readonly grantedMs: number
   readonly releasedMs: number
 }
 
-// A bench that is gone wants no more.
+export interface WorkerReport {
+  readonly grants: readonly GrantTiming[]
+  readonly sent: number
+  readonly hasServer: boolean
+  readonly error?: string
+}
+
+// Exit with the parent.
 process.once('disconnect', () => process.exit(1))
-process.once('message', (order: BenchTask) => {
-  play(order).then(
+process.once('message', (task: BenchTask) => {
+  contend(task).then(
     (report) => process.send?.(report),
-    (error: unknown) => process.send?.({ turns: [], sent: 0, counts: false, error: String(error) }),
+    (error: unknown) =>
+      process.send?.({ grants: [], sent: 0, hasServer: false, error: String(error) }),
   )
 })
 
-async function play({ name, url, lastMs }: BenchTask): Promise<object> {
+async function contend({ name, url, durationMs }: BenchTask): Promise<WorkerReport> {
   const counter = await CommandCounter.start(url)
   const holdfast = await open(url)
-  const turns: BenchTurn[] = []
+  const grants: GrantTiming[] = []
   try {
     const lock = holdfast.mutex(name)
-    for (const end = machineMs() + lastMs; machineMs() < end; ) {
+    for (const end = machineMs() + durationMs; machineMs() < end; ) {
       const lease = await lock.acquire()
       const grantedMs = machineMs()
-      turns.push({ fence: lease.fence, grantedMs, releasedMs: machineMs() })
+      grants.push({ fence: lease.fence, grantedMs, releasedMs: machineMs() })
       await lease.release()
     }
   } finally {
     await holdfast.close()
   }
-  return { turns, sent: counter.sent, counts: counter.counts }
+  return { grants, sent: counter.sent, hasServer: counter.hasServer }
 }

@@ -1,12 +1,12 @@
 import type { CommandSpec } from '../../common/spec.ts'
-import { CATALOGUE } from '../../specs/index.ts'
-import { forms, words } from './options.ts'
+import { COMMAND_SPECS } from '../../specs/index.ts'
+import { joinWords, optionFlags } from './options.ts'
 
-/** Completes the names of locks. There may be thousands: no process and no read for each. */
-const NAMES = `_holdfast_names() {
+/** There may be thousands of locks, so this avoids a subprocess or `read` per name. */
+const COMPLETE_LOCK_NAMES = `_holdfast_names() {
   local cur=$1 word quote='' bare glob=1 colon='' IFS=$'\\n'
   local -a found
-  # Within an open quote bash replaces what stands behind it, and closes it.
+  # After an opening quote, bash replaces the rest of the word and adds the closing quote.
   case $cur in [\\"\\']*) quote=\${cur:0:1} cur=\${cur:1} ;; esac
   [ "$quote" = "'" ] && bare=$cur || bare=\${cur//\\\\/}
   case $cur in *:*) [[ $COMP_WORDBREAKS != *:* ]] || colon=\${cur%:*}: ;; esac
@@ -25,32 +25,31 @@ const NAMES = `_holdfast_names() {
     elif [[ $word == *[\\"\\\\\\$\\\`]* ]]; then
       word=\${word//\\\\/\\\\\\\\} word=\${word//'"'/'\\"'}
       word=\${word//'$'/'\\$'} word=\${word//'\`'/'\\\`'}
-      # Behind one that belongs to the name bash sees no need to close.
+      # Bash omits the closing quote if the name itself ends with one.
       [[ $word != *'"' ]] || word+='"'
     fi
     COMPREPLY+=("$word")
   done
 }`
 
-/** The completions of bash. */
 export function bash(): string {
-  const cases = CATALOGUE.map((spec) => {
-    const flags = words(spec.options.map(({ name }) => `--${name}`))
-    const taking = spec.options.filter(({ value }) => value !== undefined).flatMap(forms)
-    return `    ${spec.name}) flags='${flags}' taking=' ${words(taking)} ' first='${firstOf(spec)}' ;;`
+  const cases = COMMAND_SPECS.map((spec) => {
+    const flags = joinWords(spec.options.map(({ name }) => `--${name}`))
+    const valueFlags = spec.options.filter(({ value }) => value !== undefined).flatMap(optionFlags)
+    return `    ${spec.name}) flags='${flags}' taking=' ${joinWords(valueFlags)} ' first='${firstArgumentWords(spec)}' ;;`
   })
   return `# bash completion of holdfast: source <(holdfast completion bash)
-${NAMES}
+${COMPLETE_LOCK_NAMES}
 _holdfast() {
   local cur=\${COMP_WORDS[COMP_CWORD]} prev=\${COMP_WORDS[COMP_CWORD-1]} word i
   local command=\${COMP_WORDS[1]} flags='' taking='' first='' names=0
   local -a words=()
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W '${words(CATALOGUE.map(({ name }) => name))} --help --version' -- "$cur"))
+    COMPREPLY=($(compgen -W '${joinWords(COMMAND_SPECS.map(({ name }) => name))} --help --version' -- "$cur"))
     return
   fi
-  # What follows after -- is completed as a command of its own.
+  # Complete everything after -- as a separate command.
   for ((i = 2; i < COMP_CWORD; i++)); do
     if [ "\${COMP_WORDS[i]}" = -- ]; then
       if declare -F _command_offset >/dev/null; then _command_offset $((i + 1))
@@ -63,7 +62,7 @@ _holdfast() {
   case $command in
 ${cases.join('\n')}
   esac
-  # Bash breaks words at colons too, and names have some: what was typed as one is put together.
+  # Bash splits words at colons, which are common in lock names, so rejoin them.
   local rest=\${COMP_LINE-} gap
   for ((i = 0; i <= COMP_CWORD; i++)); do
     word=\${COMP_WORDS[i]} gap=\${rest%%[![:space:]]*}
@@ -96,6 +95,10 @@ complete -F _holdfast holdfast
 `
 }
 
-function firstOf({ completes }: CommandSpec): string {
-  return completes === undefined ? '' : completes === 'lock' ? 'lock' : words(completes)
+function firstArgumentWords({ firstArgument }: CommandSpec): string {
+  return firstArgument === undefined
+    ? ''
+    : firstArgument === 'lock'
+      ? 'lock'
+      : joinWords(firstArgument)
 }

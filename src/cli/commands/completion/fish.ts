@@ -1,32 +1,33 @@
-import { CATALOGUE } from '../../specs/index.ts'
-import { forms, words } from './options.ts'
+import { COMMAND_SPECS } from '../../specs/index.ts'
+import { joinWords, optionFlags } from './options.ts'
 
-/** Within single quotes of fish. */
-function fishText(text: string): string {
+/** Escapes text for a single-quoted fish string. */
+function escapeFish(text: string): string {
   return text.replace(/[\\']/g, '\\$&')
 }
 
-/** The completions of fish. */
 export function fish(): string {
-  const names = CATALOGUE.map(({ name }) => name)
-  const taking = CATALOGUE.flatMap(({ options }) =>
-    options.filter(({ value }) => value !== undefined).flatMap(forms),
+  const names = COMMAND_SPECS.map(({ name }) => name)
+  const valueFlags = COMMAND_SPECS.flatMap(({ options }) =>
+    options.filter(({ value }) => value !== undefined).flatMap(optionFlags),
   )
-  const lines = CATALOGUE.flatMap((spec) => {
-    const seen = `__fish_seen_subcommand_from ${spec.name}; and not __holdfast_after_dashes`
+  const lines = COMMAND_SPECS.flatMap((spec) => {
+    const inCommand = `__fish_seen_subcommand_from ${spec.name}; and not __holdfast_after_dashes`
     const options = spec.options.map((option) => {
       const short = option.short === undefined ? '' : ` -s ${option.short}`
       const value = option.value === undefined ? '' : ' -x'
-      const text = fishText(option.text)
-      return `complete -c holdfast -n '${seen}' -l ${option.name}${short}${value} -d '${text}'`
+      const text = escapeFish(option.text)
+      return `complete -c holdfast -n '${inCommand}' -l ${option.name}${short}${value} -d '${text}'`
     })
-    const wanted = `${seen}; and not __holdfast_named`
+    const needsArgument = `${inCommand}; and not __holdfast_named`
     const first =
-      spec.completes === undefined
+      spec.firstArgument === undefined
         ? []
-        : [`complete -c holdfast -n '${wanted}' -a '${fishFirst(spec.completes)}'`]
+        : [
+            `complete -c holdfast -n '${needsArgument}' -a '${firstArgumentWords(spec.firstArgument)}'`,
+          ]
     return [
-      `complete -c holdfast -n __fish_use_subcommand -a ${spec.name} -d '${fishText(spec.summary)}'`,
+      `complete -c holdfast -n __fish_use_subcommand -a ${spec.name} -d '${escapeFish(spec.summary)}'`,
       ...options,
       ...first,
     ]
@@ -48,7 +49,7 @@ function __holdfast_named
     for word in (commandline -opc)[3..]
         if test $value = yes
             set value no
-        else if contains -- $word ${words([...new Set(taking)])}
+        else if contains -- $word ${joinWords([...new Set(valueFlags)])}
             set value yes
         else if not string match -q -- '-*' $word
             return 0
@@ -57,13 +58,13 @@ function __holdfast_named
     return 1
 end
 complete -c holdfast -f
-complete -c holdfast -n 'not __fish_seen_subcommand_from ${words(names)}' -s h -l help -d 'Show the help.'
-complete -c holdfast -n 'not __fish_seen_subcommand_from ${words(names)}' -s v -l version -d 'Show the version.'
+complete -c holdfast -n 'not __fish_seen_subcommand_from ${joinWords(names)}' -s h -l help -d 'Show the help.'
+complete -c holdfast -n 'not __fish_seen_subcommand_from ${joinWords(names)}' -s v -l version -d 'Show the version.'
 complete -c holdfast -n __holdfast_after_dashes -x -a '(__holdfast_command)'
 ${lines.join('\n')}
 `
 }
 
-function fishFirst(completes: 'lock' | readonly string[]): string {
-  return completes === 'lock' ? '(holdfast list --names 2>/dev/null)' : words(completes)
+function firstArgumentWords(firstArgument: 'lock' | readonly string[]): string {
+  return firstArgument === 'lock' ? '(holdfast list --names 2>/dev/null)' : joinWords(firstArgument)
 }

@@ -6,10 +6,10 @@ import { bash } from './bash.ts'
 import { fish } from './fish.ts'
 import { zsh } from './zsh.ts'
 
-/** Prints the completions of one shell. */
-export async function completion(args: readonly string[], world: CommandStreams): Promise<number> {
+/** `holdfast completion`: prints the completion script for a shell. */
+export async function completion(args: readonly string[], io: CommandStreams): Promise<number> {
   const [shell] = wordsOf(COMPLETION, parse(COMPLETION, args), 1)
-  world.stdout.write(scriptFor(shell))
+  io.stdout.write(scriptFor(shell))
   return EXIT.ok
 }
 

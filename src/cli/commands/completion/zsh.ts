@@ -1,28 +1,27 @@
-import { CATALOGUE } from '../../specs/index.ts'
-import { forms, words } from './options.ts'
+import { COMMAND_SPECS } from '../../specs/index.ts'
+import { joinWords, optionFlags } from './options.ts'
 
-/** For a zsh specification, within single quotes. */
-function zshText(text: string): string {
+/** Escapes text for a single-quoted `_arguments` spec. */
+function escapeZsh(text: string): string {
   return text.replace(/[[\]:\\]/g, '\\$&').replaceAll("'", "'\\''")
 }
 
-/** The completions of zsh. */
 export function zsh(): string {
-  const cases = CATALOGUE.map((spec) => {
+  const cases = COMMAND_SPECS.map((spec) => {
     const options = spec.options.map((option) => {
-      const text = `[${zshText(option.text)}]`
-      const value = option.value === undefined ? '' : `:${zshText(option.value)}:`
-      const [short, long = short] = forms(option)
-      const both = short === long ? `'${long}` : `'(${short} ${long})'{${short},${long}}'`
-      return `        ${both}${text}${value}' \\`
+      const text = `[${escapeZsh(option.text)}]`
+      const value = option.value === undefined ? '' : `:${escapeZsh(option.value)}:`
+      const [short, long = short] = optionFlags(option)
+      const flags = short === long ? `'${long}` : `'(${short} ${long})'{${short},${long}}'`
+      return `        ${flags}${text}${value}' \\`
     })
     const first =
-      spec.completes === 'lock'
+      spec.firstArgument === 'lock'
         ? ["        '1:lock:_holdfast_locks' \\"]
-        : spec.completes === undefined
+        : spec.firstArgument === undefined
           ? []
-          : [`        '1:shell:(${words(spec.completes)})' \\`]
-    const rest = spec.runs ? ['        "${after[@]}" \\'] : []
+          : [`        '1:shell:(${joinWords(spec.firstArgument)})' \\`]
+    const rest = spec.takesCommand ? ['        "${after[@]}" \\'] : []
     return [
       `      ${spec.name})`,
       `        _arguments -S \\`,
@@ -32,7 +31,7 @@ export function zsh(): string {
       '        ;;',
     ].join('\n')
   })
-  const commands = CATALOGUE.map(({ name, summary }) => `    '${name}:${zshText(summary)}'`)
+  const commands = COMMAND_SPECS.map(({ name, summary }) => `    '${name}:${escapeZsh(summary)}'`)
   return `#compdef holdfast
 # zsh completion of holdfast: source <(holdfast completion zsh)
 _holdfast_locks() {
@@ -41,7 +40,7 @@ _holdfast_locks() {
   compadd -a locks
 }
 _holdfast() {
-  # Not "commands": that is where zsh has all programs.
+  # The name "commands" is reserved by zsh.
   local -a verbs
   verbs=(
 ${commands.join('\n')}
@@ -53,7 +52,7 @@ ${commands.join('\n')}
     command) _describe command verbs ;;
     argument)
       local -a after
-      # Only behind --: before it there may still be options.
+      # Complete a command only after --, since options may still come before it.
       if [ "\${words[(i)--]}" -lt "$CURRENT" ]; then after=('*::: :_normal'); fi
       case $line[1] in
 ${cases.join('\n')}

@@ -1,13 +1,13 @@
 import { lstatSync, readdirSync, readlinkSync } from 'node:fs'
 
 /**
- * Descriptors above 2 that this process was started with, such as that of `3>log` or those of a
- * make's job server. To be asked before anything is opened. Linux only; elsewhere there are none.
+ * The descriptors above 2 that this process inherited, such as `3>log` or make's jobserver pipe.
+ * Call it before opening any file. Returns none on systems other than Linux.
  */
-export function inherited(): number[] {
+export function inheritedDescriptors(): number[] {
   if (process.platform !== 'linux') return []
   try {
-    const targets = new Map(readdirSync('/proc/self/fd').map((fd) => [Number(fd), targetOf(fd)]))
+    const targets = new Map(readdirSync('/proc/self/fd').map((fd) => [Number(fd), readTarget(fd)]))
     return [...targets.keys()]
       .filter((fd) => fd > 2 && isInherited(fd, targets))
       .sort((a, b) => a - b)
@@ -18,8 +18,8 @@ export function inherited(): number[] {
 
 type Targets = ReadonlyMap<number, string | undefined>
 
-/** What a descriptor leads to; `undefined` for that of the listing itself, which is closed. */
-function targetOf(fd: string): string | undefined {
+/** Returns `undefined` for the descriptor of the directory listing, which is already closed. */
+function readTarget(fd: string): string | undefined {
   try {
     return readlinkSync(`/proc/self/fd/${fd}`)
   } catch {
@@ -27,26 +27,27 @@ function targetOf(fd: string): string | undefined {
   }
 }
 
-/** What Node opened for itself is told apart by its kind. */
+/** Excludes the descriptors that Node opens for itself. */
 function isInherited(fd: number, targets: Targets): boolean {
   const target = targets.get(fd)
   if (target === undefined || target.startsWith('anon_inode:')) return false
   if (/^\/proc\/\d+\/fd$/.test(target)) return false
-  // Node's own pipes are known to nobody else; one from outside may have both its ends here.
-  return !target.startsWith('pipe:') || !hasBothEnds(target, targets) || isOfParent(fd, target)
+  // Node's internal pipes have both ends in this process. An inherited pipe may too, but then the
+  // parent also has it open.
+  return !target.startsWith('pipe:') || !hasBothEnds(target, targets) || isOpenInParent(fd, target)
 }
 
 function hasBothEnds(pipe: string, targets: Targets): boolean {
   const ends = [...targets.keys()].filter((fd) => targets.get(fd) === pipe)
-  return ends.length > 1 && new Set(ends.map(modeOf)).size > 1
+  return ends.length > 1 && new Set(ends.map(accessMode)).size > 1
 }
 
-/** Whether a descriptor reads or writes: the rights of its link say so. */
-function modeOf(fd: number): number {
+/** The permissions of the symlink show whether the descriptor is open for reading or writing. */
+function accessMode(fd: number): number {
   return lstatSync(`/proc/self/fd/${fd}`).mode
 }
 
-function isOfParent(fd: number, target: string): boolean {
+function isOpenInParent(fd: number, target: string): boolean {
   try {
     return readlinkSync(`/proc/${process.ppid}/fd/${fd}`) === target
   } catch {
@@ -54,10 +55,10 @@ function isOfParent(fd: number, target: string): boolean {
   }
 }
 
-/** For `spawn`: all of them under the numbers that they have. */
-export function stdioWith(more: readonly number[]): ('inherit' | 'ignore' | number)[] {
-  const last = Math.max(2, ...more)
+/** The `stdio` option for `spawn` that passes each descriptor under its current number. */
+export function stdioOption(descriptors: readonly number[]): ('inherit' | 'ignore' | number)[] {
+  const last = Math.max(2, ...descriptors)
   return Array.from({ length: last + 1 }, (_, fd) => {
-    return fd <= 2 ? 'inherit' : more.includes(fd) ? fd : 'ignore'
+    return fd <= 2 ? 'inherit' : descriptors.includes(fd) ? fd : 'ignore'
   })
 }

@@ -1,40 +1,44 @@
-import { setTimeout as wait } from 'node:timers/promises'
-import { Family, type Root, send } from './tree.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { sendSignal } from './table.ts'
+import { ProcessTree, type TreeRoot } from './tree.ts'
 
-const LOOK_EVERY_MS = 20
+const POLL_INTERVAL_MS = 20
 
-/** Longest wait for killed processes to be gone: one in the midst of disk work ends after it. */
-const GONE_WITHIN_MS = 5000
+/** How long to wait after SIGKILL. A process in uninterruptible I/O does not exit at once. */
+const KILL_TIMEOUT_MS = 5000
 
 /**
- * Stops a command and all that came from it: SIGTERM, `graceMs`, SIGKILL. Resolves to the processes
- * that could not be ended, such as those of another user; usually none. With `signalled` they have had
- * their SIGTERM.
+ * Sends SIGTERM to a command's process tree, unless `sigtermSent`, and SIGKILL after `graceMs`.
+ * Resolves to the pids that survived, such as another user's processes.
  */
-export async function stopAll(root: Root, graceMs: number, signalled = false): Promise<number[]> {
-  const family = new Family(root)
-  const told = new Set<number>()
+export async function killTree(
+  root: TreeRoot,
+  graceMs: number,
+  sigtermSent = false,
+): Promise<number[]> {
+  const tree = new ProcessTree(root)
+  const signalled = new Set<number>()
   const killAt = performance.now() + graceMs
-  let members = family.members()
+  let members = tree.members()
   while (members.length > 0 && performance.now() < killAt) {
-    // One that handles the signal may start others to clean up: they have the grace for it.
-    const untold = (pid: number) => !told.has(pid) && !family.isFromOneOf(told, pid)
-    const late = signalled ? [] : family.direct(members).filter(untold)
-    for (const pid of late) {
-      told.add(pid)
-      send(pid, 'SIGTERM')
-      // One that is stopped, as by Ctrl-Z, would not see the signal.
-      send(pid, 'SIGCONT')
+    // A SIGTERM handler may start cleanup processes. Let them run for the grace period.
+    const needsSigterm = (pid: number) => !signalled.has(pid) && !tree.hasAncestorIn(signalled, pid)
+    const targets = sigtermSent ? [] : tree.excludeNested(members).filter(needsSigterm)
+    for (const pid of targets) {
+      signalled.add(pid)
+      sendSignal(pid, 'SIGTERM')
+      // A suspended process (Ctrl-Z) cannot handle SIGTERM until it is resumed.
+      sendSignal(pid, 'SIGCONT')
     }
-    await wait(Math.min(LOOK_EVERY_MS, Math.max(1, killAt - performance.now())))
-    members = family.members()
+    await sleep(Math.min(POLL_INTERVAL_MS, Math.max(1, killAt - performance.now())))
+    members = tree.members()
   }
-  const giveUpAt = performance.now() + GONE_WITHIN_MS
+  const giveUpAt = performance.now() + KILL_TIMEOUT_MS
   while (members.length > 0 && performance.now() < giveUpAt) {
-    family.killGroup()
-    for (const pid of members) send(pid, 'SIGKILL')
-    await wait(LOOK_EVERY_MS)
-    members = family.members()
+    tree.killGroup()
+    for (const pid of members) sendSignal(pid, 'SIGKILL')
+    await sleep(POLL_INTERVAL_MS)
+    members = tree.members()
   }
   return members
 }

@@ -1,18 +1,26 @@
+import type { ChildProcess } from 'node:child_process'
 import { existsSync } from 'node:fs'
+import type { Socket } from 'node:net'
 
-/** Bash first: it can wait for a line with a time limit, which some other shells cannot. */
+/** Bash is preferred because the watchdog needs `read -t`, which some shells lack. */
 const SHELLS = ['/bin/bash', '/usr/bin/bash', '/usr/local/bin/bash', '/bin/sh', '/usr/bin/sh']
 
-/** A shell and what has to stand in front of the file that it is to run. */
 export interface Shell {
   readonly path: string
   readonly flags: readonly string[]
 }
 
-/** A shell of this machine; `undefined` where there is none. */
 export function findShell(): Shell | undefined {
-  const path = SHELLS.find((one) => existsSync(one))
+  const path = SHELLS.find((candidate) => existsSync(candidate))
   if (path === undefined) return undefined
-  // Bash takes a socket for the input of a remote shell, and would read the user's settings.
+  // If stdin is a socket, bash assumes a remote login and would read ~/.bashrc.
   return { path, flags: path.endsWith('bash') ? ['--norc', '--noprofile'] : [] }
+}
+
+/** Prevents a helper shell from keeping holdfast running or crashing it with an error event. */
+export function unrefShell(shell: ChildProcess): void {
+  shell.unref()
+  // A child's stdin is a socket on Node, but not on Bun.
+  ;(shell.stdin as Partial<Socket> | null)?.unref?.()
+  for (const emitter of [shell, shell.stdin]) emitter?.on('error', () => {})
 }

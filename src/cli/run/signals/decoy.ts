@@ -1,82 +1,81 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import type { Socket } from 'node:net'
-import { availableParallelism, constants } from 'node:os'
-import { setTimeout as wait } from 'node:timers/promises'
-import { findShell } from '../process/shell.ts'
-import { isStruckWithUs } from './cgroup.ts'
+import { availableParallelism } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { signalExitCode } from '../../common/exit.ts'
+import { findShell, unrefShell } from '../process/shell.ts'
+import { sharesCgroup } from './cgroup.ts'
 
 /**
- * How long after a death, and the start of a successor, the signal to holdfast may come that the
- * others got with it. That start alone can take longer on a busy machine.
+ * A decoy's exit matches a signal that holdfast receives within this time. It is measured from when
+ * the replacement has started, since spawning alone can take longer on a busy machine.
  */
-const SAME_MS = 200
+const MATCH_WINDOW_MS = 200
 
-/** So shortly after its successor was there, a further signal may have missed both of them. */
-const SETTLED_MS = 30
+/** A repeated signal this soon after a restart may have missed both the old and the new decoy. */
+const RESTART_WINDOW_MS = 30
 
-/** The system signals the members of a group one after another. */
-const GROUP_MS = process.platform === 'linux' ? 20 : 100
+/** The kernel signals the members of a process group one at a time. */
+const GROUP_DELIVERY_MS = process.platform === 'linux' ? 20 : 100
 
-/** A service manager does it too, but it is a process and may have to wait for a processor. */
-const SERVICE_MS = process.platform === 'linux' ? 50 : 100
+/** A service manager also signals them one at a time, and can be preempted in between. */
+const SERVICE_DELIVERY_MS = process.platform === 'linux' ? 50 : 100
 
-/** How much longer that may take for each process that a processor has to run by turns. */
-const TURN_MS = 15
+/** Extra delivery time for each runnable process queued per CPU. */
+const TIME_SLICE_MS = 15
 
-/** A command must hear soon of a signal that only holdfast got, however busy the machine is. */
-const LONGEST_SERVICE_MS = 250
+/** Limits the delay before a signal is forwarded, however busy the machine is. */
+const MAX_SERVICE_DELIVERY_MS = 250
 
-const LOOK_EVERY_MS = 5
+const POLL_INTERVAL_MS = 5
 
-/** How long to wait for the end of one that is dying. */
-const LONGEST_DEATH_MS = 5000
+const EXIT_TIMEOUT_MS = 5000
 
-/** A process whose parent has not heard of its end yet, or that has a signal to take. */
-const DOOMED = /^State:\s+[ZX]|^S(?:ig|hd)Pnd:\s*0*[1-9a-f]/m
+/** Matches `/proc/<pid>/status` of a zombie or of a process with a pending signal. */
+const EXITING_STATUS = /^State:\s+[ZX]|^S(?:ig|hd)Pnd:\s*0*[1-9a-f]/m
 
-/** SIGQUIT would leave a core dump of it, in a folder or in the journal of the machine. */
-const QUIT_CODE = 128 + constants.signals.SIGQUIT
+/** The script traps SIGQUIT to avoid a core dump. */
+const QUIT_CODE = signalExitCode('SIGQUIT')
 const SCRIPT = `trap 'exit ${QUIT_CODE}' QUIT; read -r _`
 
 /**
- * A process beside the command that any signal ends. It tells a signal that both got, as from
- * Ctrl-C or from a service manager, from one that only holdfast got: the command has the former
- * already, and needs to be told of the latter.
+ * An idle shell that dies from any of the handled signals and is then restarted. If it dies when
+ * holdfast receives a signal, that signal was broadcast (Ctrl-C, or a service manager) and the
+ * command already has it. Otherwise holdfast must forward it.
  */
 export class Decoy {
-  readonly #command: number | undefined
+  readonly #commandPid: number | undefined
   #child: ChildProcess | undefined
-  #death: { readonly signal: NodeJS.Signals; reported: boolean } | undefined
-  #startedMs = 0
+  #lastExit: { readonly signal: NodeJS.Signals; isMatched: boolean } | undefined
+  #startedAt = 0
   #closed = false
 
   /**
-   * Without a command it is in the group of holdfast, as the command will be. For one that leads a
-   * session it leads one too: it gets what is sent to each process, and not what a group gets.
+   * Pass `commandPid` if the command has its own session. The decoy then gets its own too, so that
+   * it also misses signals to holdfast's process group. Otherwise both stay in that group.
    */
-  constructor(command?: number) {
-    this.#command = command
+  constructor(commandPid?: number) {
+    this.#commandPid = commandPid
     this.#start()
   }
 
-  /** Whether the command got the signal that holdfast just got; `undefined` where unknown. */
-  async struckBy(signal: NodeJS.Signals): Promise<boolean | undefined> {
-    const command = this.#command
+  /** Whether the command also got the signal that holdfast received; `undefined` if unknown. */
+  async commandReceived(signal: NodeJS.Signals): Promise<boolean | undefined> {
+    const commandPid = this.#commandPid
     const child = this.#child
-    // A command in a session of its own must be told whenever nothing speaks against it.
-    if (child?.pid === undefined) return command === undefined ? undefined : false
-    const sinceMs = performance.now()
-    let spreadMs = GROUP_MS
-    while (!this.#tellDeathOf(signal)) {
-      if (command !== undefined) spreadMs = Math.max(spreadMs, serviceMs())
-      const passedMs = performance.now() - sinceMs
-      // It may be dying of another signal, and this one must not be lost to the command.
-      const isDying = passedMs < LONGEST_DEATH_MS && !hasEnded(child) && isDoomed(child.pid)
-      if (passedMs >= spreadMs && !isDying) return false
-      await wait(LOOK_EVERY_MS)
+    // With no decoy, assume that a command in its own session did not receive it.
+    if (child?.pid === undefined) return commandPid === undefined ? undefined : false
+    const receivedAt = performance.now()
+    let deliveryMs = GROUP_DELIVERY_MS
+    while (!this.#matchExit(signal)) {
+      if (commandPid !== undefined) deliveryMs = Math.max(deliveryMs, serviceDeliveryMs())
+      const elapsedMs = performance.now() - receivedAt
+      // Wait for a dying decoy's exit status, because a different signal may have killed it.
+      const isDying = elapsedMs < EXIT_TIMEOUT_MS && !hasExited(child) && isExiting(child.pid)
+      if (elapsedMs >= deliveryMs && !isDying) return false
+      await sleep(POLL_INTERVAL_MS)
     }
-    return command === undefined || isStruckWithUs(command)
+    return commandPid === undefined || sharesCgroup(commandPid)
   }
 
   close(): void {
@@ -85,71 +84,69 @@ export class Decoy {
   }
 
   #start(): void {
-    const child = launch(this.#command !== undefined)
+    const child = spawnDecoy(this.#commandPid !== undefined)
     this.#child = child
     if (child === undefined) return
-    this.#startedMs = performance.now()
-    child.unref()
-    // It ends with holdfast, since that holds the other end. Its pipe is a socket, but not on Bun.
-    ;(child.stdin as Partial<Socket> | null)?.unref?.()
-    for (const part of [child, child.stdin]) part?.on('error', () => {})
-    child.once('exit', (code, killer) => {
-      const signal = code === QUIT_CODE ? 'SIGQUIT' : killer
+    this.#startedAt = performance.now()
+    // The decoy exits when holdfast does, because its stdin closes.
+    unrefShell(child)
+    child.once('exit', (code, exitSignal) => {
+      const signal = code === QUIT_CODE ? 'SIGQUIT' : exitSignal
       if (this.#closed || signal === null) return
-      this.#death = { signal, reported: false }
+      this.#lastExit = { signal, isMatched: false }
       this.#start()
     })
   }
 
-  /** One death stands for one signal: what comes after it to holdfast alone is another. */
-  #tellDeathOf(signal: NodeJS.Signals): boolean {
-    const death = this.#death
-    if (death?.signal !== signal) return false
-    const sinceMs = performance.now() - this.#startedMs
-    if (sinceMs >= (death.reported ? SETTLED_MS : SAME_MS)) return false
-    death.reported = true
+  /** Each exit accounts for one signal. A later signal sent only to holdfast must be forwarded. */
+  #matchExit(signal: NodeJS.Signals): boolean {
+    const lastExit = this.#lastExit
+    if (lastExit?.signal !== signal) return false
+    const ageMs = performance.now() - this.#startedAt
+    if (ageMs >= (lastExit.isMatched ? RESTART_WINDOW_MS : MATCH_WINDOW_MS)) return false
+    lastExit.isMatched = true
     return true
   }
 }
 
-function launch(leads: boolean): ChildProcess | undefined {
+function spawnDecoy(detached: boolean): ChildProcess | undefined {
   const shell = findShell()
   if (shell === undefined) return undefined
-  // The mark of nobody: a holdfast around this one leaves it to this one.
+  // The dummy holder "-" marks the decoy as nested, so an outer holdfast does not signal it.
   const within = `${process.env['HOLDFAST_WITHIN'] ?? ''} -`
   try {
     return spawn(shell.path, [...shell.flags, '-c', SCRIPT, 'holdfast-decoy'], {
       cwd: '/',
-      detached: leads,
+      detached,
       stdio: ['pipe', 'ignore', 'ignore'],
       env: { HOLDFAST_WITHIN: within },
     })
   } catch {
-    // Memory may be short. A command that runs already must not lose its holdfast by that.
+    // Spawning can fail when memory is low. That must not crash a running command's supervisor.
     return undefined
   }
 }
 
-function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
+function hasExited({ exitCode, signalCode }: ChildProcess): boolean {
   return exitCode !== null || signalCode !== null
 }
 
-/** How long it may take now to signal every process of a service. */
-function serviceMs(): number {
-  if (process.platform !== 'linux') return SERVICE_MS
+/** Estimates how long a service manager needs to signal every process at the current load. */
+function serviceDeliveryMs(): number {
+  if (process.platform !== 'linux') return SERVICE_DELIVERY_MS
   try {
     const running = / (\d+)\//.exec(readFileSync('/proc/loadavg', 'latin1'))?.[1] ?? 0
     const waiting = Math.max(0, Number(running) / availableParallelism() - 1)
-    return Math.min(LONGEST_SERVICE_MS, SERVICE_MS + waiting * TURN_MS)
+    return Math.min(MAX_SERVICE_DELIVERY_MS, SERVICE_DELIVERY_MS + waiting * TIME_SLICE_MS)
   } catch {
-    return SERVICE_MS
+    return SERVICE_DELIVERY_MS
   }
 }
 
-function isDoomed(pid: number): boolean {
+function isExiting(pid: number): boolean {
   if (process.platform !== 'linux') return false
   try {
-    return DOOMED.test(readFileSync(`/proc/${pid}/status`, 'latin1'))
+    return EXITING_STATUS.test(readFileSync(`/proc/${pid}/status`, 'latin1'))
   } catch {
     return true
   }

@@ -3,22 +3,21 @@ import { basename } from 'node:path'
 
 const SHELL = /^(ba|da|z|k|mk|a|fi)?sh$|^busybox$/
 
-/** The bit of SIGHUP in the masks of /proc. */
-const HANGUP = 1n
+const SIGHUP_MASK = 1n
 
 /**
- * Whether this process was started to outlive its terminal, as by nohup. Node resets an ignored
- * SIGHUP before it runs any script, so that only the traces of it can be seen.
+ * Whether this process was started with SIGHUP ignored. Node resets the signal's disposition before
+ * any script runs, so this has to rely on indirect evidence.
  */
-export function outlivesTerminal(env: NodeJS.ProcessEnv): boolean {
-  // Shells tell a program what they started, and nohup hands that on.
+export function isUnderNohup(env: NodeJS.ProcessEnv): boolean {
+  // Shells set `_` to the program they start, and nohup passes it on.
   if (basename(env['_'] ?? '') === 'nohup') return true
   if (process.platform !== 'linux') return false
-  return hasInputOfNohup() || isIgnoredByShell()
+  return hasNohupStdin() || parentShellIgnoresSighup()
 }
 
-/** In place of a terminal nohup gives its program an input that cannot be read. */
-function hasInputOfNohup(): boolean {
+/** nohup replaces a terminal on stdin with /dev/null, opened write-only. */
+function hasNohupStdin(): boolean {
   try {
     const flags = /^flags:\s*(\d+)/m.exec(readFileSync('/proc/self/fdinfo/0', 'latin1'))?.[1] ?? ''
     const isWriteOnly = (Number.parseInt(flags, 8) & 3) === 1
@@ -28,14 +27,14 @@ function hasInputOfNohup(): boolean {
   }
 }
 
-/** What a shell ignores, as under nohup or after `trap '' HUP`, its programs ignore too. */
-function isIgnoredByShell(): boolean {
+/** Children inherit the signals that a shell ignores, under nohup or after `trap '' HUP`. */
+function parentShellIgnoresSighup(): boolean {
   try {
     const { ppid } = process
     if (!SHELL.test(basename(readlinkSync(`/proc/${ppid}/exe`)))) return false
     const status = readFileSync(`/proc/${ppid}/status`, 'latin1')
     const ignored = /^SigIgn:\s*([0-9a-f]+)/m.exec(status)?.[1] ?? '0'
-    return (BigInt(`0x${ignored}`) & HANGUP) !== 0n
+    return (BigInt(`0x${ignored}`) & SIGHUP_MASK) !== 0n
   } catch {
     return false
   }

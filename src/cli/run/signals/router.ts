@@ -1,94 +1,89 @@
-import { constants } from 'node:os'
-import { setTimeout as wait } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { readProcStat } from '../../../system/proc.ts'
+import { signalExitCode } from '../../common/exit.ts'
 import type { Decoy } from './decoy.ts'
 
-/** What is handed on to the command. */
-const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 
-/** What a terminal sends to everybody in front of it, the command included. */
-const FROM_TERMINAL: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUIT', 'SIGHUP'])
+/** A terminal sends these to its whole foreground process group, including the command. */
+const TERMINAL_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set(['SIGINT', 'SIGQUIT', 'SIGHUP'])
 
 /**
- * How long after the end of a command the Ctrl-C may come that ended it. The system hands it to any
- * thread of holdfast while another signal is under way, and that one has to wait for a processor.
+ * Holdfast may see a Ctrl-C this long after the command has exited from it. While another signal is
+ * pending the kernel may deliver it to any thread, which then has to be scheduled.
  */
-const LATE_MS = 200
+const LATE_SIGINT_MS = 200
 
-/** Signals to holdfast: they end a wait, and go on to the command once it runs. */
-export class Signals {
+/** Handles signals to holdfast: they abort the wait for the lock, or go to the running command. */
+export class SignalRouter {
   readonly #controller = new AbortController()
-  readonly #handlers = FORWARDED.map((signal) => {
+  readonly #handlers = FORWARDED_SIGNALS.map((signal) => {
     const handler = (): void => this.#receive(signal)
     process.on(signal, handler)
     return { signal, handler }
   })
   #forward: ((signal: NodeJS.Signals) => void) | undefined
   #decoy: Decoy | undefined
-  #settled: Promise<unknown> = Promise.resolve()
-  #stopping = false
-  /** Whether a SIGINT came while this command ran, and who waits for one. */
-  #interrupt = { came: false, told: (): void => undefined }
-  /** The first that asked for the end of holdfast while a command ran. */
-  #asked: NodeJS.Signals | undefined
-  /** The first that ends a wait. */
-  #first: NodeJS.Signals | undefined
+  #forwarding: Promise<unknown> = Promise.resolve()
+  #isStopping = false
+  /** Tracks SIGINT for the current command. */
+  #sigint = { received: false, notify: (): void => undefined }
+  /** The first signal that asked holdfast itself to exit while a command was running. */
+  #shutdownSignal: NodeJS.Signals | undefined
+  /** The first signal received while no command was running. */
+  #abortedBy: NodeJS.Signals | undefined
   #interruptedByTerminal = false
-  /** Whether SIGHUP means nothing, as under nohup. */
   readonly ignoresHangup: boolean
 
-  constructor({ ignoresHangup = false }: { readonly ignoresHangup?: boolean } = {}) {
+  constructor({ ignoresHangup }: { readonly ignoresHangup: boolean }) {
     this.ignoresHangup = ignoresHangup
   }
 
-  /** Aborts at a signal that came before the command was there to take it. */
-  get waiting(): AbortSignal {
+  /** Aborts when a signal arrives while no command is running. */
+  get abortSignal(): AbortSignal {
     return this.#controller.signal
   }
 
-  /** The exit code that the signal of an ended wait asks for. */
+  /** 128 + n if signal n aborted the wait. */
   get exitCode(): number | undefined {
-    return this.#first === undefined ? undefined : 128 + constants.signals[this.#first]
+    return this.#abortedBy === undefined ? undefined : signalExitCode(this.#abortedBy)
   }
 
-  /** The same, also of one that came while a command ran whose lease was lost. */
-  get endCode(): number | undefined {
-    const signal = this.#first ?? this.#asked
-    return signal === undefined ? undefined : 128 + constants.signals[signal]
+  /** Like `exitCode`, but also covers a shutdown requested while the command was running. */
+  get shutdownExitCode(): number | undefined {
+    const signal = this.#abortedBy ?? this.#shutdownSignal
+    return signal === undefined ? undefined : signalExitCode(signal)
   }
 
-  /** From now on signals go to the command, unless the decoy tells that it has them already. */
+  /** Starts forwarding signals, except those that the command has already received. */
   forwardTo(forward: (signal: NodeJS.Signals) => void, decoy: Decoy): void {
     this.#forward = forward
     this.#decoy = decoy
-    this.#stopping = false
-    this.#interrupt = { came: false, told: () => undefined }
+    this.#isStopping = false
+    this.#sigint = { received: false, notify: () => undefined }
   }
 
-  /** The command is being stopped: a signal that comes now is meant for holdfast. */
-  stopping(): void {
-    this.#stopping = true
+  /** While the command is being stopped, a signal counts as a request for holdfast to exit. */
+  markStopping(): void {
+    this.#isStopping = true
   }
 
-  /**
-   * The command ended with this code: from now on signals end a wait again. Resolves when it is
-   * known where the last came from.
-   */
-  async hold(code: number): Promise<void> {
-    const interrupt = this.#interrupt
-    if (code === 128 + constants.signals.SIGINT && !interrupt.came && isInFront()) {
-      const told = new Promise<void>((resolve) => {
-        interrupt.told = resolve
+  /** Call with the command's exit code. Resolves once `interruptedByTerminal` is up to date. */
+  async stopForwarding(code: number): Promise<void> {
+    const sigint = this.#sigint
+    if (code === signalExitCode('SIGINT') && !sigint.received && isInForeground()) {
+      const received = new Promise<void>((resolve) => {
+        sigint.notify = resolve
       })
-      await Promise.race([told, wait(LATE_MS)])
+      await Promise.race([received, sleep(LATE_SIGINT_MS)])
     }
     this.#forward = undefined
-    await this.#settled
+    await this.#forwarding
     this.#decoy?.close()
     this.#decoy = undefined
   }
 
-  /** Whether Ctrl-C in the terminal ended a wait, or reached holdfast and its command together. */
+  /** Whether Ctrl-C aborted the wait, or reached both holdfast and the command. */
   get interruptedByTerminal(): boolean {
     return this.#interruptedByTerminal
   }
@@ -99,41 +94,42 @@ export class Signals {
 
   #receive(signal: NodeJS.Signals): void {
     if (signal === 'SIGHUP' && this.ignoresHangup) return
-    const isUser = signal === 'SIGUSR1' || signal === 'SIGUSR2'
+    const isUserSignal = signal === 'SIGUSR1' || signal === 'SIGUSR2'
     const forward = this.#forward
     if (forward !== undefined) {
       if (signal === 'SIGINT') {
-        this.#interrupt.came = true
-        this.#interrupt.told()
+        this.#sigint.received = true
+        this.#sigint.notify()
       }
-      // A command may take the others for anything, as for reading its settings again.
-      if (!isUser && (this.#stopping || signal === 'SIGTERM')) this.#asked ??= signal
+      // Only SIGTERM always means shutdown. A command may use SIGHUP to reload, for example.
+      if (!isUserSignal && (this.#isStopping || signal === 'SIGTERM'))
+        this.#shutdownSignal ??= signal
       if (this.#decoy === undefined) forward(signal)
-      else this.#settled = this.#sift(signal, forward, this.#decoy)
+      else this.#forwarding = this.#forwardUnlessReceived(signal, forward, this.#decoy)
       return
     }
-    if (isUser) return
-    this.#first ??= signal
-    this.#interruptedByTerminal ||= this.#first === 'SIGINT' && isInFront()
+    if (isUserSignal) return
+    this.#abortedBy ??= signal
+    this.#interruptedByTerminal ||= this.#abortedBy === 'SIGINT' && isInForeground()
     this.#controller.abort(new Error(`ended by ${signal}`))
   }
 
-  /** Whole groups are signalled by terminals and shells: a second Ctrl-C means something else. */
-  async #sift(
+  /** Avoids duplicates, because many programs treat a second Ctrl-C as "quit immediately". */
+  async #forwardUnlessReceived(
     signal: NodeJS.Signals,
     forward: (signal: NodeJS.Signals) => void,
     decoy: Decoy,
   ): Promise<void> {
-    const before = this.#settled
-    const struck = await decoy.struckBy(signal)
-    await before
-    if (!(struck ?? (FROM_TERMINAL.has(signal) && isInFront()))) forward(signal)
-    else this.#interruptedByTerminal ||= signal === 'SIGINT' && isInFront()
+    const previous = this.#forwarding
+    const received = await decoy.commandReceived(signal)
+    await previous
+    if (!(received ?? (TERMINAL_SIGNALS.has(signal) && isInForeground()))) forward(signal)
+    else this.#interruptedByTerminal ||= signal === 'SIGINT' && isInForeground()
   }
 }
 
-/** Whether this process is in the foreground of a terminal. Where unknown: as the output is. */
-function isInFront(): boolean {
+/** Whether this process is a terminal's foreground job. Without /proc, a TTY on stdin counts. */
+function isInForeground(): boolean {
   if (process.platform !== 'linux') return process.stdin.isTTY === true
   const stat = readProcStat('self')
   return stat !== undefined && stat.groupId === stat.foregroundGroupId

@@ -1,0 +1,94 @@
+import type { ErrorCode } from '../../index.ts'
+import { CliError, EXIT } from './exit.ts'
+import { withoutSecrets } from './secret.ts'
+
+/** Converts an expected library error to a redacted `CliError`. Returns other errors unchanged. */
+export function toCliError(error: unknown, url: string | undefined): unknown {
+  if (error instanceof CliError) return error
+  const code = exitCodeFor(error)
+  if (code === undefined) return error
+  const { message } = error as Error
+  const rewrite = MESSAGE_REWRITES.find(([pattern]) => pattern.test(message))?.[1]
+  if (rewrite !== undefined) return new CliError(code, rewrite(message, url ?? ''))
+  return new CliError(code, withoutSecrets(message, url ?? ''))
+}
+
+const MISSING_SCHEME = 'the URL has no scheme, such as redis://, rediss:// or sqlite:.'
+
+/** Replaces messages written for API users with advice that applies to the CLI. */
+const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: string) => string])[] = [
+  [
+    /^No engine serves /,
+    (message, url) => {
+      // "host:6379" parses as a URL with the scheme "host:".
+      const isHost = /^[\w.-]+(:\d+)?(\/\d*)?$/.test(url)
+      if (isHost) return `${MISSING_SCHEME} Did you mean redis://${url}?`
+      const scheme = /^No engine serves ([^ ]+:) URLs/.exec(message)?.[1]
+      if (scheme === undefined) return MISSING_SCHEME
+      return `nothing here serves ${scheme} URLs. See --url in holdfast run --help.`
+    },
+  ],
+  [
+    /by the package pg, which is not installed/,
+    () =>
+      'postgres:// needs the package pg. Beside a global holdfast: npm install --global pg; in a ' +
+      'project: npm install pg.',
+  ],
+  [
+    /has no node:sqlite/,
+    (message) =>
+      `${/^This Node \([^)]*\)/.exec(message)?.[0] ?? 'This Node'} brings no SQLite, which the ` +
+      'default file needs. Any of these helps: the URL of a server in HOLDFAST_URL, such as ' +
+      'redis://host:6379 or postgres://user:password@host/database; Node 22.13 or newer; ' +
+      `beside a global holdfast: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}.`,
+  ],
+  [
+    /^connect failed on sqlite: .*(cannot be made|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,
+    (message, url) => {
+      if (url !== '') return withoutSecrets(message, url)
+      const path = /'([^']+)'|"([^"]+)"/.exec(message)
+      return (
+        `the default file cannot be made or written (${path?.[1] ?? path?.[2] ?? message}). Say ` +
+        'where the locks are: HOLDFAST_URL=sqlite:/path/of/a/file, or the URL of a server.'
+      )
+    },
+  ],
+]
+
+/** Distinguishes the library's argument validation from a TypeError or RangeError due to a bug. */
+const VALIDATION_MESSAGES: readonly RegExp[] = [
+  /^[a-z][\w.]*( \+ \w+)? must /i,
+  /^(A|The) \w+:? URL /,
+  /^A quorum has /,
+  /^The file that the /,
+]
+
+function exitCodeFor(error: unknown): number | undefined {
+  if (!(error instanceof Error)) return undefined
+  const isValidation = VALIDATION_MESSAGES.some((pattern) => pattern.test(error.message))
+  if (isValidation && (error instanceof TypeError || error instanceof RangeError)) return EXIT.usage
+  const { code } = error as { code?: unknown }
+  if (code === 'HOLDFAST_UNSUPPORTED' && error.message.startsWith('No engine serves')) {
+    return EXIT.usage
+  }
+  return typeof code === 'string' && Object.hasOwn(EXIT_CODES, code)
+    ? EXIT_CODES[code as ErrorCode]
+    : undefined
+}
+
+/**
+ * Exhaustive, so that a new error code fails to compile instead of showing users a stack trace.
+ * `undefined` marks errors that only a bug in the CLI can cause.
+ */
+const EXIT_CODES: Readonly<Record<ErrorCode, number | undefined>> = {
+  HOLDFAST_ACQUIRE_TIMEOUT: EXIT.timeout,
+  HOLDFAST_LEASE_LOST: EXIT.lost,
+  HOLDFAST_SHAPE_MISMATCH: EXIT.mismatch,
+  HOLDFAST_UNSUPPORTED: EXIT.unavailable,
+  HOLDFAST_ENGINE_FAILED: EXIT.unavailable,
+  HOLDFAST_TOO_FEW_REPLICAS: EXIT.unavailable,
+  HOLDFAST_NO_QUORUM: EXIT.unavailable,
+  HOLDFAST_STALE_FENCE: undefined,
+  HOLDFAST_DEADLOCK: undefined,
+  HOLDFAST_CLOSED: undefined,
+}

@@ -1,0 +1,26 @@
+import type { Holdfast, LockReport } from '../../index.ts'
+
+/** The sorted names of all held locks that start with `prefix`. */
+export async function listLockNames(holdfast: Holdfast, prefix: string): Promise<string[]> {
+  const names: string[] = []
+  // Large pages save round trips.
+  for await (const name of holdfast.names({ prefix, limit: 1000 })) names.push(name)
+  return names.sort()
+}
+
+const BATCH_SIZE = 32
+
+/** Omits locks that have no holders or waiters by now. */
+export async function inspectLocks(
+  holdfast: Holdfast,
+  names: readonly string[],
+): Promise<LockReport[]> {
+  const reports: LockReport[] = []
+  for (let offset = 0; offset < names.length; offset += BATCH_SIZE) {
+    const batch = names
+      .slice(offset, offset + BATCH_SIZE)
+      .map(async (name) => await holdfast.inspect(name))
+    for (const report of await Promise.all(batch)) if (report !== null) reports.push(report)
+  }
+  return reports
+}

@@ -1,0 +1,65 @@
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { type ProcStat, readProcStat } from '../../../system/proc.ts'
+
+export interface ProcessInfo extends Omit<ProcStat, 'foregroundGroupId'> {
+  readonly pid: number
+}
+
+/** All processes visible to this one. Start times are known only on Linux. */
+export function listProcesses(): ProcessInfo[] {
+  return process.platform === 'linux' ? listFromProc() : listFromPs()
+}
+
+function listFromProc(): ProcessInfo[] {
+  return readdirSync('/proc').flatMap((name) => {
+    const stat = /^\d+$/.test(name) ? readProcStat(name) : undefined
+    return stat === undefined ? [] : { ...stat, pid: Number(name) }
+  })
+}
+
+function listFromPs(): ProcessInfo[] {
+  const { stdout } = spawnSync('ps', ['-A', '-o', 'pid=,ppid=,pgid=,state='], { encoding: 'utf8' })
+  return (stdout ?? '').split('\n').flatMap((line) => {
+    const [pid, ppid, pgid, state = ''] = line.trim().split(/\s+/)
+    if (!pid || !ppid || !pgid) return []
+    const ids = { pid: Number(pid), parentPid: Number(ppid), groupId: Number(pgid) }
+    return { ...ids, startTime: '', state: state.charAt(0) }
+  })
+}
+
+/** Matches `startTime` in `listProcesses()`. Empty if unknown. */
+export function readStartTime(pid: number): string {
+  return process.platform === 'linux' ? (readProcStat(pid)?.startTime ?? '') : ''
+}
+
+/** Whether a process in this state has exited and is only waiting to be reaped. */
+export function isZombie(state: string | undefined): boolean {
+  return state === 'Z' || state === 'X'
+}
+
+/** Zombies are recognised as dead only on Linux. */
+export function isAlive(pid: number): boolean {
+  return sendSignal(pid, 0) && !isZombie(readProcStat(pid)?.state)
+}
+
+/** The holders in a process's HOLDFAST_WITHIN, outermost first. Empty if it cannot be read. */
+export function readHolders(pid: number): string[] {
+  if (process.platform !== 'linux') return []
+  try {
+    const environ = readFileSync(`/proc/${pid}/environ`, 'latin1')
+    const variable = environ.split('\0').find((entry) => entry.startsWith('HOLDFAST_WITHIN='))
+    return variable?.slice(variable.indexOf('=') + 1).split(' ') ?? []
+  } catch {
+    return []
+  }
+}
+
+/** Returns `false` if the process is gone or belongs to another user. */
+export function sendSignal(pid: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(pid, signal)
+  } catch {
+    return false
+  }
+}
