@@ -1,0 +1,185 @@
+import { fork } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
+import type { Lease } from '../../../index.ts'
+import { parse, readInteger, textOf, wordsOf } from '../../common/arguments.ts'
+import { urlOf, withHoldfast } from '../../common/connection.ts'
+import { CliError, EXIT } from '../../common/exit.ts'
+import { shownUrl } from '../../common/secret.ts'
+import { BENCH } from '../../specs/diagnostics.ts'
+import type { CommandStreams } from '../../terminal/streams.ts'
+import { paperFor } from '../../terminal/style.ts'
+import { table } from '../../terminal/table.ts'
+import { duration, jsonLine } from '../../terminal/text.ts'
+import { CommandCounter } from './command-counter.ts'
+import type { GrantTiming, WorkerReport } from './worker.ts'
+
+const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
+
+/** Unmeasured rounds that warm up connections, script caches and the JIT compiler. */
+const WARM_UP_ROUNDS = 100
+
+/** The field names are part of the `--json` output. */
+interface BenchResult {
+  readonly work: string
+  readonly times: number
+  readonly perSecond: number
+  readonly p50Ms: number
+  readonly p99Ms: number
+  /** Server commands per operation, or `null` if the engine has no server. */
+  readonly commands: number | null
+}
+
+/** `holdfast bench`: measures uncontended latency and handoff between two processes. */
+export async function bench(args: readonly string[], io: CommandStreams): Promise<number> {
+  const parsed = parse(BENCH, args)
+  wordsOf(BENCH, parsed, 0)
+  const seconds = textOf(parsed, 'seconds')
+  const durationMs = readInteger('--seconds', seconds ?? '2', 1, 60) * 1000
+  const url = urlOf(parsed, io.env)
+  const json = parsed.options['json'] === true
+  const progress = createProgressLine(io, json)
+  const counter = await CommandCounter.start(url)
+  const name = `bench:${randomBytes(4).toString('hex')}`
+  return await withHoldfast(url, async (holdfast) => {
+    const engine = holdfast.engine.name
+    const rows: BenchResult[] = []
+    try {
+      progress(`Taking and releasing on ${engine} …`)
+      const acquire = async () => await holdfast.mutex(name).acquire()
+      rows.push(...(await measureUncontended(acquire, durationMs, counter)))
+      progress('Handing over between two processes …')
+      rows.push(await measureHandoff(`${name}:handoff`, url, durationMs))
+    } finally {
+      progress('')
+    }
+    const where = url === undefined ? 'the file of this user' : shownUrl(url)
+    if (json) io.stdout.write(`${jsonLine({ engine, where, rows })}\n`)
+    else io.stdout.write(`${engine}: ${where}\n\n${formatResults(rows, io).join('\n')}\n`)
+    return EXIT.ok
+  })
+}
+
+async function measureUncontended(
+  acquire: () => Promise<Lease>,
+  durationMs: number,
+  counter: CommandCounter,
+): Promise<BenchResult[]> {
+  const acquireMs: number[] = []
+  const releaseMs: number[] = []
+  const sent = { acquire: 0, release: 0 }
+  let end = Number.POSITIVE_INFINITY
+  for (let round = -WARM_UP_ROUNDS; performance.now() < end; round++) {
+    if (round === 0) end = performance.now() + durationMs
+    const [before, start] = [counter.sent, performance.now()]
+    const lease = await acquire()
+    const [middle, between] = [performance.now(), counter.sent]
+    await lease.release()
+    if (round < 0) continue
+    acquireMs.push(middle - start)
+    releaseMs.push(performance.now() - middle)
+    sent.acquire += between - before
+    sent.release += counter.sent - between
+  }
+  const perRound = (total: number): number | null =>
+    counter.hasServer ? total / acquireMs.length : null
+  return [
+    summarize('take a free lock', acquireMs, perRound(sent.acquire)),
+    summarize('release it', releaseMs, perRound(sent.release)),
+  ]
+}
+
+async function measureHandoff(
+  name: string,
+  url: string | undefined,
+  durationMs: number,
+): Promise<BenchResult> {
+  const workers = [0, 1].map(() => fork(WORKER, [], { execArgv: [] }))
+  const results = workers.map(async (worker) => {
+    const exited = once(worker, 'exit').then(([code]): WorkerReport => {
+      return {
+        grants: [],
+        sent: 0,
+        hasServer: false,
+        error: `a process of the bench ended with ${code}`,
+      }
+    })
+    const report = once(worker, 'message').then(([message]) => message as WorkerReport)
+    return await Promise.race([report, exited])
+  })
+  try {
+    // Send the URL over IPC, because other processes can read arguments and the environment.
+    for (const worker of workers) worker.send({ name, url, durationMs })
+    const reports = await Promise.all(results)
+    const failed = reports.find(({ error }) => error !== undefined)
+    if (failed !== undefined) throw new CliError(EXIT.unavailable, String(failed.error))
+    const latencies = handoffLatencies(reports.map(({ grants }) => grants))
+    const grantCount = reports.reduce((sum, report) => sum + report.grants.length, 0)
+    const sent = reports.reduce((sum, report) => sum + report.sent, 0)
+    const hasServer = reports.every((report) => report.hasServer)
+    return summarize(
+      'hand it over to a process in line',
+      latencies,
+      hasServer ? sent / grantCount : null,
+    )
+  } finally {
+    for (const worker of workers) worker.kill('SIGKILL')
+  }
+}
+
+/** The time from each release to the other worker's grant. Fencing tokens give the order. */
+function handoffLatencies(grants: readonly (readonly GrantTiming[])[]): number[] {
+  const all = grants
+    .flatMap((timings, worker) => timings.map((grant) => ({ ...grant, worker })))
+    .sort((a, b) => a.fence - b.fence)
+  return all.flatMap(({ grantedMs, worker }, index) => {
+    const before = all[index - 1]
+    if (before === undefined || before.worker === worker) return []
+    return [Math.max(0, grantedMs - before.releasedMs)]
+  })
+}
+
+function summarize(work: string, times: readonly number[], commands: number | null): BenchResult {
+  const sorted = [...times].sort((a, b) => a - b)
+  const percentile = (rank: number): number => sorted[Math.floor(rank * (sorted.length - 1))] ?? 0
+  const total = sorted.reduce((sum, ms) => sum + ms, 0)
+  const perSecond = total === 0 ? 0 : Math.round((sorted.length / total) * 1000)
+  const roundToMicros = (n: number): number => Math.round(n * 1000) / 1000
+  const rounded = commands === null ? null : Math.round(commands * 100) / 100
+  return {
+    work,
+    times: sorted.length,
+    perSecond,
+    p50Ms: roundToMicros(percentile(0.5)),
+    p99Ms: roundToMicros(percentile(0.99)),
+    commands: rounded,
+  }
+}
+
+function formatResults(rows: readonly BenchResult[], io: CommandStreams): string[] {
+  const columns = [
+    { title: 'WHAT', least: 12 },
+    { title: 'MEDIAN', right: true },
+    { title: '99 %', right: true },
+    { title: 'PER SECOND', right: true, spare: 2 },
+    { title: 'COMMANDS', right: true, spare: 1 },
+  ]
+  const cells = rows.map(({ work, p50Ms, p99Ms, perSecond, commands }) => [
+    work,
+    duration(p50Ms),
+    duration(p99Ms),
+    String(perSecond),
+    commands === null ? 'none' : String(commands),
+  ])
+  return table(columns, cells, paperFor(io))
+}
+
+/** A status line that overwrites itself. Shown only on a terminal. */
+function createProgressLine(
+  { stdout, stderr }: CommandStreams,
+  json: boolean,
+): (text: string) => void {
+  if (json || !stdout.isTTY) return () => {}
+  return (text) => void stderr.write(`\r\u001b[K${text}`)
+}

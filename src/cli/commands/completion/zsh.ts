@@ -1,0 +1,64 @@
+import { COMMAND_SPECS } from '../../specs/index.ts'
+import { joinWords, optionFlags } from './options.ts'
+
+/** Escapes text for a single-quoted `_arguments` spec. */
+function escapeZsh(text: string): string {
+  return text.replace(/[[\]:\\]/g, '\\$&').replaceAll("'", "'\\''")
+}
+
+export function zsh(): string {
+  const cases = COMMAND_SPECS.map((spec) => {
+    const options = spec.options.map((option) => {
+      const text = `[${escapeZsh(option.text)}]`
+      const value = option.value === undefined ? '' : `:${escapeZsh(option.value)}:`
+      const [short, long = short] = optionFlags(option)
+      const flags = short === long ? `'${long}` : `'(${short} ${long})'{${short},${long}}'`
+      return `        ${flags}${text}${value}' \\`
+    })
+    const first =
+      spec.firstArgument === 'lock'
+        ? ["        '1:lock:_holdfast_locks' \\"]
+        : spec.firstArgument === undefined
+          ? []
+          : [`        '1:shell:(${joinWords(spec.firstArgument)})' \\`]
+    const rest = spec.takesCommand ? ['        "${after[@]}" \\'] : []
+    return [
+      `      ${spec.name})`,
+      `        _arguments -S \\`,
+      ...options,
+      ...first,
+      ...rest,
+      '        ;;',
+    ].join('\n')
+  })
+  const commands = COMMAND_SPECS.map(({ name, summary }) => `    '${name}:${escapeZsh(summary)}'`)
+  return `#compdef holdfast
+# zsh completion of holdfast: source <(holdfast completion zsh)
+_holdfast_locks() {
+  local -a locks
+  locks=("\${(@f)$(holdfast list --names 2>/dev/null)}")
+  compadd -a locks
+}
+_holdfast() {
+  # The name "commands" is reserved by zsh.
+  local -a verbs
+  verbs=(
+${commands.join('\n')}
+  )
+  local state line
+  _arguments -C '(- *)'{-h,--help}'[Show the help.]' '(- *)'{-v,--version}'[Show the version.]' \\
+    '1:command:->command' '*::argument:->argument'
+  case $state in
+    command) _describe command verbs ;;
+    argument)
+      local -a after
+      # Complete a command only after --, since options may still come before it.
+      if [ "\${words[(i)--]}" -lt "$CURRENT" ]; then after=('*::: :_normal'); fi
+      case $line[1] in
+${cases.join('\n')}
+      esac ;;
+  esac
+}
+if [ "$funcstack[1]" = _holdfast ]; then _holdfast "$@"; else compdef _holdfast holdfast; fi
+`
+}

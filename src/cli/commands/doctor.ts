@@ -1,0 +1,65 @@
+import type { Finding } from '../../index.ts'
+import { parse, wordsOf } from '../common/arguments.ts'
+import { urlOf, withHoldfast } from '../common/connection.ts'
+import { EXIT } from '../common/exit.ts'
+import { formatProblem } from '../common/problem.ts'
+import { shownUrl, withoutSecrets } from '../common/secret.ts'
+import { onWarning, UNKNOWN_OPTION } from '../common/warnings.ts'
+import { DOCTOR } from '../specs/diagnostics.ts'
+import type { CommandStreams } from '../terminal/streams.ts'
+import { type Style, styleFor, widthFor } from '../terminal/style.ts'
+import { count, jsonLine, visible, wrap } from '../terminal/text.ts'
+
+/** `holdfast doctor`: exits with 1 if any finding is more severe than a note. */
+export async function doctor(args: readonly string[], io: CommandStreams): Promise<number> {
+  const parsed = parse(DOCTOR, args)
+  wordsOf(DOCTOR, parsed, 0)
+  const url = urlOf(parsed, io.env)
+  onWarning((message, code) => {
+    // All other warnings are also reported as findings.
+    if (code !== UNKNOWN_OPTION) return
+    const source = { command: DOCTOR.name, args, env: io.env }
+    io.stderr.write(formatProblem(source, 'warning', message))
+  })
+  return await withHoldfast(url, async (holdfast) => {
+    const findings = (await holdfast.diagnose()).map((finding) => redactFinding(finding, url))
+    if (parsed.options['json']) {
+      for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
+    } else {
+      const location = url === undefined ? 'the file of this user' : shownUrl(url)
+      const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
+      io.stdout.write(`${holdfast.engine.name}: ${location}\n\n${lines.join('\n')}\n`)
+    }
+    return findings.some(isSerious) ? EXIT.failed : EXIT.ok
+  })
+}
+
+function isSerious({ severity }: Finding): boolean {
+  return severity !== 'note'
+}
+
+/** A finding may quote a driver error that contains the URL. */
+function redactFinding(finding: Finding, url: string | undefined): Finding {
+  const redact = (text: string): string => withoutSecrets(text, url ?? '')
+  const { seen, endangers, advice } = finding
+  return { ...finding, seen: redact(seen), endangers: redact(endangers), advice: redact(advice) }
+}
+
+function formatFindings(findings: readonly Finding[], style: Style, width: number): string[] {
+  const paint = { danger: style.bad, warning: style.warn, note: style.dim }
+  const lines = findings.flatMap(({ severity, code, seen, endangers, advice }) => [
+    `${paint[severity](severity)}  ${style.bold(code)}`,
+    ...[seen, `Endangers: ${endangers}`, `To do: ${advice}`].flatMap((text) =>
+      wrap(visible(text), width - 2).map((line) => `  ${line}`),
+    ),
+    '',
+  ])
+  const serious = findings.filter(isSerious).length
+  if (serious > 0) return [...lines, style.bad(`${count(serious, 'finding')} to look at.`)]
+  // A check that could not run must not be reported as passed.
+  const isIncomplete = findings.some(({ code }) => code === 'not-checked')
+  const verdict = isIncomplete
+    ? style.warn('Nothing was found, but not everything could be looked at.')
+    : style.good('Nothing endangers a promise.')
+  return [...lines, verdict]
+}

@@ -1,0 +1,181 @@
+import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
+import { type Column, type Paper, table } from '../terminal/table.ts'
+import { count, duration, fill, visible } from '../terminal/text.ts'
+
+/** The `--json` representation of a lock. */
+export function lockToJson(name: string, report: LockReport | null): object {
+  if (report === null) return { name, held: false, holders: [], waiters: [], waiting: 0 }
+  const { kind, capacity, holders, waiters, waiting } = report
+  return {
+    name,
+    held: holders.length > 0,
+    kind,
+    capacity,
+    holders: holders.map(({ identity, ours, permits, fence, ttlMs, heldMs, about }) => ({
+      ...about,
+      holder: identity,
+      ours,
+      permits,
+      fence,
+      // Another program's key may have no TTL, and JSON cannot represent Infinity.
+      ttlMs: Number.isFinite(ttlMs) ? Math.round(ttlMs) : null,
+      heldMs: Math.round(heldMs),
+    })),
+    waiters: waiters.map(({ identity, permits, about }) => ({
+      ...about,
+      holder: identity,
+      permits,
+    })),
+    waiting,
+  }
+}
+
+export function describeKind({ kind, capacity }: Pick<LockReport, 'kind' | 'capacity'>): string {
+  return kind === 'semaphore' ? `semaphore of ${capacity}` : kind
+}
+
+/** For example, `process 42 on host (label)`. */
+export function describeOwner({ about, ...entry }: HolderReport | WaiterReport): string {
+  const { host, pid, label } = about
+  if ('ours' in entry && !entry.ours) return 'another program'
+  const hostSuffix = host === undefined ? '' : ` on ${host}`
+  const labelSuffix = label === undefined ? '' : ` (${label})`
+  const owner = visible(
+    `${pid === undefined ? entry.identity : `process ${pid}`}${hostSuffix}${labelSuffix}`,
+  )
+  if (entry.identity !== '') return owner
+  return pid === undefined
+    ? 'a pause after the server lost its locks'
+    : `a minimum hold, lock delay or guarded transaction after ${owner}`
+}
+
+/** The local time `heldMs` ago, with the date unless it is today. */
+export function formatStartTime(heldMs: number, now: Date = new Date()): string {
+  if (heldMs === 0) return '?'
+  const start = new Date(now.getTime() - heldMs)
+  const pad = (n: number): string => String(n).padStart(2, '0')
+  const time = `${pad(start.getHours())}:${pad(start.getMinutes())}:${pad(start.getSeconds())}`
+  if (start.toDateString() === now.toDateString()) return time
+  return `${start.getFullYear()}-${pad(start.getMonth() + 1)}-${pad(start.getDate())} ${time}`
+}
+
+/** Shown in the HOST column during a cooldown or recovery pause. */
+const ENDED = '(ended)'
+const ENDED_NOTE =
+  `${ENDED}: nobody holds the lock, but it is kept for a minimum hold, a lock delay, a guarded ` +
+  'transaction, or because its server lost its locks.'
+
+const LOCK_COLUMNS: readonly Column[] = [
+  { title: 'LOCK', least: 12, wanted: 24 },
+  { title: 'KIND', least: 9, spare: 3 },
+  { title: 'HOST', least: 8, spare: 2 },
+  { title: 'PID', right: true },
+  { title: 'LABEL', least: 8, spare: 1 },
+  { title: 'HELD', right: true, spare: 4 },
+  { title: 'LEFT', right: true },
+  { title: 'WAIT', right: true },
+]
+
+/** One row per lock, showing its first holder. */
+export function formatLockTable(reports: readonly LockReport[], style: Paper): string[] {
+  const rows = reports.map((report) => {
+    const { name, holders, waiting } = report
+    const [first] = holders
+    const others = holders.length > 1 ? ` +${holders.length - 1}` : ''
+    return [
+      visible(name),
+      describeKind(report),
+      first === undefined ? '' : hostCell(first),
+      `${first === undefined ? '' : pidCell(first)}${others}`,
+      visible(first?.about.label ?? ''),
+      first === undefined || first.heldMs === 0 ? '' : duration(first.heldMs),
+      first === undefined ? '' : duration(first.ttlMs),
+      String(waiting),
+    ]
+  })
+  const hasCooldown = reports.some(
+    ({ holders: [first] }) => first !== undefined && isCooldown(first),
+  )
+  return [
+    ...table(LOCK_COLUMNS, rows, style),
+    ...(hasCooldown ? fill(ENDED_NOTE, style.width) : []),
+  ]
+}
+
+function isCooldown({ identity, ours }: HolderReport): boolean {
+  return ours && identity === ''
+}
+
+function pidCell(holder: HolderReport): string {
+  return isCooldown(holder) ? '' : String(holder.about.pid ?? '')
+}
+
+function hostCell(holder: HolderReport): string {
+  if (isCooldown(holder)) return ENDED
+  return holder.about.pid === undefined ? describeOwner(holder) : visible(holder.about.host ?? '?')
+}
+
+const HOLDER_COLUMNS: readonly Column[] = [
+  { title: 'HOST', least: 8 },
+  { title: 'PID', right: true },
+  { title: 'LABEL', least: 8, spare: 1 },
+  { title: 'NOTE', least: 12 },
+  { title: 'SINCE', spare: 3 },
+  { title: 'LEFT', right: true },
+  { title: 'PERMITS', right: true, spare: 2 },
+  { title: 'FENCE', right: true },
+]
+
+const WAITER_COLUMNS: readonly Column[] = [
+  { title: '#', right: true },
+  { title: 'HOST', least: 8 },
+  { title: 'PID', right: true },
+  { title: 'LABEL', least: 8 },
+  { title: 'NOTE', least: 12, spare: 1 },
+  { title: 'PERMITS', right: true, spare: 2 },
+]
+
+/** A summary of one lock, followed by tables of its holders and waiters. */
+export function formatLockDetails(report: LockReport, style: Paper): string[] {
+  const { holders, waiters, waiting } = report
+  const showsPermits = report.kind === 'semaphore' || report.kind === 'read-write'
+  const selectColumns = (columns: readonly Column[]): Column[] =>
+    columns.filter(({ title }) => showsPermits || title !== 'PERMITS')
+  const permits = (n: number): string[] => (showsPermits ? [n > 1_000_000 ? 'all' : String(n)] : [])
+  const holderRows = holders.map((holder) => {
+    const { about, ttlMs, heldMs, fence } = holder
+    return [
+      hostCell(holder),
+      pidCell(holder),
+      visible(about.label ?? ''),
+      visible(about.note ?? ''),
+      formatStartTime(heldMs),
+      duration(ttlMs),
+      ...permits(holder.permits),
+      fence === 0 ? '' : String(fence),
+    ]
+  })
+  const waiterRows = waiters.map(({ about, permits: requested }, index) => [
+    String(index + 1),
+    visible(about.host ?? '?'),
+    String(about.pid ?? ''),
+    visible(about.label ?? ''),
+    visible(about.note ?? ''),
+    ...permits(requested),
+  ])
+  const hidden = waiting - waiters.length
+  const title =
+    `${visible(report.name)}: ${describeKind(report)}, ${count(holders.length, 'holder')}, ` +
+    count(waiting, 'waiter')
+  return [
+    ...fill(title, style.width),
+    ...(holderRows.length === 0
+      ? []
+      : ['', ...table(selectColumns(HOLDER_COLUMNS), holderRows, style)]),
+    ...(holders.some(isCooldown) ? fill(ENDED_NOTE, style.width) : []),
+    ...(waiterRows.length === 0
+      ? []
+      : ['', 'Waiting:', ...table(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
+    ...(hidden > 0 ? [`… and ${hidden} more`] : []),
+  ]
+}

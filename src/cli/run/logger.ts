@@ -1,0 +1,88 @@
+import { write } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { jsonLine, visible } from '../terminal/text.ts'
+
+const STDERR = 2
+const writeAsync = promisify(write)
+
+export interface LoggerOptions {
+  readonly json: boolean
+  readonly verbose?: boolean
+  readonly quiet?: boolean
+  /** Removes secrets from a message. */
+  readonly redact?: (text: string) => string
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+/**
+ * Logs to stderr as text, or as JSON with a `type` and extra fields. It avoids `process.stderr`,
+ * which would make a pipe shared with the command non-blocking and so break the command's writes.
+ * Writes run in the thread pool, so a full pipe does not block lease renewal.
+ */
+export class Logger {
+  readonly #options: LoggerOptions
+  #flushed: Promise<void> = Promise.resolve()
+
+  constructor(options: LoggerOptions) {
+    this.#options = options
+  }
+
+  /** Resolves when everything logged so far has been written. */
+  get flushed(): Promise<void> {
+    return this.#flushed
+  }
+
+  get json(): boolean {
+    return this.#options.json
+  }
+
+  get isVerbose(): boolean {
+    return this.#options.verbose === true
+  }
+
+  error(type: string, message: string, fields?: Fields): void {
+    this.#log(type, message, fields)
+  }
+
+  warn(type: string, message: string, fields?: Fields): void {
+    if (!this.#options.quiet || this.json) this.#log(type, message, fields)
+  }
+
+  info(type: string, message: string, fields?: Fields): void {
+    if (!this.#options.quiet) this.#log(type, message, fields)
+  }
+
+  verbose(type: string, message: string, fields?: Fields): void {
+    if (this.isVerbose) this.#log(type, message, fields)
+  }
+
+  #log(type: string, message: string, fields?: Fields): void {
+    const { json, redact } = this.#options
+    const text = redact?.(message) ?? message
+    const line = json ? jsonLine({ type, ...fields, message: text }) : `holdfast: ${visible(text)}`
+    this.#flushed = this.#flushed.then(async () => await writeAll(`${line}\n`))
+  }
+}
+
+/** Reports processes that survived SIGKILL, if there are any. */
+export function logSurvivors(logger: Logger, lock: string, pids: readonly number[]): void {
+  if (pids.length === 0) return
+  const message = `lock ${JSON.stringify(lock)}: could not stop the processes ${pids.join(', ')}.`
+  logger.error('left', message, { lock, pids })
+}
+
+async function writeAll(text: string): Promise<void> {
+  let remaining: Uint8Array = Buffer.from(text)
+  while (remaining.length > 0) {
+    try {
+      const { bytesWritten } = await writeAsync(STDERR, remaining)
+      remaining = remaining.subarray(bytesWritten)
+    } catch (error) {
+      // Another process may have made the pipe non-blocking. Retry while it is full.
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return
+      await sleep(20)
+    }
+  }
+}

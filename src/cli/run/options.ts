@@ -1,0 +1,137 @@
+import { basename } from 'node:path'
+import {
+  type Arguments,
+  MAX_DURATION_MS,
+  readDurationMs,
+  readInteger,
+  textOf,
+} from '../common/arguments.ts'
+import { EXIT, usageError } from '../common/exit.ts'
+import type { CommandSpec } from '../common/spec.ts'
+
+export type LockMode =
+  | { readonly kind: 'mutex' | 'read' | 'write' }
+  | { readonly kind: 'semaphore'; readonly capacity: number; readonly permits: number }
+
+/** The options that `run` and `elect` share. */
+export interface RunOptions {
+  readonly name: string
+  /** A program and its arguments, or a string for the shell. */
+  readonly command: readonly string[] | string
+  /** The value of `--wait`. `undefined` waits indefinitely. */
+  readonly timeoutMs: number | undefined
+  /** When `--wait` expires, by `performance.now()`. Without it, `-Infinity`: connect only once. */
+  readonly deadline: number
+  readonly ttlMs: number
+  readonly graceMs: number
+  readonly lockDelayMs: number
+  readonly minHoldMs: number
+  readonly label: string | undefined
+}
+
+const DEFAULT_TTL_MS = 30_000
+const DEFAULT_GRACE_MS = 5000
+const MAX_PERMITS = 2_147_483_647
+
+export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
+  const { name, command } = readCommand(spec, args)
+  const readMs = (option: string, min: number, fallback: number, max = MAX_DURATION_MS): number => {
+    const text = textOf(args, option)
+    return text === undefined ? fallback : readDurationMs(`--${option}`, text, min, max)
+  }
+  const ttlMs = readMs('ttl', 1000, DEFAULT_TTL_MS, MAX_DURATION_MS / 2)
+  const lockDelayMs = readMs('lock-delay', 0, 0, MAX_DURATION_MS / 2)
+  // Renewal starts after a third of the TTL, and needs time to succeed before SIGTERM is due.
+  const maxGraceMs = ttlMs / 2 + lockDelayMs
+  const graceMs = readMs('grace', 0, Math.min(DEFAULT_GRACE_MS, ttlMs / 4), maxGraceMs)
+  const wait = textOf(args, 'wait')
+  const timeoutMs = wait === undefined ? undefined : readDurationMs('--wait', wait, 0)
+  // Like oncePer(), hold for half the period, to tolerate clock skew between machines.
+  const periodMs = readMs('once-per', 1000, 0)
+  return {
+    name,
+    command,
+    timeoutMs,
+    deadline: deadlineAfter(timeoutMs),
+    ttlMs,
+    graceMs,
+    lockDelayMs,
+    minHoldMs: readMs('min-hold', 0, Math.floor(periodMs / 2)),
+    label: textOf(args, 'label') ?? defaultLabel(command),
+  }
+}
+
+export function deadlineAfter(timeoutMs: number | undefined): number {
+  return performance.now() + (timeoutMs ?? Number.NEGATIVE_INFINITY)
+}
+
+const EMPTY_COMMAND = 'the command must not be empty.'
+
+/** Parses `<name> -- command args` or `<name> -c 'shell command'`. */
+function readCommand(
+  spec: CommandSpec,
+  args: Arguments,
+): { name: string; command: readonly string[] | string } {
+  let [name, extra] = args.positionals
+  let { rest } = args
+  // A name that starts with a dash is written as `-- <name> -- command`.
+  if (name === undefined && rest !== undefined && rest.includes('--')) {
+    const separator = rest.indexOf('--')
+    ;[name, extra] = rest.slice(0, separator)
+    rest = rest.slice(separator + 1)
+  }
+  const shellCommand = textOf(args, 'command')
+  const seeHelp = `See holdfast ${spec.name} --help.`
+  if (name === undefined) throw usageError(`name the lock. ${seeHelp}`)
+  if (name === '') throw usageError('the name of a lock must not be empty.')
+  if (extra !== undefined) {
+    const quoted = JSON.stringify(extra)
+    throw usageError(`${quoted} is too much in front of the command. Quote a name that has spaces.`)
+  }
+  if (shellCommand !== undefined && rest !== undefined) {
+    throw usageError('-c takes the place of a command after --: give one of them.')
+  }
+  if (shellCommand === '') throw usageError(EMPTY_COMMAND)
+  if (shellCommand !== undefined) return { name, command: shellCommand }
+  if (rest === undefined || rest.length === 0) {
+    throw usageError(`give the command after --, or a line of shell with -c. ${seeHelp}`)
+  }
+  if (rest[0] === '') throw usageError(EMPTY_COMMAND)
+  return { name, command: rest }
+}
+
+export function readLockMode(args: Arguments): LockMode {
+  const { shared, exclusive } = args.options
+  const capacity = textOf(args, 'capacity')
+  const permits = textOf(args, 'permits')
+  if (shared && exclusive) throw usageError('--shared and --exclusive exclude each other.')
+  if (capacity === undefined) {
+    if (permits !== undefined) throw usageError('--permits needs --capacity: how many in all?')
+    return { kind: shared ? 'read' : exclusive ? 'write' : 'mutex' }
+  }
+  if (shared || exclusive) {
+    throw usageError('--capacity makes a semaphore; it goes with neither --shared nor --exclusive.')
+  }
+  const total = readInteger('--capacity', capacity, 1, MAX_PERMITS)
+  return {
+    kind: 'semaphore',
+    capacity: total,
+    permits: readInteger('--permits', permits ?? '1', 1, total),
+  }
+}
+
+/** The exit codes for an unavailable lock under `--nonblock`, `--wait` and `--once-per`. */
+export function readConflictCodes(
+  args: Arguments,
+): Readonly<Record<'conflict' | 'timeout' | 'once', number>> {
+  const text = textOf(args, 'conflict-exit-code')
+  if (text === undefined) return { conflict: EXIT.failed, timeout: EXIT.timeout, once: EXIT.ok }
+  const code = readInteger('--conflict-exit-code', text, 0, 255)
+  return { conflict: code, timeout: code, once: code }
+}
+
+/** Only the program name: labels are visible to other clients, and arguments may hold secrets. */
+function defaultLabel(command: readonly string[] | string): string | undefined {
+  if (typeof command === 'string') return undefined
+  return basename(command[0] ?? '').slice(0, 200) || undefined
+}

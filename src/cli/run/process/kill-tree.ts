@@ -1,0 +1,44 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { sendSignal } from './table.ts'
+import { ProcessTree, type TreeRoot } from './tree.ts'
+
+const POLL_INTERVAL_MS = 20
+
+/** How long to wait after SIGKILL. A process in uninterruptible I/O does not exit at once. */
+const KILL_TIMEOUT_MS = 5000
+
+/**
+ * Sends SIGTERM to a command's process tree, unless `sigtermSent`, and SIGKILL after `graceMs`.
+ * Resolves to the pids that survived, such as another user's processes.
+ */
+export async function killTree(
+  root: TreeRoot,
+  graceMs: number,
+  sigtermSent = false,
+): Promise<number[]> {
+  const tree = new ProcessTree(root)
+  const signalled = new Set<number>()
+  const killAt = performance.now() + graceMs
+  let members = tree.members()
+  while (members.length > 0 && performance.now() < killAt) {
+    // A SIGTERM handler may start cleanup processes. Let them run for the grace period.
+    const needsSigterm = (pid: number) => !signalled.has(pid) && !tree.hasAncestorIn(signalled, pid)
+    const targets = sigtermSent ? [] : tree.excludeNested(members).filter(needsSigterm)
+    for (const pid of targets) {
+      signalled.add(pid)
+      sendSignal(pid, 'SIGTERM')
+      // A suspended process (Ctrl-Z) cannot handle SIGTERM until it is resumed.
+      sendSignal(pid, 'SIGCONT')
+    }
+    await sleep(Math.min(POLL_INTERVAL_MS, Math.max(1, killAt - performance.now())))
+    members = tree.members()
+  }
+  const giveUpAt = performance.now() + KILL_TIMEOUT_MS
+  while (members.length > 0 && performance.now() < giveUpAt) {
+    tree.killGroup()
+    for (const pid of members) sendSignal(pid, 'SIGKILL')
+    await sleep(POLL_INTERVAL_MS)
+    members = tree.members()
+  }
+  return members
+}

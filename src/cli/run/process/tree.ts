@@ -1,0 +1,105 @@
+import { isZombie, listProcesses, type ProcessInfo, readHolders, sendSignal } from './table.ts'
+
+export interface TreeRoot {
+  /** The command's pid, or 0 if holdfast died before reporting it to the watchdog. */
+  readonly pid: number
+  /** Detects pid reuse. Empty if unknown. */
+  readonly startTime: string
+  readonly isGroupLeader: boolean
+  readonly holder: string
+}
+
+/**
+ * A command's processes: its process group, its descendants and, on Linux, every process with the
+ * holder in HOLDFAST_WITHIN. Members are remembered between scans, because an orphan is no longer a
+ * descendant.
+ */
+export class ProcessTree {
+  readonly #root: TreeRoot
+  readonly #startTimes = new Map<number, string>()
+  #isRootValid = false
+  #lastScan: ReadonlyMap<number, ProcessInfo> = new Map()
+
+  constructor(root: TreeRoot) {
+    this.#root = root
+  }
+
+  /** Kills the command's process group, if it has its own. Forking cannot outrun a group signal. */
+  killGroup(): void {
+    const { pid, isGroupLeader } = this.#root
+    if (isGroupLeader && this.#isRootValid) sendSignal(-pid, 'SIGKILL')
+  }
+
+  /** Scans the process table and returns the pids of the live members. */
+  members(): number[] {
+    const table = listProcesses().filter(({ pid }) => pid !== process.pid)
+    if (table.length === 0) return this.#rootOnly()
+    this.#isRootValid = this.#validateRoot(table)
+    const children = new Map<number, ProcessInfo[]>()
+    for (const entry of table) {
+      const siblings = children.get(entry.parentPid)
+      if (siblings === undefined) children.set(entry.parentPid, [entry])
+      else siblings.push(entry)
+    }
+    const found = new Map<number, ProcessInfo>()
+    const add = (entry: ProcessInfo): void => {
+      if (found.has(entry.pid)) return
+      found.set(entry.pid, entry)
+      for (const child of children.get(entry.pid) ?? []) add(child)
+    }
+    for (const entry of table) if (this.#isMember(entry)) add(entry)
+    for (const { pid, startTime } of found.values()) this.#startTimes.set(pid, startTime)
+    this.#lastScan = found
+    return [...found.values()].filter(({ state }) => !isZombie(state)).map(({ pid }) => pid)
+  }
+
+  /** Omits processes supervised by a nested holdfast, which forwards signals to them itself. */
+  excludeNested(members: readonly number[]): number[] {
+    return members.filter((pid) => !this.#isNested(pid))
+  }
+
+  /** Uses the result of the last scan. */
+  hasAncestorIn(ancestors: ReadonlySet<number>, member: number): boolean {
+    let entry = this.#lastScan.get(member)
+    while (entry !== undefined) {
+      entry = this.#lastScan.get(entry.parentPid)
+      if (entry !== undefined && ancestors.has(entry.pid)) return true
+    }
+    return false
+  }
+
+  #isNested(member: number): boolean {
+    let isNested = false
+    for (
+      let entry = this.#lastScan.get(member);
+      entry !== undefined;
+      entry = this.#lastScan.get(entry.parentPid)
+    ) {
+      const innermost = readHolders(entry.pid).at(-1)
+      if (innermost === this.#root.holder) return isNested
+      if (innermost !== undefined) isNested = true
+    }
+    return false
+  }
+
+  /** Once the command has exited, its pid and group ID may be reused by an unrelated process. */
+  #validateRoot(table: readonly ProcessInfo[]): boolean {
+    const { pid: root, startTime } = this.#root
+    if (root === 0) return false
+    return !table.some(
+      (entry) => entry.pid === root && startTime !== '' && entry.startTime !== startTime,
+    )
+  }
+
+  /** The fallback if the process table cannot be read. */
+  #rootOnly(): number[] {
+    const { pid } = this.#root
+    return pid !== 0 && sendSignal(pid, 0) ? [pid] : []
+  }
+
+  #isMember({ pid, groupId, startTime }: ProcessInfo): boolean {
+    const { pid: root, isGroupLeader, holder } = this.#root
+    if (this.#isRootValid && (pid === root || (isGroupLeader && groupId === root))) return true
+    return this.#startTimes.get(pid) === startTime || readHolders(pid).includes(holder)
+  }
+}

@@ -1,0 +1,102 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Holdfast } from '../../index.ts'
+import type { Arguments } from '../common/arguments.ts'
+import { toCliError } from '../common/errors.ts'
+import { CliError, EXIT } from '../common/exit.ts'
+import { withoutSecrets } from '../common/secret.ts'
+import { flushWarnings, onWarningDaily } from '../common/warnings.ts'
+import { connectWithRetry } from './connect.ts'
+import { Logger } from './logger.ts'
+import { inheritedDescriptors } from './process/descriptors.ts'
+import { isUnderNohup } from './signals/nohup.ts'
+import { SignalRouter } from './signals/router.ts'
+import { OutageReporter } from './wait-reporters.ts'
+
+/** The state of one invocation of `run` or `elect`, which may span several leases. */
+export interface Session {
+  readonly holdfast: Holdfast
+  readonly signals: SignalRouter
+  readonly logger: Logger
+  readonly outages: OutageReporter
+  readonly url: string | undefined
+  readonly env: NodeJS.ProcessEnv
+  /** Inherited descriptors above 2, which are passed on to the command. */
+  readonly descriptors: readonly number[]
+}
+
+interface SessionOptions extends Pick<Session, 'url' | 'env'> {
+  /** `run` or `elect`. */
+  readonly command: string
+  readonly lock: string
+  /** When to stop retrying the connection, by `performance.now()`. */
+  readonly deadline: number
+}
+
+type Work = (session: Session) => Promise<number>
+
+const CLOSE_TIMEOUT_MS = 500
+
+/** Connects, runs `work` and exits with its code. An explicit exit skips Node's slow teardown. */
+export async function runSession(
+  args: Arguments,
+  options: SessionOptions,
+  work: Work,
+): Promise<never> {
+  const logger = new Logger({
+    json: args.options['json'] === true,
+    verbose: args.options['verbose'] === true,
+    quiet: args.options['quiet'] === true,
+    redact: (text) => withoutSecrets(text, options.url ?? ''),
+  })
+  const code = await connectAndRun(logger, options, work)
+  await flushWarnings()
+  await logger.flushed
+  process.exit(code)
+}
+
+async function connectAndRun(logger: Logger, options: SessionOptions, work: Work): Promise<number> {
+  const { command, lock, url, env, deadline } = options
+  const descriptors = inheritedDescriptors()
+  const signals = new SignalRouter({ ignoresHangup: isUnderNohup(env) })
+  const outages = new OutageReporter(logger, lock)
+  onWarningDaily(url ?? '', (message) => logger.warn('warning', `warning: ${message}`))
+  let holdfast: Holdfast | undefined
+  try {
+    holdfast = await connectWithRetry(url, deadline, signals.abortSignal, outages)
+    const code = await work({ holdfast, signals, logger, outages, url, env, descriptors })
+    if (code === EXIT.lost) await closeWithTimeout(holdfast)
+    else await holdfast.close()
+    return code
+  } catch (error) {
+    // A wait aborted by a signal needs no error message.
+    if (signals.exitCode !== undefined) {
+      if (signals.interruptedByTerminal) await exitBySigint(holdfast, signals, logger)
+      await closeWithTimeout(holdfast)
+      return signals.exitCode
+    }
+    await holdfast?.close()
+    const cliError = toCliError(error, url)
+    if (!(cliError instanceof CliError)) throw cliError
+    logger.error('error', cliError.message, { command, exitCode: cliError.exitCode })
+    return cliError.exitCode
+  } finally {
+    signals.close()
+  }
+}
+
+/** An unreachable engine must not delay the exit. */
+async function closeWithTimeout(holdfast: Holdfast | undefined): Promise<void> {
+  await Promise.race([holdfast?.close(), sleep(CLOSE_TIMEOUT_MS)])
+}
+
+/** Re-raises SIGINT. A shell aborts its script on Ctrl-C only if the child died of the signal. */
+export async function exitBySigint(
+  holdfast: Holdfast | undefined,
+  signals: SignalRouter,
+  logger: Logger,
+): Promise<void> {
+  await closeWithTimeout(holdfast)
+  await logger.flushed
+  signals.close()
+  process.kill(process.pid, 'SIGINT')
+}

@@ -1,0 +1,123 @@
+import type { ChildProcess } from 'node:child_process'
+import { closeSync, openSync } from 'node:fs'
+import type { Lease } from '../../index.ts'
+import { childEnvironment } from './environment.ts'
+import { killMarginMs, logJeopardy, monitorLease, stopLeadMs } from './lease-monitor.ts'
+import { logSurvivors } from './logger.ts'
+import type { RunOptions } from './options.ts'
+import { stdioOption } from './process/descriptors.ts'
+import { killTree } from './process/kill-tree.ts'
+import { spawnCommand, waitForExit } from './process/spawn.ts'
+import { readStartTime, sendSignal } from './process/table.ts'
+import { ProcessTree, type TreeRoot } from './process/tree.ts'
+import type { Session } from './session.ts'
+import { Decoy } from './signals/decoy.ts'
+import { Watchdog } from './watchdog.ts'
+
+export interface CommandResult {
+  /** The command's exit code, or 128 + n if signal n killed it. */
+  readonly code: number
+  /** Whether the command was stopped because the lease was lost or not renewed in time. */
+  readonly lost: boolean
+  readonly watchdogFired: boolean
+}
+
+/**
+ * Runs the command and resolves when it has exited. If the lease is lost or about to expire, stops
+ * the command's whole process tree. Resolves to `undefined` if the lease expired before the command
+ * could start.
+ */
+export async function supervise(
+  session: Session,
+  lease: Lease,
+  options: RunOptions,
+): Promise<CommandResult | undefined> {
+  const { logger, signals, descriptors } = session
+  const { name: lock, identity: holder } = lease
+  const { graceMs } = options
+  const env = childEnvironment(session, lease)
+
+  // Arm the watchdog first: holdfast may be killed or suspended right after the spawn.
+  const slackMs = killMarginMs(options) / 2
+  const watchdog = new Watchdog({ holder, lock, graceMs, slackMs, json: logger.json })
+  watchdog.heartbeat(Math.max(1, lease.remainingMs - stopLeadMs(options)))
+  // On a terminal the command shares our process group, so that input, Ctrl-C and Ctrl-Z work.
+  // Otherwise it gets its own session, which under nohup also shields it from SIGHUP.
+  const detached = process.platform !== 'win32' && (signals.ignoresHangup || !hasTerminal())
+  // Ctrl-C can arrive as soon as the command exists, so this decoy has to start before it.
+  const groupDecoy = detached ? undefined : new Decoy()
+
+  let child: ChildProcess | undefined
+  try {
+    // Spawning the helpers blocks, and holdfast may have been suspended in the meantime.
+    if (!lease.held) return undefined
+    child = spawnCommand(options.command, { stdio: stdioOption(descriptors), detached, env })
+  } finally {
+    if (child?.pid === undefined) {
+      watchdog.close()
+      groupDecoy?.close()
+    }
+  }
+  const exited = waitForExit(child)
+  const { pid } = child
+  // No pid means that the spawn failed, and `exited` rejects with the reason.
+  if (pid === undefined) return { code: await exited, lost: false, watchdogFired: false }
+
+  const root = { pid, startTime: readStartTime(pid), isGroupLeader: detached, holder }
+  watchdog.watch(root)
+  if (!watchdog.isStarted) {
+    logger.verbose('unguarded', 'no shell was found: a SIGKILL of holdfast leaves the command.')
+  }
+  // A service manager can signal a detached command too. That decoy starts late, to save time.
+  const decoy = groupDecoy ?? new Decoy(pid)
+  signals.forwardTo((signal) => {
+    if (child.exitCode === null && child.signalCode === null) forwardSignal(root, signal)
+  }, decoy)
+
+  const stopCommand = async (reason: string): Promise<void> => {
+    const message = `lock ${JSON.stringify(lock)}: ${reason}; the command is stopped.`
+    logger.error('stopping', message, { lock })
+    signals.markStopping()
+    watchdog.markStopping()
+    logSurvivors(logger, lock, await killTree(root, graceMs))
+  }
+  let stopping: Promise<void> | undefined
+  const stopLogging = logJeopardy(session, lease, options)
+  const stopMonitoring = monitorLease(lease, options, {
+    extend: (stopInMs) => watchdog.heartbeat(stopInMs),
+    stop: (reason) => {
+      stopping ??= stopCommand(reason)
+    },
+  })
+
+  const code = await exited
+  const watchdogFired = watchdog.hasFired
+  stopMonitoring()
+  stopLogging()
+  // Descendants may outlive the command itself.
+  await stopping
+  await signals.stopForwarding(code)
+  watchdog.close()
+  // After a suspension, the exit event may arrive before the lease monitor's timer fires.
+  const lost = stopping !== undefined || (watchdogFired && code !== 0)
+  return { code, lost, watchdogFired }
+}
+
+/** SIGUSR1 and SIGUSR2 go only to the command. Other signals go to its children as well. */
+function forwardSignal(root: TreeRoot, signal: NodeJS.Signals): void {
+  if (signal === 'SIGUSR1' || signal === 'SIGUSR2') sendSignal(root.pid, signal)
+  else if (root.isGroupLeader) sendSignal(-root.pid, signal)
+  else {
+    const tree = new ProcessTree(root)
+    for (const pid of tree.excludeNested(tree.members())) sendSignal(pid, signal)
+  }
+}
+
+function hasTerminal(): boolean {
+  try {
+    closeSync(openSync('/dev/tty', 'r'))
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,113 @@
+import { isatty } from 'node:tty'
+import { type Occupant, ReplicaError } from '../../index.ts'
+import type { Logger } from './logger.ts'
+
+/** Shorter waits and outages are not reported by default. */
+const NOTICE_DELAY_MS = 1000
+
+/** Reports the queue position: once on a terminal, or on every change with `--verbose`. */
+export class QueueReporter {
+  readonly #logger: Logger
+  readonly #lock: string
+  readonly #outerHolders: readonly string[]
+  #holderText = ''
+  #ahead = 0
+  #timer: NodeJS.Timeout | undefined
+  #deadlockReported = false
+
+  constructor(logger: Logger, lock: string, env: NodeJS.ProcessEnv) {
+    this.#logger = logger
+    this.#lock = lock
+    this.#outerHolders = (env['HOLDFAST_WITHIN'] ?? '').split(' ').filter((holder) => holder !== '')
+  }
+
+  update(ahead: number, occupant: Occupant | undefined): void {
+    this.#ahead = ahead
+    this.#holderText = occupant === undefined ? '' : ` ${describeHolder(occupant)},`
+    if (occupant !== undefined && this.#outerHolders.includes(occupant.identity))
+      this.#reportDeadlock()
+    if (this.#logger.isVerbose) this.#report()
+    else if (isatty(2) && !this.#logger.json) {
+      this.#timer ??= setTimeout(() => this.#report(), NOTICE_DELAY_MS).unref()
+    }
+  }
+
+  close(): void {
+    clearTimeout(this.#timer)
+  }
+
+  #report(): void {
+    const position = `${this.#ahead} ahead in the line; waiting.`
+    const message = `lock ${JSON.stringify(this.#lock)}:${this.#holderText} ${position}`
+    this.#logger.info('waiting', message, { lock: this.#lock, ahead: this.#ahead })
+  }
+
+  /** An enclosing `holdfast run` holds the lock and is waiting for this process to exit. */
+  #reportDeadlock(): void {
+    if (this.#deadlockReported) return
+    this.#deadlockReported = true
+    const message =
+      `lock ${JSON.stringify(this.#lock)}: the holdfast run around this one holds it, so that this ` +
+      'one waits for itself.'
+    this.#logger.error('deadlock', message, { lock: this.#lock })
+  }
+}
+
+function describeHolder({ ours, identity, about }: Occupant): string {
+  if (!ours) return 'held by another program'
+  if (identity === '') return 'held by nobody, but kept (holdfast show tells more)'
+  try {
+    const { host, pid } = JSON.parse(about) as { host?: string; pid?: number }
+    return pid === undefined ? 'held' : `held by process ${pid} on ${host}`
+  } catch {
+    return 'held'
+  }
+}
+
+/** Reports the start and end of an engine outage while connecting or waiting for the lock. */
+export class OutageReporter {
+  readonly #logger: Logger
+  readonly #lock: string
+  #timer: NodeJS.Timeout | undefined
+  #isReported = false
+  #lacksReplicas = false
+
+  constructor(logger: Logger, lock: string) {
+    this.#logger = logger
+    this.#lock = lock
+  }
+
+  onFailure(error: Error, afterMs: number = NOTICE_DELAY_MS): void {
+    this.#lacksReplicas = error instanceof ReplicaError
+    if (this.#isReported || this.#timer !== undefined) return
+    this.#timer = setTimeout(() => {
+      this.#isReported = true
+      const status = this.#lacksReplicas ? 'too few replicas' : 'no answer'
+      const problem = error.message.replace(/\.$/, '')
+      const message = `lock ${JSON.stringify(this.#lock)}: ${status}, it is tried again (${problem}).`
+      this.#logger.info('stalled', message, { lock: this.#lock })
+    }, afterMs)
+    this.#timer.unref()
+  }
+
+  /** Cancels a scheduled report. An outage that was already reported stays open. */
+  cancelPending(): void {
+    clearTimeout(this.#timer)
+    this.#timer = undefined
+  }
+
+  /** A reply does not end a replica shortage: polls succeed even while every grant fails. */
+  onReply(): void {
+    if (!this.#lacksReplicas) this.onSuccess()
+  }
+
+  /** Call after connecting or acquiring the lock. */
+  onSuccess(): void {
+    this.cancelPending()
+    if (!this.#isReported) return
+    this.#isReported = false
+    const status = this.#lacksReplicas ? 'enough replicas confirm' : 'the engine answers'
+    const message = `lock ${JSON.stringify(this.#lock)}: ${status} again.`
+    this.#logger.info('resumed', message, { lock: this.#lock })
+  }
+}
