@@ -6,9 +6,10 @@ import { problemLine } from './common/problem.ts'
 import { shownUrl, withoutSecrets } from './common/secret.ts'
 import { IN_VAIN, tellWarnings } from './common/warnings.ts'
 import { DOCTOR } from './specs/looking.ts'
+import { wrap } from './terminal/layout.ts'
 import type { CommandStreams } from './terminal/streams.ts'
 import { type Style, styleFor, widthFor } from './terminal/style.ts'
-import { count, jsonLine, visible, wrap } from './terminal/text.ts'
+import { count, jsonLine, visible } from './terminal/text.ts'
 
 /** Checks the engine; exits with 1 when something endangers a promise. */
 export async function doctor(args: readonly string[], world: CommandStreams): Promise<number> {

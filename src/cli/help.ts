@@ -1,7 +1,7 @@
 import { CATALOGUE } from './catalogue.ts'
 import { EXIT_TABLE } from './common/exit.ts'
 import type { CommandSpec, OptionSpec } from './common/spec.ts'
-import { columns, wrap } from './terminal/text.ts'
+import { columns, wrap } from './terminal/layout.ts'
 
 /** What the environment may say; also in the man page. */
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [

@@ -6,8 +6,9 @@ import { explained, open, urlOf } from './common/connection.ts'
 import { EXIT, usageError } from './common/exit.ts'
 import { lockJson, who } from './common/report.ts'
 import { RELEASE } from './specs/looking.ts'
+import { fill } from './terminal/layout.ts'
 import type { CommandStreams } from './terminal/streams.ts'
-import { duration, fill, jsonLine, visible } from './terminal/text.ts'
+import { duration, jsonLine, visible } from './terminal/text.ts'
 
 /** Takes a lock away from its holders, after it said who they are. */
 export async function release(args: readonly string[], world: CommandStreams): Promise<number> {

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { displayWidth } from '../../src/cli/terminal/text.ts'
+import { displayWidth } from '../../src/cli/terminal/layout.ts'
 import { Desk, lives, main, type Run, until } from './support.ts'
 
 let desk: Desk

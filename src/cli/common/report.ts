@@ -1,6 +1,7 @@
 import type { HolderReport, Holdfast, LockReport, WaiterReport } from '../../index.ts'
+import { fill } from '../terminal/layout.ts'
 import { type Column, type Paper, table } from '../terminal/table.ts'
-import { count, duration, fill, visible } from '../terminal/text.ts'
+import { count, duration, visible } from '../terminal/text.ts'
 
 /** A lock as `--json` prints it: plain values only, durations in milliseconds. */
 export function lockJson(name: string, report: LockReport | null): object {

@@ -1,4 +1,5 @@
-import { fill, visible } from '../terminal/text.ts'
+import { fill } from '../terminal/layout.ts'
+import { visible } from '../terminal/text.ts'
 import type { DemoEvent, Journal } from './journal.ts'
 import type { Setting, Summary } from './outcome.ts'
 import { type Glyphs, type Paint, progressBar } from './paint.ts'

@@ -15,11 +15,12 @@ import {
   who,
 } from '../common/report.ts'
 import { WATCH } from '../specs/looking.ts'
+import { fill, fit } from '../terminal/layout.ts'
 import { Screen } from '../terminal/screen.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { isScreen, paperFor, type Style, styleFor } from '../terminal/style.ts'
 import type { Paper } from '../terminal/table.ts'
-import { count, fill, fit, jsonLine, visible } from '../terminal/text.ts'
+import { count, jsonLine, visible } from '../terminal/text.ts'
 
 /** What is watched: one lock, or all whose names start with a prefix. */
 interface Subject {

@@ -1,4 +1,4 @@
-import { displayWidth, fit } from './text.ts'
+import { displayWidth, fit } from './layout.ts'
 
 export interface Column {
   readonly title: string

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { displayWidth, fill, fit, wrap } from './layout.ts'
 import { table } from './table.ts'
-import { displayWidth, duration, fill, fit, jsonLine, visible, wrap } from './text.ts'
+import { duration, jsonLine, visible } from './text.ts'
 
 describe('duration', () => {
   it.each([
