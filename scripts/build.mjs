@@ -24,6 +24,7 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { rolldown } from 'rolldown'
+import { isBundled, licenceNotices } from './bundled-libraries.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const dist = join(root, 'dist')
@@ -64,6 +65,9 @@ function groupsIn(compiled) {
   }))
 }
 
+/** All bundled libraries go into this file, which `holdfast run` never loads. */
+const LIBRARIES_CHUNK = 'cli/libraries'
+
 /** Node's own modules that take long to load, and that most runs do without. */
 const LATE = ['crypto', 'dns', 'dns/promises', 'fs/promises', 'tls']
 
@@ -88,9 +92,12 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
   // What only the command line has lies in its folder, where files are of its format.
   const home = isProgram ? 'cli' : ''
   const path = (/** @type {string} */ id) => relative(compiled, id)
+  const isLibrary = (id = '') => !id.startsWith(compiled) && id.includes('node_modules')
+  const chunks = [{ name: LIBRARIES_CHUNK, test: isLibrary, priority: 3 }, ...groupsIn(compiled)]
   const build = await rolldown({
     input: Object.fromEntries(names.map((name) => [name, join(compiled, `${name}.js`)])),
-    external: /^[^./]/,
+    external: (id, importer) =>
+      /^[^./]/.test(id) && !(isProgram && isBundled(id, isLibrary(importer))),
     experimental: { attachDebugInfo: 'none' },
     platform: 'node',
   })
@@ -106,9 +113,9 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
       codegen: { removeWhitespace: false },
     },
     entryFileNames: `[name]${ending}`,
-    codeSplitting: isProgram ? names.length > 1 && { groups: groupsIn(compiled) } : true,
+    codeSplitting: isProgram ? names.length > 1 && { groups: chunks } : true,
     chunkFileNames({ name, moduleIds }) {
-      if (groups.some((group) => group.name === name)) return `[name]${ending}`
+      if (chunks.some((group) => group.name === name)) return `[name]${ending}`
       const last = moduleIds.findLast((id) => id.startsWith(compiled))
       const folder = last === undefined ? home : dirname(path(last))
       return join(folder.startsWith(home) ? folder : home, `[name]${ending}`)
@@ -118,6 +125,11 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
   for (const { fileName, moduleIds, code } of output) {
     if (fileName === 'cli/main.js' && /^const .*require\("\.\/run\//m.test(code)) {
       throw new Error('cli/main loads the rest before it looks for what was kept compiled')
+    }
+    if (fileName === `${LIBRARIES_CHUNK}.js`) {
+      writeFileSync(join(fresh, 'cli/THIRD-PARTY-LICENSES.md'), licenceNotices(moduleIds))
+    } else if (moduleIds.some(isLibrary)) {
+      throw new Error(`a library was bundled into ${fileName} instead of ${LIBRARIES_CHUNK}.js`)
     }
     // The lines stay: Node shows the one that threw. The sources begin none with a tab themselves.
     const flush = code.replace(/^\t+/gm, '')

@@ -36,7 +36,7 @@ describe('the packed package', () => {
     const strange = packed.filter(
       (path) => !/^dist\/.+\.([cm]?js|d\.[cm]ts|1|sh)$/.test(path) && !pages.test(path),
     )
-    expect(strange).toEqual([])
+    expect(strange).toEqual(['dist/cli/THIRD-PARTY-LICENSES.md'])
     expect(packed).toEqual(
       expect.arrayContaining([
         'README.md',

@@ -1,87 +1,47 @@
-/** Breaks text at blanks into lines of at most `width`; a longer word keeps a line of its own. */
-export function wrap(text: string, width: number): string[] {
-  const lines: string[] = []
-  let line = ''
-  for (const word of text.split(' ')) {
-    if (line !== '' && line.length + 1 + word.length > width) {
-      lines.push(line)
-      line = word
-    } else {
-      line = line === '' ? word : `${line} ${word}`
-    }
-  }
-  return [...lines, line]
-}
+import stringWidth from 'fast-string-width'
+import { wrapAnsi } from 'fast-wrap-ansi'
 
-/** The same in columns of a terminal; a longer word is broken too. */
-export function fill(text: string, width: number): string[] {
-  const lines: string[] = []
-  let line = ''
-  for (const word of text.split(' ')) {
-    const longer = line === '' ? word : `${line} ${word}`
-    if (displayWidth(longer) <= width) {
-      line = longer
-      continue
-    }
-    if (line !== '') lines.push(line)
-    line = ''
-    for (const one of word) {
-      if (line !== '' && displayWidth(line + one) > width) {
-        lines.push(line)
-        line = ''
-      }
-      line += one
-    }
-  }
-  return [...lines, line]
-}
+/** Text with one column per character. Most table cells match, and can skip the libraries. */
+const SINGLE_WIDTH = /^[ -~…]*$/
 
-/** Narrower than this the second of two columns goes below the first. */
-const LEAST_COLUMN = 24
-
-/** Two columns, the second one wrapped, everything indented by two. */
-export function columns(
-  rows: readonly (readonly [left: string, right: string])[],
-  width: number,
-): string[] {
-  const leftWidth = Math.min(28, Math.max(...rows.map(([left]) => left.length)) + 2)
-  const room = width - 2 - leftWidth
-  if (room < LEAST_COLUMN) {
-    return rows.flatMap(([left, right]) => {
-      return [`  ${left}`, ...wrap(right, width - 6).map((line) => `      ${line}`)]
-    })
-  }
-  return rows.flatMap(([left, right]) => {
-    const lines = wrap(right, room)
-    const indented = lines.map((line) => `${' '.repeat(2 + leftWidth)}${line}`)
-    const fits = left.length + 2 <= leftWidth
-    if (!fits) return [`  ${left}`, ...indented]
-    return [`  ${left.padEnd(leftWidth)}${lines[0]}`, ...indented.slice(1)]
-  })
-}
-
-const EAST_ASIAN =
-  '\\u1100-\\u115f\\u2e80-\\ua4cf\\uac00-\\ud7a3\\uf900-\\ufaff\\uff00-\\uff60\\uffe0-\\uffe6'
-const WIDE = new RegExp(`[\\p{Emoji_Presentation}${EAST_ASIAN}]`, 'u')
-
-/** How many columns of a terminal the text takes. */
+/** The number of terminal columns that the text occupies. Colour codes occupy none. */
 export function displayWidth(text: string): number {
-  if (/^[ -~]*$/.test(text)) return text.length
-  let width = 0
-  for (const one of text) width += /\p{M}/u.test(one) ? 0 : WIDE.test(one) ? 2 : 1
-  return width
+  return SINGLE_WIDTH.test(text) ? text.length : stringWidth(text)
 }
 
-/** Cuts text to `width` columns; what was cut shows as an ellipsis. */
+/** Truncates uncoloured text to `width` columns, including the ellipsis. */
 export function fit(text: string, width: number): string {
   if (displayWidth(text) <= width) return text
-  let kept = ''
-  let used = 0
-  for (const one of text) {
-    const more = displayWidth(one)
-    if (used + more > width - 1) break
-    kept += one
-    used += more
-  }
-  return `${kept}…`
+  if (SINGLE_WIDTH.test(text)) return `${text.slice(0, width - 1)}…`
+  const wrapped = wrapAnsi(text, width - 1, { wordWrap: false, trim: false })
+  return `${wrapped.split('\n', 1)[0]}…`
+}
+
+/** Wraps at spaces. A word longer than `width` stays whole, so that it can be copied. */
+export function wrap(text: string, width: number): string[] {
+  return wrapAnsi(text, width).split('\n')
+}
+
+/** Wraps at spaces, and also splits words longer than `width`. */
+export function fill(text: string, width: number): string[] {
+  return wrapAnsi(text, width, { hard: true }).split('\n')
+}
+
+const MAX_TERM_WIDTH = 28
+const MIN_DESCRIPTION_WIDTH = 24
+
+/** An indented list of terms. Each description goes beside its term if it fits, or else below. */
+export function columns(
+  rows: readonly (readonly [term: string, description: string])[],
+  width: number,
+): string[] {
+  const termWidth = Math.min(MAX_TERM_WIDTH, Math.max(...rows.map(([term]) => term.length)) + 2)
+  const isStacked = width - 2 - termWidth < MIN_DESCRIPTION_WIDTH
+  const indent = ' '.repeat(isStacked ? 6 : 2 + termWidth)
+  return rows.flatMap(([term, description]) => {
+    const lines = wrap(description, width - indent.length)
+    const indented = lines.map((line) => indent + line)
+    if (isStacked || term.length + 2 > termWidth) return [`  ${term}`, ...indented]
+    return [`  ${term.padEnd(termWidth)}${lines[0]}`, ...indented.slice(1)]
+  })
 }

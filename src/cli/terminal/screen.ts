@@ -1,21 +1,20 @@
 import type { WriteStream } from 'node:tty'
+import ansi from 'ansi-escapes'
 
-const ENTER = '\u001b[?1049h\u001b[?25l\u001b[H'
-const LEAVE = '\u001b[?25h\u001b[?1049l'
-const HOME = '\u001b[H'
-const CLEAR_LINE = '\u001b[K'
-const CLEAR_BELOW = '\u001b[J'
+const HOME = ansi.cursorTo(0, 0)
+const ENTER = ansi.enterAlternativeScreen + ansi.cursorHide + HOME
+const EXIT = ansi.cursorShow + ansi.exitAlternativeScreen
 
 const CTRL_C = '\u0003'
 const CTRL_Z = '\u001a'
 
-/** The second page of a terminal, redrawn in place; what was there before comes back at the end. */
+/** A full-screen view in the alternate screen buffer. Closing it restores the terminal. */
 export class Screen {
   readonly #stdout: WriteStream
-  readonly #leave = (): void => void this.#stdout.write(LEAVE)
+  readonly #restore = (): void => void this.#stdout.write(EXIT)
   #quit: (() => void) | undefined
-  readonly #keys = (keys: Buffer): void => {
-    // In raw mode Ctrl-C is a key like others.
+  readonly #onKeys = (keys: Buffer): void => {
+    // In raw mode, Ctrl-C and Ctrl-Z arrive as input instead of signals.
     if (keys.includes('q') || keys.includes(CTRL_C)) this.#quit?.()
     else if (keys.includes(CTRL_Z)) this.#suspend()
   }
@@ -26,42 +25,41 @@ export class Screen {
 
   constructor(stdout: WriteStream) {
     this.#stdout = stdout
-    // However this process ends, its terminal gets its page and cursor back.
-    process.on('exit', this.#leave)
+    process.on('exit', this.#restore)
     stdout.write(ENTER)
   }
 
-  /** Calls `quit` when q is typed, where there is a keyboard. */
+  /** Calls `quit` when the user presses q or Ctrl-C, if stdin is a terminal. */
   onQuit(quit: () => void): void {
     this.#quit = quit
     if (!process.stdin.isTTY) return
     process.stdin.setRawMode(true)
-    process.stdin.on('data', this.#keys)
+    process.stdin.on('data', this.#onKeys)
   }
 
-  /** Stops the job, as the terminal would, with the page of before in view. */
+  /** Restores the terminal and suspends the process group, as Ctrl-Z normally does. */
   #suspend(): void {
-    this.#leave()
+    this.#restore()
     process.stdin.setRawMode(false)
     process.once('SIGCONT', this.#resume)
     process.kill(0, 'SIGTSTP')
   }
 
-  /** Draws what fits; the rest is counted. */
+  /** Redraws the screen. Lines that do not fit are replaced by their count. */
   draw(lines: readonly string[]): void {
     const rows = Math.max(3, this.#stdout.rows || 24)
     const hidden = lines.length - rows
     const shown = hidden > 0 ? lines.slice(0, rows - 1) : lines
     const more = hidden > 0 ? [`… ${hidden + 1} more lines`] : []
-    const text = [...shown, ...more].map((line) => `${line}${CLEAR_LINE}`).join('\r\n')
-    this.#stdout.write(`${HOME}${text}${CLEAR_BELOW}`)
+    const text = [...shown, ...more].map((line) => line + ansi.eraseEndLine).join('\r\n')
+    this.#stdout.write(HOME + text + ansi.eraseDown)
   }
 
   close(): void {
-    process.off('exit', this.#leave)
-    this.#leave()
+    process.off('exit', this.#restore)
+    this.#restore()
     if (!process.stdin.isTTY) return
-    process.stdin.off('data', this.#keys)
+    process.stdin.off('data', this.#onKeys)
     process.off('SIGCONT', this.#resume)
     process.stdin.setRawMode(false)
     process.stdin.pause()

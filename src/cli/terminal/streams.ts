@@ -1,4 +1,4 @@
-/** What a command may use of the process it runs in. */
+/** The part of `process` that commands use. Tests pass their own. */
 export interface CommandStreams {
   readonly stdout: NodeJS.WriteStream
   readonly stderr: NodeJS.WritableStream

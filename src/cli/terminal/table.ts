@@ -2,99 +2,85 @@ import { displayWidth, fit } from './layout.ts'
 
 export interface Column {
   readonly title: string
-  /** Numbers stand at the right. */
+  /** Aligns the cells to the right. */
   readonly right?: boolean
-  /** How narrow the column may become where the terminal is; columns without it stay. */
+  /** The minimum width. A column without one is never truncated. */
   readonly least?: number
-  /** Columns with `spare` go before this one becomes narrower than that. */
+  /** The preferred width. Optional columns are dropped before this one gets any narrower. */
   readonly wanted?: number
-  /** Where even that does not do, the column with the largest goes; those without it stay. */
+  /** Makes the column optional. The column with the highest value is dropped first. */
   readonly spare?: number
 }
 
-const GAP = 2
-
-/** Where a table goes: how wide it may be, and how titles are marked there. */
+/** The available width, and the style of the header row. */
 export interface Paper {
   readonly width: number
   readonly title: (text: string) => string
 }
 
+interface SizedColumn extends Column {
+  /** The position of its cell in a row. */
+  readonly index: number
+  width: number
+}
+
+const GAP = '  '
+
 /**
- * Lays rows out under their titles, in lines within the width as far as columns give way. A column
- * that is empty in every row is left out.
+ * Formats a header and rows, omitting empty columns. Lines exceed `width` only if no column can be
+ * truncated or dropped any further.
  */
 export function table(
-  allColumns: readonly Column[],
+  columns: readonly Column[],
   rows: readonly (readonly string[])[],
-  { width, title }: Paper,
+  { width, title: styleHeader }: Paper,
 ): string[] {
-  let columns = allColumns
-    .map((column, index) => ({ ...column, cells: rows.map((row) => row[index] ?? '') }))
-    .filter(({ cells }) => cells.some((cell) => cell !== ''))
-  for (;;) {
-    const most = Math.max(...columns.map(({ spare = 0 }) => spare))
-    const wish = narrowed(columns.map(asWanted), width)
-    const { widths, fits } = wish.fits || most > 0 ? wish : narrowed(columns, width)
-    if (fits || !(most > 0)) {
-      const [titles = '', ...lines] = layOut(columns, widths)
-      return [title(titles), ...lines]
-    }
-    columns = columns.filter(({ spare }) => spare !== most)
-  }
+  const header = columns.map((column) => column.title)
+  const contentWidth = (index: number): number =>
+    [header, ...rows].reduce((max, row) => Math.max(max, displayWidth(row[index] ?? '')), 0)
+  const measured = columns
+    .map((column, index) => ({ ...column, index, width: contentWidth(index) }))
+    .filter(({ index }) => rows.some((row) => row[index]))
+  const fitted = fitColumns(measured, width)
+  return [styleHeader(formatRow(header, fitted)), ...rows.map((row) => formatRow(row, fitted))]
 }
 
-function asWanted<C extends Column>(column: C): C {
-  return column.wanted === undefined ? column : { ...column, least: column.wanted }
+function fitColumns(columns: readonly SizedColumn[], width: number): SizedColumn[] {
+  const preferred = shrink(columns, width, (column) => column.wanted ?? column.least)
+  if (totalWidth(preferred) <= width) return preferred
+  const priority = Math.max(0, ...columns.map((column) => column.spare ?? 0))
+  if (priority === 0) return shrink(columns, width, (column) => column.least)
+  const remaining = columns.filter((column) => column.spare !== priority)
+  return fitColumns(remaining, width)
 }
 
-interface Filled extends Column {
-  readonly cells: readonly string[]
-}
-
-/** The widths nearest to what the cells need, and whether the columns fit with them. */
-function narrowed(
-  columns: readonly Filled[],
+/** Narrows the widest column until all fit. Columns with a preferred width are narrowed last. */
+function shrink(
+  columns: readonly SizedColumn[],
   width: number,
-): { widths: readonly number[]; fits: boolean } {
-  const widths = columns.map(({ title, cells }) => Math.max(...[title, ...cells].map(displayWidth)))
-  const gaps = GAP * (columns.length - 1)
-  for (let excess = widths.reduce((sum, one) => sum + one, gaps) - width; excess > 0; excess--) {
-    // The widest of those that give way gives first.
-    const index = widestThatGives(columns, widths)
-    if (index === -1) return { widths, fits: false }
-    widths[index] = (widths[index] ?? 0) - 1
+  minWidthOf: (column: Column) => number | undefined,
+): SizedColumn[] {
+  const result = columns.map((column) => ({ ...column }))
+  const rank = (column: Column): number => (column.wanted === undefined ? 0 : 1)
+  while (totalWidth(result) > width) {
+    const [next] = result
+      .filter((column) => column.width > (minWidthOf(column) ?? Infinity))
+      .sort((a, b) => rank(a) - rank(b) || b.width - a.width)
+    if (next === undefined) break
+    next.width--
   }
-  return { widths, fits: true }
+  return result
 }
 
-function widestThatGives(columns: readonly Column[], widths: readonly number[]): number {
-  let found = -1
-  for (const [index, { least, wanted }] of columns.entries()) {
-    const width = widths[index] ?? 0
-    if (least === undefined || width <= least) continue
-    // What somebody looks for gives way last.
-    const isLast = wanted !== undefined
-    const before = columns[found]?.wanted !== undefined
-    const isWider = width > (widths[found] ?? 0)
-    if (found === -1 || (isLast === before ? isWider : before)) found = index
-  }
-  return found
+function totalWidth(columns: readonly SizedColumn[]): number {
+  return columns.reduce((sum, column) => sum + column.width, GAP.length * (columns.length - 1))
 }
 
-function layOut(columns: readonly Filled[], widths: readonly number[]): string[] {
-  const line = (cellOf: (column: Filled) => string): string =>
-    columns
-      .map((column, index) => {
-        const cell = fit(cellOf(column), widths[index] ?? 0)
-        const padding = ' '.repeat(Math.max(0, (widths[index] ?? 0) - displayWidth(cell)))
-        return column.right ? padding + cell : cell + padding
-      })
-      .join(' '.repeat(GAP))
-      .trimEnd()
-  const rows = columns[0]?.cells ?? []
-  return [
-    line((column) => column.title),
-    ...rows.map((_, index) => line(({ cells }) => cells[index] ?? '')),
-  ]
+function formatRow(row: readonly string[], columns: readonly SizedColumn[]): string {
+  const cells = columns.map((column) => {
+    const cell = fit(row[column.index] ?? '', column.width)
+    const padding = ' '.repeat(Math.max(0, column.width - displayWidth(cell)))
+    return column.right ? padding + cell : cell + padding
+  })
+  return cells.join(GAP).trimEnd()
 }

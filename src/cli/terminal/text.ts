@@ -1,4 +1,6 @@
-/** A duration for people, in the two largest units that matter. */
+// `holdfast run` loads this file at startup, so it must not import a library.
+
+/** Formats a duration with at most two units, such as "1 h 30 min". */
 export function duration(ms: number): string {
   if (!Number.isFinite(ms)) return 'no end'
   if (ms < 1) return `${Math.round(ms * 1000)} µs`
@@ -6,14 +8,14 @@ export function duration(ms: number): string {
   const seconds = Math.round(ms / 1000)
   if (ms < 9950) return `${Math.round(ms / 100) / 10} s`
   if (seconds < 60) return `${seconds} s`
-  if (seconds < 3600) return pair(Math.floor(seconds / 60), 'min', seconds % 60, 's')
+  if (seconds < 3600) return joinUnits(Math.floor(seconds / 60), 'min', seconds % 60, 's')
   const minutes = Math.floor(seconds / 60)
-  if (minutes < 1440) return pair(Math.floor(minutes / 60), 'h', minutes % 60, 'min')
+  if (minutes < 1440) return joinUnits(Math.floor(minutes / 60), 'h', minutes % 60, 'min')
   const hours = Math.floor(minutes / 60)
-  return pair(Math.floor(hours / 24), 'd', hours % 24, 'h')
+  return joinUnits(Math.floor(hours / 24), 'd', hours % 24, 'h')
 }
 
-function pair(large: number, unit: string, small: number, smallUnit: string): string {
+function joinUnits(large: number, unit: string, small: number, smallUnit: string): string {
   return small === 0 ? `${large} ${unit}` : `${large} ${unit} ${small} ${smallUnit}`
 }
 
@@ -22,24 +24,24 @@ export function count(n: number, noun: string): string {
   return `${n} ${noun}${n === 1 ? '' : 's'}`
 }
 
-// Control characters, and what turns text around or hides in it, could forge a line.
+// Control, bidirectional and zero-width characters can be used to spoof terminal output.
 const UNSAFE = /[\p{Cc}\p{Cf}\u2028\u2029]/gu
 
-/** Text of others as it may be written to a terminal: control characters are escaped. */
+/** Escapes control characters, so that untrusted text is safe to print. */
 export function visible(text: string): string {
-  return text.replace(UNSAFE, (one) => {
-    const short = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' }[one]
-    return short ?? `\\u{${one.codePointAt(0)?.toString(16)}}`
+  return text.replace(UNSAFE, (char) => {
+    const short = { '\n': '\\n', '\t': '\\t', '\r': '\\r', '\0': '\\0' }[char]
+    return short ?? `\\u{${char.codePointAt(0)?.toString(16)}}`
   })
 }
 
-/** JSON that may be written to a terminal: the same value, without raw control characters. */
+/** Like `JSON.stringify`, but also escapes characters that are unsafe to print. */
 export function jsonLine(
   value: object,
   replacer?: (key: string, value: unknown) => unknown,
 ): string {
-  return JSON.stringify(value, replacer).replace(UNSAFE, (one) => {
-    const units = Array.from({ length: one.length }, (_, at) => one.charCodeAt(at))
+  return JSON.stringify(value, replacer).replace(UNSAFE, (char) => {
+    const units = Array.from({ length: char.length }, (_, index) => char.charCodeAt(index))
     return units.map((unit) => `\\u${unit.toString(16).padStart(4, '0')}`).join('')
   })
 }

@@ -1,0 +1,32 @@
+/** The libraries that the build copies into the CLI, so that the package needs no dependencies. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { join } from 'node:path'
+
+const LIBRARIES = ['ansi-escapes', 'fast-string-width', 'fast-wrap-ansi', 'picocolors']
+
+/**
+ * Whether an import is one of the libraries, or a dependency of one.
+ * @param {string} specifier
+ * @param {boolean} isImportedByLibrary
+ */
+export function isBundled(specifier, isImportedByLibrary) {
+  return isImportedByLibrary ? !isBuiltin(specifier) : LIBRARIES.includes(specifier)
+}
+
+/**
+ * The licence of each package that contributed one of the files. Throws if a package has none.
+ * @param {readonly string[]} files
+ */
+export function licenceNotices(files) {
+  const packageFolder = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/
+  const folders = new Set(files.flatMap((file) => packageFolder.exec(file)?.[0] ?? []))
+  const notices = [...folders].map((folder) => {
+    const read = (/** @type {string} */ file) => readFileSync(join(folder, file), 'utf8').trim()
+    const { name, version, license } = JSON.parse(read('package.json'))
+    const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
+    if (file === undefined) throw new Error(`${name} is bundled, but has no licence file`)
+    return `## ${name} ${version} (${license})\n\n${read(file)}\n`
+  })
+  return ['# Libraries bundled into the holdfast command\n', ...notices.sort()].join('\n')
+}

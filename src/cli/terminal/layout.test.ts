@@ -1,0 +1,42 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { displayWidth, fill, fit, wrap } from './layout.ts'
+
+describe('text for a terminal', () => {
+  it('is measured in columns', () => {
+    expect(displayWidth('abc')).toBe(3)
+    expect(displayWidth('锁🔒e\u0301')).toBe(5)
+    expect(fit('abcdef', 4)).toBe('abc…')
+    expect(fit('锁锁锁', 4)).toBe('锁…')
+    expect(fit('abc', 3)).toBe('abc')
+  })
+
+  it('breaks at blanks', () => {
+    expect(wrap('one two three', 7)).toEqual(['one two', 'three'])
+    expect(wrap('alongword', 3)).toEqual(['alongword'])
+  })
+
+  it('breaks longer words too where nothing may stand out', () => {
+    expect(fill('one two three', 7)).toEqual(['one two', 'three'])
+    expect(fill('a abcdefghij b', 4)).toEqual(['a ab', 'cdef', 'ghij', 'b'])
+    expect(fill('锁锁锁 a', 5)).toEqual(['锁锁', '锁 a'])
+    expect(fill('', 4)).toEqual([''])
+  })
+})
+
+it('truncates mixed scripts to a prefix that fits, without splitting a character', () => {
+  const unit = fc.constantFrom('a', ' ', 'ü', 'я', '锁', '𠮷', '，', '🔒')
+  fc.assert(
+    fc.property(
+      fc.string({ unit, maxLength: 40, size: 'max' }),
+      fc.integer({ min: 4, max: 30 }),
+      (text, width) => {
+        const result = fit(text, width)
+        expect(displayWidth(result)).toBeLessThanOrEqual(width)
+        expect(displayWidth(result)).toBeGreaterThanOrEqual(Math.min(displayWidth(text), width - 1))
+        expect(text.startsWith(result.replace(/…$/, ''))).toBe(true)
+        expect(result).not.toMatch(/\p{Surrogate}/u)
+      },
+    ),
+  )
+})

@@ -1,0 +1,33 @@
+import { describe, expect, it } from 'vitest'
+import { table } from './table.ts'
+
+describe('table', () => {
+  const shape = [
+    { title: 'NAME', least: 4 },
+    { title: 'EMPTY' },
+    { title: 'MORE', spare: 1 },
+    { title: 'N', right: true },
+  ]
+  const rows = [
+    ['a long name', '', 'more', '1'],
+    ['锁', '', 'x', '22'],
+  ]
+  const at = (width: number): string[] => table(shape, rows, { width, title: (text) => text })
+
+  it('aligns, and leaves out what is empty', () => {
+    expect(at(80)).toEqual([
+      'NAME         MORE   N',
+      'a long name  more   1',
+      '锁           x     22',
+    ])
+  })
+
+  it('narrows what gives way first, then drops what is spare', () => {
+    expect(at(16)).toEqual(['NAME    MORE   N', 'a lon…  more   1', '锁      x     22'])
+    expect(at(9)).toEqual(['NAME    N', 'a lo…   1', '锁     22'])
+  })
+
+  it('goes over the edge rather than lose what matters', () => {
+    expect(at(2)).toEqual(['NAME   N', 'a l…   1', '锁    22'])
+  })
+})

@@ -1,0 +1,51 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, expect, it } from 'vitest'
+import { Desk, main } from '../cli/support.ts'
+import { root } from '../support/packed.ts'
+
+const BUNDLE = join(root, 'dist/cli/libraries.js')
+const notices = readFileSync(join(root, 'dist/cli/THIRD-PARTY-LICENSES.md'), 'utf8')
+const libraries = [...notices.matchAll(/^## (\S+) \S+ \((.+)\)$/gm)]
+
+const desk = new Desk()
+afterAll(() => desk.clear())
+
+/** Runs Node and returns the library files that it loaded, from the bundle or from node_modules. */
+async function loadedLibraries(...args: string[]): Promise<string[]> {
+  const preload = desk.file('preload.cjs')
+  writeFileSync(
+    preload,
+    `process.on('exit', () => {
+      require('node:fs').writeFileSync('loaded.json', JSON.stringify(Object.keys(require.cache)))
+    })`,
+  )
+  const result = await desk.run(process.execPath, ['--require', preload, ...args]).end()
+  expect(result).toMatchObject({ code: 0 })
+  const files = JSON.parse(desk.read('loaded.json')) as string[]
+  expect(files.some((file) => file.startsWith(join(root, 'dist')))).toBe(true)
+  return files.filter(
+    (file) =>
+      file === BUNDLE || libraries.some(([, name]) => file.includes(`/node_modules/${name}/`)),
+  )
+}
+
+it('loads no terminal library when holdfast is imported', async () => {
+  expect(await loadedLibraries(join(root, 'dist/index.mjs'))).toEqual([])
+})
+
+it.each([[[]], [['--verbose']], [['--json']]])('loads none for holdfast run %j', async (flags) => {
+  expect(await loadedLibraries(main, 'run', 'job', ...flags, '--', 'true')).toEqual([])
+})
+
+it.each(['list', 'watch', 'demo'])('loads only the bundled copies for %s', async (command) => {
+  expect(await loadedLibraries(main, command, '--help')).toEqual([BUNDLE])
+})
+
+it('ships a permissive licence for each library, including indirect ones', () => {
+  expect(libraries.map(([, name]) => name)).toEqual(
+    expect.arrayContaining(['picocolors', 'fast-string-truncated-width']),
+  )
+  for (const [, name, licence] of libraries) expect(['MIT', 'ISC'], name).toContain(licence)
+  for (const notice of notices.split(/^## /m).slice(1)) expect(notice).toContain('Copyright')
+})
