@@ -40,7 +40,7 @@ const programs = [
   'cli/main',
   'cli/bench/runner',
   'cli/demo/index',
-  'cli/demo/keeper',
+  'cli/demo/redis-supervisor',
   'cli/demo/worker',
 ]
 

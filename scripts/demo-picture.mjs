@@ -34,7 +34,7 @@ const colours = [
   [/^ {2}P1 {2,}[█╳░·].*?(?= {2,}\d)/, ink.P1],
   [/^ {2}P2 {2,}[█╳░·].*?(?= {2,}\d)/, ink.P2],
   [/^ {2}P3 {2,}[█╳░·].*?(?= {2,}\d)/, ink.P3],
-  [/\bis killed \(SIGKILL\)|\brefuses the late write/, ink.bad],
+  [/\bis killed \(SIGKILL\)|\brejects the late write/, ink.bad],
   [/\bP1\b/, ink.P1],
   [/\bP2\b/, ink.P2],
   [/\bP3\b/, ink.P3],
@@ -121,5 +121,8 @@ const { status, stdout, stderr } = spawnSync(process.execPath, [demo, ...args], 
   env: { ...process.env, NO_COLOR: '1' },
 })
 if (status !== 0) throw new Error(`the demo failed: ${stdout}${stderr}`)
-const told = stdout.trimEnd().split('\n')
-writeFileSync(picture, draw([`$ npm run demo -- ${args.join(' ')}`, '', ...told].flatMap(wrapped)))
+const output = stdout.trimEnd().split('\n')
+writeFileSync(
+  picture,
+  draw([`$ npm run demo -- ${args.join(' ')}`, '', ...output].flatMap(wrapped)),
+)

@@ -1,100 +1,58 @@
-/** One process of the demo. It lives as long as the demo wants it, and no longer than the demo. */
+/** Entry point of the processes that compete for the lock. */
+import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Holdfast } from '../../index.ts'
 import { machineMs } from '../../system/monotonic.ts'
-import { removeFolder } from './own-file.ts'
-import { perform } from './performer.ts'
-import type { DemoOrder, DemoReport, Part } from './protocol.ts'
+import { removeFolder } from './backend/index.ts'
+import type { SceneConfig, WorkerCommand, WorkerMessage } from './scene/protocol.ts'
+import { runTask } from './scene/task.ts'
 
-/** A worker that cannot give back its lock in this time leaves it to the lease's end. */
-const LEAVE_MS = 2000
+/** A worker that cannot release within this time exits and lets its lease expire. */
+const SHUTDOWN_TIMEOUT_MS = 2000
+/** Timeouts are generous because many workers may be starting on few cores. */
+const CONNECT_OPTIONS = { commandTimeoutMs: 5000, requestTimeoutMs: 8000, fenceTtlMs: 60_000 }
 
-const stop = new AbortController()
-let folder: string | undefined
-let answers = 0
-let onAnswer = (): void => {}
-let onBegin = (_atMs: number): void => {}
-const begin = new Promise<number>((resolve) => {
-  onBegin = resolve
-})
+const commands = new EventEmitter()
+const controller = new AbortController()
+let flushed: Promise<unknown> | undefined
 
-/** Resolves when all that was told is on its way. */
-let flushed: Promise<unknown> = Promise.resolve()
-
-function tell(report: DemoReport): void {
-  // Without a demo there is nobody to tell.
+function report(message: WorkerMessage): void {
   if (!process.connected) return
-  const sent = new Promise((resolve) => {
-    process.send?.(report, undefined, undefined, resolve)
+  flushed = new Promise((resolve) => process.send?.([message, machineMs()], resolve))
+}
+
+function stop(): void {
+  controller.abort()
+  setTimeout(() => process.exit(1), SHUTDOWN_TIMEOUT_MS).unref()
+}
+
+async function main(name: string, config: SceneConfig): Promise<void> {
+  const { url, tempFolder } = config.backend
+  const { signal } = controller
+  process.on('exit', () => {
+    // If the coordinator was killed, the workers clean up instead.
+    if (!process.connected && tempFolder !== undefined) removeFolder(tempFolder)
   })
-  flushed = Promise.all([flushed, sent])
-}
-
-async function answer(): Promise<void> {
-  while (answers === 0) {
-    await new Promise<void>((resolve) => {
-      onAnswer = resolve
-    })
-  }
-  answers--
-}
-
-function leave(): void {
-  stop.abort()
-  setTimeout(() => process.exit(1), LEAVE_MS).unref()
-}
-
-async function work(part: Part): Promise<void> {
   let holdfast: Holdfast | undefined
-  folder = part.folder
   try {
-    // Many processes that start at once on few processors answer late; nothing is wrong then.
-    const patience = { commandTimeoutMs: 5000, requestTimeoutMs: 8000, fenceTtlMs: 60_000 }
-    holdfast = await connect(part.url, patience)
-    tell({ type: 'ready', atMs: machineMs() })
-    const stopped = new Promise<undefined>((resolve) => {
-      stop.signal.addEventListener('abort', () => resolve(undefined), { once: true })
-    })
-    const atMs = stop.signal.aborted ? undefined : await Promise.race([begin, stopped])
-    if (atMs !== undefined) {
-      await sleep(Math.max(0, atMs - machineMs()))
-      await perform(holdfast, part, { tell, answer, stop: stop.signal })
-    }
+    holdfast = await connect(url, CONNECT_OPTIONS)
+    report({ type: 'ready' })
+    const [{ atMs }] = await once(commands, 'start', { signal })
+    await sleep(Math.max(0, atMs - machineMs()))
+    await runTask(holdfast, config, { name, report, signal, resumed: once(commands, 'resume') })
   } catch (error) {
-    tell({ type: 'fails', atMs: machineMs(), message: (error as Error).message })
-  } finally {
-    // A server that is gone would be waited for.
-    await Promise.race([holdfast?.close(), sleep(LEAVE_MS)])
+    if (!signal.aborted) report({ type: 'fails', message: (error as Error).message })
   }
+  await Promise.race([holdfast?.close(), sleep(SHUTDOWN_TIMEOUT_MS)])
   await flushed
   process.exit(0)
 }
 
-process.on('message', (order: DemoOrder) => {
-  switch (order.order) {
-    case 'prepare':
-      void work(order.part)
-      break
-    case 'begin':
-      onBegin(order.atMs)
-      break
-    case 'continue':
-      answers++
-      onAnswer()
-      break
-    case 'stop':
-      leave()
-      break
-    default:
-      order satisfies never
-  }
+process.on('message', (command: WorkerCommand) => {
+  if (command.type === 'connect') void main(command.name, command.config)
+  else if (command.type === 'stop') stop()
+  else commands.emit(command.type, command)
 })
-// The demo is gone, in whatever way. The last process to leave removes the file for good.
-process.on('disconnect', () => {
-  process.on('exit', () => {
-    if (folder !== undefined) removeFolder(folder)
-  })
-  leave()
-})
-// A terminal sends these to everybody; the demo decides what they mean.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {})
+process.on('disconnect', stop)
+// The terminal signals the whole process group, but the coordinator controls the shutdown.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})

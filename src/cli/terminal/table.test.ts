@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { table } from './table.ts'
+import { type Column, table } from './table.ts'
 
 describe('table', () => {
-  const shape = [
+  const shape: Column[] = [
     { title: 'NAME', least: 4 },
     { title: 'EMPTY' },
     { title: 'MORE', spare: 1 },

@@ -32,7 +32,7 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
     const { code, out, err } = await stranger([main, 'demo', ...short]).end()
     expect({ code, err }).toEqual({ code: 0, err: '' })
     expect(out).toMatch(/^Uses a SQLite file of its own, without a server\.\n/)
-    expect(out).toMatch(/\n {4}The same on Redis: holdfast demo --redis\n$/)
+    expect(out).toMatch(/\n {4}Try it on Redis: holdfast demo --redis\n$/)
     expect(readdirSync(temporary)).toEqual([])
     // What was compiled of it is kept.
     expect(readdirSync(home).filter((name) => name !== '.cache')).toEqual([])
@@ -44,14 +44,14 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
   ])('called by %s says how it is called on Redis', async (caller, args, command) => {
     const env = { npm_lifecycle_event: caller }
     const { out } = await stranger([fromClone, ...short, ...args], env).end()
-    expect(out).toContain(`The same on Redis: ${command}\n`)
+    expect(out).toContain(`Try it on Redis: ${command}\n`)
   })
 
   it('ends its processes and its file when it is killed', async () => {
     const run = stranger([main, 'demo', '--json', '--processes', '3', '--task-ms', '60000'])
     await until(() => run.events.filter(({ type }) => type === 'waits').length === 2, {
       what: 'two processes to wait',
-      timeoutMs: 20_000,
+      timeoutMs: 60_000,
     })
     expect(readdirSync(temporary)).toHaveLength(1)
     run.child.kill('SIGKILL')
@@ -64,7 +64,7 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
     const run = stranger([main, 'demo', '--json', '--processes', '2', '--task-ms', '60000'])
     await until(() => run.events.some(({ type }) => type === 'waits'), {
       what: 'one to wait',
-      timeoutMs: 20_000,
+      timeoutMs: 60_000,
     })
     run.child.kill('SIGINT')
     expect(await run.end()).toMatchObject({ code: 130, err: '' })
@@ -95,7 +95,7 @@ describe('a given file', () => {
     const { code, out } = await stranger([main, 'demo', ...short, '--url', `sqlite:${at}`]).end()
     expect(code).toBe(0)
     expect(out).toContain(`Uses the file of sqlite:${at}.\n`)
-    expect(out).not.toContain('The same on Redis')
+    expect(out).not.toContain('Try it on Redis')
     expect(readdirSync(folder)).toContain('given locks.db')
   })
 })

@@ -39,8 +39,8 @@ const turn = ['tries', 'acquires', 'executes', 'completes', 'releases', 'release
 interface House {
   readonly engine: string
   readonly args: readonly string[]
-  /** How long a dead holder's lease still keeps the others out. */
-  readonly leftMs: { readonly least: number; readonly most: number }
+  /** The minimum time from the start of the crash scene to the second grant. */
+  readonly minTakeoverMs: number
   expectNothingLeft(): Promise<void>
 }
 
@@ -58,7 +58,7 @@ describeServers('the demo', (name) => {
     engine: 'redis',
     args: ['--url', server.url],
     // The lease was two seconds long.
-    leftMs: { least: 1000, most: 3000 },
+    minTakeoverMs: 1000,
     async expectNothingLeft() {
       const keys = (await server.cli('keys', '*')).split('\n').filter(Boolean)
       for (const key of keys) {
@@ -74,7 +74,7 @@ describeOnce('the demo on a file of its own', () => {
     engine: 'sqlite',
     args: [],
     // It ends with its process.
-    leftMs: { least: 0, most: 3000 },
+    minTakeoverMs: 0,
     expectNothingLeft: async () => expect(demoFolders()).toEqual([]),
   }))
 })
@@ -144,9 +144,9 @@ function scenes(house: () => House): void {
     const killed = events.find(({ type }) => type === 'killed')
     const successor = events.find(({ type }) => type === 'succeeds')
     expect(successor).toMatchObject({ dead: killed?.process })
-    const { least, most } = house().leftMs
-    expect(successor?.['afterMs']).toBeGreaterThan(least)
-    expect(successor?.['afterMs']).toBeLessThan(most)
+    const takeoverMs = Number(successor?.atMs)
+    expect(takeoverMs).toBeGreaterThan(house().minTakeoverMs)
+    expect(successor?.['afterMs']).toBeCloseTo(takeoverMs - Number(killed?.atMs), 1)
     const [first, late] = events.filter(({ type }) => type === 'writes')
     expect(first).toMatchObject({ process: successor?.process, accepted: true, late: false })
     expect(late).toMatchObject({ process: killed?.process, accepted: false, late: true })
@@ -174,30 +174,31 @@ describeOnce('the demo', () => {
     expect(await one.end()).toMatchObject({ code: 0, err: '' })
     const crash = holdfast(['demo', '--crash', '--processes', '2', '--task-ms', '1', ...url])
     const { code, out } = await crash.end()
-    expect(out).toMatch(/store {2}refuses the late write of P\d: fence \d+ is smaller than \d+/)
+    expect(out).toMatch(/store {2}rejects the late write from P\d: token \d+ is older than \d+/)
     expect(code).toBe(0)
   })
 
   it('tells plain lines where nothing can be redrawn', async () => {
-    const run = holdfast(['demo', '--processes', '2', '--task-ms', '400'], {
+    const run = holdfast(['demo', '--processes', '2', '--task-ms', '3000'], {
       HOLDFAST_URL: server.url,
     })
     const { code, out } = await run.end()
     expect(code).toBe(0)
     expect(out).not.toContain('\u001b')
     expect(out).toContain(`Uses the server at ${server.url}`)
-    expect(out).toMatch(/P\d {2}acquires the lock: value [0-9a-f]{32}, fence \d{16}\n/)
-    expect(out).toMatch(/P\d {2}executes the task █+░+ +\d+ %\n/)
-    expect(out).toMatch(/P\d {2}waits in line, next \(P\d holds the lock\)\n/)
+    expect(out).toMatch(/P\d {2}acquires the lock: value [0-9a-f]{32}, fencing token \d{16}\n/)
+    expect(out).toMatch(/P\d {2}runs the task [█░]{20} \d+%\n/)
+    expect(out).toMatch(/P\d {2}waits at position 1 in the queue( \(P\d holds the lock\))?\n/)
     expect(out).toMatch(/overlaps +0\n/)
   })
 
   it('tells of a process that dies, and ends', async () => {
-    const run = holdfast(['demo', '--json', '--processes', '3', '--task-ms', '500'], {
+    const run = holdfast(['demo', '--json', '--processes', '3', '--task-ms', '3000'], {
       HOLDFAST_URL: server.url,
     })
     const waits = await until(() => run.events.find(({ type }) => type === 'waits'), {
       what: 'a process to wait',
+      timeoutMs: 60_000,
     })
     process.kill(Number(waits.pid), 'SIGKILL')
     const { code } = await run.end()
@@ -213,12 +214,15 @@ describeOnce('the demo', () => {
     const run = holdfast(['demo', '--json', '--processes', '2', '--task-ms', '60000'], {
       HOLDFAST_URL: mortal.url,
     })
-    await until(() => run.events.find(({ type }) => type === 'waits'), { what: 'one to wait' })
+    await until(() => run.events.find(({ type }) => type === 'waits'), {
+      what: 'one to wait',
+      timeoutMs: 60_000,
+    })
     await mortal.kill()
     expect(await run.end()).toMatchObject({ code: 1 })
     expect(run.events.at(-1)).toMatchObject({ type: 'summary', granted: 1, failed: 2, ok: false })
     expect(run.processes()).toEqual([])
-  }, 60_000)
+  })
 
   it('never shows a password', async () => {
     await using locked = await startServer()

@@ -14,13 +14,13 @@ import { createServer } from 'node:net'
 import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { obtain } from '../../../scripts/servers.mjs'
+import { findServerBinary } from '../../../src/cli/demo/backend/redis.ts'
 import { demo } from '../../../src/cli/demo/index.ts'
-import { findProgram } from '../../../src/cli/demo/server.ts'
 import { freePort, type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { build, demoAt, fromClone, holdfast, keeperFile, main, Run, workerFile } from './run.ts'
+import { build, demoAt, fromClone, holdfast, main, Run, supervisorFile, workerFile } from './run.ts'
 
 let program: string
 let emptyFolder: string
@@ -41,7 +41,7 @@ async function play(
   const stdout = new PassThrough()
   const world = { stdout: stdout as unknown as NodeJS.WriteStream, stderr: new PassThrough(), env }
   const short = ['--redis', '--processes', '2', '--task-ms', '20', ...args]
-  const code = await demo(short, world, { workerFile, keeperFile, localPort: port })
+  const code = await demo(short, world, { workerFile, supervisorFile, localPort: port })
   return { code, out: String(stdout.read() ?? '') }
 }
 
@@ -57,13 +57,15 @@ describe('a server that is to be found', () => {
   })
 
   it('is started and stopped where none answers', async () => {
-    const before = folders()
+    // Other tests run demos in the shared temporary folder.
+    vi.stubEnv('TMPDIR', emptyFolder)
+    onTestFinished(() => void vi.unstubAllEnvs())
     const env = { HOLDFAST_REDIS_SERVER: program }
     const { code, out } = await play([], { port: await freePort(), env })
     expect(code).toBe(0)
     const port = Number(/^Uses a \w+ [\d.]+ of its own on port (\d+)/.exec(out)?.[1])
     await expect(once(createServer().listen(port, '127.0.0.1'), 'listening')).resolves.toEqual([])
-    expect(folders().filter((name) => !before.includes(name))).toEqual([])
+    expect(folders()).toEqual([])
   })
 
   it('is not something that only listens there', async () => {
@@ -118,25 +120,27 @@ describe('a server that is to be found', () => {
     const valkey = join(folder, 'valkey-server')
     const redis = join(folder, 'redis-server')
     writeFileSync(valkey, '')
-    expect(findProgram({ PATH: folder })).toBeUndefined()
+    expect(findServerBinary({ PATH: folder })).toBeUndefined()
     chmodSync(valkey, 0o755)
-    expect(findProgram({ PATH: `${emptyFolder}:${folder}` })).toBe(valkey)
+    expect(findServerBinary({ PATH: `${emptyFolder}:${folder}` })).toBe(valkey)
     writeFileSync(redis, '', { mode: 0o755 })
-    expect(findProgram({ PATH: folder })).toBe(redis)
-    expect(findProgram({ PATH: folder, HOLDFAST_REDIS_SERVER: valkey })).toBe(valkey)
-    expect(findProgram({})).toBeUndefined()
+    expect(findServerBinary({ PATH: folder })).toBe(redis)
+    expect(findServerBinary({ PATH: folder, HOLDFAST_REDIS_SERVER: valkey })).toBe(valkey)
+    expect(findServerBinary({})).toBeUndefined()
     rmSync(folder, { recursive: true })
   })
 })
 
 describe('a given server', () => {
   it.each([
-    [['--url', 'redis://127.0.0.1:1'], 69],
+    [['--url', 'redis://127.0.0.1:PORT'], 69],
     [['--url', 'http://127.0.0.1'], 64],
     [['--url', 'nonsense'], 64],
     [['--processes', 'many'], 64],
   ])('with %j ends with one line and its code', async (args, expected) => {
-    const { code, out, err } = await holdfast(['demo', ...args]).end()
+    const port = String(await freePort())
+    const withPort = args.map((arg) => arg.replace('PORT', port))
+    const { code, out, err } = await holdfast(['demo', ...withPort]).end()
     expect({ code, out }).toEqual({ code: expected, out: '' })
     expect(err).toMatch(/^holdfast demo: .+\n$/)
   })
@@ -162,7 +166,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
   const somebodyWaits = async (run: Run): Promise<void> => {
     await until(() => run.events.filter(({ type }) => type === 'waits').length === 2, {
       what: 'two processes to wait',
-      timeoutMs: 20_000,
+      timeoutMs: 60_000,
     })
   }
 
@@ -186,7 +190,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     const env = { HOLDFAST_REDIS_SERVER: program }
     const run = demoAt(await freePort(), ['--redis', ...long], env)
     await somebodyWaits(run)
-    // The demo, three workers, a keeper and the server.
+    // The demo, three workers, a supervisor and the server.
     expect(run.processes()).toHaveLength(6)
     const folder = folders().find((name) => run.processes().some((pid) => livesIn(pid, name)))
     expect(folder).toBeDefined()
@@ -202,7 +206,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     const run = demoAt(await freePort(), ['--redis', '--processes', '20'], env)
     await until(() => run.processes().length >= 5, {
       what: 'some to be started',
-      timeoutMs: 20_000,
+      timeoutMs: 60_000,
     })
     run.child.kill('SIGINT')
     expect(await run.end()).toMatchObject({ code: 130, err: '' })

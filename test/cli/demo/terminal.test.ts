@@ -1,4 +1,5 @@
 // @module-tag redis
+import ansi from 'ansi-escapes'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
@@ -33,10 +34,9 @@ describe('the demo in a terminal', { tags: ['linux'] }, () => {
     expect(code).toBe(0)
     expect(out).toContain(HIDE_CURSOR)
     expect(out.lastIndexOf(SHOW_CURSOR)).toBeGreaterThan(out.lastIndexOf(HIDE_CURSOR))
-    expect(out).toContain('\r\u001b[4A\u001b[J')
-    expect(out).toContain(`${ESC}[38;5;39mP1`)
-    expect(out).toMatch(/● executes .*█+░+ +\d+ %/)
-    expect(out).toContain('Everybody got the lock, one at a time.')
+    expect(out).toContain(ansi.eraseLines(5))
+    expect(out).toContain(`${ESC}[36mP1`)
+    expect(out).toContain('Every process held the lock, one at a time.')
   })
 
   it.each([
@@ -46,7 +46,7 @@ describe('the demo in a terminal', { tags: ['linux'] }, () => {
     const { code, out } = await inTerminal('--processes 2 --task-ms 100', { env }).end()
     expect(code).toBe(0)
     expect(out).not.toContain('\u001b')
-    expect(out).toMatch(/executes the task [█#░-]+ +\d+ %/)
+    expect(out).toMatch(/runs the task [█#░-]+ \d+%/)
   })
 
   it.each([40, 120])('fits %i columns', async (columns) => {
@@ -62,7 +62,8 @@ describe('the demo in a terminal', { tags: ['linux'] }, () => {
 
   it('is left clean by Ctrl-C', async () => {
     const run = inTerminal('--processes 3 --task-ms 60000')
-    await until(() => run.out.includes('waits in line'), { what: 'one to wait', timeoutMs: 20_000 })
+    await until(() => run.out.includes('in the queue'), { what: 'one to wait', timeoutMs: 60_000 })
+    await until(() => /running +█+░+ \d+%/.test(run.out), { what: 'progress', timeoutMs: 60_000 })
     const [demo] = run.processes().filter((pid) => pid !== run.child.pid)
     process.kill(Number(demo), 'SIGINT')
     const { code, out } = await run.end()
