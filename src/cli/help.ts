@@ -1,7 +1,7 @@
 import { EXIT_TABLE } from './common/exit.ts'
 import type { CommandSpec, OptionSpec } from './common/spec.ts'
 import { COMMAND_SPECS } from './specs/index.ts'
-import { columns, wrap } from './terminal/text.ts'
+import { columns, wrap } from './terminal/layout.ts'
 
 /** Variables that the CLI reads. */
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [

@@ -6,9 +6,10 @@ import { formatProblem } from '../common/problem.ts'
 import { shownUrl, withoutSecrets } from '../common/secret.ts'
 import { onWarning, UNKNOWN_OPTION } from '../common/warnings.ts'
 import { DOCTOR } from '../specs/diagnostics.ts'
+import { wrap } from '../terminal/layout.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { type Style, styleFor, widthFor } from '../terminal/style.ts'
-import { count, jsonLine, visible, wrap } from '../terminal/text.ts'
+import { count, jsonLine, visible } from '../terminal/text.ts'
 
 /** `holdfast doctor`: exits with 1 if any finding is more severe than a note. */
 export async function doctor(args: readonly string[], io: CommandStreams): Promise<number> {

@@ -6,8 +6,9 @@ import { urlOf, withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import { describeOwner, lockToJson } from '../common/lock-format.ts'
 import { RELEASE } from '../specs/locks.ts'
+import { fill } from '../terminal/layout.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
-import { duration, fill, jsonLine, visible } from '../terminal/text.ts'
+import { duration, jsonLine, visible } from '../terminal/text.ts'
 
 /** `holdfast release`: force-releases a lock, after confirmation unless `--yes` is given. */
 export async function release(args: readonly string[], io: CommandStreams): Promise<number> {

@@ -1,6 +1,7 @@
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
+import { fill } from '../terminal/layout.ts'
 import { type Column, type Paper, table } from '../terminal/table.ts'
-import { count, duration, fill, visible } from '../terminal/text.ts'
+import { count, duration, visible } from '../terminal/text.ts'
 
 /** The `--json` representation of a lock. */
 export function lockToJson(name: string, report: LockReport | null): object {

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { StatusListener } from '../../../src/core/contract/engine.ts'
 import { joinFields } from '../../../src/engines/postgres/protocol.ts'
-import { attempt, place, queue, take } from '../../../src/testing/contract/world.ts'
+import { acquire, enqueue, queueEntry, tryAcquire } from '../../../src/testing/contract/steps.ts'
 import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 

@@ -7,10 +7,11 @@ import {
   formatStartTime,
   lockToJson,
 } from '../../common/lock-format.ts'
+import { fill, fit } from '../../terminal/layout.ts'
 import type { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { paperFor, styleFor, widthFor } from '../../terminal/style.ts'
-import { count, fill, fit, jsonLine, visible } from '../../terminal/text.ts'
+import { count, jsonLine, visible } from '../../terminal/text.ts'
 
 interface WatchView {
   /** `name` is set if a single lock is being watched. */
