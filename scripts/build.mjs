@@ -39,9 +39,9 @@ const doors = Object.values(exports)
 const programs = [
   'cli/main',
   'cli/commands/bench/worker',
-  'cli/demo/index',
-  'cli/demo/redis-supervisor',
-  'cli/demo/worker',
+  'cli/commands/demo/index',
+  'cli/commands/demo/redis-supervisor',
+  'cli/commands/demo/worker',
 ]
 
 /** What `holdfast run` needs is one file, and what it needs of an engine another. */

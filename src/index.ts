@@ -2,11 +2,8 @@ export { connect, createHoldfast } from './connect/connect.ts'
 export type { ConnectOptions, HoldfastOptions } from './connect/options.ts'
 export type {
   BreakReport,
-  ForceReleaseOptions,
   HolderReport,
-  ListOptions,
   LockReport,
-  NamesOptions,
   WaiterReport,
 } from './core/admin/inspection.ts'
 export type { Clock, Random, Timer } from './core/contract/clock.ts'
@@ -28,25 +25,33 @@ export {
 } from './core/contract/errors.ts'
 export type { Expectations, Finding, Severity } from './core/contract/finding.ts'
 export type { OwnerInfo } from './core/contract/owner-info.ts'
-export type { CloseOptions, Holdfast } from './core/holdfast.ts'
+export type { Holdfast } from './core/holdfast.ts'
+export type { AllLease } from './core/lease/all-lease.ts'
 export type { HoldfastEvents, Listener } from './core/lease/events.ts'
 export type { Lease, LeaseState } from './core/lease/lease.ts'
 export type { AcquireTrace, HoldTrace, RenewedEntry, RenewTrace } from './core/lease/traces.ts'
 export type { AllLocks, AllMember } from './core/locks/all.ts'
-export type { AllLease } from './core/locks/all-lease.ts'
-export type { CampaignOptions, Election, Leader, ObserveOptions } from './core/locks/election.ts'
+export type { Election, Leader } from './core/locks/election.ts'
 export type { Leadership } from './core/locks/leadership.ts'
 export type { Lock } from './core/locks/lock.ts'
 export type { Mutex } from './core/locks/mutex.ts'
 export { type OncePerOutcome, oncePer } from './core/locks/once-per.ts'
 export type { ReadWriteLock } from './core/locks/read-write-lock.ts'
-export type { PermitOptions, Semaphore, SemaphoreOptions } from './core/locks/semaphore.ts'
+export type { Semaphore } from './core/locks/semaphore.ts'
 export type {
   AcquireOptions,
+  CampaignOptions,
+  CloseOptions,
+  ForceReleaseOptions,
   HandoverOptions,
   LeaseOptions,
+  ListOptions,
   MutexOptions,
+  NamesOptions,
+  ObserveOptions,
+  PermitOptions,
   RenewOptions,
   RunOptions,
+  SemaphoreOptions,
 } from './core/options/options.ts'
 export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'

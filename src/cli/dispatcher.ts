@@ -1,7 +1,7 @@
 import { write } from 'node:fs'
 import { HelpRequested, parseGlobalOptions } from './common/arguments.ts'
 import { CliError, EXIT, signalExitCode, usageError } from './common/exit.ts'
-import { Reader } from './common/output-monitor.ts'
+import { OutputMonitor } from './common/output-monitor.ts'
 import { formatProblem } from './common/problem.ts'
 import type { CommandSpec } from './common/spec.ts'
 import { onWarningDaily } from './common/warnings.ts'
@@ -20,7 +20,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   release: async () => (await import('./commands/release.ts')).release,
   doctor: async () => (await import('./commands/doctor.ts')).doctor,
   bench: async () => (await import('./commands/bench/index.ts')).bench,
-  demo: async () => (await import('./demo/index.ts')).demo,
+  demo: async () => (await import('./commands/demo/index.ts')).demo,
   postgres: async () => (await import('./commands/postgres.ts')).postgres,
   completion: async () => (await import('./commands/completion/index.ts')).completion,
 }
@@ -82,7 +82,7 @@ function exitWhenStdoutCloses({ stdout }: CommandStreams): void {
   stdout.on('error', () => {
     hasWriteFailed = true
   })
-  new Reader(stdout).gone.addEventListener('abort', () => {
+  new OutputMonitor(stdout).signal.addEventListener('abort', () => {
     if (!hasWriteFailed) process.exit(signalExitCode('SIGPIPE'))
   })
 }

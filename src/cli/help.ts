@@ -1,7 +1,7 @@
 import { EXIT_TABLE } from './common/exit.ts'
 import type { CommandSpec, OptionSpec } from './common/spec.ts'
 import { COMMAND_SPECS } from './specs/index.ts'
-import { columns, wrap } from './terminal/layout.ts'
+import { formatDefinitions, wrap } from './terminal/layout.ts'
 
 /** Variables that the CLI reads. */
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [
@@ -32,10 +32,10 @@ export function generalHelp(width: number): string {
     'Usage: holdfast <command> [options]',
     '',
     'Commands:',
-    ...columns(commands, width),
+    ...formatDefinitions(commands, width),
     '',
     'Options:',
-    ...columns(
+    ...formatDefinitions(
       [
         ['-h, --help', 'Show this help; holdfast <command> --help shows that of a command.'],
         ['-v, --version', 'Show the version.'],
@@ -44,10 +44,10 @@ export function generalHelp(width: number): string {
     ),
     '',
     'Environment:',
-    ...columns(ENVIRONMENT, width),
+    ...formatDefinitions(ENVIRONMENT, width),
     '',
     'Exit codes:',
-    ...columns(EXIT_TABLE, width),
+    ...formatDefinitions(EXIT_TABLE, width),
   ])
 }
 
@@ -58,7 +58,7 @@ export function commandHelp(spec: CommandSpec, width: number): string {
     `    ${line}`,
   ])
   const environment = spec.takesCommand
-    ? ['Environment of the command:', ...columns(CHILD_ENVIRONMENT, width), '']
+    ? ['Environment of the command:', ...formatDefinitions(CHILD_ENVIRONMENT, width), '']
     : []
   return joinLines([
     ...wrap(spec.summary, width),
@@ -67,7 +67,7 @@ export function commandHelp(spec: CommandSpec, width: number): string {
     '',
     ...spec.description.flatMap((paragraph) => [...wrap(paragraph, width), '']),
     'Options:',
-    ...columns(optionRows, width),
+    ...formatDefinitions(optionRows, width),
     '',
     ...(spec.options.some(({ value }) => value === 'time')
       ? [...wrap('A time is in seconds, or says its unit: 500ms, 30s, 5m, 1h, 1d.', width), '']
@@ -78,7 +78,7 @@ export function commandHelp(spec: CommandSpec, width: number): string {
     ...examples,
     '',
     'Exit codes:',
-    ...columns(exitCodesFor(spec), width),
+    ...formatDefinitions(exitCodesFor(spec), width),
   ])
 }
 

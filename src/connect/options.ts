@@ -3,14 +3,8 @@ import type { Clock, Random } from '../core/contract/clock.ts'
 import type { Engine } from '../core/contract/engine.ts'
 import type { RuntimeOptions } from '../core/lease/runtime.ts'
 import { LEASE_OPTION_NAMES, type OptionNames, optionNames } from '../core/options/option-names.ts'
-import {
-  checkInteger,
-  checkObject,
-  DEFAULT_LEASE,
-  type LeaseOptions,
-  leaseSettings,
-  MAX_MS,
-} from '../core/options/options.ts'
+import { DEFAULT_LEASE, type LeaseOptions, leaseSettings, MAX_MS } from '../core/options/options.ts'
+import { checkInteger, checkObject } from '../core/options/validation.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'

@@ -306,7 +306,7 @@ export class Holdfast implements AsyncDisposable {
   /** Rejects waiters outside running work, then waits for that work or for `finishMs`. */
   async #drain(): Promise<void> {
     const runtime = this.#runtime
-    for (const participant of runtime.scheduler.tended) {
+    for (const participant of runtime.scheduler.participants) {
       if (!participant.inCriticalSection) void participant.shutdown()
     }
     const timeout = new Promise<void>((resolve) => onAbort(this.#drainTimeout.signal, resolve))
@@ -315,10 +315,8 @@ export class Holdfast implements AsyncDisposable {
 
   async #releaseAll(): Promise<void> {
     const runtime = this.#runtime
-    await Promise.all(runtime.scheduler.tended.map((participant) => participant.shutdown()))
+    await Promise.all(runtime.scheduler.participants.map((participant) => participant.shutdown()))
     await runtime.whenIdle()
     await runtime.drainBackground()
   }
 }
-
-export type { CloseOptions } from './options/options.ts'

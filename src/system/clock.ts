@@ -1,7 +1,7 @@
 import { uptime } from 'node:os'
 import type { Clock, Timer } from '../core/contract/clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
-import { type SuspendSources, Suspends } from './suspends.ts'
+import { SuspendDetector, type SuspendSources } from './suspends.ts'
 import { clearTimeout, monotonicMs, setTimeout, wallClockMs } from './timers.ts'
 
 /** Time sources in milliseconds, each with its own origin. */
@@ -58,7 +58,7 @@ export const systemClock: Clock = withLoopMonitor(
 
 /** A substitute wall clock that cannot be set: it jumps only after a suspend. */
 export function steadyWallClock(sources: SuspendSources): () => number {
-  const suspends = new Suspends(sources)
+  const suspends = new SuspendDetector(sources)
   let suspendedUs = 0
   return () => {
     suspendedUs = suspends.suspendedUs(suspendedUs)
@@ -161,11 +161,11 @@ export const inProcessClock: Clock = withoutBlockedTime(
 )
 
 /** Caps the wall clock, so that fencing tokens derived from it remain safe integers. */
-export const LAST_WALL_MICROS: number = Date.UTC(2200, 0) * 1000
+export const MAX_WALL_MICROS: number = Date.UTC(2200, 0) * 1000
 
 /** Microseconds since the Unix epoch, for fencing tokens. */
 export function wallMicros(): number {
-  return Math.floor(Math.min(wallClockMs() * 1000, LAST_WALL_MICROS))
+  return Math.floor(Math.min(wallClockMs() * 1000, MAX_WALL_MICROS))
 }
 
 /**

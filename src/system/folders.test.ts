@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { makeFolder } from './folders.ts'
+import { createPrivateFolder } from './folders.ts'
 
 let root: string
 beforeEach(() => {
@@ -11,19 +11,19 @@ beforeEach(() => {
 afterEach(() => rmSync(root, { recursive: true }))
 
 it('makes what is missing, for this user alone, and tells where it began', () => {
-  expect(makeFolder(join(root, 'a/b/c'))).toBe(join(root, 'a'))
-  expect(makeFolder(join(root, 'a/b/d'))).toBe(join(root, 'a/b/d'))
-  expect(makeFolder(join(root, 'a/b'))).toBeUndefined()
+  expect(createPrivateFolder(join(root, 'a/b/c'))).toBe(join(root, 'a'))
+  expect(createPrivateFolder(join(root, 'a/b/d'))).toBe(join(root, 'a/b/d'))
+  expect(createPrivateFolder(join(root, 'a/b'))).toBeUndefined()
   if (process.platform !== 'win32') expect(statSync(join(root, 'a/b')).mode & 0o777).toBe(0o700)
 })
 
 it('refuses what cannot be a folder', () => {
   writeFileSync(join(root, 'file'), '')
   for (const path of ['file', 'file/a/b']) {
-    expect(() => makeFolder(join(root, path))).toThrow(/EEXIST|ENOTDIR/)
+    expect(() => createPrivateFolder(join(root, path))).toThrow(/EEXIST|ENOTDIR/)
   }
 })
 
 it('ends below a folder that takes no others', { tags: ['linux'] }, () => {
-  expect(() => makeFolder('/proc/nowhere/a')).toThrow('ENOENT')
+  expect(() => createPrivateFolder('/proc/nowhere/a')).toThrow('ENOENT')
 })

@@ -17,7 +17,7 @@ const CHECK_INTERVAL_US = 1_000_000
  * Measures suspended time as uptime minus monotonic time. Neither can be set, so a wall-clock
  * change is never mistaken for a suspend.
  */
-export class Suspends {
+export class SuspendDetector {
   readonly #sources: SuspendSources
   #checkedUs = Number.NEGATIVE_INFINITY
   #checkedWallMs = 0

@@ -37,7 +37,7 @@ function libraries(): string[] {
 function product(): Combination[] {
   const kinds = wordsOf('src/core/contract/engine.ts', /export type Kind =([^\n]*)\n/)
   const topologies = wordsOf(
-    'src/engines/redis/clients/base/port.ts',
+    'src/engines/redis/clients/base/transport.ts',
     /readonly topology:([^\n]*)\n/,
   )
   const engines = readdirSync(new URL('src/engines/', root)).filter((name) => name !== 'shared')

@@ -1,9 +1,9 @@
 import type { Finding } from '../../index.ts'
-import { parse, wordsOf } from '../common/arguments.ts'
-import { urlOf, withHoldfast } from '../common/connection.ts'
+import { parseArguments, readPositionals } from '../common/arguments.ts'
+import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { EXIT } from '../common/exit.ts'
 import { formatProblem } from '../common/problem.ts'
-import { shownUrl, withoutSecrets } from '../common/secret.ts'
+import { displayUrl, redactSecrets } from '../common/secret.ts'
 import { onWarning, UNKNOWN_OPTION } from '../common/warnings.ts'
 import { DOCTOR } from '../specs/diagnostics.ts'
 import { wrap } from '../terminal/layout.ts'
@@ -13,9 +13,9 @@ import { count, jsonLine, visible } from '../terminal/text.ts'
 
 /** `holdfast doctor`: exits with 1 if any finding is more severe than a note. */
 export async function doctor(args: readonly string[], io: CommandStreams): Promise<number> {
-  const parsed = parse(DOCTOR, args)
-  wordsOf(DOCTOR, parsed, 0)
-  const url = urlOf(parsed, io.env)
+  const parsed = parseArguments(DOCTOR, args)
+  readPositionals(DOCTOR, parsed, 0)
+  const url = resolveUrl(parsed, io.env)
   onWarning((message, code) => {
     // All other warnings are also reported as findings.
     if (code !== UNKNOWN_OPTION) return
@@ -27,7 +27,7 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
     if (parsed.options['json']) {
       for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
     } else {
-      const location = url === undefined ? 'the file of this user' : shownUrl(url)
+      const location = url === undefined ? 'the file of this user' : displayUrl(url)
       const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
       io.stdout.write(`${holdfast.engine.name}: ${location}\n\n${lines.join('\n')}\n`)
     }
@@ -41,7 +41,7 @@ function isSerious({ severity }: Finding): boolean {
 
 /** A finding may quote a driver error that contains the URL. */
 function redactFinding(finding: Finding, url: string | undefined): Finding {
-  const redact = (text: string): string => withoutSecrets(text, url ?? '')
+  const redact = (text: string): string => redactSecrets(text, url ?? '')
   const { seen, endangers, advice } = finding
   return { ...finding, seen: redact(seen), endangers: redact(endangers), advice: redact(advice) }
 }

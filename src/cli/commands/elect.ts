@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EngineError, type Leadership, ReplicaError } from '../../index.ts'
-import { parse, textOf } from '../common/arguments.ts'
-import { urlOf } from '../common/connection.ts'
+import { parseArguments, stringOption } from '../common/arguments.ts'
+import { resolveUrl } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import { acquireLease } from '../run/acquire.ts'
 import { retryDelayMs } from '../run/connect.ts'
@@ -13,12 +13,12 @@ import type { CommandStreams } from '../terminal/streams.ts'
 
 /** `holdfast elect`: runs a command while this process is the leader. */
 export async function elect(args: readonly string[], { env }: CommandStreams): Promise<number> {
-  const parsed = parse(ELECT, args)
-  const url = urlOf(parsed, env)
+  const parsed = parseArguments(ELECT, args)
+  const url = resolveUrl(parsed, env)
   const options = readRunOptions(ELECT, parsed)
   const { name, timeoutMs } = options
   const again = parsed.options['again'] === true
-  const note = textOf(parsed, 'note')
+  const note = stringOption(parsed, 'note')
   if (note !== undefined && Buffer.byteLength(note) > 1024) {
     throw usageError('--note must be at most 1 KiB of UTF-8.')
   }

@@ -1,12 +1,12 @@
 import { postgresSchema } from '../../engines/postgres/index.ts'
-import { parse, wordsOf } from '../common/arguments.ts'
+import { parseArguments, readPositionals } from '../common/arguments.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import { POSTGRES } from '../specs/setup.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 
 /** `holdfast postgres schema`: prints the SQL that creates the schema. */
 export async function postgres(args: readonly string[], io: CommandStreams): Promise<number> {
-  const [subcommand] = wordsOf(POSTGRES, parse(POSTGRES, args), 1)
+  const [subcommand] = readPositionals(POSTGRES, parseArguments(POSTGRES, args), 1)
   if (subcommand !== 'schema') throw usageError('say what to print: holdfast postgres schema.')
   io.stdout.write(postgresSchema())
   return EXIT.ok

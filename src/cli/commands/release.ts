@@ -1,18 +1,18 @@
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { HolderReport, Holdfast, LockReport } from '../../index.ts'
-import { parse, readLockName } from '../common/arguments.ts'
-import { urlOf, withHoldfast } from '../common/connection.ts'
+import { parseArguments, readLockName } from '../common/arguments.ts'
+import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import { describeOwner, lockToJson } from '../common/lock-format.ts'
 import { RELEASE } from '../specs/locks.ts'
-import { fill } from '../terminal/layout.ts'
+import { hardWrap } from '../terminal/layout.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { duration, jsonLine, visible } from '../terminal/text.ts'
 
 /** `holdfast release`: force-releases a lock, after confirmation unless `--yes` is given. */
 export async function release(args: readonly string[], io: CommandStreams): Promise<number> {
-  const parsed = parse(RELEASE, args)
+  const parsed = parseArguments(RELEASE, args)
   const name = readLockName(RELEASE, parsed)
   const { force, yes, json } = parsed.options
   if (!force) {
@@ -25,7 +25,7 @@ export async function release(args: readonly string[], io: CommandStreams): Prom
   if (interactive && !process.stdin.isTTY) {
     throw usageError('there is no terminal to ask on: add --yes.')
   }
-  return await withHoldfast(urlOf(parsed, io.env), (holdfast) =>
+  return await withHoldfast(resolveUrl(parsed, io.env), (holdfast) =>
     forceRelease(holdfast, name, { interactive, json: json === true }, io),
   )
 }
@@ -87,7 +87,7 @@ async function confirmRelease(report: LockReport, stderr: NodeJS.WritableStream)
   const width = Math.max(20, (stderr as Partial<NodeJS.WriteStream>).columns || 80)
   const lines = notice.split('\n').flatMap((line) => {
     const [indent = ''] = /^ */.exec(line) ?? []
-    return fill(line.slice(indent.length), width - indent.length).map((part) => indent + part)
+    return hardWrap(line.slice(indent.length), width - indent.length).map((part) => indent + part)
   })
   stderr.write(`${lines.join('\n')}\n`)
   const isConfirmed = await promptYesNo(

@@ -1,6 +1,6 @@
 import type { AcquireOptions, Holdfast, Lease } from '../../index.ts'
-import { parse, textOf } from '../common/arguments.ts'
-import { urlOf } from '../common/connection.ts'
+import { parseArguments, stringOption } from '../common/arguments.ts'
+import { resolveUrl } from '../common/connection.ts'
 import { usageError } from '../common/exit.ts'
 import { acquireLease } from '../run/acquire.ts'
 import { executeWithLock } from '../run/execute.ts'
@@ -11,12 +11,12 @@ import type { CommandStreams } from '../terminal/streams.ts'
 
 /** `holdfast run`: runs a command while holding a lock. */
 export async function run(args: readonly string[], { env }: CommandStreams): Promise<number> {
-  const parsed = parse(RUN, args)
-  const url = urlOf(parsed, env)
+  const parsed = parseArguments(RUN, args)
+  const url = resolveUrl(parsed, env)
   const options = readRunOptions(RUN, parsed)
   const mode = readLockMode(parsed)
   const codes = readConflictCodes(parsed)
-  const once = textOf(parsed, 'once-per') !== undefined
+  const once = stringOption(parsed, 'once-per') !== undefined
   const nonblock = once || parsed.options['nonblock'] === true
   if (nonblock && options.timeoutMs !== undefined) {
     throw usageError(`--${once ? 'once-per' : 'nonblock'} and --wait exclude each other.`)

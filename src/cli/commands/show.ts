@@ -1,17 +1,17 @@
-import { parse, readLockName } from '../common/arguments.ts'
-import { urlOf, withHoldfast } from '../common/connection.ts'
+import { parseArguments, readLockName } from '../common/arguments.ts'
+import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { EXIT } from '../common/exit.ts'
 import { formatLockDetails, lockToJson } from '../common/lock-format.ts'
 import { SHOW } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
-import { paperFor } from '../terminal/style.ts'
+import { tableOptionsFor } from '../terminal/style.ts'
 import { jsonLine, visible } from '../terminal/text.ts'
 
 /** `holdfast show`: prints one lock. Exits with 1 if it has no holders or waiters. */
 export async function show(args: readonly string[], io: CommandStreams): Promise<number> {
-  const parsed = parse(SHOW, args)
+  const parsed = parseArguments(SHOW, args)
   const name = readLockName(SHOW, parsed)
-  const url = urlOf(parsed, io.env)
+  const url = resolveUrl(parsed, io.env)
   return await withHoldfast(url, async (holdfast) => {
     const report = await holdfast.inspect(name)
     if (parsed.options['json']) {
@@ -19,7 +19,7 @@ export async function show(args: readonly string[], io: CommandStreams): Promise
     } else if (report === null) {
       io.stdout.write(`${visible(name)}: nobody holds it or waits for it.\n`)
     } else {
-      const lines = formatLockDetails(report, paperFor(io))
+      const lines = formatLockDetails(report, tableOptionsFor(io))
       io.stdout.write(`${lines.join('\n')}\n`)
     }
     return report === null ? EXIT.failed : EXIT.ok

@@ -1,28 +1,30 @@
 import { describe, expect, it } from 'vitest'
 import { RUN } from '../specs/run.ts'
-import { parse, readDurationMs, wordsOf } from './arguments.ts'
+import { parseArguments, readDurationMs, readPositionals } from './arguments.ts'
 
 describe('parse', () => {
   it('leaves everything after -- as it is', () => {
-    expect(parse(RUN, ['-n', 'x', '--', 'sh', '-n', '--', '--help'])).toMatchObject({
+    expect(parseArguments(RUN, ['-n', 'x', '--', 'sh', '-n', '--', '--help'])).toMatchObject({
       options: { nonblock: true },
       positionals: ['x'],
       rest: ['sh', '-n', '--', '--help'],
     })
-    expect(parse(RUN, ['x', '-c', 'true']).rest).toBeUndefined()
+    expect(parseArguments(RUN, ['x', '-c', 'true']).rest).toBeUndefined()
   })
 
   it('names the wrong argument in one sentence', () => {
-    const wrong = (...args: string[]) => expect(() => parse(RUN, args))
+    const wrong = (...args: string[]) => expect(() => parseArguments(RUN, args))
     wrong('x', '--loud').toThrow(/^Unknown option '--loud'\. See holdfast run --help\.$/)
     wrong('x', '--ttl').toThrow(/--ttl.*argument missing\. See holdfast run --help\.$/)
     wrong('x', '-n=3').toThrow(/See holdfast run --help\.$/)
   })
 
   it('counts the words beside the options', () => {
-    const args = parse(RUN, ['a', '--', 'b'])
-    expect(wordsOf(RUN, args, 2)).toEqual(['a', 'b'])
-    expect(() => wordsOf(RUN, args, 1)).toThrow('"b" is too much. Quote a name that has spaces.')
+    const args = parseArguments(RUN, ['a', '--', 'b'])
+    expect(readPositionals(RUN, args, 2)).toEqual(['a', 'b'])
+    expect(() => readPositionals(RUN, args, 1)).toThrow(
+      '"b" is too much. Quote a name that has spaces.',
+    )
   })
 })
 

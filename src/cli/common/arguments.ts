@@ -41,7 +41,7 @@ export function parseGlobalOptions(
 }
 
 /** Parses a command's arguments, or throws a usage error. Those after `--` are not interpreted. */
-export function parse(spec: CommandSpec, args: readonly string[]): Arguments {
+export function parseArguments(spec: CommandSpec, args: readonly string[]): Arguments {
   const separator = args.indexOf('--')
   const own = separator === -1 ? [...args] : args.slice(0, separator)
   const options = parserOptions(spec)
@@ -149,13 +149,13 @@ function toUsageError(command: string, error: unknown): Error {
   return usageError(`${problem.replace(/\.$/, '')}. See ${command} --help.`)
 }
 
-export function textOf({ options }: Arguments, name: string): string | undefined {
+export function stringOption({ options }: Arguments, name: string): string | undefined {
   const value = options[name]
   return typeof value === 'string' ? value : undefined
 }
 
 /** Returns the positional arguments, including those after `--`. Throws if they exceed `max`. */
-export function wordsOf(spec: CommandSpec, args: Arguments, max: number): string[] {
+export function readPositionals(spec: CommandSpec, args: Arguments, max: number): string[] {
   const values = [...args.positionals, ...(args.rest ?? [])]
   const extra = values[max]
   if (extra === undefined) return values
@@ -166,7 +166,7 @@ export function wordsOf(spec: CommandSpec, args: Arguments, max: number): string
 
 /** For commands whose only positional argument is a lock name. */
 export function readLockName(spec: CommandSpec, args: Arguments): string {
-  const [name] = wordsOf(spec, args, 1)
+  const [name] = readPositionals(spec, args, 1)
   if (name === undefined) throw usageError(`name the lock: holdfast ${spec.usage[0]}.`)
   if (name === '') throw usageError('the name of a lock must not be empty.')
   return name

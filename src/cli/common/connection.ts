@@ -1,13 +1,13 @@
 import { connect, type Holdfast, type HoldfastOptions } from '../../index.ts'
 import { readEnv } from '../../system/env.ts'
-import { type Arguments, textOf } from './arguments.ts'
+import { type Arguments, stringOption } from './arguments.ts'
 import { toCliError } from './errors.ts'
 import { usageError } from './exit.ts'
 import { hasSecret, isMasked } from './secret.ts'
 
 /** The URL from `--url` or HOLDFAST_URL. `undefined` selects the default SQLite file. */
-export function urlOf(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
-  const url = textOf(args, 'url')?.trim() ?? readEnv('HOLDFAST_URL', env)
+export function resolveUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
+  const url = stringOption(args, 'url')?.trim() ?? readEnv('HOLDFAST_URL', env)
   if (url === undefined) return undefined
   if (url === '') {
     throw usageError('the URL (--url or HOLDFAST_URL) is empty: give one, or leave it out.')
@@ -22,12 +22,12 @@ export function urlOf(args: Arguments, env: NodeJS.ProcessEnv): string | undefin
     )
   }
   // Overwrite the arguments, which every user of the machine can see in ps.
-  if (hasSecret(textOf(args, 'url') ?? '')) process.title = 'holdfast'
+  if (hasSecret(stringOption(args, 'url') ?? '')) process.title = 'holdfast'
   return url
 }
 
 /** Connects, converting failures to `CliError`. */
-export async function open(
+export async function openHoldfast(
   url: string | undefined,
   options: HoldfastOptions = {},
 ): Promise<Holdfast> {
@@ -43,7 +43,7 @@ export async function withHoldfast<T>(
   url: string | undefined,
   work: (holdfast: Holdfast) => Promise<T>,
 ): Promise<T> {
-  const holdfast = await open(url)
+  const holdfast = await openHoldfast(url)
   try {
     return await work(holdfast)
   } catch (error) {

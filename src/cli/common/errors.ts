@@ -1,6 +1,6 @@
 import type { ErrorCode } from '../../index.ts'
 import { CliError, EXIT } from './exit.ts'
-import { withoutSecrets } from './secret.ts'
+import { redactSecrets } from './secret.ts'
 
 /** Converts an expected library error to a redacted `CliError`. Returns other errors unchanged. */
 export function toCliError(error: unknown, url: string | undefined): unknown {
@@ -10,7 +10,7 @@ export function toCliError(error: unknown, url: string | undefined): unknown {
   const { message } = error as Error
   const rewrite = MESSAGE_REWRITES.find(([pattern]) => pattern.test(message))?.[1]
   if (rewrite !== undefined) return new CliError(code, rewrite(message, url ?? ''))
-  return new CliError(code, withoutSecrets(message, url ?? ''))
+  return new CliError(code, redactSecrets(message, url ?? ''))
 }
 
 const MISSING_SCHEME = 'the URL has no scheme, such as redis://, rediss:// or sqlite:.'
@@ -45,7 +45,7 @@ const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: strin
   [
     /^connect failed on sqlite: .*(cannot be made|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,
     (message, url) => {
-      if (url !== '') return withoutSecrets(message, url)
+      if (url !== '') return redactSecrets(message, url)
       const path = /'([^']+)'|"([^"]+)"/.exec(message)
       return (
         `the default file cannot be made or written (${path?.[1] ?? path?.[2] ?? message}). Say ` +

@@ -20,7 +20,7 @@ const report = {
   waiters: [],
   waiting: 3,
 }
-const lines = (width: number) => formatLockTable([report], { width, title: (text) => text })
+const lines = (width: number) => formatLockTable([report], { width, styleHeader: (text) => text })
 
 describe('a table that is wider than its terminal', () => {
   it('gives way in other columns than the name of the lock', () => {

@@ -1,6 +1,6 @@
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
-import { fill } from '../terminal/layout.ts'
-import { type Column, type Paper, table } from '../terminal/table.ts'
+import { hardWrap } from '../terminal/layout.ts'
+import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
 import { count, duration, visible } from '../terminal/text.ts'
 
 /** The `--json` representation of a lock. */
@@ -67,18 +67,18 @@ const ENDED_NOTE =
   'transaction, or because its server lost its locks.'
 
 const LOCK_COLUMNS: readonly Column[] = [
-  { title: 'LOCK', least: 12, wanted: 24 },
-  { title: 'KIND', least: 9, spare: 3 },
-  { title: 'HOST', least: 8, spare: 2 },
-  { title: 'PID', right: true },
-  { title: 'LABEL', least: 8, spare: 1 },
-  { title: 'HELD', right: true, spare: 4 },
-  { title: 'LEFT', right: true },
-  { title: 'WAIT', right: true },
+  { title: 'LOCK', minWidth: 12, preferredWidth: 24 },
+  { title: 'KIND', minWidth: 9, dropPriority: 3 },
+  { title: 'HOST', minWidth: 8, dropPriority: 2 },
+  { title: 'PID', alignRight: true },
+  { title: 'LABEL', minWidth: 8, dropPriority: 1 },
+  { title: 'HELD', alignRight: true, dropPriority: 4 },
+  { title: 'LEFT', alignRight: true },
+  { title: 'WAIT', alignRight: true },
 ]
 
 /** One row per lock, showing its first holder. */
-export function formatLockTable(reports: readonly LockReport[], style: Paper): string[] {
+export function formatLockTable(reports: readonly LockReport[], style: TableOptions): string[] {
   const rows = reports.map((report) => {
     const { name, holders, waiting } = report
     const [first] = holders
@@ -98,8 +98,8 @@ export function formatLockTable(reports: readonly LockReport[], style: Paper): s
     ({ holders: [first] }) => first !== undefined && isCooldown(first),
   )
   return [
-    ...table(LOCK_COLUMNS, rows, style),
-    ...(hasCooldown ? fill(ENDED_NOTE, style.width) : []),
+    ...formatTable(LOCK_COLUMNS, rows, style),
+    ...(hasCooldown ? hardWrap(ENDED_NOTE, style.width) : []),
   ]
 }
 
@@ -117,27 +117,27 @@ function hostCell(holder: HolderReport): string {
 }
 
 const HOLDER_COLUMNS: readonly Column[] = [
-  { title: 'HOST', least: 8 },
-  { title: 'PID', right: true },
-  { title: 'LABEL', least: 8, spare: 1 },
-  { title: 'NOTE', least: 12 },
-  { title: 'SINCE', spare: 3 },
-  { title: 'LEFT', right: true },
-  { title: 'PERMITS', right: true, spare: 2 },
-  { title: 'FENCE', right: true },
+  { title: 'HOST', minWidth: 8 },
+  { title: 'PID', alignRight: true },
+  { title: 'LABEL', minWidth: 8, dropPriority: 1 },
+  { title: 'NOTE', minWidth: 12 },
+  { title: 'SINCE', dropPriority: 3 },
+  { title: 'LEFT', alignRight: true },
+  { title: 'PERMITS', alignRight: true, dropPriority: 2 },
+  { title: 'FENCE', alignRight: true },
 ]
 
 const WAITER_COLUMNS: readonly Column[] = [
-  { title: '#', right: true },
-  { title: 'HOST', least: 8 },
-  { title: 'PID', right: true },
-  { title: 'LABEL', least: 8 },
-  { title: 'NOTE', least: 12, spare: 1 },
-  { title: 'PERMITS', right: true, spare: 2 },
+  { title: '#', alignRight: true },
+  { title: 'HOST', minWidth: 8 },
+  { title: 'PID', alignRight: true },
+  { title: 'LABEL', minWidth: 8 },
+  { title: 'NOTE', minWidth: 12, dropPriority: 1 },
+  { title: 'PERMITS', alignRight: true, dropPriority: 2 },
 ]
 
 /** A summary of one lock, followed by tables of its holders and waiters. */
-export function formatLockDetails(report: LockReport, style: Paper): string[] {
+export function formatLockDetails(report: LockReport, style: TableOptions): string[] {
   const { holders, waiters, waiting } = report
   const showsPermits = report.kind === 'semaphore' || report.kind === 'read-write'
   const selectColumns = (columns: readonly Column[]): Column[] =>
@@ -169,14 +169,14 @@ export function formatLockDetails(report: LockReport, style: Paper): string[] {
     `${visible(report.name)}: ${describeKind(report)}, ${count(holders.length, 'holder')}, ` +
     count(waiting, 'waiter')
   return [
-    ...fill(title, style.width),
+    ...hardWrap(title, style.width),
     ...(holderRows.length === 0
       ? []
-      : ['', ...table(selectColumns(HOLDER_COLUMNS), holderRows, style)]),
-    ...(holders.some(isCooldown) ? fill(ENDED_NOTE, style.width) : []),
+      : ['', ...formatTable(selectColumns(HOLDER_COLUMNS), holderRows, style)]),
+    ...(holders.some(isCooldown) ? hardWrap(ENDED_NOTE, style.width) : []),
     ...(waiterRows.length === 0
       ? []
-      : ['', 'Waiting:', ...table(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
+      : ['', 'Waiting:', ...formatTable(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
     ...(hidden > 0 ? [`… and ${hidden} more`] : []),
   ]
 }

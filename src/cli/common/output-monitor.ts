@@ -9,7 +9,7 @@ const POLL_TIMEOUT_NS = 2_000_000n
  * Detects that the program reading stdout, such as `head`, has exited. A pipe reports that only on
  * a write, so this class also polls while there is nothing to write.
  */
-export class Reader {
+export class OutputMonitor {
   readonly #controller = new AbortController()
   readonly #timer: NodeJS.Timeout | undefined
 
@@ -27,7 +27,7 @@ export class Reader {
   }
 
   /** Aborts when stdout is closed by its reader, or a write fails. */
-  get gone(): AbortSignal {
+  get signal(): AbortSignal {
     return this.#controller.signal
   }
 

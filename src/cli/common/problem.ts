@@ -1,5 +1,5 @@
 import { jsonLine, visible } from '../terminal/text.ts'
-import { hasSecret, withoutSecrets } from './secret.ts'
+import { hasSecret, redactSecrets } from './secret.ts'
 
 export interface ProblemSource {
   /** The command name, such as `list`, if it is known. */
@@ -34,6 +34,6 @@ function redactArguments(args: readonly string[], message: string): string {
   return args.filter(hasSecret).reduce((text, arg) => {
     // Messages may contain the argument in JSON-escaped form.
     const escaped = JSON.stringify(arg).slice(1, -1)
-    return withoutSecrets(withoutSecrets(text, arg), escaped)
+    return redactSecrets(redactSecrets(text, arg), escaped)
   }, message)
 }

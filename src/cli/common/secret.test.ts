@@ -1,45 +1,45 @@
 import { describe, expect, it } from 'vitest'
-import { hasSecret, isMasked, maskPasswords, shownUrl, withoutSecrets } from './secret.ts'
+import { displayUrl, hasSecret, isMasked, maskPasswords, redactSecrets } from './secret.ts'
 
 describe('secrets', () => {
   it('are not in a URL that is shown', () => {
-    expect(shownUrl('redis://me:s3cret@host:1234/2?password=s3cret#s3cret')).toBe(
+    expect(displayUrl('redis://me:s3cret@host:1234/2?password=s3cret#s3cret')).toBe(
       'redis://me:***@host:1234/2',
     )
-    expect(shownUrl('redis://:s3cret@host')).toBe('redis://:***@host')
-    expect(shownUrl('redis://host:6379')).toBe('redis://host:6379')
-    expect(shownUrl('sqlite:./a b?#.db')).toBe('sqlite:./a b?#.db')
-    expect(shownUrl('redis//me:s3cret@host:port')).not.toContain('s3cret')
+    expect(displayUrl('redis://:s3cret@host')).toBe('redis://:***@host')
+    expect(displayUrl('redis://host:6379')).toBe('redis://host:6379')
+    expect(displayUrl('sqlite:./a b?#.db')).toBe('sqlite:./a b?#.db')
+    expect(displayUrl('redis//me:s3cret@host:port')).not.toContain('s3cret')
   })
 
   it('are taken out of messages, as written and as meant', () => {
     const url = 'redis://me:p%40ss@host'
-    expect(withoutSecrets(`cannot use ${url}: p@ss, p%40ss`, url)).toBe(
+    expect(redactSecrets(`cannot use ${url}: p@ss, p%40ss`, url)).toBe(
       'cannot use redis://me:***@host: ***, ***',
     )
-    expect(withoutSecrets('bad redis://me:s3cret@host:port', 'redis://me:s3cret@host:port')).toBe(
+    expect(redactSecrets('bad redis://me:s3cret@host:port', 'redis://me:s3cret@host:port')).toBe(
       'bad the given URL',
     )
-    expect(withoutSecrets('p%zz is wrong', 'redis://me:p%zz@host')).toBe('*** is wrong')
-    expect(withoutSecrets('nothing to hide', '')).toBe('nothing to hide')
+    expect(redactSecrets('p%zz is wrong', 'redis://me:p%zz@host')).toBe('*** is wrong')
+    expect(redactSecrets('nothing to hide', '')).toBe('nothing to hide')
   })
 
   it('are found in every address of a list', () => {
     const url = 'quorum:redis://me:one@a:1,redis://me:t%2Co@b:2,redis://c:3'
     expect(hasSecret(url)).toBe(true)
-    expect(shownUrl(url)).toBe('quorum:redis://me:***@a:1,redis://me:***@b:2,redis://c:3')
-    expect(withoutSecrets(`b:2 refuses t,o of ${url}`, url)).toBe(
-      `b:2 refuses *** of ${shownUrl(url)}`,
+    expect(displayUrl(url)).toBe('quorum:redis://me:***@a:1,redis://me:***@b:2,redis://c:3')
+    expect(redactSecrets(`b:2 refuses t,o of ${url}`, url)).toBe(
+      `b:2 refuses *** of ${displayUrl(url)}`,
     )
   })
 
   it('of one or two letters leave words as they are', () => {
     const url = 'redis://me:a@a.host/1'
-    expect(shownUrl(url)).toBe('redis://me:***@a.host/1')
-    expect(withoutSecrets(`cannot reach ${url} at all: "a" and :a@b and password=a`, url)).toBe(
+    expect(displayUrl(url)).toBe('redis://me:***@a.host/1')
+    expect(redactSecrets(`cannot reach ${url} at all: "a" and :a@b and password=a`, url)).toBe(
       'cannot reach redis://me:***@a.host/1 at all: "***" and :***@b and password=***',
     )
-    expect(shownUrl('redis://me:redis@host')).toBe('redis://me:***@host')
+    expect(displayUrl('redis://me:redis@host')).toBe('redis://me:***@host')
   })
 
   it('are masked where they stand, and all else is handed on', () => {

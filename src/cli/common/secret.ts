@@ -1,5 +1,5 @@
 /** Formats a URL for display: masks passwords and drops the query and fragment. */
-export function shownUrl(url: string): string {
+export function displayUrl(url: string): string {
   // A SQLite URL is a literal path and has no credentials.
   if (/^sqlite:/i.test(url)) return url
   // A host without a scheme.
@@ -40,11 +40,11 @@ export function hasSecret(url: string): boolean {
 }
 
 /** Redacts the URL and its passwords wherever they occur in `text`. */
-export function withoutSecrets(text: string, url: string): string {
+export function redactSecrets(text: string, url: string): string {
   if (url === '') return text
   // Redact around the URL, since the password may also be a substring of its host or scheme.
   const pieces = text.split(url).map((piece) => redactPasswords(piece, url))
-  return pieces.join(shownUrl(url))
+  return pieces.join(displayUrl(url))
 }
 
 function redactPasswords(text: string, url: string): string {

@@ -42,7 +42,7 @@ async function executeAndRelease(
   const lock = lease.name
   // A signal arrived together with the grant, so do not start the command.
   if (signals.exitCode !== undefined) {
-    await lease.giveBack()
+    await lease.discard()
     if (signals.interruptedByTerminal) await exitBySigint(holdfast, signals, logger)
     return { code: signals.exitCode, lost: false }
   }
@@ -56,8 +56,8 @@ async function executeAndRelease(
     throw error
   }
   if (result === undefined) {
-    await lease.giveBack()
-    await holdfast.runtime.settled()
+    await lease.discard()
+    await holdfast.runtime.awaitCleanup()
     return undefined
   }
   const { code } = result

@@ -4,7 +4,7 @@ import {
   MAX_DURATION_MS,
   readDurationMs,
   readInteger,
-  textOf,
+  stringOption,
 } from '../common/arguments.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import type { CommandSpec } from '../common/spec.ts'
@@ -36,7 +36,7 @@ const MAX_PERMITS = 2_147_483_647
 export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
   const { name, command } = readCommand(spec, args)
   const readMs = (option: string, min: number, fallback: number, max = MAX_DURATION_MS): number => {
-    const text = textOf(args, option)
+    const text = stringOption(args, option)
     return text === undefined ? fallback : readDurationMs(`--${option}`, text, min, max)
   }
   const ttlMs = readMs('ttl', 1000, DEFAULT_TTL_MS, MAX_DURATION_MS / 2)
@@ -44,7 +44,7 @@ export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
   // Renewal starts after a third of the TTL, and needs time to succeed before SIGTERM is due.
   const maxGraceMs = ttlMs / 2 + lockDelayMs
   const graceMs = readMs('grace', 0, Math.min(DEFAULT_GRACE_MS, ttlMs / 4), maxGraceMs)
-  const wait = textOf(args, 'wait')
+  const wait = stringOption(args, 'wait')
   const timeoutMs = wait === undefined ? undefined : readDurationMs('--wait', wait, 0)
   // Like oncePer(), hold for half the period, to tolerate clock skew between machines.
   const periodMs = readMs('once-per', 1000, 0)
@@ -57,7 +57,7 @@ export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
     graceMs,
     lockDelayMs,
     minHoldMs: readMs('min-hold', 0, Math.floor(periodMs / 2)),
-    label: textOf(args, 'label') ?? defaultLabel(command),
+    label: stringOption(args, 'label') ?? defaultLabel(command),
   }
 }
 
@@ -80,7 +80,7 @@ function readCommand(
     ;[name, extra] = rest.slice(0, separator)
     rest = rest.slice(separator + 1)
   }
-  const shellCommand = textOf(args, 'command')
+  const shellCommand = stringOption(args, 'command')
   const seeHelp = `See holdfast ${spec.name} --help.`
   if (name === undefined) throw usageError(`name the lock. ${seeHelp}`)
   if (name === '') throw usageError('the name of a lock must not be empty.')
@@ -102,8 +102,8 @@ function readCommand(
 
 export function readLockMode(args: Arguments): LockMode {
   const { shared, exclusive } = args.options
-  const capacity = textOf(args, 'capacity')
-  const permits = textOf(args, 'permits')
+  const capacity = stringOption(args, 'capacity')
+  const permits = stringOption(args, 'permits')
   if (shared && exclusive) throw usageError('--shared and --exclusive exclude each other.')
   if (capacity === undefined) {
     if (permits !== undefined) throw usageError('--permits needs --capacity: how many in all?')
@@ -124,7 +124,7 @@ export function readLockMode(args: Arguments): LockMode {
 export function readConflictCodes(
   args: Arguments,
 ): Readonly<Record<'conflict' | 'timeout' | 'once', number>> {
-  const text = textOf(args, 'conflict-exit-code')
+  const text = stringOption(args, 'conflict-exit-code')
   if (text === undefined) return { conflict: EXIT.failed, timeout: EXIT.timeout, once: EXIT.ok }
   const code = readInteger('--conflict-exit-code', text, 0, 255)
   return { conflict: code, timeout: code, once: code }

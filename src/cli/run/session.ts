@@ -3,7 +3,7 @@ import type { Holdfast } from '../../index.ts'
 import type { Arguments } from '../common/arguments.ts'
 import { toCliError } from '../common/errors.ts'
 import { CliError, EXIT } from '../common/exit.ts'
-import { withoutSecrets } from '../common/secret.ts'
+import { redactSecrets } from '../common/secret.ts'
 import { flushWarnings, onWarningDaily } from '../common/warnings.ts'
 import { connectWithRetry } from './connect.ts'
 import { Logger } from './logger.ts'
@@ -46,7 +46,7 @@ export async function runSession(
     json: args.options['json'] === true,
     verbose: args.options['verbose'] === true,
     quiet: args.options['quiet'] === true,
-    redact: (text) => withoutSecrets(text, options.url ?? ''),
+    redact: (text) => redactSecrets(text, options.url ?? ''),
   })
   const code = await connectAndRun(logger, options, work)
   await flushWarnings()

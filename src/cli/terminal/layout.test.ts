@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { displayWidth, fill, fit, wrap } from './layout.ts'
+import { displayWidth, hardWrap, truncate, wrap } from './layout.ts'
 
 describe('text for a terminal', () => {
   it('is measured in columns', () => {
     expect(displayWidth('abc')).toBe(3)
     expect(displayWidth('锁🔒e\u0301')).toBe(5)
-    expect(fit('abcdef', 4)).toBe('abc…')
-    expect(fit('锁锁锁', 4)).toBe('锁…')
-    expect(fit('abc', 3)).toBe('abc')
+    expect(truncate('abcdef', 4)).toBe('abc…')
+    expect(truncate('锁锁锁', 4)).toBe('锁…')
+    expect(truncate('abc', 3)).toBe('abc')
   })
 
   it('breaks at blanks', () => {
@@ -17,10 +17,10 @@ describe('text for a terminal', () => {
   })
 
   it('breaks longer words too where nothing may stand out', () => {
-    expect(fill('one two three', 7)).toEqual(['one two', 'three'])
-    expect(fill('a abcdefghij b', 4)).toEqual(['a ab', 'cdef', 'ghij', 'b'])
-    expect(fill('锁锁锁 a', 5)).toEqual(['锁锁', '锁 a'])
-    expect(fill('', 4)).toEqual([''])
+    expect(hardWrap('one two three', 7)).toEqual(['one two', 'three'])
+    expect(hardWrap('a abcdefghij b', 4)).toEqual(['a ab', 'cdef', 'ghij', 'b'])
+    expect(hardWrap('锁锁锁 a', 5)).toEqual(['锁锁', '锁 a'])
+    expect(hardWrap('', 4)).toEqual([''])
   })
 })
 
@@ -31,7 +31,7 @@ it('truncates mixed scripts to a prefix that fits, without splitting a character
       fc.string({ unit, maxLength: 40, size: 'max' }),
       fc.integer({ min: 4, max: 30 }),
       (text, width) => {
-        const result = fit(text, width)
+        const result = truncate(text, width)
         expect(displayWidth(result)).toBeLessThanOrEqual(width)
         expect(displayWidth(result)).toBeGreaterThanOrEqual(Math.min(displayWidth(text), width - 1))
         expect(text.startsWith(result.replace(/…$/, ''))).toBe(true)

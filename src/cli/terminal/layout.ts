@@ -10,7 +10,7 @@ export function displayWidth(text: string): number {
 }
 
 /** Truncates uncoloured text to `width` columns, including the ellipsis. */
-export function fit(text: string, width: number): string {
+export function truncate(text: string, width: number): string {
   if (displayWidth(text) <= width) return text
   if (SINGLE_WIDTH.test(text)) return `${text.slice(0, width - 1)}…`
   const wrapped = wrapAnsi(text, width - 1, { wordWrap: false, trim: false })
@@ -23,7 +23,7 @@ export function wrap(text: string, width: number): string[] {
 }
 
 /** Wraps at spaces, and also splits words longer than `width`. */
-export function fill(text: string, width: number): string[] {
+export function hardWrap(text: string, width: number): string[] {
   return wrapAnsi(text, width, { hard: true }).split('\n')
 }
 
@@ -31,7 +31,7 @@ const MAX_TERM_WIDTH = 28
 const MIN_DESCRIPTION_WIDTH = 24
 
 /** An indented list of terms. Each description goes beside its term if it fits, or else below. */
-export function columns(
+export function formatDefinitions(
   rows: readonly (readonly [term: string, description: string])[],
   width: number,
 ): string[] {

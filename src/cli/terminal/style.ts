@@ -1,19 +1,19 @@
 import picocolors from 'picocolors'
 import type { CommandStreams } from './streams.ts'
-import type { Paper } from './table.ts'
+import type { TableOptions } from './table.ts'
 
 export type Style = Readonly<
   Record<'bold' | 'dim' | 'good' | 'warn' | 'bad', (text: string) => string>
 >
 
 /** Whether stdout is a terminal that understands escape sequences. */
-export function isScreen({ stdout, env }: CommandStreams): boolean {
+export function isAnsiTerminal({ stdout, env }: CommandStreams): boolean {
   return stdout.isTTY === true && env['TERM'] !== 'dumb'
 }
 
 /** Replaces the detection in picocolors, which also colours pipes in CI and on Windows. */
 export function supportsColor(streams: CommandStreams): boolean {
-  return isScreen(streams) && !streams.env['NO_COLOR']
+  return isAnsiTerminal(streams) && !streams.env['NO_COLOR']
 }
 
 /** Text styles for stdout. They return the text unchanged if colours are off. */
@@ -29,6 +29,6 @@ export function widthFor({ stdout }: CommandStreams): number {
   return stdout.isTTY ? Math.max(20, stdout.columns || 80) : PIPE_WIDTH
 }
 
-export function paperFor(streams: CommandStreams): Paper {
-  return { width: widthFor(streams), title: styleFor(streams).dim }
+export function tableOptionsFor(streams: CommandStreams): TableOptions {
+  return { width: widthFor(streams), styleHeader: styleFor(streams).dim }
 }

@@ -1,18 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { type Column, table } from './table.ts'
+import { type Column, formatTable } from './table.ts'
 
 describe('table', () => {
   const shape: Column[] = [
-    { title: 'NAME', least: 4 },
+    { title: 'NAME', minWidth: 4 },
     { title: 'EMPTY' },
-    { title: 'MORE', spare: 1 },
-    { title: 'N', right: true },
+    { title: 'MORE', dropPriority: 1 },
+    { title: 'N', alignRight: true },
   ]
   const rows = [
     ['a long name', '', 'more', '1'],
     ['锁', '', 'x', '22'],
   ]
-  const at = (width: number): string[] => table(shape, rows, { width, title: (text) => text })
+  const at = (width: number): string[] =>
+    formatTable(shape, rows, { width, styleHeader: (text) => text })
 
   it('aligns, and leaves out what is empty', () => {
     expect(at(80)).toEqual([

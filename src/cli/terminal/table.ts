@@ -1,21 +1,21 @@
-import { displayWidth, fit } from './layout.ts'
+import { displayWidth, truncate } from './layout.ts'
 
 export interface Column {
   readonly title: string
   /** Aligns the cells to the right. */
-  readonly right?: boolean
+  readonly alignRight?: boolean
   /** The minimum width. A column without one is never truncated. */
-  readonly least?: number
+  readonly minWidth?: number
   /** The preferred width. Optional columns are dropped before this one gets any narrower. */
-  readonly wanted?: number
+  readonly preferredWidth?: number
   /** Makes the column optional. The column with the highest value is dropped first. */
-  readonly spare?: number
+  readonly dropPriority?: number
 }
 
 /** The available width, and the style of the header row. */
-export interface Paper {
+export interface TableOptions {
   readonly width: number
-  readonly title: (text: string) => string
+  readonly styleHeader: (text: string) => string
 }
 
 interface SizedColumn extends Column {
@@ -30,10 +30,10 @@ const GAP = '  '
  * Formats a header and rows, omitting empty columns. Lines exceed `width` only if no column can be
  * truncated or dropped any further.
  */
-export function table(
+export function formatTable(
   columns: readonly Column[],
   rows: readonly (readonly string[])[],
-  { width, title: styleHeader }: Paper,
+  { width, styleHeader }: TableOptions,
 ): string[] {
   const header = columns.map((column) => column.title)
   const contentWidth = (index: number): number =>
@@ -46,11 +46,11 @@ export function table(
 }
 
 function fitColumns(columns: readonly SizedColumn[], width: number): SizedColumn[] {
-  const preferred = shrink(columns, width, (column) => column.wanted ?? column.least)
+  const preferred = shrink(columns, width, (column) => column.preferredWidth ?? column.minWidth)
   if (totalWidth(preferred) <= width) return preferred
-  const priority = Math.max(0, ...columns.map((column) => column.spare ?? 0))
-  if (priority === 0) return shrink(columns, width, (column) => column.least)
-  const remaining = columns.filter((column) => column.spare !== priority)
+  const priority = Math.max(0, ...columns.map((column) => column.dropPriority ?? 0))
+  if (priority === 0) return shrink(columns, width, (column) => column.minWidth)
+  const remaining = columns.filter((column) => column.dropPriority !== priority)
   return fitColumns(remaining, width)
 }
 
@@ -61,7 +61,7 @@ function shrink(
   minWidthOf: (column: Column) => number | undefined,
 ): SizedColumn[] {
   const result = columns.map((column) => ({ ...column }))
-  const rank = (column: Column): number => (column.wanted === undefined ? 0 : 1)
+  const rank = (column: Column): number => (column.preferredWidth === undefined ? 0 : 1)
   while (totalWidth(result) > width) {
     const [next] = result
       .filter((column) => column.width > (minWidthOf(column) ?? Infinity))
@@ -78,9 +78,9 @@ function totalWidth(columns: readonly SizedColumn[]): number {
 
 function formatRow(row: readonly string[], columns: readonly SizedColumn[]): string {
   const cells = columns.map((column) => {
-    const cell = fit(row[column.index] ?? '', column.width)
+    const cell = truncate(row[column.index] ?? '', column.width)
     const padding = ' '.repeat(Math.max(0, column.width - displayWidth(cell)))
-    return column.right ? padding + cell : cell + padding
+    return column.alignRight ? padding + cell : cell + padding
   })
   return cells.join(GAP).trimEnd()
 }

@@ -12,7 +12,7 @@ import type { Finding } from '../../core/contract/finding.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Runtime } from '../../core/lease/runtime.ts'
 import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
-import { checkName } from '../../core/options/options.ts'
+import { checkName } from '../../core/options/validation.ts'
 import { onAbort } from '../../core/util/abort.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import { warn } from '../../system/warnings.ts'
@@ -76,7 +76,7 @@ export abstract class Lock {
   /** Stops renewing. The lock expires after `lockTimeout`, without calling `onLockLost`. */
   stopRefresh(): void {
     this.#refreshing = false
-    this.#lease?.lapse()
+    this.#lease?.stopRenewing()
   }
 
   /**
@@ -123,7 +123,7 @@ export abstract class Lock {
     this.#external = false
     try {
       if (lease !== undefined)
-        await (isHoldfastIdentity(lease.identity) ? lease.release() : lease.giveBack())
+        await (isHoldfastIdentity(lease.identity) ? lease.release() : lease.discard())
       else if (external) await this.#releaseExternal()
     } catch (error) {
       throw toClientError(error)
@@ -145,17 +145,17 @@ export abstract class Lock {
     try {
       // A quorum may regain its majority before the timeout.
       const throughOutages = this.#target.clients.length > 1
-      const request = { keeping: settings, signal, throughOutages }
+      const request = { policy: settings, signal, throughOutages }
       const result = await acquireAndStart(runtime, {
         timeoutMs: acquireTimeoutMs,
         signal,
         ticks: WRAPPED_TICKS,
-        acquire: (timeoutMs) => acquire(runtime, { ...request, place: nextEntry(), timeoutMs }),
+        acquire: (timeoutMs) => acquire(runtime, { ...request, entry: nextEntry(), timeoutMs }),
         start: (granted) => granted,
       })
       if (!(result instanceof Lease)) return false
       // A concurrent call on this object may have acquired first.
-      if (this.isAcquired) await result.giveBack()
+      if (this.isAcquired) await result.discard()
       else this.#setLease(result, current)
       return true
     } catch (error) {

@@ -1,11 +1,11 @@
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import {
-  checkInteger,
   type LeaseSettings,
   leaseSettings,
   MAX_MS,
   MIN_TTL_MS,
 } from '../../core/options/options.ts'
+import { checkInteger } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { LostLockError } from './errors.ts'
 import type { Lock } from './lock.ts'

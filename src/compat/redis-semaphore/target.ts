@@ -1,5 +1,6 @@
 import { UnsupportedError } from '../../core/contract/errors.ts'
-import { checkInteger, MAX_MS } from '../../core/options/options.ts'
+import { MAX_MS } from '../../core/options/options.ts'
+import { checkInteger } from '../../core/options/validation.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
 import type { Target } from './lock.ts'
 

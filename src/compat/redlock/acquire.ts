@@ -3,13 +3,14 @@ import { acquire } from '../../core/acquire/acquire.ts'
 import { acquireAndStart } from '../../core/acquire/start.ts'
 import type { QueueEntry, Shape } from '../../core/contract/engine.ts'
 import { AcquireTimeoutError } from '../../core/contract/errors.ts'
+import { AllLease } from '../../core/lease/all-lease.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Runtime } from '../../core/lease/runtime.ts'
 import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
-import { acquireAll } from '../../core/locks/all-attempt.ts'
-import { AllLease } from '../../core/locks/all-lease.ts'
+import { acquireAll } from '../../core/locks/acquire-all.ts'
 import type { LockRequest } from '../../core/locks/lock.ts'
-import { checkName, formatValue, leaseSettings } from '../../core/options/options.ts'
+import { leaseSettings } from '../../core/options/options.ts'
+import { checkName, formatValue } from '../../core/options/validation.ts'
 
 const MUTEX: Shape = { kind: 'mutex', capacity: 1 }
 
@@ -51,8 +52,8 @@ export async function acquireResources<T>(
         return acquire(runtime, {
           ...limits,
           timeoutMs: remainingMs,
-          place,
-          keeping: only.settings,
+          entry: place,
+          policy: only.settings,
         })
       },
       start: (result) => {

@@ -53,7 +53,8 @@ export function toClientError(error: unknown): unknown {
 /** Fails the waiters of a closed client. A quorum can continue on its other nodes. */
 function failWaiters({ engines, holdfast }: SharedHoldfast): void {
   if (engines.length > 1) return
-  for (const tended of holdfast.runtime.scheduler.tended) if (!tended.leased) void tended.shutdown()
+  for (const tended of holdfast.runtime.scheduler.participants)
+    if (!tended.leased) void tended.shutdown()
 }
 
 function findInstance(clients: readonly RedisClient[]): SharedHoldfast | undefined {

@@ -1,5 +1,5 @@
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { formatValue } from '../../core/options/options.ts'
+import { formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { LockGrantedCallback, LockMode, LockOptions } from './types.ts'
 

@@ -13,7 +13,7 @@ export async function hold(lease: Lease, request: RequestArguments): Promise<unk
   const { signal, callback } = request
   if (signal?.aborted === true) {
     // The callback must not run if the request was aborted after the grant.
-    await lease.giveBack()
+    await lease.discard()
     signal.throwIfAborted()
   }
   let stop = (): void => undefined

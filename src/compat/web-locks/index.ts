@@ -1,6 +1,7 @@
 import { Holdfast } from '../../core/holdfast.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { checkObject, formatValue, type LeaseOptions } from '../../core/options/options.ts'
+import { type LeaseOptions } from '../../core/options/options.ts'
+import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { LockManager } from './manager.ts'

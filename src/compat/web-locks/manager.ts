@@ -121,7 +121,7 @@ export class LockManager {
   async query(): Promise<LockManagerSnapshot> {
     this.#assertOpen()
     await this.#requestOrder.all()
-    await this.#holdfast.runtime.settled()
+    await this.#holdfast.runtime.awaitCleanup()
     return await snapshot(this.#holdfast, this.#prefix)
   }
 
@@ -133,11 +133,17 @@ export class LockManager {
     const keeping = lockRequest.settings
     const { ifAvailable, signal } = request
     // Requests that were aborted earlier must not make the lock look unavailable.
-    if (ifAvailable) await runtime.settled()
+    if (ifAvailable) await runtime.awaitCleanup()
     const place = runtime.createEntry(lockRequest)
     if (request.steal) return await seize(runtime, place, keeping)
     const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY
-    const result = await acquire(runtime, { place, keeping, timeoutMs, signal, joined: onQueued })
+    const result = await acquire(runtime, {
+      entry: place,
+      policy: keeping,
+      timeoutMs,
+      signal,
+      onQueued,
+    })
     return result instanceof Lease ? result : null
   }
 

@@ -1,4 +1,4 @@
-import { MAX_NAME_BYTES } from '../../core/options/options.ts'
+import { MAX_NAME_BYTES } from '../../core/options/validation.ts'
 import { exception } from './exception.ts'
 
 /** Precedes the four hex digits of an escaped code unit. A noncharacter, so rare in names. */

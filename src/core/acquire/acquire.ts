@@ -30,7 +30,7 @@ import {
 } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { type AcquireRequest, reportWaiting, startCall } from './caller.ts'
-import { claimOf } from './claim.ts'
+import { createClaim } from './claim.ts'
 
 /** A lease with `renew: false` must have this share of its TTL left when it is handed out. */
 export const MIN_UNRENEWED_TTL_SHARE = 0.95
@@ -112,7 +112,7 @@ export class Acquisition implements Participant {
   ) {
     this.#runtime = runtime
     this.#request = request
-    this.entry = request.place
+    this.entry = request.entry
     this.#listener = listener
     this.#wait = request.timeoutMs > 0
     this.#repliedAt = startedAt
@@ -245,7 +245,7 @@ export class Acquisition implements Participant {
     const { identity, fence } = this.entry
     const queued = this.#wait ? this.#onQueued : undefined
     const options = { wait: this.#wait, ticket, identity, fence, queued, isOver: this.#isSettled }
-    const claim = claimOf(this.entry, options)
+    const claim = createClaim(this.entry, options)
     try {
       const retriesForever = this.#wait && this.#request.throughOutages === true
       const retryForMs = retriesForever ? Number.POSITIVE_INFINITY : runtime.requestTimeoutMs
@@ -367,7 +367,7 @@ export class Acquisition implements Participant {
     const { scheduler } = this.#runtime
     this.#expiredGrantsSince = undefined
     const moved = this.#lastWaiting?.ahead !== waiting.ahead
-    if (this.#lastWaiting === undefined) this.#request.joined?.()
+    if (this.#lastWaiting === undefined) this.#request.onQueued?.()
     this.#lastWaiting = waiting
     // Not every poll names the holder, and the last known one is stale once the queue advances.
     this.#occupant = waiting.occupant ?? (moved ? undefined : this.#occupant)

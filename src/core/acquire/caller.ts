@@ -6,8 +6,8 @@ import type { Runtime } from '../lease/runtime.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
 
 export interface AcquireRequest {
-  readonly place: QueueEntry
-  readonly keeping: HoldPolicy
+  readonly entry: QueueEntry
+  readonly policy: HoldPolicy
   /** `Infinity` waits forever; 0 tries once. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
@@ -18,7 +18,7 @@ export interface AcquireRequest {
   /** Joins at this position instead of the back of the queue. Smaller tickets go first. */
   readonly ticket?: number
   /** Called once the entry is waiting in the queue. An immediate grant skips it. */
-  readonly joined?: () => void
+  readonly onQueued?: () => void
 }
 
 interface Resolvers {
@@ -56,7 +56,7 @@ export class Caller {
   }
 
   get renews(): boolean {
-    return this.request.keeping.renew
+    return this.request.policy.renew
   }
 
   get releasing(): Promise<unknown> | undefined {
@@ -69,8 +69,8 @@ export class Caller {
 
   onGranted(grant: Grant): void {
     const runtime = this.#runtime
-    const { leaseClass = Lease, keeping } = this.request
-    const lease = new leaseClass(runtime, grant, keeping)
+    const { leaseClass = Lease, policy } = this.request
+    const lease = new leaseClass(runtime, grant, policy)
     this.#lease = lease
     const { clock, events } = runtime
     const waitedMs = events.hasListeners('granted') ? clock.now() - this.startedAt : undefined
@@ -111,9 +111,9 @@ export function startCall(
     const trace = acquire.watched ? createTrace(runtime, request) : undefined
     const caller = new Caller(runtime, request, { resolve, reject }, trace)
     const begin = (): Error | undefined => {
-      const { place, signal } = request
+      const { entry, signal } = request
       if (signal?.aborted) return signal.reason as Error
-      const closing = runtime.closingError(place.name)
+      const closing = runtime.closingError(entry.name)
       if (closing === undefined) start(caller)
       return closing
     }
@@ -123,8 +123,8 @@ export function startCall(
   })
 }
 
-function createTrace(runtime: Runtime, { place, timeoutMs }: AcquireRequest): AcquireTrace {
-  const { name, shape, permits, identity } = place
+function createTrace(runtime: Runtime, { entry, timeoutMs }: AcquireRequest): AcquireTrace {
+  const { name, shape, permits, identity } = entry
   return { engine: runtime.engine.name, name, kind: shape.kind, permits, identity, timeoutMs }
 }
 

@@ -11,7 +11,7 @@ interface ClaimOptions {
 }
 
 /** Copies the entry field by field: spreading it and adding a field takes twice as long. */
-export function claimOf(entry: QueueEntry, options: ClaimOptions): Claim {
+export function createClaim(entry: QueueEntry, options: ClaimOptions): Claim {
   const { wait, ticket, identity, fence, queued, isOver } = options
   const { name, shape, permits, ttlMs, waitTtlMs, grantTtlMs } = entry
   const { minHoldMs, lockDelayMs, about } = entry

@@ -234,7 +234,7 @@ describe('a grant that is not used in time', () => {
     wire.cut.answers = false
     expect(await failure(call)).toBe('cancelled')
     expect(await world.finish(other.inspect('m'))).toBeNull()
-    expect(holdfast.runtime.scheduler.tended).toEqual([])
+    expect(holdfast.runtime.scheduler.participants).toEqual([])
   })
 
   it('does not spin if replies are slower than the TTL', async () => {

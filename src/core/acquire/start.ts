@@ -4,11 +4,11 @@ import {
   LeaseLostError,
   withCallerStack,
 } from '../contract/errors.ts'
+import { AllLease } from '../lease/all-lease.ts'
 import type { KeepAlive } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { DIRECT_TICKS } from '../lease/start-gate.ts'
-import { AllLease } from '../locks/all-lease.ts'
 import { blockedTotal, waitAtMost } from '../timing/timeout.ts'
 import { MAX_UNUSED_GRANTS } from './acquire.ts'
 
@@ -185,7 +185,7 @@ class PendingStart {
     // Report the loss rather than contention, because no other holder was seen.
     if (this.#losses === MAX_UNUSED_GRANTS) throw loss
     // A call that does not wait would otherwise be refused because of its own unused grant.
-    await waitAtMost(runtime.clock, runtime.settled(), runtime.requestTimeoutMs)
+    await waitAtMost(runtime.clock, runtime.awaitCleanup(), runtime.requestTimeoutMs)
   }
 
   #discard(): void {

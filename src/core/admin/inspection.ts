@@ -145,12 +145,10 @@ export async function evictHolder(
 
 /** Notifies a lease of this Holdfast immediately instead of at its next renewal. */
 function notifyLocalHolder(runtime: Runtime, { name, identity }: QueueEntry): void {
-  for (const participant of runtime.scheduler.tended) {
+  for (const participant of runtime.scheduler.participants) {
     const { entry } = participant
     if (entry.identity === identity && entry.name === name) {
       participant.onStatus({ state: 'absent' }, runtime.clock.now())
     }
   }
 }
-
-export type { ForceReleaseOptions, ListOptions, NamesOptions } from '../options/options.ts'

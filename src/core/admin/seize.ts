@@ -29,7 +29,7 @@ export async function seize(
     )
   }
   const limits = { timeoutMs: Number.POSITIVE_INFINITY, signal: cancel.signal }
-  const request = { place: entry, keeping: policy, ticket: FRONT_TICKET, joined: onQueued }
+  const request = { entry, policy, ticket: FRONT_TICKET, onQueued }
   try {
     // Without a timeout the result is never `absent`.
     return (await acquire(runtime, { ...request, ...limits })) as Lease

@@ -26,7 +26,7 @@ export function acquireByHandover(
   request: AcquireRequest,
   limits: HandoverLimits,
 ): Promise<Lease | Absent> {
-  const { name, ttlMs, grantTtlMs, lockDelayMs, about } = request.place
+  const { name, ttlMs, grantTtlMs, lockDelayMs, about } = request.entry
   const { passes, withinMs } = limits
   // Much cheaper than JSON. The length of `about` keeps it apart from the name.
   const numbers = `${ttlMs} ${grantTtlMs} ${lockDelayMs} ${passes} ${withinMs} ${about.length}`

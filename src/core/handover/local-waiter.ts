@@ -39,7 +39,7 @@ export class LocalWaiter implements Participant, ListNode<LocalWaiter> {
   }
 
   get entry(): QueueEntry {
-    return this.caller.request.place
+    return this.caller.request.entry
   }
 
   get inCriticalSection(): boolean {

@@ -124,12 +124,12 @@ export class Lease implements AsyncDisposable {
   }
 
   /** @internal Releases an unused lease without a cooldown. Never rejects. */
-  async giveBack(): Promise<void> {
+  async discard(): Promise<void> {
     await this.#keepAlive.discard()
   }
 
   /** @internal Turns off automatic renewal. */
-  lapse(): void {
+  stopRenewing(): void {
     this.#keepAlive.stopRenewing()
   }
 

@@ -97,7 +97,7 @@ export class Runtime {
 
   /** Handles data loss. Waiters need no help: their next poll makes them claim again. */
   #loseAll(cause: EngineError): void {
-    for (const participant of this.scheduler.tended) {
+    for (const participant of this.scheduler.participants) {
       if (participant.leased) participant.onStatus({ state: 'absent', cause }, this.clock.now())
     }
   }
@@ -282,7 +282,7 @@ export class Runtime {
    * Waits for the cleanup of calls abandoned so far. That takes two rounds: the replies to their
    * claims, then the releases that those replies trigger.
    */
-  async settled(): Promise<void> {
+  async awaitCleanup(): Promise<void> {
     await Promise.all(this.#background)
     await Promise.all(this.#background)
   }

@@ -196,7 +196,7 @@ describe('deadlines', () => {
     await clock.advance(100)
     expect(log).toEqual(['a expired at 50', 'b expired at 70'])
     expect(calls).toEqual([])
-    expect(scheduler.tended).toEqual([])
+    expect(scheduler.participants).toEqual([])
   })
 
   it('move with the one who has them', async () => {
@@ -207,7 +207,7 @@ describe('deadlines', () => {
     expect(log).toEqual([])
     await clock.advance(20)
     expect(log).toEqual(['a expired at 90'])
-    expect(scheduler.tended).toEqual([])
+    expect(scheduler.participants).toEqual([])
   })
 
   it('are told to nobody once closed', async () => {

@@ -100,7 +100,7 @@ export class Scheduler {
     this.#tracing = tracing
   }
 
-  get tended(): readonly Participant[] {
+  get participants(): readonly Participant[] {
     return this.#schedules.toArray().map(({ participant }) => participant)
   }
 
@@ -195,7 +195,7 @@ export class Scheduler {
   }
 
   close(): void {
-    for (const participant of this.tended) this.remove(participant)
+    for (const participant of this.participants) this.remove(participant)
     this.#disarm()
   }
 

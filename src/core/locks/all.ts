@@ -1,6 +1,7 @@
 import { runAndRelease } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
+import { AllLease } from '../lease/all-lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS } from '../options/option-names.ts'
@@ -14,8 +15,7 @@ import {
   parseTimeout,
 } from '../options/options.ts'
 import { checkFunction, formatValue } from '../options/validation.ts'
-import { acquireAll, type Unavailable } from './all-attempt.ts'
-import { AllLease } from './all-lease.ts'
+import { acquireAll, type Unavailable } from './acquire-all.ts'
 import { Lock, type LockRequest } from './lock.ts'
 import { Semaphore } from './semaphore.ts'
 

@@ -67,7 +67,7 @@ export class Election {
     const runtime = this.#runtime
     const lock = { name: this.name, shape: SHAPE, permits: 1, settings, note }
     const request = {
-      keeping: settings,
+      policy: settings,
       signal,
       throughOutages: parseThroughOutages(options),
       leaseClass: Leadership,
@@ -77,7 +77,7 @@ export class Election {
       timeoutMs,
       signal,
       acquire: (remainingMs) =>
-        acquire(runtime, { ...request, place: runtime.createEntry(lock), timeoutMs: remainingMs }),
+        acquire(runtime, { ...request, entry: runtime.createEntry(lock), timeoutMs: remainingMs }),
       start: (result) => {
         if (result instanceof Leadership) return result
         const { occupant } = result as { occupant?: never }
@@ -130,5 +130,3 @@ export class Election {
     return { leader: { identity, fence, note: about.note, about }, remainingMs }
   }
 }
-
-export type { CampaignOptions, ObserveOptions } from '../options/options.ts'

@@ -36,5 +36,3 @@ function parsePermits(name: string, capacity: number, options: unknown): number 
   }
   return permits
 }
-
-export type { PermitOptions, SemaphoreOptions } from '../options/options.ts'

@@ -237,13 +237,3 @@ export function parseSignal(options: AcquireOptions | undefined): AbortSignal | 
   if (signal === undefined || signal instanceof AbortSignal) return signal
   throw new TypeError(`signal must be an AbortSignal, got ${formatValue(signal)}.`)
 }
-
-export {
-  checkFunction,
-  checkInteger,
-  checkName,
-  checkObject,
-  checkString,
-  formatValue,
-  MAX_NAME_BYTES,
-} from './validation.ts'

@@ -35,7 +35,7 @@ function subscribe(signal: AbortSignal): Subscription {
 }
 
 /** Like `AbortSignal.any`, which leaks on long-lived signals in Node 20, but with a disposer. */
-export function anyOf(signals: readonly AbortSignal[]): readonly [AbortSignal, () => void] {
+export function anySignal(signals: readonly AbortSignal[]): readonly [AbortSignal, () => void] {
   const controller = new AbortController()
   const disposers: (() => void)[] = []
   for (const signal of signals) {

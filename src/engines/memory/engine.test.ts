@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, QueueEntry } from '../../core/contract/engine.ts'
 import { ShapeError } from '../../core/contract/errors.ts'
-import { place, SimulatedClock } from '../../testing/index.ts'
+import { queueEntry, SimulatedClock } from '../../testing/index.ts'
 import { MemoryStore, memory } from './index.ts'
 
 const engines: Engine[] = []
@@ -32,7 +32,7 @@ describe('a memory engine', () => {
   it('needs nothing to start', async () => {
     const [one, other] = [memory(), memory()]
     engines.push(one, other)
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     const before = Date.now() * 1000
     expect(await join(one, asked)).toMatchObject({ state: 'held' })
     const apart = await join(other, asked)
@@ -43,7 +43,7 @@ describe('a memory engine', () => {
     const clock = new SimulatedClock(70)
     const engine = memory({ clock })
     engines.push(engine)
-    expect(await join(engine, place('lock', { ttlMs: 30 }))).toMatchObject({ deadline: 100 })
+    expect(await join(engine, queueEntry('lock', { ttlMs: 30 }))).toMatchObject({ deadline: 100 })
     await clock.advance(30)
     expect(await engine.inspect('lock')).toBeNull()
   })
@@ -52,7 +52,10 @@ describe('a memory engine', () => {
     const { clock, process } = world()
     const own = new SimulatedClock(1e6)
     const [a, b] = [process(), process(own)]
-    const [first, second] = [place('lock', { ttlMs: 50 }), place('lock', { grantTtlMs: 20 })]
+    const [first, second] = [
+      queueEntry('lock', { ttlMs: 50 }),
+      queueEntry('lock', { grantTtlMs: 20 }),
+    ]
     expect(await join(a, first)).toMatchObject({ deadline: 50 })
     await join(b, second)
     const news = b.wait(second, never())
@@ -64,7 +67,7 @@ describe('a memory engine', () => {
   it('passes over the waiters of an engine that was closed', async () => {
     const { process } = world()
     const [a, b, c] = [process(), process(), process()]
-    const [first, second, third] = [place('lock'), place('lock'), place('lock')]
+    const [first, second, third] = [queueEntry('lock'), queueEntry('lock'), queueEntry('lock')]
     await join(a, first)
     await join(b, second)
     await join(c, third)
@@ -78,7 +81,11 @@ describe('wait', () => {
   it('says that a look is due to a waiter that was swept or sent away', async () => {
     const { clock, process } = world()
     const [a, b] = [process(), process()]
-    const [holder, swept, sent] = [place('lock'), place('lock', { waitTtlMs: 10 }), place('lock')]
+    const [holder, swept, sent] = [
+      queueEntry('lock'),
+      queueEntry('lock', { waitTtlMs: 10 }),
+      queueEntry('lock'),
+    ]
     await join(a, holder)
     await join(b, swept)
     await join(b, sent)
@@ -94,7 +101,7 @@ describe('wait', () => {
   it('tells everybody who waits for one place', async () => {
     const { process } = world()
     const a = process()
-    const [holder, waiter] = [place('lock'), place('lock')]
+    const [holder, waiter] = [queueEntry('lock'), queueEntry('lock')]
     await join(a, holder)
     await join(a, waiter)
     const news = [a.wait(waiter, never()), a.wait(waiter, never())]
@@ -105,8 +112,8 @@ describe('wait', () => {
   it('hears of a grant that its own process found by looking', async () => {
     const { clock, process } = world()
     const a = process()
-    const waiter = place('lock', { ttlMs: 500 })
-    await join(a, place('lock', { ttlMs: 10 }))
+    const waiter = queueEntry('lock', { ttlMs: 500 })
+    await join(a, queueEntry('lock', { ttlMs: 10 }))
     await join(a, waiter)
     const news = a.wait(waiter, never())
     await clock.advance(10)
@@ -118,8 +125,8 @@ describe('wait', () => {
   it('is not told of what came before the latest standing', async () => {
     const { clock, process } = world()
     const [a, b] = [process(), process()]
-    const waiter = place('lock', { waitTtlMs: 10 })
-    await join(a, place('lock'))
+    const waiter = queueEntry('lock', { waitTtlMs: 10 })
+    await join(a, queueEntry('lock'))
     await join(b, waiter)
     await clock.advance(10)
     await a.inspect('lock')
@@ -133,7 +140,7 @@ describe('wait', () => {
   it('for a place that nobody knows ends by its signal only', async () => {
     const { process } = world()
     const a = process()
-    const stranger = place('lock')
+    const stranger = queueEntry('lock')
     const [one, other] = [new AbortController(), new AbortController()]
     const news = [a.wait(stranger, one.signal), a.wait(stranger, other.signal)]
     const outcomes = Promise.allSettled(news)
@@ -149,14 +156,14 @@ describe('the store', () => {
     const { clock, store, process } = world(1_000)
     const a = process()
     for (let round = 0; round < 50; round++) {
-      const asked = place(`lock ${round}`)
+      const asked = queueEntry(`lock ${round}`)
       await join(a, asked)
       await a.release(asked)
     }
     expect(store.size).toEqual({ locks: 0, fences: 50 })
     await clock.advance(2_000)
     for (let round = 0; round < 25; round++) {
-      const asked = place('another')
+      const asked = queueEntry('another')
       await join(a, asked)
       await a.release(asked)
     }
@@ -169,13 +176,13 @@ describe('the store', () => {
     const nowMicros = () => calendarMicros
     const a = memory({ store: new MemoryStore({ clock, nowMicros, keepFenceMs: 1_000 }) })
     engines.push(a)
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     expect(await join(a, asked)).toMatchObject({ fence: 9_000_000 })
     await a.release(asked)
     await clock.advance(2_000)
     calendarMicros = 5_000_000
-    await join(a, place('another'))
-    expect(await join(a, place('lock'))).toMatchObject({ fence: 9_000_001 })
+    await join(a, queueEntry('another'))
+    expect(await join(a, queueEntry('lock'))).toMatchObject({ fence: 9_000_001 })
   })
 
   it('keeps a bounded number of last fences, and draws larger ones than those it forgot', async () => {
@@ -185,26 +192,26 @@ describe('the store', () => {
     const a = memory({ store })
     engines.push(a)
     for (let order = 0; order < 10_500; order++) {
-      const asked = place(`order ${order}`)
+      const asked = queueEntry(`order ${order}`)
       await join(a, asked)
       await a.release(asked)
       if (order === 0) calendarMicros = 5_000_000
     }
     expect(store.size.fences).toBeLessThanOrEqual(10_001)
-    expect(await join(a, place('order 0'))).toMatchObject({ fence: 9_000_001 })
+    expect(await join(a, queueEntry('order 0'))).toMatchObject({ fence: 9_000_001 })
   })
 
   it('forgets leases that nobody ended and nobody looks at', async () => {
     const { clock, store, process } = world()
     const a = process()
     for (let round = 0; round < 50; round++) {
-      await join(a, place(`lock ${round}`, { ttlMs: 100 }))
-      await join(a, place(`lock ${round}`, { waitTtlMs: 100 }))
+      await join(a, queueEntry(`lock ${round}`, { ttlMs: 100 }))
+      await join(a, queueEntry(`lock ${round}`, { waitTtlMs: 100 }))
     }
     await clock.advance(1_000)
     expect(store.size.locks).toBe(50)
     for (let round = 0; round < 60; round++) {
-      const asked = place('another')
+      const asked = queueEntry('another')
       await join(a, asked)
       await a.release(asked)
     }
@@ -214,20 +221,20 @@ describe('the store', () => {
   it('remembers no fence of a lock that was never granted', async () => {
     const { store, process } = world()
     const a = process()
-    expect(await a.release(place('lock'))).toBe(false)
+    expect(await a.release(queueEntry('lock'))).toBe(false)
     expect(await a.inspect('lock')).toBeNull()
-    expect(await a.renew([place('lock')])).toEqual([{ state: 'absent' }])
+    expect(await a.renew([queueEntry('lock')])).toEqual([{ state: 'absent' }])
     expect(store.size).toEqual({ locks: 0, fences: 0 })
   })
 
   it('draws larger fences than a store before it', async () => {
     const { clock, process } = world()
-    const before = await join(process(), place('lock'))
+    const before = await join(process(), queueEntry('lock'))
     await clock.advance(1)
     const next = new MemoryStore({ clock, nowMicros: () => 5_000_000 + clock.now() * 1000 })
     const engine = memory({ store: next })
     engines.push(engine)
-    const after = await join(engine, place('lock'))
+    const after = await join(engine, queueEntry('lock'))
     expect(before).toMatchObject({ fence: 5_000_000 })
     expect(after).toMatchObject({ fence: 5_001_000 })
   })
@@ -236,7 +243,7 @@ describe('the store', () => {
 it('a store tells a caller that asks for another kind what the lock is', () => {
   const { store } = world()
   const process = { closed: false, tell: () => undefined }
-  const claim = { ...place('lock'), wait: false }
+  const claim = { ...queueEntry('lock'), wait: false }
   expect(store.acquire(claim, process)).toMatchObject({ state: 'held' })
   const other = { ...claim, shape: { kind: 'semaphore', capacity: 3 } } as const
   expect(() => store.acquire(other, process)).toThrow(ShapeError)

@@ -65,7 +65,7 @@ export class MemoryEngine implements Engine {
 
   async wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     this.#assertOpen(entry.name)
-    return await this.#mailboxes.next(entry, signal)
+    return await this.#mailboxes.wait(entry, signal)
   }
 
   async renew(entries: readonly QueueEntry[]): Promise<readonly EntryStatus[]> {
@@ -79,7 +79,7 @@ export class MemoryEngine implements Engine {
   async release(entry: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
     this.#assertOpen(entry.name)
     const released = this.#store.release(entry, options.force)
-    this.#mailboxes.left(entry)
+    this.#mailboxes.markReleased(entry)
     return released
   }
 
@@ -125,16 +125,16 @@ export class MemoryEngine implements Engine {
   /** Updates the entry's mailbox, and converts a lease's remaining TTL to a deadline. */
   #recordStatus(entry: QueueEntry, status: QueueStatus, sentAt: number): EntryStatus {
     if (status.state === 'waiting') {
-      this.#mailboxes.waiting(entry)
+      this.#mailboxes.markWaitingInOrder(entry)
       return status
     }
     if (status.state === 'absent') {
-      this.#mailboxes.settled(entry)
+      this.#mailboxes.markSettled(entry)
       return status
     }
     const { state, fence, ttlMs } = status
     const held = { state, fence, deadline: sentAt + ttlMs }
-    this.#mailboxes.settled(entry, held)
+    this.#mailboxes.markSettled(entry, held)
     return held
   }
 

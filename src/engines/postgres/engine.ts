@@ -95,19 +95,19 @@ export class PostgresEngine implements Engine {
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
-    if (claim.wait) this.#mailboxes.expect(claim)
+    if (claim.wait) this.#mailboxes.track(claim)
     const task = { operation: 'acquire', lock: claim.name }
     const pending = this.#limit(task, () => this.#acquire(claim, task))
     const status = await pending.catch((error: unknown) => {
       // After an unknown outcome a grant may still arrive. The caller will retry or release.
       if (isOutcomeUnknown(error)) this.#markInDoubt(claim.identity)
-      else this.#mailboxes.refused(claim)
+      else this.#mailboxes.markRejected(claim)
       throw error
     })
     this.#inDoubt.delete(claim.identity)
     // Polling finds grants until the listener has connected.
     if (status.state === 'waiting') void this.#notifications.listen()
-    else this.#mailboxes.settled(claim, status.state === 'held' ? status : undefined)
+    else this.#mailboxes.markSettled(claim, status.state === 'held' ? status : undefined)
     return status
   }
 
@@ -117,7 +117,7 @@ export class PostgresEngine implements Engine {
     if (claim.isOver?.()) {
       throw transientError(task, 'none', 'the call was over before its turn came')
     }
-    this.#mailboxes.polling(claim)
+    this.#mailboxes.beforePoll(claim)
     if (!serverClock.known) await this.#ensureHandshake(task)
     for (let attempt = 1; ; attempt++) {
       const sentAt = clock.now()
@@ -169,7 +169,7 @@ export class PostgresEngine implements Engine {
     if (state === 'held') return decodeHeld(reply, sentAt)
     if (state !== 'waiting') return { state: 'absent', ...decodeOccupant(fields) }
     const [ahead, ticket, checkInUs, aliveUntil, storedPid, ...occupant] = fields
-    this.#mailboxes.joined(entry, { sentAt, aliveUntil: Number(aliveUntil) }, storedPid)
+    this.#mailboxes.markWaiting(entry, { sentAt, aliveUntil: Number(aliveUntil) }, storedPid)
     this.#notifications.track(entry, sentPid, storedPid)
     return {
       state,
@@ -181,7 +181,7 @@ export class PostgresEngine implements Engine {
   }
 
   wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    return this.#mailboxes.next(entry, signal)
+    return this.#mailboxes.wait(entry, signal)
   }
 
   async renew(
@@ -238,7 +238,7 @@ export class PostgresEngine implements Engine {
     const [first] = entries
     if (first === undefined) return []
     const { pid } = this.#notifications
-    for (const entry of entries) this.#mailboxes.polling(entry)
+    for (const entry of entries) this.#mailboxes.beforePoll(entry)
     const task = { operation: 'renew', lock: entries.length > 1 ? undefined : first.name }
     const sentAt = this.#settings.clock.now()
     const text = await this.#executor.call(task, 'renew', encodeRenew(entries, pid), {
@@ -252,13 +252,13 @@ export class PostgresEngine implements Engine {
     const replies = splitReplies(text)
     return entries.map((entry, index) => {
       const status = this.#readStatus(entry, replies[index] ?? [], sentAt, pid)
-      if (status.state === 'held') this.#mailboxes.settled(entry, status)
+      if (status.state === 'held') this.#mailboxes.markSettled(entry, status)
       return status
     })
   }
 
   async release(entry: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
-    this.#mailboxes.left(entry)
+    this.#mailboxes.markReleased(entry)
     const request = encodeRelease(entry, force)
     const task = { operation: 'release', lock: entry.name }
     const send = async () => (await this.#executor.call(task, 'release', request)) === '1'

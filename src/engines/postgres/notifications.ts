@@ -48,7 +48,11 @@ export class Notifications implements Subscriber {
     const [identity = '', fence, ttlUs, aliveUntil] = payload.split(' ')
     if (fence === undefined) return this.#mailboxes.notify({ name: '', identity })
     const ttlMs = Number(ttlUs) / 1000
-    this.#mailboxes.push(identity, { fence: Number(fence), ttlMs, aliveUntil: Number(aliveUntil) })
+    this.#mailboxes.notifyGrant(identity, {
+      fence: Number(fence),
+      ttlMs,
+      aliveUntil: Number(aliveUntil),
+    })
   }
 
   onConnectionChange(): void {
@@ -58,7 +62,7 @@ export class Notifications implements Subscriber {
   }
 
   hasWaiters(): boolean {
-    return this.#mailboxes.expected > 0
+    return this.#mailboxes.trackedCount > 0
   }
 
   async close(): Promise<void> {
@@ -98,8 +102,8 @@ export class Notifications implements Subscriber {
       const [state, fence, ttlUs] = reply.split(' ')
       if (state === 'held') {
         const deadline = sentAt + Number(ttlUs) / 1000
-        this.#mailboxes.found(waiter, { state, fence: Number(fence), deadline })
-      } else if (state === 'look') this.#mailboxes.found(waiter)
+        this.#mailboxes.notifyIfWaiting(waiter, { state, fence: Number(fence), deadline })
+      } else if (state === 'look') this.#mailboxes.notifyIfWaiting(waiter)
     }
   }
 }

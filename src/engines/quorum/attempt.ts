@@ -1,4 +1,4 @@
-import { claimOf } from '../../core/acquire/claim.ts'
+import { createClaim } from '../../core/acquire/claim.ts'
 import { sleep } from '../../core/contract/clock.ts'
 import type { Claim, EntryStatus, Held, Unknown, Waiting } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
@@ -91,7 +91,7 @@ export class Attempt {
     const { queueNode } = record
     const { identity } = record.entry
     const fence = this.#proposeFence()
-    const tryClaim = claimOf(this.#claim, { wait: false, ticket, identity, fence })
+    const tryClaim = createClaim(this.#claim, { wait: false, ticket, identity, fence })
     const queueClaim = wait ? { ...tryClaim, wait } : tryClaim
     const sentAt = clock.now()
     const round = startRound<EntryStatus, Pick<RoundResult, 'decision' | 'replies'>>(

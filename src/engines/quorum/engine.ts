@@ -21,7 +21,7 @@ import {
 } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
-import { anyOf } from '../../core/util/abort.ts'
+import { anySignal } from '../../core/util/abort.ts'
 import { POLL } from '../shared/mailboxes.ts'
 import { Attempt } from './attempt.ts'
 import { Cleaner } from './cleaner.ts'
@@ -157,7 +157,7 @@ export class QuorumEngine implements Engine {
       const record = this.#records.get(entry)
       const interrupt = record?.waitSignal
       const signals = [signal, this.#closeController.signal, ...(interrupt ? [interrupt] : [])]
-      const [combined, dispose] = anyOf(signals)
+      const [combined, dispose] = anySignal(signals)
       const onError = (error: unknown): undefined => {
         signal.throwIfAborted()
         this.#assertOpen(entry.name)

@@ -1,4 +1,4 @@
-import { RedisFailure } from './clients/base/port.ts'
+import { RedisFailure } from './clients/base/transport.ts'
 import type { Script } from './script.ts'
 
 /** The 1-based line at which a script failed. */

@@ -1,7 +1,7 @@
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
-import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
+import { RedisFailure, type Reply, type Transport } from './clients/base/transport.ts'
 import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
 import { type Info, parseInfo } from './findings/info.ts'
 import { clusterFindings, serverFindings } from './findings/server.ts'
@@ -13,12 +13,12 @@ import { allKeys } from './script-calls.ts'
 import { permissions } from './scripts.generated.ts'
 
 interface DiagnosisContext extends RedisSettings {
-  readonly port: RedisPort
+  readonly transport: Transport
   readonly replicas: ReplicaSettings | undefined
 }
 
 interface ServerContext extends DiagnosisContext {
-  /** See `RedisPort.serverOf`. */
+  /** See `Transport.serverOf`. */
   readonly server: string
 }
 
@@ -40,8 +40,8 @@ export async function diagnoseServers(
   context: DiagnosisContext,
   expected: Expectations,
 ): Promise<readonly Finding[]> {
-  const { port, commandTimeoutMs: timeoutMs } = context
-  const servers = await port.servers({ timeoutMs })
+  const { transport, commandTimeoutMs: timeoutMs } = context
+  const servers = await transport.servers({ timeoutMs })
   const results = await Promise.allSettled(
     servers.map((server) => diagnoseServer({ ...context, server }, expected)),
   )
@@ -89,8 +89,8 @@ function unreachableFinding(failure: unknown): Finding {
 async function diagnoseServer(context: ServerContext, { quick }: Expectations): Promise<Finding[]> {
   const probe = new Probe(context)
   const info = parseInfo(asText((await probe.trySend('INFO', 'info')) ?? ''))
-  const { port, replicas, waitsAfterFailover } = context
-  const findings = serverFindings(info, port.topology, replicas?.min, waitsAfterFailover)
+  const { transport, replicas, waitsAfterFailover } = context
+  const findings = serverFindings(info, transport.topology, replicas?.min, waitsAfterFailover)
   if (quick) return findings
   if (info.get('cluster_enabled') === '1') {
     const reply = await probe.trySend('CLUSTER INFO', 'cluster', 'info')
@@ -131,10 +131,10 @@ class Probe {
 
   /** `key` is the key in `args`, if any. */
   async send(command: string, args: readonly (string | number)[], key?: string): Promise<Reply> {
-    const { port, clock, server, commandTimeoutMs: timeoutMs } = this.#context
+    const { transport, clock, server, commandTimeoutMs: timeoutMs } = this.#context
     const sentAt = clock.now()
     const routing = { timeoutMs, server, ...(key === undefined ? {} : { key }) }
-    const reply = await port.command(command, args, routing)
+    const reply = await transport.command(command, args, routing)
     this.slowestMs = Math.max(this.slowestMs, clock.now() - sentAt)
     return reply
   }
@@ -188,13 +188,13 @@ async function clockFindings(probe: Probe): Promise<Finding[]> {
 
 /** Tries the commands that the scripts use, on an unused lock name. */
 async function permissionFindings(probe: Probe, context: ServerContext): Promise<Finding[]> {
-  const { prefix, channel, port } = context
+  const { prefix, channel, transport } = context
   const name = nameServedBy(context)
   // The server has just lost its slots, so it serves no locks.
   if (name === undefined) return []
-  const keys = allKeys(lockKeys(prefix, name, port.keyPrefix))
+  const keys = allKeys(lockKeys(prefix, name, transport.keyPrefix))
   const [lock = ''] = keys
-  const probeChannel = port.channelFor(`${channel}:diagnosis`, lock)
+  const probeChannel = transport.channelFor(`${channel}:diagnosis`, lock)
   const args = [permissions.source, keys.length, ...keys, probeChannel]
   try {
     const reply = (await probe.send('eval', args, lock)) as readonly Reply[]
@@ -207,10 +207,10 @@ async function permissionFindings(probe: Probe, context: ServerContext): Promise
 }
 
 /** A random lock name that hashes to this server. */
-function nameServedBy({ port, prefix, server }: ServerContext): string | undefined {
+function nameServedBy({ transport, prefix, server }: ServerContext): string | undefined {
   for (let attempt = 0; attempt < MAX_NAME_ATTEMPTS; attempt += 1) {
     const name = `holdfast-diagnosis:${systemRandom.identity()}`
-    if (port.serverOf(prefix + name) === server) return name
+    if (transport.serverOf(prefix + name) === server) return name
   }
   return undefined
 }
@@ -247,12 +247,12 @@ function findingIfAny(reasons: readonly unknown[], finding: Finding): Finding[] 
 }
 
 /** Without a prefix, lock names can collide with unrelated keys. */
-async function keyspaceFindings(probe: Probe, { port }: ServerContext): Promise<Finding[]> {
-  const pattern = port.keyPrefix === '' ? [] : ['match', `${port.keyPrefix}*`]
+async function keyspaceFindings(probe: Probe, { transport }: ServerContext): Promise<Finding[]> {
+  const pattern = transport.keyPrefix === '' ? [] : ['match', `${transport.keyPrefix}*`]
   const reply = await probe.trySend('SCAN', 'scan', '0', ...pattern, 'count', KEY_SAMPLE_SIZE)
   if (reply === null) return []
   const [, keys] = reply as readonly [Reply, readonly Reply[]]
-  const unprefixed = keys.map((key) => asText(key).slice(port.keyPrefix.length))
+  const unprefixed = keys.map((key) => asText(key).slice(transport.keyPrefix.length))
   const foreign: string[] = []
   for (const key of unprefixed.filter((name) => !isAuxiliaryKey(name)).slice(0, KEY_SAMPLE_SIZE)) {
     const type = await probe.send('type', [key], key)

@@ -23,8 +23,8 @@ import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { describeAclError } from './acl-errors.ts'
 import { PollBatcher } from './batching/polls.ts'
 import { renewInBatches } from './batching/renewals.ts'
-import type { RedisPort, Reply } from './clients/base/port.ts'
 import { slotOfKey } from './clients/base/slots.ts'
+import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { transientError } from './errors.ts'
 import { Handshakes } from './handshake.ts'
@@ -72,7 +72,7 @@ export class RedisEngine implements Engine {
     shared: true,
     kinds: ['mutex', 'semaphore', 'read-write', 'election'],
   }
-  readonly #port: RedisPort
+  readonly #transport: Transport
   readonly #requests: Requests
   readonly #replicas: ReplicaPolicy
   readonly #settings: RedisSettings
@@ -88,30 +88,30 @@ export class RedisEngine implements Engine {
   readonly #keys: (name: string) => LockKeys
   #closing: Promise<void> | undefined
 
-  constructor(port: RedisPort, settings: RedisSettings, replicas?: ReplicaWrites) {
-    this.#port = port
+  constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
+    this.#transport = transport
     this.#settings = settings
-    this.#keys = createKeyCache(settings.prefix, port.keyPrefix)
-    this.#requests = new Requests(port, settings.commandTimeoutMs, replicas)
+    this.#keys = createKeyCache(settings.prefix, transport.keyPrefix)
+    this.#requests = new Requests(transport, settings.commandTimeoutMs, replicas)
     this.#replicas = new ReplicaPolicy(replicas?.settings)
     this.#clocks = new ServerClocks(settings.clock)
     this.#trustsGrants = replicas === undefined
-    this.#grantChannels = new GrantChannels(port, settings.clock, {
+    this.#grantChannels = new GrantChannels(transport, settings.clock, {
       message: (text) => deliver(this.#mailboxes, text, this.#trustsGrants),
       ready: () => this.#mailboxes.wakeAll(),
     })
     if (settings.waitsAfterFailover) {
       const onResume = () => this.#mailboxes.wakeAll()
       this.#leases = new HeldLeases(settings.clock)
-      this.#handshakes = new Handshakes(port, this.#requests, this.#clocks, settings, onResume)
+      this.#handshakes = new Handshakes(transport, this.#requests, this.#clocks, settings, onResume)
     }
-    for (const source of [port, replicas]) {
-      source?.onBreak((server) => {
+    for (const source of [transport, replicas]) {
+      source?.onDisconnect((server) => {
         this.#handshakes?.forget(server)
         this.#clocks.forget(server)
       })
     }
-    port.onMove(() => {
+    transport.onTopologyChange(() => {
       this.#handshakes?.onSlotsMoved()
       this.#mailboxes.wakeMoved((entry) => this.#channel(entry))
     })
@@ -130,19 +130,23 @@ export class RedisEngine implements Engine {
       return await this.#handshakes.perform('', operation, lock, minTimeoutMs)
     }
     const { clock, prefix } = this.#settings
-    const sample = await this.#requests.send(operation, lock, async (port, commandTimeoutMs) => {
-      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
-      const [first = ''] = await port.servers({ timeoutMs })
-      const server = lock === undefined ? first : port.serverOf(prefix + lock)
-      const sentAt = clock.now()
-      const reply = await port.command('time', [], { timeoutMs, server })
-      return { server, sentAt, reply }
-    })
+    const sample = await this.#requests.send(
+      operation,
+      lock,
+      async (transport, commandTimeoutMs) => {
+        const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
+        const [first = ''] = await transport.servers({ timeoutMs })
+        const server = lock === undefined ? first : transport.serverOf(prefix + lock)
+        const sentAt = clock.now()
+        const reply = await transport.command('time', [], { timeoutMs, server })
+        return { server, sentAt, reply }
+      },
+    )
     this.#clocks.of(sample.server).record(sample.sentAt, parseTime(sample.reply))
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
-    if (claim.wait) this.#mailboxes.expect(claim)
+    if (claim.wait) this.#mailboxes.track(claim)
     try {
       let status = await this.#acquire(claim)
       if (status.state === 'waiting' && !this.#isReachable(claim)) {
@@ -152,13 +156,13 @@ export class RedisEngine implements Engine {
           status = await this.#pollAfterSubscribe(claim, status)
         status = this.#capPollDelay(claim, status)
       }
-      if (status.state === 'held') this.#mailboxes.settled(claim, status)
-      else if (status.state === 'absent') this.#mailboxes.settled(claim)
+      if (status.state === 'held') this.#mailboxes.markSettled(claim, status)
+      else if (status.state === 'absent') this.#mailboxes.markSettled(claim)
       return this.#leases?.track(claim, status) ?? status
     } catch (error) {
       // If the outcome is unknown, a grant may still arrive before the caller retries or releases.
       if (!(error instanceof EngineError) || error.outcome === 'none') {
-        this.#mailboxes.refused(claim)
+        this.#mailboxes.markRejected(claim)
       }
       throw error
     }
@@ -166,7 +170,7 @@ export class RedisEngine implements Engine {
 
   /** A release before the subscription was ready would have skipped this waiter, so check again. */
   async #pollAfterSubscribe(claim: Claim, joined: Waiting): Promise<EntryStatus> {
-    this.#mailboxes.polling(claim)
+    this.#mailboxes.beforePoll(claim)
     const status =
       (await this.#polls.poll(claim)) ??
       (await this.#acquire({ ...claim, ticket: joined.ticket }).catch((error: unknown) => {
@@ -283,7 +287,7 @@ export class RedisEngine implements Engine {
     }
     const recovery = recoveryFor(this.#serverOf(name))
     const call = { ...build(recovery), recovery }
-    if (this.#port.topology !== 'cluster') return call
+    if (this.#transport.topology !== 'cluster') return call
     return { ...call, argsFor: (server) => build(recoveryFor(server)).args }
   }
 
@@ -323,13 +327,13 @@ export class RedisEngine implements Engine {
     const serverUs = serverTimeOf(reply)
     serverClock.record(sentAt, serverUs)
     if (status.state === 'waiting') {
-      this.#mailboxes.joined(claim, toExchange(claim, sentAt, serverUs), channel)
+      this.#mailboxes.markWaiting(claim, toExchange(claim, sentAt, serverUs), channel)
     }
     return status
   }
 
   wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    const notification: Promise<EntryStatus> = this.#mailboxes.next(entry, signal)
+    const notification: Promise<EntryStatus> = this.#mailboxes.wait(entry, signal)
     const leases = this.#leases
     if (leases === undefined) return notification
     return notification.then((status) =>
@@ -348,7 +352,7 @@ export class RedisEngine implements Engine {
 
   /** Entries can share a renewal request if they use the same script and hash slot. */
   #groupOf({ name, shape }: QueueEntry): string {
-    const { keyPrefix, topology } = this.#port
+    const { keyPrefix, topology } = this.#transport
     const key = keyPrefix + this.#settings.prefix + name
     const slot = topology === 'cluster' ? slotOfKey(key) : 0
     return `${slot} ${shape.kind === 'mutex'}`
@@ -394,12 +398,12 @@ export class RedisEngine implements Engine {
         return { state: 'unknown', error: transientError('renew', entry.name, 'unknown', problem) }
       }
       if (reply[0] === 'waiting')
-        this.#mailboxes.joined(entry, toExchange(entry, sentAt, Number(nowUs)))
+        this.#mailboxes.markWaiting(entry, toExchange(entry, sentAt, Number(nowUs)))
       const status = parseRenewReply(entry.name, reply, sentAt)
       // Notifications can no longer arrive. `absent` makes the waiter rejoin with its ticket.
       if (status.state === 'waiting' && this.#hasMoved(entry)) return { state: 'absent' }
       // An absent waiter keeps its mailbox, because it will rejoin.
-      if (status.state === 'held') this.#mailboxes.settled(entry, status)
+      if (status.state === 'held') this.#mailboxes.markSettled(entry, status)
       return this.#capPollDelay(entry, status)
     })
     return this.#leases === undefined ? statuses : await this.#restoreLostLeases(entries, statuses)
@@ -446,7 +450,7 @@ export class RedisEngine implements Engine {
   }
 
   release(entry: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
-    this.#mailboxes.left(entry)
+    this.#mailboxes.markReleased(entry)
     // A value that is not a Holdfast identity is another program's, and only force deletes it.
     if (!force && !IDENTITY.test(entry.identity)) return Promise.resolve(false)
     if (this.#leases === undefined) return this.#release(entry, force)
@@ -457,7 +461,7 @@ export class RedisEngine implements Engine {
   async #release(entry: QueueEntry, force = false, fence = 0, retries = 0): Promise<boolean> {
     const handshake = this.#ensureHandshake('release', [entry])
     if (handshake !== undefined) await handshake
-    const channel = this.#mailboxes.expected === 0 ? undefined : this.#channel(entry)
+    const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#channel(entry)
     const { clock, fenceTtlMs } = this.#settings
     const sentAt = clock.now()
     const build = (recovery?: string) =>
@@ -497,8 +501,8 @@ export class RedisEngine implements Engine {
 
   async list(query: ListQuery): Promise<LockPage> {
     const { prefix } = this.#settings
-    return await this.#requests.send('list', undefined, (port, timeoutMs) =>
-      listLocks(port, { prefix, timeoutMs }, query),
+    return await this.#requests.send('list', undefined, (transport, timeoutMs) =>
+      listLocks(transport, { prefix, timeoutMs }, query),
     )
   }
 
@@ -508,8 +512,8 @@ export class RedisEngine implements Engine {
 
   /** The server's run ID: all databases and prefixes on one server fail together. */
   async origin(): Promise<string | undefined> {
-    const info = await this.#requests.send('connect', undefined, (port, timeoutMs) =>
-      port.command('info', ['server'], { timeoutMs }),
+    const info = await this.#requests.send('connect', undefined, (transport, timeoutMs) =>
+      transport.command('info', ['server'], { timeoutMs }),
     )
     if (this.#clocks.latestUs === undefined) await this.#syncClock('connect')
     return /^run_id:(\w+)/m.exec(asText(info))?.[1]
@@ -520,7 +524,11 @@ export class RedisEngine implements Engine {
   }
 
   async diagnose(expected: Expectations): Promise<readonly Finding[]> {
-    const context = { ...this.#settings, port: this.#port, replicas: this.#replicas.settings }
+    const context = {
+      ...this.#settings,
+      transport: this.#transport,
+      replicas: this.#replicas.settings,
+    }
     return await this.#requests.send('diagnose', undefined, () =>
       diagnoseServers(context, expected),
     )
@@ -543,16 +551,16 @@ export class RedisEngine implements Engine {
   }
 
   #serverOf(lock: string): string {
-    return this.#port.serverOf(this.#settings.prefix + lock)
+    return this.#transport.serverOf(this.#settings.prefix + lock)
   }
 
   #channel({ name }: Pick<QueueEntry, 'name'>): string {
     const { channel, prefix } = this.#settings
-    return this.#port.channelFor(channel, prefix + name)
+    return this.#transport.channelFor(channel, prefix + name)
   }
 
   #wrongTypeError(name: string, wanted: Shape, type: Reply | undefined): ShapeError {
-    const key = this.#port.keyPrefix + this.#settings.prefix + name
+    const key = this.#transport.keyPrefix + this.#settings.prefix + name
     return new ShapeError(name, wanted, null, ` (key ${JSON.stringify(key)}, a ${asText(type)})`)
   }
 }

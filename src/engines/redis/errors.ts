@@ -1,5 +1,5 @@
 import { EngineError, type Outcome } from '../../core/contract/errors.ts'
-import { type FailureKind, RedisFailure, type Reply } from './clients/base/port.ts'
+import { type FailureKind, RedisFailure, type Reply } from './clients/base/transport.ts'
 
 const engine = 'redis'
 
@@ -44,7 +44,7 @@ function adviceFor(failure: RedisFailure): string {
   return ADVICE[failure.kind]
 }
 
-/** Converts a port's failure to the error that the engine contract requires. */
+/** Converts a transport's failure to the error that the engine contract requires. */
 export function engineError(operation: string, cause: unknown, lock?: string): EngineError {
   const details = { engine, operation, lock, cause }
   if (!(cause instanceof RedisFailure)) {

@@ -1,6 +1,7 @@
 import { StaleFenceError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { checkInteger, checkObject, formatValue, MAX_MS } from '../../core/options/options.ts'
+import { MAX_MS } from '../../core/options/options.ts'
+import { checkInteger, checkObject, formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { evaluatorFor } from './clients/evaluate.ts'

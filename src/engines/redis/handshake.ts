@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import { backoffMs } from '../../core/timing/backoff.ts'
 import type { ServerClocks } from '../shared/server-clock.ts'
-import type { RedisPort, Reply } from './clients/base/port.ts'
+import type { Reply, Transport } from './clients/base/transport.ts'
 import { recoveryKey } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 import { asText } from './replies.ts'
@@ -53,7 +53,7 @@ interface Demotion {
  * lost, a recovery pause blocks grants until they have all expired.
  */
 export class Handshakes {
-  readonly #port: RedisPort
+  readonly #transport: Transport
   readonly #requests: Requests
   readonly #clocks: ServerClocks
   readonly #clock: Clock
@@ -73,20 +73,20 @@ export class Handshakes {
   #closed = false
 
   constructor(
-    port: RedisPort,
+    transport: Transport,
     requests: Requests,
     clocks: ServerClocks,
     settings: RedisSettings,
     onResume: () => void,
   ) {
-    this.#port = port
+    this.#transport = transport
     this.#requests = requests
     this.#clocks = clocks
     this.#clock = settings.clock
     this.#settings = settings
     this.#requestedTtlMs = settings.defaultTtlMs
     this.#onResume = onResume
-    port.onEnd((server, info) => this.#onDemoted(server, info))
+    transport.onDemotion((server, info) => this.#onDemoted(server, info))
   }
 
   /** Returns a promise only if a handshake must complete before a lease of `ttlMs` is requested. */
@@ -124,7 +124,10 @@ export class Handshakes {
   /** The argument for lua/includes/recovery.lua, or `undefined` if the script need not check. */
   recoveryArgument(server: string, now: number): string | undefined {
     // A node without slots is importing from a live node, so nothing was lost.
-    if (this.#port.topology === 'cluster' && this.#port.firstSlotOf(server) === undefined) {
+    if (
+      this.#transport.topology === 'cluster' &&
+      this.#transport.firstSlotOf(server) === undefined
+    ) {
       return undefined
     }
     const state = this.#states.get(server)
@@ -132,7 +135,7 @@ export class Handshakes {
     if (state.replicationId === '') return undefined
     const isVerified =
       state.pausedUntilMs === 0 &&
-      !this.#port.reconnectsInSilence &&
+      !this.#transport.reconnectsSilently &&
       now - state.verifiedAt < VERIFY_INTERVAL_MS
     return isVerified ? undefined : `${state.replicationId} ${state.pausedUntilMs}`
   }
@@ -190,7 +193,11 @@ export class Handshakes {
   }
 
   #recordKey(server: string): string {
-    return recoveryKey(this.#settings.prefix, this.#port.keyPrefix, this.#port.firstSlotOf(server))
+    return recoveryKey(
+      this.#settings.prefix,
+      this.#transport.keyPrefix,
+      this.#transport.firstSlotOf(server),
+    )
   }
 
   async #perform(
@@ -199,24 +206,28 @@ export class Handshakes {
     lock: string | undefined,
     minTimeoutMs: number,
   ): Promise<void> {
-    const server = await this.#requests.send(operation, lock, async (port, commandTimeoutMs) => {
-      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
-      if (requested !== '' || port.topology !== 'cluster') return requested
-      const [first = ''] = await port.servers({ timeoutMs })
-      return lock === undefined ? first : port.serverOf(this.#settings.prefix + lock)
-    })
+    const server = await this.#requests.send(
+      operation,
+      lock,
+      async (transport, commandTimeoutMs) => {
+        const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
+        if (requested !== '' || transport.topology !== 'cluster') return requested
+        const [first = ''] = await transport.servers({ timeoutMs })
+        return lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
+      },
+    )
     const key = this.#recordKey(server)
     const ttlMs = this.#requestedTtlMs
     this.#requestedTtlMs = this.#settings.defaultTtlMs
     let responder = server
     const sentAt = this.#clock.now()
-    const reply = await this.#requests.send(operation, lock, (port, commandTimeoutMs) => {
+    const reply = await this.#requests.send(operation, lock, (transport, commandTimeoutMs) => {
       const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
       const args = [handshake.source, 1, key, ...this.#scriptArguments(server, key, ttlMs)]
       const onReply = (name: string) => {
         responder = name
       }
-      return port.command('eval', args, { timeoutMs, key, server, answered: onReply })
+      return transport.command('eval', args, { timeoutMs, key, server, onServer: onReply })
     })
     const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl] = reply as readonly Reply[]
     this.#clocks.of(responder).record(sentAt, Number(nowUs))

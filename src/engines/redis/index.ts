@@ -1,11 +1,11 @@
 import type { Engine } from '../../core/contract/engine.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
-import type { AccessOptions, Address } from './clients/base/port.ts'
+import type { AccessOptions, Address } from './clients/base/transport.ts'
 import { maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
 import type { RedisClient } from './clients/detect.ts'
-import { portFromUrl, type TlsOptions } from './clients/from-url.ts'
-import { SharedPort } from './clients/shared-port.ts'
+import { type TlsOptions, transportFromUrl } from './clients/from-url.ts'
+import { SharedTransport } from './clients/shared-transport.ts'
 import { RedisEngine } from './engine.ts'
 import { DEFAULT_CONNECT_TIMEOUT_MS, type RedisOptions, resolveOptions } from './options.ts'
 import type { ReplicaOptions } from './replicas/options.ts'
@@ -66,11 +66,12 @@ export function redis(client: RedisClient, options: RedisOptions = {}): Engine {
 }
 
 function engineFromClient(client: RedisClient, options: RedisOptions): RedisEngine {
-  const { port, settings, replicas } = resolveOptions(options)
+  const { transportOptions, settings, replicas } = resolveOptions(options)
   const { commandTimeoutMs } = settings
   // A timeout closes the connection and WAIT blocks it, so engines share connections only if these
   // settings match.
-  const share = (...key: number[]) => new SharedPort(client, port, [commandTimeoutMs, ...key])
+  const share = (...key: number[]) =>
+    new SharedTransport(client, transportOptions, [commandTimeoutMs, ...key])
   const writes = replicas && new ReplicaWrites(share(replicas.min, replicas.timeoutMs), replicas)
   return new RedisEngine(share(), settings, writes)
 }
@@ -149,7 +150,7 @@ export async function openRedis(
 > {
   const parsed = parseRedisUrl(url)
   const { replicas: min, replicasTimeoutMs: timeoutMs } = parsed
-  const { port, settings, replicas } = resolveOptions({
+  const { transportOptions, settings, replicas } = resolveOptions({
     ...options,
     replicas: options.replicas ?? (min === undefined ? undefined : { min, timeoutMs }),
     afterFailover: options.afterFailover ?? parsed.afterFailover,
@@ -158,6 +159,7 @@ export async function openRedis(
   const { tls } = options
   rejectUnusedTls(url, parsed, tls)
   if (tls !== undefined) warnUnknownOptions(tls, TLS_OPTIONS, warn)
-  const writes = replicas && new ReplicaWrites(await portFromUrl(parsed, port, tls), replicas)
-  return new RedisEngine(await portFromUrl(parsed, port, tls), settings, writes)
+  const writes =
+    replicas && new ReplicaWrites(await transportFromUrl(parsed, transportOptions, tls), replicas)
+  return new RedisEngine(await transportFromUrl(parsed, transportOptions, tls), settings, writes)
 }

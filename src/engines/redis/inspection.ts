@@ -1,5 +1,5 @@
 import type { ListQuery, LockPage } from '../../core/contract/engine.ts'
-import type { RedisPort, Reply } from './clients/base/port.ts'
+import type { Reply, Transport } from './clients/base/transport.ts'
 import { isAuxiliaryKey } from './keys.ts'
 
 /**
@@ -7,25 +7,25 @@ import { isAuxiliaryKey } from './keys.ts'
  * prefix counts as a lock, including those of other programs.
  */
 export async function listLocks(
-  port: RedisPort,
+  transport: Transport,
   settings: { prefix: string; timeoutMs: number },
   query: ListQuery,
 ): Promise<LockPage> {
   const { timeoutMs } = settings
-  const servers = [...(await port.servers({ timeoutMs }))].sort()
+  const servers = [...(await transport.servers({ timeoutMs }))].sort()
   const start = parseCursor(query.cursor, servers)
   if (!start) return { names: [] }
   const { server, scan } = start
   // The client's prefix is not applied to SCAN patterns or stripped from the results.
-  const keyPrefix = port.keyPrefix + settings.prefix
+  const keyPrefix = transport.keyPrefix + settings.prefix
   const pattern = `${escapeGlob(keyPrefix + query.prefix)}*`
   const args = [scan, 'match', pattern, 'count', query.limit, 'type', 'string']
-  const [next, keys] = (await port.command('scan', args, { timeoutMs, server })) as [
+  const [next, keys] = (await transport.command('scan', args, { timeoutMs, server })) as [
     Reply,
     string[],
   ]
   // Fence keys also match if the prefix is empty or a hash tag.
-  const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(port.keyPrefix.length)))
+  const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(transport.keyPrefix.length)))
   const names = locks.map((key) => key.slice(keyPrefix.length))
   if (String(next) !== '0') return { names, cursor: formatCursor(String(next), server) }
   const nextServer = servers.find((name) => name > server)

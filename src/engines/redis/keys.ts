@@ -1,5 +1,5 @@
 import { bucketOf } from '../shared/bucket.ts'
-import { crcOf, hashTag, SLOTS, slotOf, tagOfSlot } from './clients/base/slots.ts'
+import { crc16, hashTag, SLOT_COUNT, slotOf, tagOfSlot } from './clients/base/slots.ts'
 
 /** The keys of one lock, all in the same Cluster hash slot. */
 export interface LockKeys {
@@ -26,9 +26,9 @@ export function recoveryKey(prefix: string, clientPrefix: string, slot?: number)
   if (slot === undefined || hashTag(clientPrefix) !== undefined) return key('')
   if (hashTag(key('')) === undefined || prefix.includes('}'))
     return `{${tagOfSlot(slot)}}~history:${prefix}`
-  const prefixCrc = crcOf(prefix)
+  const prefixCrc = crc16(prefix)
   let counter = 0
-  while (crcOf(counter.toString(36), prefixCrc) % SLOTS !== slot) counter += 1
+  while (crc16(counter.toString(36), prefixCrc) % SLOT_COUNT !== slot) counter += 1
   return key(counter.toString(36))
 }
 

@@ -1,5 +1,5 @@
 import type { NodeList, NodeRegistration } from '../../core/contract/engine.ts'
-import type { Reply } from './clients/base/port.ts'
+import type { Reply } from './clients/base/transport.ts'
 import { nodeListKeys } from './keys.ts'
 import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'

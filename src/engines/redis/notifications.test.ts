@@ -10,9 +10,9 @@ function setUp(...identities: readonly string[]) {
   const { signal } = new AbortController()
   const waiting = identities.map((identity) => {
     const entry = { name: 'm', identity }
-    mailboxes.expect(entry)
-    mailboxes.joined(entry, { sentAt: 1000, aliveUntil: 50_300 })
-    return mailboxes.next(entry, signal)
+    mailboxes.track(entry)
+    mailboxes.markWaiting(entry, { sentAt: 1000, aliveUntil: 50_300 })
+    return mailboxes.wait(entry, signal)
   })
   return { mailboxes, waiting }
 }

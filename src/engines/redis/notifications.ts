@@ -1,7 +1,7 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import type { Mailboxes } from '../shared/mailboxes.ts'
-import type { RedisPort } from './clients/base/port.ts'
+import type { Transport } from './clients/base/transport.ts'
 
 /** Neither callback may throw. */
 export interface ChannelListener {
@@ -22,13 +22,13 @@ const SUBSCRIBE_TIMEOUT_MS = 250
 
 /** The subscriptions on which waiters receive grants: one, or one per primary on a Cluster. */
 export class GrantChannels {
-  readonly #port: RedisPort
+  readonly #transport: Transport
   readonly #clock: Clock
   readonly #listener: ChannelListener
   readonly #channels = new Map<string, ChannelState>()
 
-  constructor(port: RedisPort, clock: Clock, listener: ChannelListener) {
-    this.#port = port
+  constructor(transport: Transport, clock: Clock, listener: ChannelListener) {
+    this.#transport = transport
     this.#clock = clock
     this.#listener = listener
   }
@@ -70,7 +70,7 @@ export class GrantChannels {
   subscribe(channel: string): ChannelState {
     const existing = this.#channels.get(channel)
     if (existing !== undefined) return existing
-    const subscription = this.#port.subscribe(channel, {
+    const subscription = this.#transport.subscribe(channel, {
       message: (text) => this.#listener.message(text),
       ready: () => {
         state.isReady = true
@@ -111,7 +111,7 @@ export function deliver(mailboxes: Mailboxes, text: string, trustsGrants: boolea
     const [identity = '', fence, , ttlMs, aliveUntil] = line.split(' ')
     if (trustsGrants && aliveUntil !== undefined) {
       const grant = { fence: Number(fence), ttlMs: Number(ttlMs), aliveUntil: Number(aliveUntil) }
-      mailboxes.push(identity, grant)
+      mailboxes.notifyGrant(identity, grant)
     } else mailboxes.notify({ name: '', identity })
   }
 }

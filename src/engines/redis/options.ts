@@ -1,14 +1,14 @@
 import type { Clock } from '../../core/contract/clock.ts'
+import { MAX_MS } from '../../core/options/options.ts'
 import {
   checkInteger,
   checkObject,
   checkString,
   formatValue,
-  MAX_MS,
-} from '../../core/options/options.ts'
+} from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
-import type { AccessOptions, PortOptions } from './clients/base/port.ts'
+import type { AccessOptions, TransportOptions } from './clients/base/transport.ts'
 import {
   type ReplicaOptions,
   type ReplicaSettings,
@@ -66,7 +66,7 @@ export interface RedisSettings {
 }
 
 export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number | undefined }): {
-  port: PortOptions
+  transportOptions: TransportOptions
   settings: RedisSettings
   replicas: ReplicaSettings | undefined
 } {
@@ -93,7 +93,7 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
   const waitsAfterFailover = afterFailover === 'wait'
   const channel = `holdfast:grants:${systemRandom.identity()}`
   return {
-    port: { clock, connectTimeoutMs, access: resolveAccessOptions(options) },
+    transportOptions: { clock, connectTimeoutMs, access: resolveAccessOptions(options) },
     settings: {
       clock,
       prefix,

@@ -1,6 +1,6 @@
 import type { EntryStatus, Kind, LockState, Occupant, Shape } from '../../core/contract/engine.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
-import type { Reply } from './clients/base/port.ts'
+import type { Reply } from './clients/base/transport.ts'
 import { unexpectedReplyError } from './errors.ts'
 
 export function asText(reply: Reply | undefined): string {

@@ -1,7 +1,7 @@
 import { closedError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { withAclHint } from './acl-errors.ts'
-import { RedisFailure, type RedisPort, type Reply } from './clients/base/port.ts'
+import { RedisFailure, type Reply, type Transport } from './clients/base/transport.ts'
 import { engineError } from './errors.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
 import type { ScriptCall } from './script-calls.ts'
@@ -18,21 +18,21 @@ export interface ScriptResult {
 /** After this many NOSCRIPT replies, a call sends the source even if another call is doing so. */
 const MAX_EVALSHA_ATTEMPTS = 3
 
-type PortCommand = Parameters<RedisPort['command']>
+type PortCommand = Parameters<Transport['command']>
 
 /** Sends the engine's scripts and commands, and converts failures to `EngineError`. */
 export class Requests {
-  readonly #port: RedisPort
+  readonly #transport: Transport
   readonly #replicas: ReplicaWrites | undefined
   readonly #commandTimeoutMs: number
   readonly #command: (...command: PortCommand) => Promise<Reply>
   #closed = false
 
-  constructor(port: RedisPort, commandTimeoutMs: number, replicas?: ReplicaWrites) {
-    this.#port = port
+  constructor(transport: Transport, commandTimeoutMs: number, replicas?: ReplicaWrites) {
+    this.#transport = transport
     this.#replicas = replicas
     this.#commandTimeoutMs = commandTimeoutMs
-    this.#command = (name, args, options) => port.command(name, args, options)
+    this.#command = (name, args, options) => transport.command(name, args, options)
   }
 
   /** Runs a script. `lock` is for error messages. */
@@ -70,15 +70,15 @@ export class Requests {
     return { ...result, replicas }
   }
 
-  /** Runs plain commands on the port. */
+  /** Runs plain commands on the transport. */
   async send<T>(
     operation: string,
     lock: string | undefined,
-    command: (port: RedisPort, timeoutMs: number) => Promise<T>,
+    command: (transport: Transport, timeoutMs: number) => Promise<T>,
   ): Promise<T> {
     if (this.#closed) throw closedError()
     try {
-      return await command(this.#port, this.#commandTimeoutMs)
+      return await command(this.#transport, this.#commandTimeoutMs)
     } catch (error) {
       throw engineError(operation, error, lock)
     }
@@ -86,7 +86,7 @@ export class Requests {
 
   async close(): Promise<void> {
     this.#closed = true
-    await Promise.all([this.#replicas?.close(), this.#port.close()])
+    await Promise.all([this.#replicas?.close(), this.#transport.close()])
   }
 
   /** Hot path of every acquire and release: allocate nothing that only a failure needs. */
@@ -118,7 +118,7 @@ export class Requests {
     const options: PortCommand[2] = {
       timeoutMs: Math.min(this.#commandTimeoutMs, maxTimeoutMs),
       key,
-      answered: (name) => {
+      onServer: (name) => {
         server = name
       },
     }
@@ -140,8 +140,8 @@ export class Requests {
       } catch (error) {
         try {
           if (!isNoScript(error)) throw error
-          const loads = scriptLoadsOf(this.#port)
-          const loadKey = `${sha1} ${this.#port.serverOf(key)}`
+          const loads = scriptLoadsOf(this.#transport)
+          const loadKey = `${sha1} ${this.#transport.serverOf(key)}`
           const loading = loads.get(loadKey)
           if (loading === undefined || attempt === MAX_EVALSHA_ATTEMPTS) {
             const reply = command('eval', buildArgs(source), routing(source))
@@ -166,8 +166,8 @@ const scriptLoads = new WeakMap<object, ScriptLoads>()
  * After a restart or failover, every call gets NOSCRIPT, and thousands sending the source at once
  * would time out. So one call sends it, and the others on the same connections wait.
  */
-function scriptLoadsOf(port: RedisPort): ScriptLoads {
-  const connections = port.connections ?? port
+function scriptLoadsOf(transport: Transport): ScriptLoads {
+  const connections = transport.connections ?? transport
   const loads: ScriptLoads = scriptLoads.get(connections) ?? new Map()
   scriptLoads.set(connections, loads)
   return loads

@@ -124,12 +124,12 @@ export class Mailboxes {
   }
 
   /** The number of `wait` calls that have not settled. */
-  get waits(): number {
+  get pendingWaits(): number {
     return this.#pendingWaits
   }
 
   /** The number of entries that may still be notified. At 0 the engine can stop listening. */
-  get expected(): number {
+  get trackedCount(): number {
     return this.#tracked.size
   }
 
@@ -137,12 +137,12 @@ export class Mailboxes {
    * Starts buffering notifications for an entry. Call it before sending the claim, because a
    * notification can overtake the reply.
    */
-  expect(entry: EntryKey): void {
+  track(entry: EntryKey): void {
     this.#track(this.#getOrCreate(entry))
   }
 
   /** Discards a buffered `POLL`, which the request about to be sent makes redundant. */
-  polling({ identity }: EntryKey): void {
+  beforePoll({ identity }: EntryKey): void {
     const box = this.#boxes.get(identity)
     if (box?.unread === POLL) box.unread = undefined
   }
@@ -151,7 +151,7 @@ export class Mailboxes {
    * Records that a tracked entry is waiting, and delivers a matching grant that overtook this
    * reply. `channel` is stored for `channelOf`.
    */
-  joined({ identity }: EntryKey, exchange: Exchange, channel?: string): void {
+  markWaiting({ identity }: EntryKey, exchange: Exchange, channel?: string): void {
     const box = this.#boxes.get(identity)
     if (box === undefined) return
     this.#track(box)
@@ -169,7 +169,7 @@ export class Mailboxes {
    * Replaces `track` and `markWaiting` if replies and notifications always arrive in order, as in
    * an embedded database. Discards any buffered notification as stale.
    */
-  waiting(entry: EntryKey): void {
+  markWaitingInOrder(entry: EntryKey): void {
     const box = this.#getOrCreate(entry)
     this.#track(box)
     box.isPolling = false
@@ -179,7 +179,7 @@ export class Mailboxes {
   /**
    * Stops tracking an entry that is now held or absent. Pending waits resolve to `held`, if given.
    */
-  settled({ identity }: EntryKey, held?: Held): void {
+  markSettled({ identity }: EntryKey, held?: Held): void {
     const box = this.#boxes.get(identity)
     if (box === undefined) return
     this.#tracked.delete(box)
@@ -189,12 +189,12 @@ export class Mailboxes {
   }
 
   /** Undoes `track` after a claim that had no effect, unless `markWaiting` was called before. */
-  refused(entry: EntryKey): void {
-    if (this.#boxes.get(entry.identity)?.exchange === undefined) this.settled(entry)
+  markRejected(entry: EntryKey): void {
+    if (this.#boxes.get(entry.identity)?.exchange === undefined) this.markSettled(entry)
   }
 
   /** Stops tracking a released entry. Pending waits resolve to `POLL`. */
-  left({ identity }: EntryKey): void {
+  markReleased({ identity }: EntryKey): void {
     const box = this.#boxes.get(identity)
     if (box === undefined) return
     this.#tracked.delete(box)
@@ -213,7 +213,7 @@ export class Mailboxes {
   }
 
   /** @internal Delivers the result of a batch poll, unless the entry has stopped waiting since. */
-  found({ identity }: EntryKey, held?: Held): void {
+  notifyIfWaiting({ identity }: EntryKey, held?: Held): void {
     const box = this.#boxes.get(identity)
     if (box?.exchange !== undefined) this.#deliver(box, held ?? POLL)
   }
@@ -222,7 +222,7 @@ export class Mailboxes {
    * Delivers a grant message that may be late, duplicated or from a former primary. It counts only
    * if its `aliveUntil` matches the last `markWaiting`; otherwise the waiter gets `POLL`.
    */
-  push(identity: string, grant: PushedGrant): void {
+  notifyGrant(identity: string, grant: PushedGrant): void {
     const box = this.#boxes.get(identity)
     if (box === undefined) return
     const held = verifyGrant(box.exchange, grant)
@@ -244,7 +244,7 @@ export class Mailboxes {
   }
 
   /** @internal The names of the locks that have an idle waiter. */
-  awaited(): Iterable<string> {
+  locksWithIdleWaiters(): Iterable<string> {
     const { first, size } = this.#tracked
     // Most processes wait for one lock at a time.
     if (size === 1 && first?.isIdle === true) return [first.name]
@@ -256,7 +256,7 @@ export class Mailboxes {
   }
 
   /** @internal Whether the entry is waiting, with no notification unread or being acted on. */
-  awaits({ identity }: EntryKey): boolean {
+  isIdle({ identity }: EntryKey): boolean {
     return this.#boxes.get(identity)?.isIdle === true
   }
 
@@ -310,7 +310,7 @@ export class Mailboxes {
    * Resolves to the entry's buffered or next notification: a grant or `POLL`. Rejects with the
    * signal's reason, or with `HOLDFAST_CLOSED` after `close`.
    */
-  next(entry: EntryKey, signal: AbortSignal): Promise<Held | Waiting> {
+  wait(entry: EntryKey, signal: AbortSignal): Promise<Held | Waiting> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return reject(signal.reason as Error)
       if (this.#closed) return reject(closedError(entry.name))

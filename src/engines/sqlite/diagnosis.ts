@@ -2,7 +2,7 @@ import { realpathSync, statfsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Finding } from '../../core/contract/finding.ts'
 import type { Binding } from './driver/binding.ts'
-import { isDefaultPath } from './files.ts'
+import { isDefaultPath } from './paths.ts'
 import { isInContainerOnly } from './platform/container.ts'
 import { isFuse, mountType } from './platform/mounts.ts'
 

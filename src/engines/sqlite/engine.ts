@@ -16,6 +16,7 @@ import { closedError, EngineError } from '../../core/contract/errors.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
+import type { QueueStatus } from '../shared/queue-status.ts'
 import { Database } from './connection/database.ts'
 import type { SqliteSettings } from './connection/options.ts'
 import { fileFindings, observe } from './diagnosis.ts'
@@ -23,7 +24,6 @@ import { toEngineError } from './driver/errors.ts'
 import { tryFastAcquire, tryFastRelease } from './queue/fast-path.ts'
 import { listLocks } from './queue/list.ts'
 import { Queue } from './queue/queue.ts'
-import type { QueueStatus } from './queue/queue-status.ts'
 import type { Notification, Transaction } from './storage/transaction.ts'
 
 const GUARANTEES: Guarantees = {
@@ -96,7 +96,7 @@ export class SqliteEngine implements Engine {
   }
 
   wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
-    const notification = this.#mailboxes.next(entry, signal)
+    const notification = this.#mailboxes.wait(entry, signal)
     this.#updatePollTimer()
     return notification
   }
@@ -131,7 +131,7 @@ export class SqliteEngine implements Engine {
         return released
       },
       (released) => {
-        this.#mailboxes.left(entry)
+        this.#mailboxes.markReleased(entry)
         return released
       },
       options.force === true ? undefined : (transaction) => tryFastRelease(transaction, entry),
@@ -185,13 +185,13 @@ export class SqliteEngine implements Engine {
   ): Promise<EntryStatus> {
     const onCommit = (status: QueueStatus, { sentAt }: Transaction): EntryStatus => {
       if (status.state === 'waiting') {
-        this.#mailboxes.waiting(entry)
+        this.#mailboxes.markWaitingInOrder(entry)
         if (status.ahead === 0) this.#firstWaiters.add(entry.identity)
         this.#updatePollTimer()
         return status
       }
       const result = status.state === 'held' ? this.#toHeld(status, sentAt) : status
-      this.#mailboxes.settled(entry, result.state === 'held' ? result : undefined)
+      this.#mailboxes.markSettled(entry, result.state === 'held' ? result : undefined)
       return result
     }
     return this.#database.run(operation, entry.name, work, onCommit, fastPath)
@@ -202,7 +202,7 @@ export class SqliteEngine implements Engine {
     const { fence, expiresUs } = grant
     this.#mailboxes.notify(
       { name, identity },
-      this.#toHeld({ fence, leftUs: expiresUs - nowUs }, sentAt),
+      this.#toHeld({ fence, ttlMs: (expiresUs - nowUs) / 1000 }, sentAt),
     )
   }
 
@@ -213,18 +213,18 @@ export class SqliteEngine implements Engine {
 
   /** Delivers the grants that other engines made to local waiters. Returns whether it found any. */
   #collectGrants(): boolean {
-    if (this.#closed || this.#mailboxes.expected === 0) return false
+    if (this.#closed || this.#mailboxes.trackedCount === 0) return false
     let hasGrants = false
-    for (const name of this.#mailboxes.awaited()) {
+    for (const name of this.#mailboxes.locksWithIdleWaiters()) {
       const found = this.#database.readGrants(name)
       if (found === undefined) return hasGrants
       for (const grant of found.grants) {
         const entry = { name, identity: grant.identity }
-        if (!this.#mailboxes.awaits(entry)) continue
+        if (!this.#mailboxes.isIdle(entry)) continue
         hasGrants = true
         this.#mailboxes.notify(
           entry,
-          grant.leftUs > 0 ? this.#toHeld(grant, found.sentAt) : undefined,
+          grant.ttlMs > 0 ? this.#toHeld(grant, found.sentAt) : undefined,
         )
       }
       // The first waiter normally removes expired entries, but its process may be stopped.
@@ -233,8 +233,8 @@ export class SqliteEngine implements Engine {
     return hasGrants
   }
 
-  #toHeld(grant: { fence: number; leftUs: number }, sentAt: number): Held {
-    const deadline = sentAt + grant.leftUs / 1000
+  #toHeld(grant: { fence: number; ttlMs: number }, sentAt: number): Held {
+    const deadline = sentAt + grant.ttlMs
     this.#database.monitorUntil(deadline)
     return { state: 'held', fence: grant.fence, deadline }
   }
@@ -248,16 +248,16 @@ export class SqliteEngine implements Engine {
   #updatePollTimer(): void {
     if (this.#closed) return
     if (this.#pollTimer === undefined) {
-      if (this.#mailboxes.expected + this.#mailboxes.waits === 0) return
+      if (this.#mailboxes.trackedCount + this.#mailboxes.pendingWaits === 0) return
       const intervalMs = this.#database.watched ? POLL_MS : UNWATCHED_POLL_MS
       this.#pollTimer = setInterval(() => this.#poll(), intervalMs)
     }
-    if (this.#mailboxes.waits > 0) this.#pollTimer.ref()
+    if (this.#mailboxes.pendingWaits > 0) this.#pollTimer.ref()
     else this.#pollTimer.unref()
   }
 
   #poll(): void {
-    if (this.#mailboxes.expected + this.#mailboxes.waits === 0) {
+    if (this.#mailboxes.trackedCount + this.#mailboxes.pendingWaits === 0) {
       clearInterval(this.#pollTimer)
       this.#pollTimer = undefined
       this.#firstWaiters.clear()
@@ -275,7 +275,7 @@ export class SqliteEngine implements Engine {
    */
   #notifyFirstWaiters(): void {
     const firstWaiters = new Set<string>()
-    for (const name of this.#mailboxes.awaited()) {
+    for (const name of this.#mailboxes.locksWithIdleWaiters()) {
       const identity = this.#database.firstLocalWaiter(name)
       if (identity === undefined) continue
       if (this.#firstWaiters.has(identity)) firstWaiters.add(identity)

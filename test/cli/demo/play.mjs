@@ -2,7 +2,7 @@
 
 // As the command line does: warnings of Node itself are not for users of a program.
 process.removeAllListeners('warning')
-const folder = new URL('../../../dist/cli/demo/', import.meta.url)
+const folder = new URL('../../../dist/cli/commands/demo/', import.meta.url)
 const { demo } = await import(new URL('index.js', folder).href)
 const [port, ...args] = process.argv.slice(2)
 try {

@@ -12,8 +12,8 @@ export const root: string = path('.')
 export const main: string = path('dist/cli/main.js')
 export const fromClone: string = path('scripts/demo.mjs')
 export const playAt: string = fileURLToPath(new URL('play.mjs', import.meta.url))
-export const workerFile: string = path('dist/cli/demo/worker.js')
-export const supervisorFile: string = path('dist/cli/demo/redis-supervisor.js')
+export const workerFile: string = path('dist/cli/commands/demo/worker.js')
+export const supervisorFile: string = path('dist/cli/commands/demo/redis-supervisor.js')
 
 /** Builds what is missing or stale. */
 export async function build(): Promise<void> {

@@ -102,7 +102,7 @@ describe('holdfast/redlock differs:', () => {
     const redlock = new Redlock([client])
     const lock = await redlock.acquire([setting.name(), setting.name()], 60_000)
     await lock.extend(60_000)
-    expect(sharedHoldfast([client]).runtime.scheduler.tended).toEqual([])
+    expect(sharedHoldfast([client]).runtime.scheduler.participants).toEqual([])
   })
 
   it('a larger drift factor counts, a smaller one does not', async () => {

@@ -1,5 +1,5 @@
 import { MemoryStore, memory } from 'holdfast/memory'
-import { SimulatedClock, settled, type World } from 'holdfast/testing'
+import { type ContractEnvironment, SimulatedClock, settled } from 'holdfast/testing'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { EngineError } from '../../../src/core/contract/errors.ts'
 
@@ -7,7 +7,7 @@ const STEP_MS = 7
 const LIMIT_MS = 20_000
 
 /** Memory engines in simulated time: a run is the same every time, and takes no time at all. */
-export async function memoryWorld(): Promise<World> {
+export async function memoryWorld(): Promise<ContractEnvironment> {
   const clock = new SimulatedClock(1_000)
   const store = new MemoryStore({ clock, nowMicros: () => 1.8e15 + Math.floor(clock.now()) * 1000 })
   const engines: Engine[] = []

@@ -1,6 +1,6 @@
 import type { Engine } from 'holdfast'
 import { postgres } from 'holdfast/postgres'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import pg from 'pg'
 import { systemClock } from '../../../src/system/clock.ts'
 import { forgetful } from './memory-world.ts'
@@ -10,7 +10,7 @@ import { realTime } from './real-time.ts'
 export function postgresWorlds(
   url: string,
   direct?: string | false,
-): { start(): Promise<World>; end(): Promise<void> } {
+): { start(): Promise<ContractEnvironment>; end(): Promise<void> } {
   const pool = new pg.Pool({ connectionString: url, max: 8 })
   return {
     async start() {

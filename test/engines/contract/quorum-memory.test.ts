@@ -1,6 +1,12 @@
 import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
-import { engineContract, SimulatedClock, seededRandom, settled, type World } from 'holdfast/testing'
+import {
+  type ContractEnvironment,
+  engineContract,
+  SimulatedClock,
+  seededRandom,
+  settled,
+} from 'holdfast/testing'
 import { describe, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { forgetful } from './memory-world.ts'
@@ -9,7 +15,7 @@ const STEP_MS = 7
 const LIMIT_MS = 20_000
 
 /** Quorums of three stores whose calendars are far apart, in simulated time. */
-async function quorumWorld(): Promise<World> {
+async function quorumWorld(): Promise<ContractEnvironment> {
   const clock = new SimulatedClock(1_000)
   const stores = [0, 40_000, -3_000_000].map(
     (skew) =>

@@ -1,7 +1,7 @@
 // @module-tag redis
 import { memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
-import { engineContract, type World } from 'holdfast/testing'
+import { type ContractEnvironment, engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { openRedis } from '../../../src/engines/redis/index.ts'
@@ -12,7 +12,7 @@ import { realTime } from './real-time.ts'
 import { TIMEOUTS } from './redis-world.ts'
 
 /** Quorums over real servers, in real time. */
-async function quorumWorld(servers: readonly RunningServer[]): Promise<World> {
+async function quorumWorld(servers: readonly RunningServer[]): Promise<ContractEnvironment> {
   const engines: Engine[] = []
   const losing = new Set<Engine>()
   return {

@@ -1,10 +1,10 @@
 import { setTimeout as wait } from 'node:timers/promises'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import type { Clock } from '../../../src/core/contract/clock.ts'
 import { until } from '../../support/until.ts'
 
 /** The time-related members of a world that runs on a real clock. */
-export function realTime(clock: Clock): Pick<World, 'clock' | 'advance' | 'settle'> {
+export function realTime(clock: Clock): Pick<ContractEnvironment, 'clock' | 'advance' | 'settle'> {
   return {
     clock,
     async advance(ms) {

@@ -1,6 +1,6 @@
 import type { Engine } from 'holdfast'
 import { type RedisOptions, redis } from 'holdfast/redis'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import { Cluster } from 'ioredis'
 import { connectRedis } from '../../../src/engines/redis/index.ts'
 import { systemClock } from '../../../src/system/clock.ts'
@@ -13,7 +13,10 @@ import { realTime } from './real-time.ts'
 export const TIMEOUTS = { commandTimeoutMs: 10_000 }
 
 /** Engines on one real server, each over a proxy of its own that can lose a reply. */
-export async function redisWorld(server: RunningServer, options?: RedisOptions): Promise<World> {
+export async function redisWorld(
+  server: RunningServer,
+  options?: RedisOptions,
+): Promise<ContractEnvironment> {
   const engines = new Map<Engine, Proxy>()
   return {
     ...realTime(systemClock),
@@ -36,7 +39,7 @@ export async function redisWorld(server: RunningServer, options?: RedisOptions):
 }
 
 /** Engines on one real Cluster, each over proxies of its own, one in front of every node. */
-export async function redisClusterWorld({ nodes }: RunningCluster): Promise<World> {
+export async function redisClusterWorld({ nodes }: RunningCluster): Promise<ContractEnvironment> {
   const engines = new Map<Engine, { client: Cluster; proxies: Proxy[] }>()
   return {
     ...realTime(systemClock),

@@ -1,12 +1,12 @@
 import type { Engine } from 'holdfast'
-import { engineContract, type World } from 'holdfast/testing'
+import { type ContractEnvironment, engineContract } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { memoryWorld } from './memory-world.ts'
 
 /** A world in which `around` runs each acquire, renewal and release. */
 async function intercepted(
-  around: (call: () => Promise<object>, world: World) => Promise<object>,
-): Promise<World> {
+  around: (call: () => Promise<object>, world: ContractEnvironment) => Promise<object>,
+): Promise<ContractEnvironment> {
   const world = await memoryWorld()
   const originals = new Map<Engine, Engine>()
   return {
@@ -27,7 +27,7 @@ async function intercepted(
   }
 }
 
-function propertiesOf(start: () => Promise<World>) {
+function propertiesOf(start: () => Promise<ContractEnvironment>) {
   const properties: { title: string; run: () => Promise<void> }[] = []
   engineContract({
     name: 'memory',
@@ -55,7 +55,7 @@ describe('the contract on a slow machine', () => {
   })
 
   it('passes if a waiter is first asked to poll, as when its listener connects late', async () => {
-    const start = async (): Promise<World> => {
+    const start = async (): Promise<ContractEnvironment> => {
       const world = await memoryWorld()
       const engine = async () => {
         const original = await world.engine()

@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Engine } from 'holdfast'
 import { connectSqlite } from 'holdfast/sqlite'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import { machineClock } from '../../../src/system/clock.ts'
 import { forgetful } from './memory-world.ts'
 import { realTime } from './real-time.ts'
 
 /** Engines on one file, in real time, each with a connection and a bell of its own. */
-export async function sqliteWorld(): Promise<World> {
+export async function sqliteWorld(): Promise<ContractEnvironment> {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-sqlite-'))
   const engines: Engine[] = []
   const losing = new Set<Engine>()

@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert'
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { sleep } from '../../../src/core/contract/clock.ts'
 import type { Shape } from '../../../src/core/contract/engine.ts'
 import { EngineError, ShapeError } from '../../../src/core/contract/errors.ts'
@@ -98,7 +98,7 @@ export async function inspect(reference: Reference, system: System, lock: number
   const expected = reference.inspect(lock)
   // Engines may inspect without granting what has become free; who leaves from nowhere grants it.
   if (expected !== null) {
-    await system.engines[0]?.release(place(system.nameOf(lock), { shape: expected.shape }))
+    await system.engines[0]?.release(queueEntry(system.nameOf(lock), { shape: expected.shape }))
   }
   const state = await system.engines[0]?.inspect(system.nameOf(lock))
   const taken = state?.holders.reduce((sum, { permits }) => sum + permits, 0) ?? 0

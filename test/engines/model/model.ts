@@ -1,6 +1,6 @@
 import { strict as assert } from 'node:assert'
 import fc from 'fast-check'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import type { Kind } from '../../../src/core/contract/engine.ts'
 import { leaveAll } from './calls.ts'
 import { histories } from './commands.ts'
@@ -11,7 +11,7 @@ import { System } from './system.ts'
 export interface ModelOptions {
   /** Name of the engine, for messages. */
   readonly name: string
-  readonly start: () => Promise<World>
+  readonly start: () => Promise<ContractEnvironment>
   /** Kinds of lock in the histories. */
   readonly kinds: readonly Kind[]
   /** How many histories. */

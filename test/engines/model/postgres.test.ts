@@ -1,6 +1,6 @@
 import type { Engine } from 'holdfast'
 import { postgres } from 'holdfast/postgres'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { forgetLocks, type RunningPostgres, startPostgres } from '../../support/postgres.ts'
@@ -44,7 +44,7 @@ describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
       const worlds = postgresWorlds(server.url)
       const world = await worlds.start()
       const engines: Engine[] = []
-      const start = async (): Promise<World> => {
+      const start = async (): Promise<ContractEnvironment> => {
         let next = 0
         return {
           ...world,

@@ -1,4 +1,4 @@
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import * as scripts from '../../../src/engines/redis/scripts.generated.ts'
 import type { RunningServer } from '../../support/servers.ts'
@@ -43,7 +43,7 @@ end
 /** A world whose processes serve one history after another. */
 export interface AgingWorld {
   /** The world of the next history, which throws at its end when that left more than fences. */
-  start(): Promise<World>
+  start(): Promise<ContractEnvironment>
   /** Ends the processes; throws when one of them leaves a subscription behind. */
   stop(): Promise<void>
 }

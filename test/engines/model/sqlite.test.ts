@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { SimulatedClock, type World } from 'holdfast/testing'
+import { type ContractEnvironment, SimulatedClock } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { SqliteEngine } from '../../../src/engines/sqlite/engine.ts'
@@ -13,7 +13,7 @@ import { engineModel } from './model.ts'
 const runs = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 150)
 
 /** A real file and real bells in simulated time: lives end at once, however slow the machine is. */
-async function simulatedWorld(path: string, clock: SimulatedClock): Promise<World> {
+async function simulatedWorld(path: string, clock: SimulatedClock): Promise<ContractEnvironment> {
   const engines: SqliteEngine[] = []
   const losing = new Set<ReturnType<typeof forgetful>>()
   return {

@@ -1,6 +1,6 @@
 import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
-import type { World } from 'holdfast/testing'
+import type { ContractEnvironment } from 'holdfast/testing'
 import type { Engine, EntryStatus, QueueEntry } from '../../../src/core/contract/engine.ts'
 import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
 import type { Actor } from './reference.ts'
@@ -12,7 +12,7 @@ export const PROCESSES = 3
 export class System {
   readonly engines: readonly Engine[]
   steps = 0
-  readonly #world: World
+  readonly #world: ContractEnvironment
   readonly #shortMs: number
   readonly #history = randomBytes(6).toString('hex')
   /** Per lock, pairs of fences: the reference's and the engine's for the same grant. */
@@ -20,14 +20,14 @@ export class System {
   #startedMs: number
   #blurred = false
 
-  private constructor(world: World, engines: readonly Engine[], shortMs: number) {
+  private constructor(world: ContractEnvironment, engines: readonly Engine[], shortMs: number) {
     this.#world = world
     this.engines = engines
     this.#shortMs = shortMs
     this.#startedMs = world.clock.now()
   }
 
-  static async start(world: World, shortMs: number): Promise<System> {
+  static async start(world: ContractEnvironment, shortMs: number): Promise<System> {
     const engines = await Promise.all(Array.from({ length: PROCESSES }, () => world.engine()))
     return new System(world, engines, shortMs)
   }

@@ -4,7 +4,7 @@ import { redis } from 'holdfast/redis'
 import { Cluster } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import type { Claim } from '../../../src/core/contract/engine.ts'
-import type { RedisPort } from '../../../src/engines/redis/clients/base/port.ts'
+import type { Transport } from '../../../src/engines/redis/clients/base/transport.ts'
 import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { ReplicaWrites } from '../../../src/engines/redis/replicas/writes.ts'
 import { systemClock } from '../../../src/system/clock.ts'
@@ -170,7 +170,7 @@ it('a write that replicas are asked for tells which node of a Cluster ran it', a
   const servers: string[] = []
   for (const key of ['a', 'b', 'c']) {
     const answered = (server: string): void => void servers.push(server)
-    await writes.send('set', [key, 1], { timeoutMs: 5000, key, answered }, () => false)
+    await writes.send('set', [key, 1], { timeoutMs: 5000, key, onServer: answered }, () => false)
   }
   expect(servers).toEqual(['a', 'b', 'c'].map((key) => port.serverOf(key)))
   expect(servers).not.toContain('')
@@ -186,7 +186,7 @@ describe.each(clients)('redirections on a Cluster through $title', ({ make }) =>
       port.command(name, args, {
         timeoutMs: 5000,
         key: '{asked}',
-        answered: (server) => {
+        onServer: (server) => {
           answered = server
         },
       })
@@ -215,7 +215,7 @@ it('a node that leaves is told as a break: another server may come back there', 
   const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
   opened.push(port)
   const broken: string[] = []
-  port.onBreak((server) => broken.push(server))
+  port.onDisconnect((server) => broken.push(server))
   const get = () => port.command('get', ['left'], { timeoutMs: 5000, key: 'left' })
   await get()
   const left = port.serverOf('left')
@@ -255,7 +255,7 @@ it('nodes that are reached at other addresses than they tell are translated', as
     return { host: 'localhost', port: Number(told.split(':').at(-1)) }
   }
   const client = new Cluster([...cluster.addresses], { lazyConnect: true, natMap })
-  const port: RedisPort = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
+  const port: Transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
   opened.push(port)
   expect(await port.command('set', ['a', 'x'], { timeoutMs: 5000, key: 'a' })).toBe('OK')
   expect(port.serverOf('a')).toMatch(/^localhost:/)

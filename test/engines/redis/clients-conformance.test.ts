@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type {
-  RedisPort,
   Reply,
   SubscriptionListener,
-} from '../../../src/engines/redis/clients/base/port.ts'
+  Transport,
+} from '../../../src/engines/redis/clients/base/transport.ts'
 import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { until } from '../../support/until.ts'
@@ -47,13 +47,13 @@ describe.each(topologies)('on a %s', (topology) => {
   const clients = combinations.filter((each) => each.topology === topology)
   describe.each(clients)('$title', ({ make }) => {
     let user: TestClient
-    let port: RedisPort
+    let port: Transport
     let breaks: string[]
     beforeEach(async () => {
       user = await make(world)
       port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
       breaks = []
-      port.onBreak((server) => breaks.push(server))
+      port.onDisconnect((server) => breaks.push(server))
     })
     afterEach(async () => {
       await port.close()

@@ -24,7 +24,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     proxy = await startProxy({ targetPort: server.port })
     port = await openPort(kind, { port: proxy.port })
     breaks = 0
-    port.onBreak(() => {
+    port.onDisconnect(() => {
       breaks += 1
     })
     await port.run('ping')

@@ -12,10 +12,10 @@ import { Redis as Ioredis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import type { SubscriptionListener } from '../../../src/engines/redis/clients/base/port.ts'
+import type { SubscriptionListener } from '../../../src/engines/redis/clients/base/transport.ts'
 import { parseRedisUrl } from '../../../src/engines/redis/clients/base/url.ts'
 import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
-import { portFromUrl } from '../../../src/engines/redis/clients/from-url.ts'
+import { transportFromUrl } from '../../../src/engines/redis/clients/from-url.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
@@ -259,7 +259,7 @@ it.each([
 it('a URL is enough', async () => {
   await server.call('acl', 'setuser', 'worker', 'on', '>a b/c', '~*', '+@all')
   const url = parseRedisUrl(`valkey://worker:a%20b%2Fc@127.0.0.1:${server.port}/2`)
-  const port = await portFromUrl(url, { clock: systemClock, connectTimeoutMs: 2000 })
+  const port = await transportFromUrl(url, { clock: systemClock, connectTimeoutMs: 2000 })
   expect(await port.command('set', ['a', '1'], { timeoutMs: 1000 })).toBe('OK')
   expect(await server.cli('info', 'keyspace')).toMatch(/db2:keys=1/)
   await port.close()
@@ -267,7 +267,10 @@ it('a URL is enough', async () => {
   const path = join(server.dir, 'redis.sock')
   await using local = await startServer({ args: ['--unixsocket', path] })
   const socketUrl = parseRedisUrl(`unix://${path}?db=1`)
-  const socketPort = await portFromUrl(socketUrl, { clock: systemClock, connectTimeoutMs: 2000 })
+  const socketPort = await transportFromUrl(socketUrl, {
+    clock: systemClock,
+    connectTimeoutMs: 2000,
+  })
   await socketPort.command('set', ['a', '1'], { timeoutMs: 1000 })
   expect(await local.cli('info', 'keyspace')).toMatch(/db1:keys=1/)
   await socketPort.close()

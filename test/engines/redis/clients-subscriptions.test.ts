@@ -2,7 +2,7 @@
 
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../../src/core/contract/clock.ts'
-import type { SubscriptionListener } from '../../../src/engines/redis/clients/base/port.ts'
+import type { SubscriptionListener } from '../../../src/engines/redis/clients/base/transport.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
@@ -103,7 +103,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
 
   it.each(['the server kills it', 'the network cuts it'])('heals when %s', async (how) => {
     const broken: string[] = []
-    port.onBreak((name) => broken.push(name))
+    port.onDisconnect((name) => broken.push(name))
     port.subscribe('news', ear)
     await ups(1, 'the subscription')
     if (how === 'the network cuts it') proxy.dropConnections()

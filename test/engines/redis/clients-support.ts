@@ -3,10 +3,10 @@ import { Redis as Ioredis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import {
-  type PortOptions,
   RedisFailure,
-  type RedisPort,
-} from '../../../src/engines/redis/clients/base/port.ts'
+  type Transport,
+  type TransportOptions,
+} from '../../../src/engines/redis/clients/base/transport.ts'
 import { type RedisClient, transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { GlideClient } from '../../support/glide.ts'
@@ -134,10 +134,10 @@ export const clientKindsByProtocol: readonly ClientKind[] = [
   nodeRedis('node-redis 5 with RESP3', 'redis5', create5, { RESP: 3 }),
 ]
 
-export interface OpenPort extends RedisPort {
+export interface OpenPort extends Transport {
   /** The user's client that the port was made from. */
   user: UserClient
-  run(name: string, ...args: (string | number)[]): ReturnType<RedisPort['command']>
+  run(name: string, ...args: (string | number)[]): ReturnType<Transport['command']>
   [Symbol.asyncDispose](): Promise<void>
 }
 
@@ -145,7 +145,7 @@ export interface OpenPort extends RedisPort {
 export async function openPort(
   kind: ClientKind,
   target: Target,
-  options: Partial<PortOptions> = {},
+  options: Partial<TransportOptions> = {},
 ): Promise<OpenPort> {
   const user = await kind.make(target)
   const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 2000, ...options })
@@ -166,9 +166,9 @@ export async function openPort(
     command: (...all) => port.command(...all),
     subscribe: (...all) => port.subscribe(...all),
     firstSlotOf: (server) => port.firstSlotOf(server),
-    onBreak: (listener) => port.onBreak(listener),
-    onEnd: (listener) => port.onEnd(listener),
-    onMove: (listener) => port.onMove(listener),
+    onDisconnect: (listener) => port.onDisconnect(listener),
+    onDemotion: (listener) => port.onDemotion(listener),
+    onTopologyChange: (listener) => port.onTopologyChange(listener),
     close: () => port.close(),
     [Symbol.asyncDispose]: dispose,
   }

@@ -7,7 +7,7 @@ import { withTimeWindows } from 'holdfast/testing'
 import { createClient } from 'redis'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../../src/core/contract/clock.ts'
-import type { PortOptions } from '../../../src/engines/redis/clients/base/port.ts'
+import type { TransportOptions } from '../../../src/engines/redis/clients/base/transport.ts'
 import { transportFor } from '../../../src/engines/redis/clients/detect.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { startCluster } from '../../support/cluster.ts'
@@ -70,7 +70,7 @@ afterEach(async () => {
 })
 
 /** A port of every client, each of which listens on a channel with the name of the client. */
-async function openAll(pair: Pair, options: Partial<PortOptions> = {}) {
+async function openAll(pair: Pair, options: Partial<TransportOptions> = {}) {
   const heard: string[] = []
   const ports = new Map<string, OpenPort>()
   for (const kind of clientKinds) {
@@ -322,7 +322,7 @@ describe('a name', () => {
       const port = transportFor(client, { clock: fastClock(scale), connectTimeoutMs: 300_000 })
       await using _port = { [Symbol.asyncDispose]: () => port.close() }
       const breaks: string[] = []
-      port.onBreak((server) => breaks.push(server))
+      port.onDisconnect((server) => breaks.push(server))
       await port.command('ping', [], { timeoutMs: 300_000 })
       const made = () => here.counters.connections + there.counters.connections
       const before = made()

@@ -2,7 +2,7 @@ import { Cluster as Cluster6, Redis as Ioredis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Ioredis5 } from 'ioredis5'
 import { createCluster as createCluster6, createSentinel as createSentinel6 } from 'redis'
 import { createCluster as createCluster5, createSentinel as createSentinel5 } from 'redis5'
-import type { RedisPort } from '../../../src/engines/redis/clients/base/port.ts'
+import type { Transport } from '../../../src/engines/redis/clients/base/transport.ts'
 import type { RedisClient } from '../../../src/engines/redis/clients/detect.ts'
 import { type RunningCluster, startCluster } from '../../support/cluster.ts'
 import { GlideClusterClient } from '../../support/glide.ts'
@@ -10,7 +10,7 @@ import { type RunningSentinel, startSentinel } from '../../support/sentinel.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { clientKinds } from './clients-support.ts'
 
-export type Topology = RedisPort['topology']
+export type Topology = Transport['topology']
 
 type Address = { host: string; port: number }
 

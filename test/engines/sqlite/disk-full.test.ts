@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { type Binding, loadBinding, prepare } from '../../../src/engines/sqlite/driver/binding.ts'
 import { connectSqlite } from '../../../src/engines/sqlite/index.ts'
@@ -116,7 +116,7 @@ it('is not said while other processes keep this one from making room', async () 
   }
   const engine = new Machine().engine(files.path, { binding })
   try {
-    expect((await engine.acquire({ ...place('x'), wait: false })).state).toBe('held')
+    expect((await engine.acquire({ ...queueEntry('x'), wait: false })).state).toBe('held')
     expect(times).toBeGreaterThan(5)
   } finally {
     await engine.close()

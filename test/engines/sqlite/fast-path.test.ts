@@ -1,4 +1,4 @@
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, Held, QueueEntry } from '../../../src/core/contract/engine.ts'
 import { type Binding, loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -60,7 +60,7 @@ const take = async (engine: Engine, asked: QueueEntry): Promise<Held> =>
 /** Takes and leaves until it was done by one statement each, so that the next may be as well. */
 async function calm(engine: Engine, counts: { taken: number; left: number }): Promise<void> {
   for (let tries = 0; tries < 100 && counts.taken * counts.left === 0; tries++) {
-    const asked = place('a')
+    const asked = queueEntry('a')
     await take(engine, asked)
     expect(await engine.release(asked)).toBe(true)
   }
@@ -74,7 +74,7 @@ describe('a lock that one process takes again and again', () => {
     await calm(one, counts)
     let last = 0
     for (let turn = 0; turn < 100; turn++) {
-      const asked = place('a', { ttlMs: 7_000 })
+      const asked = queueEntry('a', { ttlMs: 7_000 })
       const held = await take(one, asked)
       expect(held.state).toBe('held')
       expect(held.fence).toBeGreaterThan(last)
@@ -82,7 +82,7 @@ describe('a lock that one process takes again and again', () => {
       expect(await one.release(asked)).toBe(true)
     }
     expect(counts.taken).toBeGreaterThan(10)
-    const repeated = place('a', { ttlMs: 7_000 })
+    const repeated = queueEntry('a', { ttlMs: 7_000 })
     const held = await take(one, repeated)
     expect(await take(one, repeated)).toEqual(held)
     expect(await one.release(repeated)).toBe(true)
@@ -93,12 +93,12 @@ describe('a lock that one process takes again and again', () => {
     using files = scratch()
     const { one, other, counts } = rig(files.path)
     await calm(one, counts)
-    const [rival, waiter] = [place('a'), place('a')]
+    const [rival, waiter] = [queueEntry('a'), queueEntry('a')]
     await take(other, rival)
-    expect((await take(one, place('a'))).state).toBe('absent')
+    expect((await take(one, queueEntry('a'))).state).toBe('absent')
     await other.release(rival)
     await calm(one, Object.assign(counts, { taken: 0, left: 0 }))
-    const holder = place('a')
+    const holder = queueEntry('a')
     await take(one, holder)
     await other.acquire({ ...waiter, wait: true })
     expect(await one.release(holder)).toBe(true)
@@ -110,32 +110,32 @@ describe('a lock that one process takes again and again', () => {
     using files = scratch()
     const { one, other, counts, machine } = rig(files.path)
     await calm(one, counts)
-    const job = place('a', { minHoldMs: 5_000 })
+    const job = queueEntry('a', { minHoldMs: 5_000 })
     await take(one, job)
     expect(await one.release(job)).toBe(true)
-    expect((await take(other, place('a'))).state).toBe('absent')
+    expect((await take(other, queueEntry('a'))).state).toBe('absent')
     await machine.clock.advance(5_000)
     await calm(one, Object.assign(counts, { taken: 0, left: 0 }))
-    const delayed = place('a', { ttlMs: 1_000, lockDelayMs: 2_000 })
+    const delayed = queueEntry('a', { ttlMs: 1_000, lockDelayMs: 2_000 })
     await take(one, delayed)
     await machine.clock.advance(1_000)
     expect(await one.release(delayed)).toBe(false)
-    expect((await take(other, place('a'))).state).toBe('absent')
+    expect((await take(other, queueEntry('a'))).state).toBe('absent')
     await machine.clock.advance(2_000)
-    expect((await take(other, place('a'))).state).toBe('held')
+    expect((await take(other, queueEntry('a'))).state).toBe('held')
   })
 
   it('is one of another kind to a caller that asks for that, and ends in a suspend', async () => {
     using files = scratch()
     const { one, other, counts, machine } = rig(files.path)
     await calm(one, counts)
-    const asked = place('a', { ttlMs: 10_000 })
+    const asked = queueEntry('a', { ttlMs: 10_000 })
     await take(one, asked)
     const shape = { kind: 'election', capacity: 1 } as const
-    await expect(take(one, place('a', { shape }))).rejects.toThrow(/mutex/)
+    await expect(take(one, queueEntry('a', { shape }))).rejects.toThrow(/mutex/)
     machine.suspendedMs += 11_000
     // The other notices first, and this one has to learn it from the file.
-    expect((await take(other, place('b'))).state).toBe('held')
+    expect((await take(other, queueEntry('b'))).state).toBe('held')
     expect(await one.release(asked)).toBe(false)
   })
 })

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -23,7 +23,8 @@ async function open(path: string): Promise<Engine> {
   return engine
 }
 
-const attempt = (engine: Engine, name: string) => engine.acquire({ ...place(name), wait: false })
+const attempt = (engine: Engine, name: string) =>
+  engine.acquire({ ...queueEntry(name), wait: false })
 const never = () => new AbortController().signal
 
 describe('the file', () => {
@@ -73,7 +74,7 @@ describe('the file', () => {
     const newer = [...MIGRATIONS, 'CREATE TABLE later (id INTEGER)']
     const old = machine.engine(files.path)
     engines.push(old)
-    const holder = place('a')
+    const holder = queueEntry('a')
     await old.acquire({ ...holder, wait: true })
     const next = machine.engine(files.path, { migrations: newer })
     engines.push(next)
@@ -90,7 +91,7 @@ describe('a file that is deleted or replaced', () => {
   it('loses its leases, and serves anew', async () => {
     using files = scratch()
     const [one, other] = [await open(files.path), await open(files.path)]
-    const [holder, waiter] = [place('a'), place('a')]
+    const [holder, waiter] = [queueEntry('a'), queueEntry('a')]
     const before = await one.acquire({ ...holder, wait: true })
     await other.acquire({ ...waiter, wait: true })
     const news = other.wait(waiter, never())
@@ -123,7 +124,7 @@ describe('a file that is deleted or replaced', () => {
   it('is told from one that was moved away', async () => {
     using files = scratch()
     const one = await open(files.path)
-    const holder = place('a')
+    const holder = queueEntry('a')
     await one.acquire({ ...holder, wait: true })
     renameSync(files.path, `${files.path}.old`)
     await until(async () => (await one.renew([holder]))[0]?.state === 'absent', {
@@ -134,7 +135,7 @@ describe('a file that is deleted or replaced', () => {
   it('gets a new bell when the old one is gone', async () => {
     using files = scratch()
     const [one, other] = [await open(files.path), await open(files.path)]
-    const [holder, waiter] = [place('a'), place('a')]
+    const [holder, waiter] = [queueEntry('a'), queueEntry('a')]
     await one.acquire({ ...holder, wait: true })
     await other.acquire({ ...waiter, wait: true })
     const news = other.wait(waiter, never())
@@ -152,11 +153,11 @@ describe('a disk', () => {
     const folder = join(files.folder, 'small')
     using _small = mountSmall(folder, 512)
     const engine = await open(join(folder, 'locks.db'))
-    const holder = place('kept')
+    const holder = queueEntry('kept')
     const held = await engine.acquire({ ...holder, wait: true })
     let failed: unknown
     for (let lock = 0; failed === undefined && lock < 2_000; lock++) {
-      const asked = place(`${lock}${'x'.repeat(900)}`)
+      const asked = queueEntry(`${lock}${'x'.repeat(900)}`)
       await engine.acquire({ ...asked, wait: false }).catch((error: unknown) => {
         failed = error
       })

@@ -1,4 +1,4 @@
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, QueueEntry, Waiting } from '../../../src/core/contract/engine.ts'
 import { Machine, scratch } from './support.ts'
@@ -24,7 +24,7 @@ const semaphore = { kind: 'semaphore', capacity: 2 } as const
 
 describe.each([mutex, semaphore])('the second in the line of a $kind', (shape) => {
   const asked = (details: Partial<QueueEntry> = {}) =>
-    place('a', { shape, permits: shape.capacity, waitTtlMs: 600_000, ...details })
+    queueEntry('a', { shape, permits: shape.capacity, waitTtlMs: 600_000, ...details })
 
   it('learns that it is the first when the first gives up', async () => {
     using files = scratch()

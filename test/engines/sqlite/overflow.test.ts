@@ -1,4 +1,4 @@
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { afterEach, expect, it } from 'vitest'
 import type { Engine, Held } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -41,19 +41,19 @@ it('serves locks whose fences were drawn from a clock far ahead', async () => {
   using files = scratch()
   const machine = new Machine()
   const engine = open(machine, files.path)
-  const [free, held, pair] = [place('free'), place('held'), place('pair', { shape })]
+  const [free, held, pair] = [queueEntry('free'), queueEntry('held'), queueEntry('pair', { shape })]
   const fences = new Map<string, number>()
   for (const each of [free, held, pair]) {
     fences.set(each.name, ((await engine.acquire({ ...each, wait: false })) as Held).fence)
   }
   await engine.release(free)
-  const waiter = place('held')
+  const waiter = queueEntry('held')
   await engine.acquire({ ...waiter, wait: true })
   drawFar(files.path)
 
   // Each of them may be the first call that meets such a number.
   const calls: readonly (() => Promise<unknown>)[] = [
-    () => engine.acquire({ ...place('free'), wait: false }),
+    () => engine.acquire({ ...queueEntry('free'), wait: false }),
     () => engine.renew([held, pair]),
     () => engine.inspect('pair'),
     () => engine.release(pair),
@@ -66,7 +66,7 @@ it('serves locks whose fences were drawn from a clock far ahead', async () => {
   expect(await engine.release(held)).toBe(true)
   const next = (await engine.wait(waiter, new AbortController().signal)) as Held
   expect(next.fence).toBeGreaterThan(fences.get('held') ?? Number.NaN)
-  const after = (await engine.acquire({ ...place('pair', { shape }), wait: false })) as Held
+  const after = (await engine.acquire({ ...queueEntry('pair', { shape }), wait: false })) as Held
   expect(after.fence).toBeGreaterThan(fences.get('pair') ?? Number.NaN)
   for (const { fence } of [next, after]) expect(Number.isSafeInteger(fence + 1)).toBe(true)
 })
@@ -75,7 +75,7 @@ it('opens a file with such fences after the machine was started anew', async () 
   using files = scratch()
   const before = new Machine()
   const first = open(before, files.path)
-  await first.acquire({ ...place('a', { minHoldMs: 1000 }), wait: false })
+  await first.acquire({ ...queueEntry('a', { minHoldMs: 1000 }), wait: false })
   drawFar(files.path)
   const after = new Machine()
   after.boot = 'second boot'

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -42,7 +42,7 @@ describe('a process that is killed', () => {
     const engine = await open(files.path)
     await using holder = await startProcess(files.path)
     await holder.call('acquire', { lock: 'a', ttlMs: 600_000 })
-    const attempt = async () => (await engine.acquire({ ...place('a'), wait: false })).state
+    const attempt = async () => (await engine.acquire({ ...queueEntry('a'), wait: false })).state
     expect(await attempt()).toBe('absent')
     await holder.kill()
     await until(async () => (await attempt()) === 'held', { what: 'the lock' })
@@ -62,7 +62,7 @@ describe('a process that is killed', () => {
   it('is passed over in the line, and its bell is removed', async () => {
     using files = scratch()
     const engine = await open(files.path)
-    const [holder, last] = [place('a'), place('a')]
+    const [holder, last] = [queueEntry('a'), queueEntry('a')]
     await engine.acquire({ ...holder, wait: true })
     const front = await startProcess(files.path)
     front.call('acquire', { lock: 'a' }).catch(() => undefined)
@@ -103,7 +103,7 @@ describe('a process that is stopped', () => {
     const askedAt = performance.now()
     await holder.call('acquire', { lock: 'a', ttlMs, renew: false })
     holder.child.kill('SIGSTOP')
-    const asked = place('a')
+    const asked = queueEntry('a')
     await until(async () => (await engine.acquire({ ...asked, wait: false })).state === 'held', {
       what: 'the lock',
     })
@@ -151,7 +151,7 @@ describe('a process that ends', () => {
   it('does next to nothing while it waits', async () => {
     using files = scratch()
     const engine = await open(files.path)
-    await engine.acquire({ ...place('a', { ttlMs: 600_000 }), wait: true })
+    await engine.acquire({ ...queueEntry('a', { ttlMs: 600_000 }), wait: true })
     await using waiter = await startProcess(files.path)
     waiter.call('acquire', { lock: 'a' }).catch(() => undefined)
     await until(async () => (await engine.inspect('a'))?.waiting === 1, { what: 'the waiter' })
@@ -171,7 +171,7 @@ describe('while another process is in the file', () => {
     const engine = await open(files.path)
     const connection = loadBinding()(files.path)
     connection.exec('BEGIN IMMEDIATE')
-    const call = engine.acquire({ ...place('a'), wait: false })
+    const call = engine.acquire({ ...queueEntry('a'), wait: false })
     // Many turns of the event loop go by before the call gives up: it does not block them.
     const turns = async () => {
       for (let turn = 0; turn < 100; turn += 1) await pause(1)
@@ -217,16 +217,16 @@ describe('while another process is in the file', () => {
     const engine = await open(files.path, 50)
     const connection = loadBinding()(files.path)
     connection.exec('BEGIN IMMEDIATE')
-    await expect(engine.acquire({ ...place('a'), wait: false })).rejects.toMatchObject({
+    await expect(engine.acquire({ ...queueEntry('a'), wait: false })).rejects.toMatchObject({
       code: 'HOLDFAST_ENGINE_FAILED',
       outcome: 'none',
       transient: true,
       lock: 'a',
     })
-    const [standing] = await engine.renew([place('a')])
+    const [standing] = await engine.renew([queueEntry('a')])
     expect(standing?.state).toBe('unknown')
     connection.exec('COMMIT')
     connection.close()
-    expect((await engine.acquire({ ...place('a'), wait: false })).state).toBe('held')
+    expect((await engine.acquire({ ...queueEntry('a'), wait: false })).state).toBe('held')
   })
 })

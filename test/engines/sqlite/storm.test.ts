@@ -8,7 +8,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { place, type Timing, withTimeWindows } from 'holdfast/testing'
+import { queueEntry, type Timing, withTimeWindows } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import { obtainNode, obtainRuntime } from '../../../scripts/nodes.mjs'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -212,7 +212,7 @@ async function checkFile(path: string): Promise<void> {
     for (const name of names) {
       await until(
         async () => {
-          const asked = place(name)
+          const asked = queueEntry(name)
           const standing = await engine.acquire({ ...asked, wait: false })
           return standing.state === 'held' && (await engine.release(asked))
         },

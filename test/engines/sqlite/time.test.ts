@@ -1,4 +1,4 @@
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, Held } from '../../../src/core/contract/engine.ts'
 import { MachineClock } from '../../../src/engines/sqlite/platform/machine-clock.ts'
@@ -16,9 +16,10 @@ function open(machine: Machine, path: string): Engine {
   return engine
 }
 
-const attempt = (engine: Engine, name: string) => engine.acquire({ ...place(name), wait: false })
-const take = async (engine: Engine, ...asked: Parameters<typeof place>) =>
-  (await engine.acquire({ ...place(...asked), wait: true })) as Held
+const attempt = (engine: Engine, name: string) =>
+  engine.acquire({ ...queueEntry(name), wait: false })
+const take = async (engine: Engine, ...asked: Parameters<typeof queueEntry>) =>
+  (await engine.acquire({ ...queueEntry(...asked), wait: true })) as Held
 
 describe('a lease in a file', () => {
   it.each([-3_600_000, 3_600_000])('outlives a calendar clock set by %d ms', async (stepMs) => {
@@ -92,7 +93,10 @@ describe('a lease in a file', () => {
     using files = scratch()
     const machine = new Machine()
     const [one, other] = [open(machine, files.path), open(machine, files.path)]
-    const [first, second] = [place('a', { ttlMs: 1_000 }), place('a', { grantTtlMs: 1_000 })]
+    const [first, second] = [
+      queueEntry('a', { ttlMs: 1_000 }),
+      queueEntry('a', { grantTtlMs: 1_000 }),
+    ]
     await one.acquire({ ...first, wait: true })
     await other.acquire({ ...second, wait: true })
     for (const asleepMs of [30, 40, 300]) machine.suspendedMs += asleepMs
@@ -109,7 +113,7 @@ describe('a lease in a file', () => {
     const before = new Machine()
     const first = open(before, files.path)
     const { fence } = await take(first, 'a', { ttlMs: 600_000 })
-    await first.acquire({ ...place('a'), wait: true })
+    await first.acquire({ ...queueEntry('a'), wait: true })
     const after = new Machine()
     after.boot = 'second boot'
     after.wallOffsetMs -= 86_400_000
@@ -136,7 +140,7 @@ describe('a lease in a file', () => {
   it('keeps its minHoldMs by the calendar over a boot', async () => {
     using files = scratch()
     const before = new Machine()
-    const job = place('job', { minHoldMs: 60_000 })
+    const job = queueEntry('job', { minHoldMs: 60_000 })
     const first = open(before, files.path)
     await first.acquire({ ...job, wait: true })
     await first.release(job)
@@ -161,7 +165,7 @@ describe('a lease in a file', () => {
     const before = new Machine()
     const first = open(before, files.path)
     const semaphore = { kind: 'semaphore', capacity: 2 } as const
-    const jobs = [place('job'), place('jobs', { shape: semaphore, permits: 2 })]
+    const jobs = [queueEntry('job'), queueEntry('jobs', { shape: semaphore, permits: 2 })]
     for (const job of jobs) {
       await first.acquire({ ...job, minHoldMs: 60_000, wait: true })
       await first.release({ ...job, minHoldMs: 60_000 })
@@ -173,7 +177,7 @@ describe('a lease in a file', () => {
     const next = async () => {
       await after.clock.advance(100)
       const tried = jobs.map(async (job) => {
-        const { identity } = place(job.name)
+        const { identity } = queueEntry(job.name)
         return (await second.acquire({ ...job, identity, wait: false })).state
       })
       return await Promise.all(tried)
@@ -189,9 +193,9 @@ describe('a lease in a file', () => {
     using files = scratch()
     const before = new Machine()
     const first = open(before, files.path)
-    const job = place('job', { minHoldMs: 60_000 })
+    const job = queueEntry('job', { minHoldMs: 60_000 })
     before.wallOffsetMs += 86_400_000
-    const early = place('job')
+    const early = queueEntry('job')
     await first.acquire({ ...early, wait: true })
     await first.release(early)
     before.wallOffsetMs -= 86_400_000
@@ -207,7 +211,7 @@ describe('a lease in a file', () => {
     using files = scratch()
     const machine = new Machine()
     const engine = open(machine, files.path)
-    const job = place('job', { minHoldMs: 60_000 })
+    const job = queueEntry('job', { minHoldMs: 60_000 })
     await engine.acquire({ ...job, wait: true })
     await engine.release(job)
     machine.wallOffsetMs += 3_600_000
@@ -271,7 +275,7 @@ describe('a lock that nobody uses', () => {
     await machine.clock.advance(61_000)
     await take(engine, 'other')
     expect((await attempt(engine, 'mutex')).state).toBe('absent')
-    const more = place('semaphore', { shape })
+    const more = queueEntry('semaphore', { shape })
     expect((await engine.acquire({ ...more, wait: false })).state).toBe('absent')
   })
 })

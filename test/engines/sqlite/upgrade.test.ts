@@ -1,4 +1,4 @@
-import { place } from 'holdfast/testing'
+import { queueEntry } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import type { QueueEntry } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
@@ -46,9 +46,9 @@ it('brings holders and waiters of the second version along', async () => {
   using files = scratch()
   const machine = new Machine()
   const semaphore = { kind: 'semaphore', capacity: 3 } as const
-  const [holder, waiter] = [place('mutex'), place('mutex')]
-  const pair = place('semaphore', { shape: semaphore, permits: 2 })
-  const third = place('semaphore', { shape: semaphore })
+  const [holder, waiter] = [queueEntry('mutex'), queueEntry('mutex')]
+  const pair = queueEntry('semaphore', { shape: semaphore, permits: 2 })
+  const third = queueEntry('semaphore', { shape: semaphore })
   writeSecondVersion(files.path, machine, [
     { held: true, place: holder, fence: 70 },
     { held: false, place: waiter, fence: 0 },
@@ -71,7 +71,7 @@ it('brings holders and waiters of the second version along', async () => {
     expect(await engine.release(holder)).toBe(true)
     expect((await engine.renew([waiter]))[0]).toMatchObject({ state: 'held' })
     expect(await engine.release(third)).toBe(true)
-    const next = place('semaphore', { shape: semaphore })
+    const next = queueEntry('semaphore', { shape: semaphore })
     expect((await engine.acquire({ ...next, wait: false })).state).toBe('held')
   } finally {
     await engine.close()
@@ -82,7 +82,7 @@ it('ends no lease of a process that wrote no capacity when others come with anot
   using files = scratch()
   const machine = new Machine()
   const of = (name: string, capacity: number) =>
-    place(name, { shape: { kind: 'semaphore', capacity } })
+    queueEntry(name, { shape: { kind: 'semaphore', capacity } })
   const engine = machine.engine(files.path)
   try {
     const [single, pair] = [of('one', 1), of('two', 2)]

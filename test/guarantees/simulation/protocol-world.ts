@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import type { SimulatedClock } from 'holdfast/testing'
 import { formatAddress } from '../../../src/engines/redis/clients/base/address.ts'
-import type { Address } from '../../../src/engines/redis/clients/base/port.ts'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
+import type { Address } from '../../../src/engines/redis/clients/base/transport.ts'
 import type { Chance } from './chance.ts'
 import { type Answer, ProtocolNetwork, Refusal, type Session } from './protocol-network.ts'
 

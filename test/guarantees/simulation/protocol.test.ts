@@ -4,14 +4,14 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import type {
   Address,
   RedisFailure,
-  RedisPort,
   Reply,
-} from '../../../src/engines/redis/clients/base/port.ts'
+  Transport,
+} from '../../../src/engines/redis/clients/base/transport.ts'
 import { ClusterTransport } from '../../../src/engines/redis/clients/cluster/transport.ts'
 import { ServerTransport } from '../../../src/engines/redis/clients/connection/server-transport.ts'
 import type { Dial } from '../../../src/engines/redis/clients/protocol/connection.ts'
 import { NotSent } from '../../../src/engines/redis/clients/protocol/failure.ts'
-import { createDial } from '../../../src/engines/redis/clients/protocol/wire.ts'
+import { createDial } from '../../../src/engines/redis/clients/protocol/resp-connection.ts'
 import { seed } from '../../support/until.ts'
 import { Chance } from './chance.ts'
 import { ProtocolAddress } from './protocol-address.ts'
@@ -46,7 +46,7 @@ afterEach(() => {
 /** What strikes, and how a client is made there. */
 interface Ground {
   readonly world: ProtocolWorld | ProtocolAddress
-  readonly port: () => RedisPort
+  readonly port: () => Transport
 }
 
 type Purpose = 'commands' | 'subscriptions' | 'shard'
@@ -115,7 +115,7 @@ async function play(own: number, ground: GroundName, spoil: Spoil = (dial) => di
     port.subscribe(`client ${index}`, { message, ready() {}, broken() {} })
   }
   const calls: Call[] = []
-  const call = (port: RedisPort, key = chance.of(KEYS)): Call => {
+  const call = (port: Transport, key = chance.of(KEYS)): Call => {
     const made: Call = { id: `${calls.length}`, askedAt: clock.now() }
     calls.push(made)
     port.command('rpush', [key, made.id], { key, timeoutMs: TIMEOUT_MS }).then(

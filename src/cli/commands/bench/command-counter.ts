@@ -19,7 +19,7 @@ export class CommandCounter {
     if (scheme === 'sqlite') return new CommandCounter(false, { commands: 0 })
     const { traffic } = await (scheme === 'postgres'
       ? import('../../../engines/postgres/engine.ts')
-      : import('../../../engines/redis/clients/protocol/wire.ts'))
+      : import('../../../engines/redis/clients/protocol/resp-connection.ts'))
     return new CommandCounter(true, traffic)
   }
 }

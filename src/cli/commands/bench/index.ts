@@ -3,14 +3,19 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { Lease } from '../../../index.ts'
-import { parse, readInteger, textOf, wordsOf } from '../../common/arguments.ts'
-import { urlOf, withHoldfast } from '../../common/connection.ts'
+import {
+  parseArguments,
+  readInteger,
+  readPositionals,
+  stringOption,
+} from '../../common/arguments.ts'
+import { resolveUrl, withHoldfast } from '../../common/connection.ts'
 import { CliError, EXIT } from '../../common/exit.ts'
-import { shownUrl } from '../../common/secret.ts'
+import { displayUrl } from '../../common/secret.ts'
 import { BENCH } from '../../specs/diagnostics.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
-import { paperFor } from '../../terminal/style.ts'
-import { table } from '../../terminal/table.ts'
+import { tableOptionsFor } from '../../terminal/style.ts'
+import { formatTable } from '../../terminal/table.ts'
 import { duration, jsonLine } from '../../terminal/text.ts'
 import { CommandCounter } from './command-counter.ts'
 import type { GrantTiming, WorkerReport } from './worker.ts'
@@ -33,11 +38,11 @@ interface BenchResult {
 
 /** `holdfast bench`: measures uncontended latency and handoff between two processes. */
 export async function bench(args: readonly string[], io: CommandStreams): Promise<number> {
-  const parsed = parse(BENCH, args)
-  wordsOf(BENCH, parsed, 0)
-  const seconds = textOf(parsed, 'seconds')
+  const parsed = parseArguments(BENCH, args)
+  readPositionals(BENCH, parsed, 0)
+  const seconds = stringOption(parsed, 'seconds')
   const durationMs = readInteger('--seconds', seconds ?? '2', 1, 60) * 1000
-  const url = urlOf(parsed, io.env)
+  const url = resolveUrl(parsed, io.env)
   const json = parsed.options['json'] === true
   const progress = createProgressLine(io, json)
   const counter = await CommandCounter.start(url)
@@ -54,7 +59,7 @@ export async function bench(args: readonly string[], io: CommandStreams): Promis
     } finally {
       progress('')
     }
-    const where = url === undefined ? 'the file of this user' : shownUrl(url)
+    const where = url === undefined ? 'the file of this user' : displayUrl(url)
     if (json) io.stdout.write(`${jsonLine({ engine, where, rows })}\n`)
     else io.stdout.write(`${engine}: ${where}\n\n${formatResults(rows, io).join('\n')}\n`)
     return EXIT.ok
@@ -159,11 +164,11 @@ function summarize(work: string, times: readonly number[], commands: number | nu
 
 function formatResults(rows: readonly BenchResult[], io: CommandStreams): string[] {
   const columns = [
-    { title: 'WHAT', least: 12 },
-    { title: 'MEDIAN', right: true },
-    { title: '99 %', right: true },
-    { title: 'PER SECOND', right: true, spare: 2 },
-    { title: 'COMMANDS', right: true, spare: 1 },
+    { title: 'WHAT', minWidth: 12 },
+    { title: 'MEDIAN', alignRight: true },
+    { title: '99 %', alignRight: true },
+    { title: 'PER SECOND', alignRight: true, dropPriority: 2 },
+    { title: 'COMMANDS', alignRight: true, dropPriority: 1 },
   ]
   const cells = rows.map(({ work, p50Ms, p99Ms, perSecond, commands }) => [
     work,
@@ -172,7 +177,7 @@ function formatResults(rows: readonly BenchResult[], io: CommandStreams): string
     String(perSecond),
     commands === null ? 'none' : String(commands),
   ])
-  return table(columns, cells, paperFor(io))
+  return formatTable(columns, cells, tableOptionsFor(io))
 }
 
 /** A status line that overwrites itself. Shown only on a terminal. */

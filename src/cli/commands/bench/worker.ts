@@ -1,5 +1,5 @@
 import { machineMs } from '../../../system/monotonic.ts'
-import { open } from '../../common/connection.ts'
+import { openHoldfast } from '../../common/connection.ts'
 import { CommandCounter } from './command-counter.ts'
 
 // One of the two processes that contend for a lock in the handoff benchmark.
@@ -36,7 +36,7 @@ process.once('message', (task: BenchTask) => {
 
 async function contend({ name, url, durationMs }: BenchTask): Promise<WorkerReport> {
   const counter = await CommandCounter.start(url)
-  const holdfast = await open(url)
+  const holdfast = await openHoldfast(url)
   const grants: GrantTiming[] = []
   try {
     const lock = holdfast.mutex(name)

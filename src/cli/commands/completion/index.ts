@@ -1,4 +1,4 @@
-import { parse, wordsOf } from '../../common/arguments.ts'
+import { parseArguments, readPositionals } from '../../common/arguments.ts'
 import { EXIT, usageError } from '../../common/exit.ts'
 import { COMPLETION } from '../../specs/setup.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
@@ -8,7 +8,7 @@ import { zsh } from './zsh.ts'
 
 /** `holdfast completion`: prints the completion script for a shell. */
 export async function completion(args: readonly string[], io: CommandStreams): Promise<number> {
-  const [shell] = wordsOf(COMPLETION, parse(COMPLETION, args), 1)
+  const [shell] = readPositionals(COMPLETION, parseArguments(COMPLETION, args), 1)
   io.stdout.write(scriptFor(shell))
   return EXIT.ok
 }

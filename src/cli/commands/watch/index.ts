@@ -1,39 +1,44 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parse, readDurationMs, textOf, wordsOf } from '../../common/arguments.ts'
-import { open, urlOf } from '../../common/connection.ts'
+import {
+  parseArguments,
+  readDurationMs,
+  readPositionals,
+  stringOption,
+} from '../../common/arguments.ts'
+import { openHoldfast, resolveUrl } from '../../common/connection.ts'
 import { toCliError } from '../../common/errors.ts'
 import { CliError, EXIT, usageError } from '../../common/exit.ts'
 import { inspectLocks, listLockNames } from '../../common/inspection.ts'
-import { Reader } from '../../common/output-monitor.ts'
+import { OutputMonitor } from '../../common/output-monitor.ts'
 import { WATCH } from '../../specs/locks.ts'
 import { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
-import { isScreen } from '../../terminal/style.ts'
+import { isAnsiTerminal } from '../../terminal/style.ts'
 import { LogView, ScreenView } from './views.ts'
 
 const QUIT_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
 
 /** `holdfast watch`: polls locks until a signal arrives, the user types q, or stdout closes. */
 export async function watch(args: readonly string[], io: CommandStreams): Promise<number> {
-  const parsed = parse(WATCH, args)
-  const [name] = wordsOf(WATCH, parsed, 1)
-  const prefix = textOf(parsed, 'prefix')
+  const parsed = parseArguments(WATCH, args)
+  const [name] = readPositionals(WATCH, parsed, 1)
+  const prefix = stringOption(parsed, 'prefix')
   if (name !== undefined && prefix !== undefined) {
     throw usageError('name one lock, or give a --prefix.')
   }
-  const interval = textOf(parsed, 'interval') ?? '500ms'
+  const interval = stringOption(parsed, 'interval') ?? '500ms'
   const intervalMs = readDurationMs('--interval', interval, 50, 3_600_000)
-  const url = urlOf(parsed, io.env)
+  const url = resolveUrl(parsed, io.env)
   const json = parsed.options['json'] === true
-  const holdfast = await open(url)
-  const screen = json || !isScreen(io) ? undefined : new Screen(io.stdout)
+  const holdfast = await openHoldfast(url)
+  const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)
   const view = screen ? new ScreenView(screen, io) : new LogView(io.stdout, json)
 
   const controller = new AbortController()
   const quit = (): void => controller.abort()
   for (const signal of QUIT_SIGNALS) process.on(signal, quit)
-  const output = new Reader(io.stdout)
-  output.gone.addEventListener('abort', quit)
+  const output = new OutputMonitor(io.stdout)
+  output.signal.addEventListener('abort', quit)
   screen?.onQuit(quit)
 
   try {

@@ -7,10 +7,10 @@ import {
   formatStartTime,
   lockToJson,
 } from '../../common/lock-format.ts'
-import { fill, fit } from '../../terminal/layout.ts'
+import { hardWrap, truncate } from '../../terminal/layout.ts'
 import type { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
-import { paperFor, styleFor, widthFor } from '../../terminal/style.ts'
+import { styleFor, tableOptionsFor, widthFor } from '../../terminal/style.ts'
 import { count, jsonLine, visible } from '../../terminal/text.ts'
 
 interface WatchView {
@@ -31,23 +31,23 @@ export class ScreenView implements WatchView {
 
   update(name: string | undefined, reports: readonly LockReport[]): void {
     const [report] = reports
-    const style = paperFor(this.#io)
+    const style = tableOptionsFor(this.#io)
     if (name === undefined) {
       this.#draw(reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style))
     } else if (report === undefined) {
-      this.#draw(fill(`${visible(name)}: nobody holds it or waits for it.`, style.width))
+      this.#draw(hardWrap(`${visible(name)}: nobody holds it or waits for it.`, style.width))
     } else {
       this.#draw(formatLockDetails(report, style))
     }
   }
 
   showError(message: string): void {
-    const lines = fill(visible(message), widthFor(this.#io))
+    const lines = hardWrap(visible(message), widthFor(this.#io))
     this.#draw(lines.map((line) => styleFor(this.#io).bad(line)))
   }
 
   #draw(body: readonly string[]): void {
-    const header = fit(`${formatStartTime(1)}  q or Ctrl-C ends`, widthFor(this.#io))
+    const header = truncate(`${formatStartTime(1)}  q or Ctrl-C ends`, widthFor(this.#io))
     this.#screen.draw([styleFor(this.#io).dim(header), '', ...body])
   }
 }

@@ -1,4 +1,4 @@
-import { formatValue } from '../../../core/options/options.ts'
+import { formatValue } from '../../../core/options/validation.ts'
 import { boundMethod, type ClientFunction, isPgPool, isStockPool } from './detection.ts'
 import { createPoolQuery } from './pg-pool.ts'
 import { inlineParameters, lastRows, type PostgresRow, type Query, type Result } from './query.ts'

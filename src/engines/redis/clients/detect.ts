@@ -1,4 +1,4 @@
-import type { PortOptions, RedisPort } from './base/port.ts'
+import type { Transport, TransportOptions } from './base/transport.ts'
 import { type GlideLikeClient, glideTransport } from './libraries/glide/transport.ts'
 import { type IoredisClient, ioredisTransport } from './libraries/ioredis.ts'
 import { type NodeRedisClient, nodeRedisTransport } from './libraries/node-redis.ts'
@@ -15,7 +15,7 @@ export type DetectedClient =
   | { readonly library: 'node-redis'; readonly client: NodeRedisClient }
   | { readonly library: 'valkey-glide'; readonly client: GlideLikeClient }
 
-export function transportFor(client: RedisClient, options: PortOptions): RedisPort {
+export function transportFor(client: RedisClient, options: TransportOptions): Transport {
   const detected = detect(client, 'redis')
   switch (detected.library) {
     case 'ioredis':

@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { parseAddress } from './base/address.ts'
-import type { Address, PortOptions, RedisPort } from './base/port.ts'
+import type { Address, Transport, TransportOptions } from './base/transport.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
 import { ClusterTransport } from './cluster/transport.ts'
 import { ServerTransport } from './connection/server-transport.ts'
 import { withAddress } from './protocol/access.ts'
 import type { Dial, Purpose } from './protocol/connection.ts'
+import { createDial } from './protocol/resp-connection.ts'
 import { type Credentials, type ServerTarget, withServerName } from './protocol/target.ts'
-import { createDial } from './protocol/wire.ts'
 import { SentinelMonitor } from './sentinel/monitor.ts'
 
 /** Shown in error messages and CLIENT LIST. */
@@ -32,11 +32,11 @@ export interface TlsOptions {
 }
 
 /** Creates a transport that needs no client library. */
-export async function portFromUrl(
+export async function transportFromUrl(
   url: ParsedRedisUrl,
-  options: PortOptions,
+  options: TransportOptions,
   tls: TlsOptions = {},
-): Promise<RedisPort> {
+): Promise<Transport> {
   const { username, password, family, db, path } = url
   const tlsConfig = url.tls ? await loadTlsConfig(url, tls) : undefined
   const targetAt = (
@@ -87,7 +87,7 @@ export async function portFromUrl(
 
 function createSentinelMonitor(
   { addresses, primaryName, sentinelUsername, sentinelPassword }: ParsedRedisUrl,
-  options: PortOptions,
+  options: TransportOptions,
   targetAt: (address: Address, credentials: Credentials) => ServerTarget,
 ): SentinelMonitor<Address> {
   const credentials = { username: sentinelUsername, password: sentinelPassword }

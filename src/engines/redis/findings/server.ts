@@ -1,5 +1,5 @@
 import type { Finding } from '../../../core/contract/finding.ts'
-import { SLOTS } from '../clients/base/slots.ts'
+import { SLOT_COUNT } from '../clients/base/slots.ts'
 import { type Info, numberField } from './info.ts'
 
 /** The oldest major versions that are tested. */
@@ -196,12 +196,12 @@ export function clusterFindings(info: Info): Finding[] {
   const served = numberField(info, 'cluster_slots_ok')
   const isUp = state === 'ok'
   // With `cluster-require-full-coverage no`, the state is ok even if some slots have no primary.
-  if (state === undefined || (isUp && served === SLOTS)) return []
+  if (state === undefined || (isUp && served === SLOT_COUNT)) return []
   return [
     {
       code: 'cluster-down',
       severity: 'danger',
-      seen: `cluster_state is ${state}; ${served} of ${SLOTS} slots are served.`,
+      seen: `cluster_state is ${state}; ${served} of ${SLOT_COUNT} slots are served.`,
       endangers: `${isUp ? 'Some locks cannot' : 'No lock can'} be taken, and leases that cannot be renewed are lost.`,
       advice: 'Bring the missing nodes back, or give their slots to others.',
     },

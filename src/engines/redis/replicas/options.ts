@@ -1,5 +1,5 @@
 import { optionNames, warnUnknownOptions } from '../../../core/options/option-names.ts'
-import { checkInteger, checkObject } from '../../../core/options/options.ts'
+import { checkInteger, checkObject } from '../../../core/options/validation.ts'
 import { warn } from '../../../system/warnings.ts'
 
 /** Requires replicas to confirm a grant before it is reported. */

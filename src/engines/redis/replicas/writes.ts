@@ -1,5 +1,10 @@
 import { nextTick } from '../../../system/timers.ts'
-import { RedisFailure, type RedisPort, type Reply, type Routing } from '../clients/base/port.ts'
+import {
+  RedisFailure,
+  type Reply,
+  type Routing,
+  type Transport,
+} from '../clients/base/transport.ts'
 import type { ReplicaSettings } from './options.ts'
 
 /** A reply, and how many replicas confirmed the write. */
@@ -10,7 +15,7 @@ export interface ConfirmedReply {
 }
 
 interface Write {
-  readonly port: RedisPort
+  readonly transport: Transport
   readonly name: string
   readonly args: readonly (string | number)[]
   readonly options: Routing
@@ -26,14 +31,14 @@ interface Write {
  */
 export class ReplicaWrites {
   readonly settings: ReplicaSettings
-  readonly #port: RedisPort
+  readonly #transport: Transport
 
-  constructor(port: RedisPort, settings: ReplicaSettings) {
-    this.#port = port
+  constructor(transport: Transport, settings: ReplicaSettings) {
+    this.#transport = transport
     this.settings = settings
   }
 
-  /** Rejects with the port's error, even if only the WAIT failed. */
+  /** Rejects with the transport's error, even if only the WAIT failed. */
   async send(
     name: string,
     args: readonly (string | number)[],
@@ -41,27 +46,27 @@ export class ReplicaWrites {
     needsReplicas: (reply: Reply) => boolean,
   ): Promise<ConfirmedReply> {
     const server = await this.#serverFor(options)
-    const port = this.#port
-    const queue = queueFor(server, port, this.settings)
+    const transport = this.#transport
+    const queue = queueFor(server, transport, this.settings)
     // Do not follow Cluster redirections: the WAIT would not cover a write on another connection.
     const pinned = { ...options, server, pinned: true }
-    return await queue.send({ port, name, args, needsReplicas, options: pinned })
+    return await queue.send({ transport, name, args, needsReplicas, options: pinned })
   }
 
-  /** `RedisPort.onBreak` for the dedicated connections. */
-  onBreak(listener: (server: string) => void): void {
-    this.#port.onBreak(listener)
+  /** `Transport.onDisconnect` for the dedicated connections. */
+  onDisconnect(listener: (server: string) => void): void {
+    this.#transport.onDisconnect(listener)
   }
 
   async close(): Promise<void> {
-    await this.#port.close()
+    await this.#transport.close()
   }
 
   async #serverFor({ key = '', timeoutMs }: Routing): Promise<string> {
-    const known = this.#port.serverOf(key)
-    if (known !== '' || this.#port.topology !== 'cluster') return known
-    await this.#port.servers({ timeoutMs })
-    const found = this.#port.serverOf(key)
+    const known = this.#transport.serverOf(key)
+    if (known !== '' || this.#transport.topology !== 'cluster') return known
+    await this.#transport.servers({ timeoutMs })
+    const found = this.#transport.serverOf(key)
     // A WAIT sent to an arbitrary node would confirm nothing.
     if (found !== '') return found
     const problem = 'no node of the Cluster serves the slot of the key'
@@ -72,8 +77,8 @@ export class ReplicaWrites {
 /** Keyed by the connections, which ports may share, and then by server. */
 const queues = new WeakMap<object, Map<string, ServerQueue>>()
 
-function queueFor(server: string, port: RedisPort, settings: ReplicaSettings): ServerQueue {
-  const connections = port.connections ?? port
+function queueFor(server: string, transport: Transport, settings: ReplicaSettings): ServerQueue {
+  const connections = transport.connections ?? transport
   const byServer = queues.get(connections) ?? new Map<string, ServerQueue>()
   const queue = byServer.get(server) ?? new ServerQueue(settings, server)
   queues.set(connections, byServer.set(server, queue))
@@ -114,10 +119,12 @@ class ServerQueue {
   async #sendBatch(writes: readonly Write[]): Promise<void> {
     const { min, timeoutMs } = this.#settings
     const maxTimeoutMs = Math.max(...writes.map(({ options }) => options.timeoutMs))
-    const replies = writes.map(({ port, name, args, options }) => port.command(name, args, options))
+    const replies = writes.map(({ transport, name, args, options }) =>
+      transport.command(name, args, options),
+    )
     const routing = { timeoutMs: timeoutMs + maxTimeoutMs, server: this.#server, pinned: true }
-    const { port } = writes[0] as Write
-    const count = port.command('wait', [min, timeoutMs], routing).then(Number)
+    const { transport } = writes[0] as Write
+    const count = transport.command('wait', [min, timeoutMs], routing).then(Number)
     // Avoid an unhandled rejection if no write needs the count.
     count.catch(() => {})
     await Promise.all(writes.map((write, index) => settle(write, replies[index], count)))

@@ -12,7 +12,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { makeFolder } from '../../../system/folders.ts'
+import { createPrivateFolder } from '../../../system/folders.ts'
 import { monotonicMs } from '../../../system/timers.ts'
 import { inheritPermissions, type Permissions } from './permissions.ts'
 
@@ -151,7 +151,7 @@ export class WakeFiles {
   #create(path: string): number {
     for (let attempts = 1; ; attempts++) {
       try {
-        const created = makeFolder(this.#folder)
+        const created = createPrivateFolder(this.#folder)
         this.#setFolderPermissions(created !== undefined)
         const fd = openSync(path, 'wx', 0o600)
         inheritPermissions(fd, this.#permissions, true)

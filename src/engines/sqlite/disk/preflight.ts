@@ -13,7 +13,7 @@ import {
   statSync,
 } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { makeFolder } from '../../../system/folders.ts'
+import { createPrivateFolder } from '../../../system/folders.ts'
 import { systemRandom } from '../../../system/random.ts'
 import { monotonicMs } from '../../../system/timers.ts'
 import type { Binding } from '../driver/binding.ts'
@@ -193,7 +193,7 @@ function resolveSymlinks(configuredPath: string): string {
 function createParentFolder(path: string): void {
   const folder = dirname(path)
   try {
-    makeFolder(folder)
+    createPrivateFolder(folder)
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     if (code !== 'EEXIST' && code !== 'ENOTDIR') throw cause

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { machineMicros } from '../../../system/monotonic.ts'
-import { type SuspendSources, Suspends } from '../../../system/suspends.ts'
+import { SuspendDetector, type SuspendSources } from '../../../system/suspends.ts'
 import { wallClockMs } from '../../../system/timers.ts'
 
 /** Clocks that read the same in every process on the machine. */
@@ -15,7 +15,7 @@ export interface MachineSources extends SuspendSources {
  * Machine time is the monotonic clock plus the time spent suspended. The suspend offset is stored
  * in the database, so that all processes agree on it.
  */
-export class MachineClock extends Suspends {
+export class MachineClock extends SuspendDetector {
   readonly sources: MachineSources
 
   constructor(sources: MachineSources) {

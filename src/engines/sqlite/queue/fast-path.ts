@@ -1,8 +1,8 @@
 import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
+import type { QueueStatus } from '../../shared/queue-status.ts'
 import { encode } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
 import { encodeOwnerInfo } from './inspection.ts'
-import type { QueueStatus } from './queue-status.ts'
 
 /*
  * Acquire and release for an uncontended lock of capacity 1, each as one autocommit statement,
@@ -18,15 +18,15 @@ export function tryFastAcquire(tx: Transaction, claim: Claim): QueueStatus | und
   if (id === undefined || shape.capacity !== 1) return undefined
   if (ticket !== undefined || fence !== undefined) return undefined
   const { nowUs, wallMicros, wallMs } = tx
-  const leftUs = ttlMs * 1000
+  const ttlUs = ttlMs * 1000
   const row = tx.sql.fastAcquire.get(
     wallMicros,
     wallMicros,
-    nowUs + leftUs,
+    nowUs + ttlUs,
     wallMs,
     identity,
     tx.processId,
-    nowUs + leftUs,
+    nowUs + ttlUs,
     nowUs,
     claim.minHoldMs * 1000,
     claim.lockDelayMs * 1000,
@@ -36,7 +36,7 @@ export function tryFastAcquire(tx: Transaction, claim: Claim): QueueStatus | und
     shape.kind,
     tx.era,
   )
-  if (row !== undefined) return { state: 'held', fence: row[0] as number, leftUs }
+  if (row !== undefined) return { state: 'held', fence: row[0] as number, ttlMs }
   tx.uncontended.delete(name)
   return undefined
 }

@@ -7,12 +7,12 @@ import type {
 } from '../../../core/contract/engine.ts'
 import { ShapeError } from '../../../core/contract/errors.ts'
 import { splitCapacity } from '../../../core/contract/owner-info.ts'
+import type { QueueStatus } from '../../shared/queue-status.ts'
 import { EARLIER_BOOT } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
 import { cooldownEndUs, type Holder } from './holders.ts'
 import { encodeOwnerInfo, inspect, occupantOf, shapeOf } from './inspection.ts'
 import { LockRow } from './lock-row.ts'
-import type { QueueStatus } from './queue-status.ts'
 
 /** How often the first waiter polls to detect a holder whose process has exited. */
 const LIVENESS_POLL_MS = 500
@@ -312,20 +312,20 @@ export class Queue {
   #grantImmediately(claim: Claim): QueueStatus {
     const { nowUs, processId } = this.#tx
     const fence = this.#lock.nextFence(claim.fence)
-    const leftUs = claim.ttlMs * 1000
+    const ttlUs = claim.ttlMs * 1000
     this.#lock.ticket = this.#lock.nextTicket()
     this.#addHolder({
       identity: claim.identity,
       processId,
       permits: claim.permits,
-      expiresUs: nowUs + leftUs,
+      expiresUs: nowUs + ttlUs,
       fence,
       grantedUs: nowUs,
       minHoldUs: claim.minHoldMs * 1000,
       lockDelayUs: claim.lockDelayMs * 1000,
       about: encodeOwnerInfo(claim),
     })
-    return { state: 'held', fence, leftUs }
+    return { state: 'held', fence, ttlMs: claim.ttlMs }
   }
 
   #enqueue(claim: Claim, ticket: number): Waiter {
@@ -404,7 +404,7 @@ export class Queue {
   }
 
   #heldStatus({ fence, expiresUs }: Holder): QueueStatus {
-    return { state: 'held', fence, leftUs: expiresUs - this.#tx.nowUs }
+    return { state: 'held', fence, ttlMs: (expiresUs - this.#tx.nowUs) / 1000 }
   }
 
   #waiterStatus(entry: QueueEntry, { ticket, joined }: Waiter): QueueStatus {

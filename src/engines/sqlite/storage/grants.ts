@@ -4,7 +4,7 @@ import type { SessionContext } from './transaction.ts'
 export interface Grant {
   readonly identity: string
   readonly fence: number
-  readonly leftUs: number
+  readonly ttlMs: number
 }
 
 /** This engine's leases on one lock. */
@@ -28,13 +28,13 @@ export function readGrants(context: SessionContext, name: string, sentAt: number
     sql.grantState.get(encoded)
   if (row === undefined) return { sentAt, grants: [], hasExpiredEntry: false }
   const [lock, capacity, fence, era, identity, owner, expiresUs, nextExpiryUs] = row as GrantRow
-  const leftUs = (us: number): number => meta.leftUs(us, era)
-  const hasExpiredEntry = leftUs(nextExpiryUs) <= 0
+  const remainingMs = (us: number): number => meta.leftUs(us, era) / 1000
+  const hasExpiredEntry = remainingMs(nextExpiryUs) <= 0
   if (capacity === 1) {
     const isOwn = identity !== '' && owner === processId
     return {
       sentAt,
-      grants: isOwn ? [{ identity, fence, leftUs: leftUs(expiresUs) }] : [],
+      grants: isOwn ? [{ identity, fence, ttlMs: remainingMs(expiresUs) }] : [],
       hasExpiredEntry,
     }
   }
@@ -44,7 +44,7 @@ export function readGrants(context: SessionContext, name: string, sentAt: number
     .map((holder) => ({
       identity: holder['identity'] as string,
       fence: holder['fence'] as number,
-      leftUs: leftUs(holder['ends_us'] as number),
+      ttlMs: remainingMs(holder['ends_us'] as number),
     }))
   return { sentAt, grants, hasExpiredEntry }
 }

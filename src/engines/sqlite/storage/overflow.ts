@@ -1,4 +1,4 @@
-import { LAST_WALL_MICROS } from '../../../system/clock.ts'
+import { MAX_WALL_MICROS } from '../../../system/clock.ts'
 import type { SqliteConnection } from '../driver/binding.ts'
 
 const WALL_CLOCK_COLUMNS = [
@@ -11,7 +11,7 @@ const WALL_CLOCK_COLUMNS = [
 
 const REPAIR_SQL = WALL_CLOCK_COLUMNS.map(
   ([table, column]) =>
-    `UPDATE ${table} SET ${column} = ${LAST_WALL_MICROS} WHERE ${column} > ${Number.MAX_SAFE_INTEGER}`,
+    `UPDATE ${table} SET ${column} = ${MAX_WALL_MICROS} WHERE ${column} > ${Number.MAX_SAFE_INTEGER}`,
 ).join('; ')
 
 /**

@@ -1,7 +1,7 @@
 import { createHoldfast, type Engine } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
-import { place, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
+import { queueEntry, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import type { EntryStatus } from '../../../../src/core/contract/engine.ts'
 import { EngineError } from '../../../../src/core/contract/errors.ts'
@@ -20,7 +20,7 @@ function world() {
   return { clock, random, stores, engines, over }
 }
 
-const now = (asked: ReturnType<typeof place>) => ({ ...asked, wait: false })
+const now = (asked: ReturnType<typeof queueEntry>) => ({ ...asked, wait: false })
 const holderOf = (store: MemoryStore) => store.inspect('lock')?.holders[0]?.identity
 
 const refused = new EngineError({
@@ -35,13 +35,13 @@ describe('a grant that was kept in a split vote', () => {
   it('is given back when its node then refuses the next question', async () => {
     const { clock, stores, engines, over } = world()
     const [first, second, third] = engines() as [Engine, Engine, Engine]
-    await second.acquire(now(place('lock')))
-    await third.acquire(now(place('lock')))
+    await second.acquire(now(queueEntry('lock')))
+    await third.acquire(now(queueEntry('lock')))
     first.renew = async () => {
       throw refused
     }
     const engine = over([first, second, third])
-    const beaten = watch(engine.acquire(now(place('lock'))))
+    const beaten = watch(engine.acquire(now(queueEntry('lock'))))
     await clock.advance(3_000)
     expect(beaten.value).toMatchObject({ state: 'absent' })
     expect(stores[0]!.inspect('lock')).toBeNull()
@@ -53,7 +53,7 @@ describe('a call that names another lock', () => {
   it('leaves the lease of its identity alone', async () => {
     const { clock, stores, engines, over } = world()
     const engine = over(engines())
-    const asked = place('lock', { ttlMs: 60_000 })
+    const asked = queueEntry('lock', { ttlMs: 60_000 })
     expect(await engine.acquire(now(asked))).toMatchObject({ state: 'held' })
     const other = { ...asked, name: 'other' }
     expect(await engine.renew([other])).toMatchObject([{ state: 'absent' }])
@@ -72,7 +72,7 @@ describe('a give-back that arrives late', () => {
   it('does not undo a later grant of the same identity', async () => {
     const { clock, stores, engines, over } = world()
     const [first, second, third] = engines() as [Engine, Engine, Engine]
-    const asked = place('lock', { ttlMs: 60_000, waitTtlMs: 60_000 })
+    const asked = queueEntry('lock', { ttlMs: 60_000, waitTtlMs: 60_000 })
     const release = third.release.bind(third)
     let arrive = () => {}
     const engine = over([first, second, third])
@@ -111,8 +111,8 @@ describe('a grant that comes late, after its round was given up', () => {
   it('is not counted by a renewal while it is about to be given back', async () => {
     const { clock, stores, engines, over } = world()
     const [first, second, third] = engines() as [Engine, Engine, Engine]
-    const asked = place('lock', { ttlMs: 1_000, waitTtlMs: 1_000 })
-    const others = place('lock', { ttlMs: 60_000 })
+    const asked = queueEntry('lock', { ttlMs: 1_000, waitTtlMs: 1_000 })
+    const others = queueEntry('lock', { ttlMs: 60_000 })
     await third.acquire(now(others))
     // The first node grants, but is slow to say so, and slow to take back what it granted.
     const [acquire, release] = [first.acquire.bind(first), first.release.bind(first)]
@@ -157,8 +157,8 @@ describe('a waiter behind a lock that nobody uses any more', () => {
   it('is let in soon after the majority is free', async () => {
     const { clock, random, engines, over } = world()
     const [first, second, third] = engines() as [Engine, Engine, Engine]
-    await first.acquire(now(place('lock', { ttlMs: 600_000 })))
-    const holder = place('lock', { ttlMs: 600_000 })
+    await first.acquire(now(queueEntry('lock', { ttlMs: 600_000 })))
+    const holder = queueEntry('lock', { ttlMs: 600_000 })
     for (const each of [second, third]) await each.acquire(now(holder))
     const holdfast = createHoldfast({ engine: over(engines()), clock, random })
     const mutex = holdfast.mutex('lock')
@@ -180,12 +180,12 @@ describe('a waiter behind a lock that nobody uses any more', () => {
 describe('a place that was lost while somebody listens for it', () => {
   it('is looked at instead, since it may have been asked for again', async () => {
     const { clock, engines, over } = world()
-    const others = place('lock', { ttlMs: 600_000 })
+    const others = queueEntry('lock', { ttlMs: 600_000 })
     for (const each of engines()) await each.acquire(now(others))
     const nodes = engines()
     const [first] = nodes as [Engine]
     const engine = over(nodes)
-    const asked = place('lock', { waitTtlMs: 1_000 })
+    const asked = queueEntry('lock', { waitTtlMs: 1_000 })
     const waits = { ...asked, wait: true }
     expect(await engine.acquire(waits)).toMatchObject({ state: 'waiting' })
     let hear: (news: EntryStatus) => void = () => {}
@@ -212,10 +212,10 @@ describe('a place that lost its seat', () => {
   // The call that waits for news begins between the loss and the new claim.
   it('is told of its grant all the same, once it was asked for again', async () => {
     const { clock, engines, over } = world()
-    const others = place('lock', { ttlMs: 600_000 })
+    const others = queueEntry('lock', { ttlMs: 600_000 })
     for (const each of engines()) await each.acquire(now(others))
     const engine = over(engines())
-    const asked = place('lock', { waitTtlMs: 1_000 })
+    const asked = queueEntry('lock', { waitTtlMs: 1_000 })
     const waits = { ...asked, wait: true }
     expect(await engine.acquire(waits)).toMatchObject({ state: 'waiting' })
     await clock.advance(1_500)
@@ -241,8 +241,8 @@ describe('a place that lost its seat', () => {
 describe('a look that hangs on its line', () => {
   it('does not ask anew for a lease that was won meanwhile', async () => {
     const { clock, stores, engines, over } = world()
-    const holder = place('lock', { ttlMs: 600_000 })
-    const before = place('lock', { waitTtlMs: 600_000 })
+    const holder = queueEntry('lock', { ttlMs: 600_000 })
+    const before = queueEntry('lock', { waitTtlMs: 600_000 })
     for (const each of engines()) {
       await each.acquire(now(holder))
       await each.acquire({ ...before, wait: true })
@@ -255,7 +255,7 @@ describe('a look that hangs on its line', () => {
       return new Promise(() => {})
     }
     const engine = over(nodes)
-    const asked = place('lock', { ttlMs: 60_000, waitTtlMs: 60_000 })
+    const asked = queueEntry('lock', { ttlMs: 60_000, waitTtlMs: 60_000 })
     expect(await engine.acquire({ ...asked, wait: true })).toMatchObject({ state: 'waiting' })
     const look = watch(engine.renew([asked]))
     await settled()
@@ -290,7 +290,7 @@ describe('a quorum of quorums', () => {
   it('draws no smaller a fence than it is asked for', async () => {
     const { engines, over } = world()
     const fence = 1.9e15
-    expect(await over(engines()).acquire({ ...now(place('lock')), fence })).toMatchObject({
+    expect(await over(engines()).acquire({ ...now(queueEntry('lock')), fence })).toMatchObject({
       state: 'held',
       fence,
     })

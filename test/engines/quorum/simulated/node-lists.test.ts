@@ -1,7 +1,7 @@
 import type { Engine, Finding } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
-import { place, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
+import { queueEntry, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { EngineError } from '../../../../src/core/contract/errors.ts'
 
@@ -22,7 +22,7 @@ function world() {
   }
   /** Takes and releases a lock, and lets everything come to rest. */
   const use = async (engine: Engine) => {
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     await engine.acquire({ ...asked, wait: false })
     await engine.release(asked)
     await settled()

@@ -1,7 +1,7 @@
 import { connect, createHoldfast, type Engine } from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
-import { place, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
+import { queueEntry, SimulatedClock, seededRandom, settled } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { type Fault, faultyEngine } from '../../../../src/testing/faulty-engine.ts'
 import { watch } from '../../../support/rig.ts'
@@ -27,7 +27,7 @@ function world(nodes = 3) {
 
 const DEAF: readonly Fault[] = [{ loseRequest: 1, patienceMs: 60_000 }]
 const MUTE: readonly Fault[] = [{ loseReply: 1, patienceMs: 60_000 }]
-const now = (asked: ReturnType<typeof place>) => ({ ...asked, wait: false })
+const now = (asked: ReturnType<typeof queueEntry>) => ({ ...asked, wait: false })
 const held = (engine: Engine, name: string) =>
   engine.inspect(name).then((state) => state?.holders[0]?.identity)
 
@@ -56,7 +56,7 @@ describe('what a quorum is made of', () => {
     const { stores } = world(2)
     const [one, other] = stores
     const twice = quorum([one, other, one].map((store) => memory({ store: store! })))
-    await expect(twice.acquire(now(place('lock')))).rejects.toMatchObject({
+    await expect(twice.acquire(now(queueEntry('lock')))).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
     })
   })
@@ -76,7 +76,7 @@ describe('what a quorum is made of', () => {
     const engine = world().process()
     expect(engine.guarantees).toMatchObject({ fifo: false, kinds: ['mutex', 'election'] })
     const shape = { kind: 'semaphore', capacity: 2 } as const
-    await expect(engine.acquire(now(place('lock', { shape })))).rejects.toMatchObject({
+    await expect(engine.acquire(now(queueEntry('lock', { shape })))).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
       message: expect.stringMatching(/serves no semaphore.*majority/),
     })
@@ -91,7 +91,7 @@ describe('a node that gives no answer', () => {
     const { clock, process } = world()
     const engine = process([[], plan, []])
     const before = clock.now()
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     expect(await engine.acquire(now(asked))).toMatchObject({ state: 'held' })
     expect(await engine.renew([asked])).toMatchObject([{ state: 'held' }])
     expect(await engine.release(asked)).toBe(true)
@@ -102,9 +102,9 @@ describe('a node that gives no answer', () => {
   it('keeps nothing that it took unheard', async () => {
     const { clock, stores, process, engines } = world()
     const engine = process([[], [], MUTE])
-    const others = place('lock')
+    const others = queueEntry('lock')
     for (const at of [0, 1]) await engines()[at]!.acquire(now(others))
-    const beaten = watch(engine.acquire(now(place('lock'))))
+    const beaten = watch(engine.acquire(now(queueEntry('lock'))))
     await clock.advance(3_000)
     expect(beaten.value).toMatchObject({ state: 'absent', occupant: { identity: others.identity } })
     await clock.advance(61_000)
@@ -114,7 +114,7 @@ describe('a node that gives no answer', () => {
 
   it.each([0, 1, 2])('keeps no waiter from hearing that the lock is taken: node %d', async (at) => {
     const { clock, random, process, engines } = world()
-    const others = place('lock', { ttlMs: 60_000 })
+    const others = queueEntry('lock', { ttlMs: 60_000 })
     for (const each of engines()) await each.acquire(now(others))
     const engine = process([0, 1, 2].map((node) => (node === at ? DEAF : [])))
     const holdfast = createHoldfast({ engine, clock, random })
@@ -139,7 +139,7 @@ describe('a node that gives no answer', () => {
     const never = () => new Promise<never>(() => {})
     Object.assign(nodes[2]!, { origin: never, acquire: never, release: never })
     const engine = quorum(nodes, { clock, random, nodeTimeoutMs: 200 })
-    const first = watch(engine.acquire(now(place('lock'))))
+    const first = watch(engine.acquire(now(queueEntry('lock'))))
     await clock.advance(20)
     expect(first.value).toMatchObject({ state: 'held' })
     await end(engine, clock)
@@ -148,7 +148,7 @@ describe('a node that gives no answer', () => {
   it('is counted, so that two of three are no quorum', async () => {
     const { clock, process } = world()
     const engine = process([[], DEAF, [{ refuse: 1 }]])
-    const outcome = watch(engine.acquire(now(place('lock'))))
+    const outcome = watch(engine.acquire(now(queueEntry('lock'))))
     await clock.advance(250)
     expect(outcome.error).toMatchObject({
       code: 'HOLDFAST_NO_QUORUM',
@@ -167,7 +167,7 @@ describe('what a minority keeps', () => {
   it('holds no line up behind a place that has the lock without it', async () => {
     const { clock, stores, process, engines } = world()
     const nodes = engines()
-    const [before, first, next] = [place('lock'), place('lock'), place('lock')]
+    const [before, first, next] = [queueEntry('lock'), queueEntry('lock'), queueEntry('lock')]
     for (const node of nodes) await node.acquire(now(before))
     const [one, other] = [process(), process()]
     expect(await one.acquire({ ...first, wait: true })).toMatchObject({ state: 'waiting' })
@@ -189,10 +189,10 @@ describe('what a minority keeps', () => {
 
   it('keeps nobody out', async () => {
     const { process, engines } = world()
-    const leftover = place('lock')
+    const leftover = queueEntry('lock')
     await engines()[0]!.acquire(now(leftover))
     const engine = process()
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     expect(await engine.acquire({ ...asked, wait: true })).toMatchObject({ state: 'held' })
     expect(await held(engine, 'lock')).toBe(asked.identity)
     expect(await engine.renew([asked])).toMatchObject([{ state: 'held' }])
@@ -200,9 +200,9 @@ describe('what a minority keeps', () => {
 
   it('is given back at once by the client that was beaten', async () => {
     const { process, engines, stores } = world()
-    const others = place('lock', { minHoldMs: 5_000, lockDelayMs: 5_000 })
+    const others = queueEntry('lock', { minHoldMs: 5_000, lockDelayMs: 5_000 })
     for (const at of [1, 2]) await engines()[at]!.acquire(now(others))
-    const rival = place('lock', { minHoldMs: 5_000, lockDelayMs: 5_000 })
+    const rival = queueEntry('lock', { minHoldMs: 5_000, lockDelayMs: 5_000 })
     expect(await process().acquire(now(rival))).toMatchObject({ state: 'absent' })
     await settled()
     expect(stores[0]!.inspect('lock')).toBeNull()
@@ -211,7 +211,7 @@ describe('what a minority keeps', () => {
   it('is not taken again for a lease that is lost', async () => {
     const { process, stores, engines } = world()
     const engine = process()
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     await engine.acquire(now(asked))
     for (const each of engines()) await each.release(asked)
     expect(await engine.renew([asked])).toEqual([{ state: 'absent' }])
@@ -223,7 +223,7 @@ describe('what a minority keeps', () => {
   it('is given up by a holder that lost the rest', async () => {
     const { process, stores, engines } = world()
     const engine = process()
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     await engine.acquire(now(asked))
     for (const at of [0, 1]) await engines()[at]!.release(asked)
     expect(await engine.renew([asked])).toEqual([{ state: 'absent' }])
@@ -236,7 +236,7 @@ describe('a place that is left while nodes are asked', () => {
   it('leaves nothing on a node that grants it later', async () => {
     const { clock, process, stores } = world()
     const engine = process([[], [], [{ operations: ['acquire'], delayMs: 100 }]])
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     expect(await engine.acquire(now(asked))).toMatchObject({ state: 'held' })
     expect(await engine.release(asked)).toBe(true)
     await clock.advance(1_000)
@@ -247,11 +247,11 @@ describe('a place that is left while nodes are asked', () => {
   it('leaves nothing in a split vote', async () => {
     const { clock, process, engines, stores } = world()
     const [, second, third] = engines()
-    const others = [place('lock'), place('lock')]
+    const others = [queueEntry('lock'), queueEntry('lock')]
     await second!.acquire(now(others[0]!))
     await third!.acquire(now(others[1]!))
     const engine = process()
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     const outcome = watch(engine.acquire({ ...asked, wait: true }))
     await settled()
     expect(stores[0]!.inspect('lock')?.holders[0]?.identity).toBe(asked.identity)
@@ -289,7 +289,7 @@ describe('a lease', () => {
   it('comes back to a node that forgot it, under the same fence', async () => {
     const { process, stores, engines } = world()
     const engine = process()
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     const first = await engine.acquire(now(asked))
     await engines()[1]!.release(asked)
     const again = await engine.renew([asked])
@@ -314,7 +314,7 @@ describe('a fence', () => {
   it('is written to a majority before it is reported', async () => {
     const { clock, random, engines, stores } = world()
     const engine = quorum(withoutProposal(engines()), { clock, random })
-    const asked = place('lock')
+    const asked = queueEntry('lock')
     const standing = await engine.acquire(now(asked))
     expect(standing).toMatchObject({ state: 'held' })
     const { fence } = standing as { fence: number }
@@ -323,13 +323,13 @@ describe('a fence', () => {
     await engine.release(asked)
     // Without the node whose calendar is ahead, later fences are larger all the same.
     const later = quorum(withoutProposal(engines([[], [], [{ refuse: 1 }]])), { clock, random })
-    const next = await later.acquire(now(place('lock')))
+    const next = await later.acquire(now(queueEntry('lock')))
     expect((next as { fence: number }).fence).toBeGreaterThan(fence)
   })
 
   it('is the same on all nodes from the start where their clocks are known', async () => {
     const { process, stores } = world()
-    const standing = await process().acquire(now(place('lock')))
+    const standing = await process().acquire(now(queueEntry('lock')))
     const { fence } = standing as { fence: number }
     const stored = stores.map((store) => store.inspect('lock')?.holders[0]?.fence)
     expect(stored).toEqual([fence, fence, fence])

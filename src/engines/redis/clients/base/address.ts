@@ -1,4 +1,4 @@
-import type { Address } from './port.ts'
+import type { Address } from './transport.ts'
 
 /** The `host:port` name of a Cluster node or primary. IPv6 hosts have no brackets. */
 export function formatAddress({ host, port }: Address): string {

@@ -4,15 +4,15 @@ export class TransportEvents {
   readonly #demotionListeners: ((server: string, info: string) => void)[] = []
   readonly #topologyListeners: (() => void)[] = []
 
-  onBreak(listener: (server: string) => void): void {
+  onDisconnect(listener: (server: string) => void): void {
     this.#disconnectListeners.push(listener)
   }
 
-  onEnd(listener: (server: string, info: string) => void): void {
+  onDemotion(listener: (server: string, info: string) => void): void {
     this.#demotionListeners.push(listener)
   }
 
-  onMove(listener: () => void): void {
+  onTopologyChange(listener: () => void): void {
     this.#topologyListeners.push(listener)
   }
 

@@ -1,4 +1,4 @@
-export const SLOTS = 16_384
+export const SLOT_COUNT = 16_384
 
 /** The part of a key that Redis Cluster hashes, or `undefined` if it hashes the whole key. */
 export function hashTag(key: string): string | undefined {
@@ -29,11 +29,11 @@ export function tagOfSlot(slot: number): string {
 
 /** Redis Cluster specification, "Key distribution model". */
 export function slotOf(text: string): number {
-  return crcOf(text) % SLOTS
+  return crc16(text) % SLOT_COUNT
 }
 
 /** CRC-16/XMODEM of the UTF-8 bytes. Pass an earlier result as `initial` to continue from it. */
-export function crcOf(text: string, initial = 0): number {
+export function crc16(text: string, initial = 0): number {
   let crc = initial
   for (const byte of new TextEncoder().encode(text)) {
     crc ^= byte << 8

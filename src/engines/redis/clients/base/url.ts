@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import type { Address } from './port.ts'
+import type { Address } from './transport.ts'
 import { parseParameters, type UrlParameters } from './url-parameters.ts'
 
 export interface ParsedRedisUrl extends Omit<UrlParameters, 'db' | 'serverName'> {

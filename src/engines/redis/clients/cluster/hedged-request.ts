@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import { RedisFailure } from '../base/port.ts'
+import { RedisFailure } from '../base/transport.ts'
 
 const STAGGER_MS = 250
 

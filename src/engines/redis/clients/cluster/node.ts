@@ -1,4 +1,4 @@
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../base/transport.ts'
 import type { CommandOptions } from '../connection/pending-commands.ts'
 import { ServerConnections } from '../connection/server-connections.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { formatAddress, parseAddress } from '../base/address.ts'
-import { RedisFailure } from '../base/port.ts'
+import { RedisFailure } from '../base/transport.ts'
 import { parseRedirection, parseSlots } from './slot-map.ts'
 
 const asked = { host: 'seed', port: 7000 }

@@ -1,5 +1,5 @@
 import { formatAddress, parseAddress } from '../base/address.ts'
-import { type Address, RedisFailure, type Reply } from '../base/port.ts'
+import { type Address, RedisFailure, type Reply } from '../base/transport.ts'
 
 /** The last known owner of each slot. Nodes are named `host:port`. */
 export class SlotMap {

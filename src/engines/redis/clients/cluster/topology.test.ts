@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { SimulatedClock } from '../../../../testing/time/simulated-clock.ts'
-import type { Address, Reply } from '../base/port.ts'
+import type { Address, Reply } from '../base/transport.ts'
 import { Topology } from './topology.ts'
 
 const slots = (primary: string, ...replicas: readonly string[]): Reply => [

@@ -1,6 +1,6 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { formatAddress, parseAddress } from '../base/address.ts'
-import { type Address, type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
+import { type Address, RedisFailure, type Reply, type TransportOptions } from '../base/transport.ts'
 import { startIoTimeout } from '../connection/io-timeout.ts'
 import { closedFailure, toFailure } from '../protocol/failure.ts'
 import { hedgedRequest } from './hedged-request.ts'
@@ -10,7 +10,7 @@ import { parseSlots, type SlotMap } from './slot-map.ts'
 const MIN_REFRESH_INTERVAL_MS = 200
 
 export interface TopologyContext {
-  readonly options: PortOptions
+  readonly options: TransportOptions
   readonly seeds: () => readonly Address[] | Promise<readonly Address[]>
   /** Maps an announced address to a reachable one. */
   readonly translate: (address: Address) => Address

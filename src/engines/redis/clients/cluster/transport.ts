@@ -3,16 +3,16 @@ import { responsiveNow } from '../../../../core/timing/timeout.ts'
 import { ProcessRef } from '../../../../system/process-ref.ts'
 import { formatAddress, parseAddress } from '../base/address.ts'
 import { TransportEvents } from '../base/events.ts'
+import { slotOfKey, tagOfSlot } from '../base/slots.ts'
 import {
   type Address,
-  type PortOptions,
   RedisFailure,
-  type RedisPort,
   type Reply,
   type Routing,
   type SubscriptionListener,
-} from '../base/port.ts'
-import { slotOfKey, tagOfSlot } from '../base/slots.ts'
+  type Transport,
+  type TransportOptions,
+} from '../base/transport.ts'
 import { withPrefix } from '../connection/prefix.ts'
 import type { ServerRoute } from '../connection/server-connections.ts'
 import { SplitDetector } from '../connection/split-detector.ts'
@@ -38,7 +38,7 @@ export interface ClusterProfile {
   dial(node: Address, purpose: Purpose): Dial
   /** For GLIDE, which supports sharded subscriptions only on a client for the whole Cluster. */
   readonly dialSubscriptions?: Dial
-  readonly reconnectsInSilence?: boolean
+  readonly reconnectsSilently?: boolean
 }
 
 /** A subscription that follows its slot from node to node. */
@@ -56,13 +56,13 @@ interface ClusterSubscription {
  * affects only its own slots. Routing and redirections are handled here, because the libraries'
  * Cluster clients each retry, queue and distribute commands differently.
  */
-export class ClusterTransport extends TransportEvents implements RedisPort {
+export class ClusterTransport extends TransportEvents implements Transport {
   readonly client: string
   readonly topology = 'cluster'
   readonly keyPrefix: string
-  readonly reconnectsInSilence: boolean
+  readonly reconnectsSilently: boolean
   readonly #profile: ClusterProfile
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #topology: Topology
   readonly #nodes = new Map<string, ClusterNode>()
   readonly #subscriptions = new Set<ClusterSubscription>()
@@ -75,14 +75,14 @@ export class ClusterTransport extends TransportEvents implements RedisPort {
   #refreshTimer: Timer | undefined
   #closed = false
 
-  constructor(profile: ClusterProfile, options: PortOptions) {
+  constructor(profile: ClusterProfile, options: TransportOptions) {
     super()
     validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
       throw new TypeError('A Cluster has one database: leave out database')
     this.client = profile.client
     this.keyPrefix = profile.keyPrefix
-    this.reconnectsInSilence = profile.reconnectsInSilence ?? false
+    this.reconnectsSilently = profile.reconnectsSilently ?? false
     this.#profile = profile
     this.#options = options
     this.#topology = new Topology({
@@ -102,7 +102,7 @@ export class ClusterTransport extends TransportEvents implements RedisPort {
     // GLIDE silently stays connected to a node that has been demoted.
     this.#splitDetector = new SplitDetector({
       clock: options.clock,
-      subscriptions: subscriptions,
+      subscriptions,
       countSubscribers: (channel) => this.#countSubscribers(channel),
       reconnect: (failure) => subscriptions.reconnect(failure),
     })
@@ -150,7 +150,7 @@ export class ClusterTransport extends TransportEvents implements RedisPort {
     for (let redirections = 0; ; redirections += 1) {
       try {
         const reply = await this.#node(node).run(name, prefixed, { timeoutMs, asking })
-        options.answered?.(node)
+        options.onServer?.(node)
         return reply
       } catch (error) {
         const failure = error as RedisFailure

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import type { RedisPort, Reply, SubscriptionListener } from '../base/port.ts'
+import type { Reply, SubscriptionListener, Transport } from '../base/transport.ts'
 import {
   type Command,
   type Connection,
@@ -93,7 +93,7 @@ let clock: HandClock
 let dialled: FakeConnection[]
 let heard: FakeConnection[]
 let breaks: number
-let port: RedisPort
+let port: Transport
 
 beforeEach(() => {
   clock = new HandClock()
@@ -115,7 +115,7 @@ beforeEach(() => {
     },
     { clock, connectTimeoutMs: 500 },
   )
-  port.onBreak(() => {
+  port.onDisconnect(() => {
     breaks += 1
   })
   return () => port.close()

@@ -1,4 +1,4 @@
-import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
+import { RedisFailure, type Reply, type TransportOptions } from '../base/transport.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import {
   asInFlight,
@@ -48,7 +48,7 @@ export class Commands implements ReplyHandler {
   #demotionReport: Promise<void> | undefined
   #closed = false
 
-  constructor(options: PortOptions, dial: Dial, listener: CommandsListener) {
+  constructor(options: TransportOptions, dial: Dial, listener: CommandsListener) {
     this.#listener = listener
     this.#pending = new PendingCommands(options.clock, (command) => this.#handleTimeout(command))
     this.#reconnector = new Reconnector(options, dial, {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
 import { LinkedList, type ListNode } from '../../../../core/util/linked-list.ts'
-import type { RedisFailure, Reply } from '../base/port.ts'
+import type { RedisFailure, Reply } from '../base/transport.ts'
 import type { Command, Connection } from '../protocol/connection.ts'
 import { startIoTimeout } from './io-timeout.ts'
 

@@ -1,7 +1,7 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { backoffMs, withJitter } from '../../../../core/timing/backoff.ts'
 import { systemRandom } from '../../../../system/random.ts'
-import { type PortOptions, RedisFailure } from '../base/port.ts'
+import { RedisFailure, type TransportOptions } from '../base/transport.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { toFailure } from '../protocol/failure.ts'
 import { startIoTimeout } from './io-timeout.ts'
@@ -32,7 +32,7 @@ export class Reconnector {
   live: Connection | undefined
   /** Why the last attempt failed. Cleared when a connection opens. */
   failure: RedisFailure | undefined
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #dial: Dial
   readonly #listener: ReconnectorListener
   #current: Connection | undefined
@@ -41,7 +41,7 @@ export class Reconnector {
   #attempts = 0
   #connectedAt = 0
 
-  constructor(options: PortOptions, dial: Dial, listener: ReconnectorListener) {
+  constructor(options: TransportOptions, dial: Dial, listener: ReconnectorListener) {
     this.#options = options
     this.#dial = dial
     this.#listener = listener

@@ -1,7 +1,7 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { systemRandom } from '../../../../system/random.ts'
 import type { TransportEvents } from '../base/events.ts'
-import { type PortOptions, RedisFailure, type Reply } from '../base/port.ts'
+import { RedisFailure, type Reply, type TransportOptions } from '../base/transport.ts'
 import { type Connection, type Dial, request } from '../protocol/connection.ts'
 import { toFailure } from '../protocol/failure.ts'
 import { parseHello } from '../protocol/hello.ts'
@@ -51,7 +51,7 @@ export interface ServerListener {
 export class ServerConnections {
   readonly commands: Commands
   readonly subscriptions: Subscriptions
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #route: ServerRoute
   readonly #listener: ServerListener
   readonly #splitDetector: SplitDetector
@@ -66,7 +66,7 @@ export class ServerConnections {
   #closed = false
 
   constructor(
-    options: PortOptions,
+    options: TransportOptions,
     route: ServerRoute,
     events: TransportEvents,
     listener: ServerListener = {},

@@ -1,6 +1,12 @@
 import { ProcessRef } from '../../../../system/process-ref.ts'
 import { TransportEvents } from '../base/events.ts'
-import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from '../base/port.ts'
+import type {
+  Reply,
+  Routing,
+  SubscriptionListener,
+  Transport,
+  TransportOptions,
+} from '../base/transport.ts'
 import { type Dial, waitForSocketsToClose } from '../protocol/connection.ts'
 import { withPrefix } from './prefix.ts'
 import { ServerConnections, type ServerRoute } from './server-connections.ts'
@@ -12,29 +18,29 @@ export interface ServerProfile {
   readonly keyPrefix: string
   readonly dialCommands: Dial
   readonly dialSubscriptions: Dial
-  readonly reconnectsInSilence?: boolean
+  readonly reconnectsSilently?: boolean
   /** Releases resources that the connections share, such as a Sentinel monitor. */
   close?(): void
 }
 
 /** The transport for a standalone server or a Sentinel-managed primary. */
-export class ServerTransport extends TransportEvents implements RedisPort {
+export class ServerTransport extends TransportEvents implements Transport {
   readonly client: string
-  readonly topology: RedisPort['topology']
+  readonly topology: Transport['topology']
   readonly keyPrefix: string
-  readonly reconnectsInSilence: boolean
+  readonly reconnectsSilently: boolean
   readonly #profile: ServerProfile
   readonly #server: ServerConnections
   /** Keeps the process running between reconnect attempts, when no socket does. */
   readonly #processRef = new ProcessRef()
   #closed = false
 
-  constructor(profile: ServerProfile, options: PortOptions) {
+  constructor(profile: ServerProfile, options: TransportOptions) {
     super()
     this.#profile = profile
     this.client = profile.client
     this.topology = profile.topology
-    this.reconnectsInSilence = profile.reconnectsInSilence ?? false
+    this.reconnectsSilently = profile.reconnectsSilently ?? false
     this.keyPrefix = profile.keyPrefix
     const { dialCommands, dialSubscriptions } = profile
     const route: ServerRoute = {
@@ -63,7 +69,7 @@ export class ServerTransport extends TransportEvents implements RedisPort {
 
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {
     this.#processRef.set(!this.#closed)
-    options.answered?.('')
+    options.onServer?.('')
     const prefixed = withPrefix(this.keyPrefix, name, args, options.key)
     return this.#server.commands.run(name, prefixed, options)
   }

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
-import { RedisFailure, type Reply } from '../base/port.ts'
+import { RedisFailure, type Reply } from '../base/transport.ts'
 import type { Subscriptions } from './subscriptions.ts'
 
 const MAX_IMMEDIATE_RECONNECTS = 3

@@ -1,6 +1,10 @@
 import type { Timer } from '../../../../core/contract/clock.ts'
 import { queueMicrotask } from '../../../../system/timers.ts'
-import { type PortOptions, RedisFailure, type SubscriptionListener } from '../base/port.ts'
+import {
+  RedisFailure,
+  type SubscriptionListener,
+  type TransportOptions,
+} from '../base/transport.ts'
 import { type Connection, type Dial, request } from '../protocol/connection.ts'
 import { toFailure } from '../protocol/failure.ts'
 import { startIoTimeout } from './io-timeout.ts'
@@ -28,7 +32,7 @@ interface Channel {
 
 /** The subscription connection to one server. It is open only while there are listeners. */
 export class Subscriptions {
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #reconnector: Reconnector
   readonly #server: string | undefined
   readonly #hooks: SubscriptionHooks
@@ -40,7 +44,12 @@ export class Subscriptions {
   #closed = false
 
   /** `server` is passed to listeners with each message. */
-  constructor(options: PortOptions, dial: Dial, server?: string, hooks: SubscriptionHooks = {}) {
+  constructor(
+    options: TransportOptions,
+    dial: Dial,
+    server?: string,
+    hooks: SubscriptionHooks = {},
+  ) {
     this.#options = options
     this.#server = server
     this.#hooks = hooks

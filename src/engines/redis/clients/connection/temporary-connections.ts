@@ -1,13 +1,13 @@
-import type { PortOptions } from '../base/port.ts'
+import type { TransportOptions } from '../base/transport.ts'
 import type { Connection, Dial } from '../protocol/connection.ts'
 import { startIoTimeout } from './io-timeout.ts'
 
 /** Connections that are opened for a single probe or Sentinel query. */
 export class TemporaryConnections {
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #open = new Set<Connection>()
 
-  constructor(options: PortOptions) {
+  constructor(options: TransportOptions) {
     this.#options = options
   }
 

@@ -1,7 +1,7 @@
 import { lookup, type SrvRecord } from 'node:dns'
 import { lookup as lookupAll } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import type { Address } from '../base/port.ts'
+import type { Address } from '../base/transport.ts'
 import { NotSent } from '../protocol/failure.ts'
 import type { IoredisOptions } from './ioredis.ts'
 

@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import { formatAddress, parseAddress } from '../base/address.ts'
-import type { Address, PortOptions, RedisPort } from '../base/port.ts'
+import type { Address, Transport, TransportOptions } from '../base/transport.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
 import { withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
+import { createDial } from '../protocol/resp-connection.ts'
 import { type ResolveTarget, type ServerTarget, withServerName } from '../protocol/target.ts'
-import { createDial } from '../protocol/wire.ts'
 import { SentinelMonitor } from '../sentinel/monitor.ts'
 import {
   applyDnsLookup,
@@ -70,11 +70,11 @@ interface Condition {
 }
 
 /** Creates a transport from the client's options. The client itself is not used or modified. */
-export function ioredisTransport(client: IoredisClient, options: PortOptions): RedisPort {
+export function ioredisTransport(client: IoredisClient, options: TransportOptions): Transport {
   return client.isCluster ? clusterTransport(client, options) : serverTransport(client, options)
 }
 
-function serverTransport(client: IoredisClient, options: PortOptions): RedisPort {
+function serverTransport(client: IoredisClient, options: TransportOptions): Transport {
   const userClient = client as unknown as Redis
   const isSentinel = (userClient.options.sentinels ?? []).length > 0
   const monitor = isSentinel ? createSentinelMonitor(userClient.options, options) : undefined
@@ -131,7 +131,7 @@ function primaryTarget(name: string, clientOptions: IoredisOptions): ServerTarge
 
 function createSentinelMonitor(
   clientOptions: IoredisOptions,
-  options: PortOptions,
+  options: TransportOptions,
 ): SentinelMonitor<Partial<SentinelAddress>> {
   return new SentinelMonitor(options, {
     name: clientOptions.name ?? '',
@@ -151,7 +151,7 @@ function createSentinelMonitor(
   })
 }
 
-function clusterTransport(client: IoredisClient, options: PortOptions): RedisPort {
+function clusterTransport(client: IoredisClient, options: TransportOptions): Transport {
   const userClient = client as unknown as IoredisCluster
   const { natMap } = userClient.options
   const resolveTarget = async (node: Address): Promise<ServerTarget> => {

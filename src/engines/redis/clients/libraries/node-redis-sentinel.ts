@@ -1,4 +1,4 @@
-import type { Address } from '../base/port.ts'
+import type { Address } from '../base/transport.ts'
 import type { ConnectionListener } from '../protocol/connection.ts'
 import { NotSent } from '../protocol/failure.ts'
 

@@ -1,11 +1,11 @@
 import { formatAddress } from '../base/address.ts'
-import type { Address, PortOptions, RedisPort } from '../base/port.ts'
+import type { Address, Transport, TransportOptions } from '../base/transport.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
+import { createDial } from '../protocol/resp-connection.ts'
 import type { Credentials, ResolveTarget, ServerTarget } from '../protocol/target.ts'
-import { createDial } from '../protocol/wire.ts'
 import { type SentinelClient, SentinelClientProvider, watchPrimary } from './node-redis-sentinel.ts'
 
 /** A standalone, Cluster or Sentinel client from node-redis 5 or 6. */
@@ -65,7 +65,7 @@ interface ClusterClient {
  * Creates a transport from the client's options. The client itself is not modified, and is used
  * only for Sentinel discovery.
  */
-export function nodeRedisTransport(client: NodeRedisClient, options: PortOptions): RedisPort {
+export function nodeRedisTransport(client: NodeRedisClient, options: TransportOptions): Transport {
   if ('nodeClient' in client) return clusterTransport(client, options)
   if ('getMasterNode' in client) return sentinelTransport(client, options)
   const userClient = client as unknown as Client
@@ -92,7 +92,7 @@ export function nodeRedisPrefix(client: NodeRedisClient): string {
   return (client as unknown as Client).options?.keyPrefix ?? ''
 }
 
-function clusterTransport(client: NodeRedisClient, options: PortOptions): RedisPort {
+function clusterTransport(client: NodeRedisClient, options: TransportOptions): Transport {
   const userClient = client as unknown as ClusterClient
   const dial = (node: Address, purpose: Purpose): Dial => {
     const resolveTarget: ResolveTarget = () =>
@@ -126,7 +126,7 @@ function rootAddress({ url, socket = {} }: { url?: string; socket?: Partial<Addr
   }
 }
 
-function sentinelTransport(client: NodeRedisClient, options: PortOptions): RedisPort {
+function sentinelTransport(client: NodeRedisClient, options: TransportOptions): Transport {
   const userClient = client as unknown as SentinelClient<Client>
   const provider = new SentinelClientProvider(userClient)
   const loadTemplate = memoize(async () => {

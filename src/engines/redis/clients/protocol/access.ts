@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
-import type { AccessOptions, Address } from '../base/port.ts'
+import type { AccessOptions, Address } from '../base/transport.ts'
 import { ErrorWithAdvice, messageOf } from './failure.ts'
 import type { Credentials, Login, ResolveTarget, ServerTarget } from './target.ts'
 

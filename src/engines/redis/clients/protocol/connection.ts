@@ -1,5 +1,5 @@
 import { setImmediate } from '../../../../system/timers.ts'
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../base/transport.ts'
 
 /** The callbacks must not throw. */
 export interface ConnectionListener {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { RedisFailure } from '../base/port.ts'
+import { RedisFailure } from '../base/transport.ts'
 import { asInFlight, asNotSent, NotSent, timeoutFailure, toFailure } from './failure.ts'
 
 class ReplyError extends Error {

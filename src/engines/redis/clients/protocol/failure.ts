@@ -1,4 +1,4 @@
-import { type FailureKind, RedisFailure } from '../base/port.ts'
+import { type FailureKind, RedisFailure } from '../base/transport.ts'
 
 /** A command failed before any of it was written. */
 export class NotSent extends Error {

@@ -1,4 +1,4 @@
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../base/transport.ts'
 
 export interface HelloReply {
   /** The server-assigned client ID. */

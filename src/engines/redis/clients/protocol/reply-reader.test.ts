@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../base/transport.ts'
 import { ErrorReply, ReplyReader } from './reply-reader.ts'
 
 /** Reads an answer that comes in pieces of this many bytes. */

@@ -1,4 +1,4 @@
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../base/transport.ts'
 import { ErrorWithAdvice } from './failure.ts'
 
 export class ErrorReply extends Error {

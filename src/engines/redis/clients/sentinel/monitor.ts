@@ -1,4 +1,4 @@
-import { type PortOptions, RedisFailure } from '../base/port.ts'
+import { RedisFailure, type TransportOptions } from '../base/transport.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
 import { TemporaryConnections } from '../connection/temporary-connections.ts'
 import {
@@ -52,7 +52,7 @@ interface TrackedConnection {
  * all of them, and ignores a Sentinel that still reports a recently demoted server.
  */
 export class SentinelMonitor<Sentinel> {
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #profile: SentinelProfile<Sentinel>
   readonly #tracked = new Set<TrackedConnection>()
   /** When each address was last reported to have been replaced as primary. */
@@ -64,7 +64,7 @@ export class SentinelMonitor<Sentinel> {
   #subscriptions: Subscriptions[] = []
   #closed = false
 
-  constructor(options: PortOptions, profile: SentinelProfile<Sentinel>) {
+  constructor(options: TransportOptions, profile: SentinelProfile<Sentinel>) {
     this.#options = options
     this.#queries = new TemporaryConnections(options)
     this.#profile = profile

@@ -1,5 +1,5 @@
 import { formatAddress } from '../base/address.ts'
-import type { Reply } from '../base/port.ts'
+import type { Reply } from '../base/transport.ts'
 
 /** One Sentinel's view of the primary. */
 export interface SentinelReport {

@@ -1,6 +1,6 @@
 import type { Timer } from '../../../../../core/contract/clock.ts'
 import { queueMicrotask } from '../../../../../system/timers.ts'
-import type { PortOptions } from '../../base/port.ts'
+import type { TransportOptions } from '../../base/transport.ts'
 import { startIoTimeout } from '../../connection/io-timeout.ts'
 import { includesAny, lookupAddresses } from '../../protocol/address-lookup.ts'
 import type { Command, Connection, ConnectionListener } from '../../protocol/connection.ts'
@@ -36,7 +36,7 @@ interface GlideClasses {
 /** A connection through a GLIDE client, whose sockets are managed by native code. */
 export class GlideConnection implements Connection {
   readonly #listener: ConnectionListener
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #config: () => Promise<Config>
   readonly #loadClasses: () => GlideClasses
   readonly #subscribeCommand: 'subscribe' | 'ssubscribe' | undefined
@@ -55,7 +55,7 @@ export class GlideConnection implements Connection {
 
   constructor(
     listener: ConnectionListener,
-    options: PortOptions,
+    options: TransportOptions,
     config: () => Promise<Config>,
     loadClasses: () => GlideClasses,
     subscribeCommand?: 'subscribe' | 'ssubscribe',

@@ -1,4 +1,4 @@
-import type { Reply } from '../../base/port.ts'
+import type { Reply } from '../../base/transport.ts'
 
 /** Converts a decoded RESP2 or RESP3 value to a `Reply`. */
 export function toReply(value: unknown): Reply {

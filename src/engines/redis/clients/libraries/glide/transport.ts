@@ -1,5 +1,5 @@
 import { loadPackage } from '../../../../../system/packages.ts'
-import type { Address, PortOptions, RedisPort } from '../../base/port.ts'
+import type { Address, Transport, TransportOptions } from '../../base/transport.ts'
 import { ClusterTransport } from '../../cluster/transport.ts'
 import { ServerTransport } from '../../connection/server-transport.ts'
 import { resolvePassword } from '../../protocol/access.ts'
@@ -14,7 +14,7 @@ export interface GlideLikeClient {
 }
 
 /** Creates a transport on new GLIDE clients, with the configuration of the user's client. */
-export function glideTransport(client: GlideLikeClient, options: PortOptions): RedisPort {
+export function glideTransport(client: GlideLikeClient, options: TransportOptions): Transport {
   rejectAddressOption(options)
   configOf(client)
   const config = async (): Promise<Config> => await withAccess(configOf(client), options)
@@ -30,7 +30,7 @@ export function glideTransport(client: GlideLikeClient, options: PortOptions): R
         client: 'valkey-glide',
         topology: 'single',
         keyPrefix: '',
-        reconnectsInSilence: true,
+        reconnectsSilently: true,
         dialCommands: dial,
         dialSubscriptions: dial,
       },
@@ -46,7 +46,7 @@ export function glideTransport(client: GlideLikeClient, options: PortOptions): R
     {
       client: 'valkey-glide',
       keyPrefix: '',
-      reconnectsInSilence: true,
+      reconnectsSilently: true,
       seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
       translate: (address) => address,
       dial: (node: Address) => (listener) => {
@@ -61,7 +61,7 @@ export function glideTransport(client: GlideLikeClient, options: PortOptions): R
   )
 }
 
-function rejectAddressOption({ access }: PortOptions): void {
+function rejectAddressOption({ access }: TransportOptions): void {
   if (access?.address === undefined) return
   throw new TypeError(
     'The option address is not for a client of Valkey GLIDE, which makes its connections itself. ' +
@@ -70,7 +70,7 @@ function rejectAddressOption({ access }: PortOptions): void {
 }
 
 /** Overrides the client's configuration with the access options. */
-async function withAccess(config: Config, { access = {} }: PortOptions): Promise<Config> {
+async function withAccess(config: Config, { access = {} }: TransportOptions): Promise<Config> {
   const { username, database } = access
   const password = await resolvePassword(access)
   const credentials =

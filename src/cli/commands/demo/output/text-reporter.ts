@@ -1,8 +1,8 @@
-import { displayWidth, fill } from '../../terminal/layout.ts'
-import { LiveFooter } from '../../terminal/live-footer.ts'
-import type { CommandStreams } from '../../terminal/streams.ts'
-import { supportsColor } from '../../terminal/style.ts'
-import { visible } from '../../terminal/text.ts'
+import { displayWidth, hardWrap } from '../../../terminal/layout.ts'
+import { LiveFooter } from '../../../terminal/live-footer.ts'
+import type { CommandStreams } from '../../../terminal/streams.ts'
+import { supportsColor } from '../../../terminal/style.ts'
+import { visible } from '../../../terminal/text.ts'
 import type { Reporter } from '../scene/coordinator.ts'
 import type { DemoEvent, SceneConfig } from '../scene/protocol.ts'
 import type { SceneState } from '../scene/state.ts'
@@ -91,7 +91,7 @@ export class TextReporter implements Reporter {
   #wrap(prefix: string, text: string, style = (line: string) => line): string[] {
     const indent = ' '.repeat(displayWidth(prefix))
     const width = this.#streams.stdout.isTTY ? Math.max(12, this.#width - indent.length) : Infinity
-    return fill(visible(text), width).map((line, index) =>
+    return hardWrap(visible(text), width).map((line, index) =>
       this.#theme.symbols((index === 0 ? prefix : indent) + style(line)),
     )
   }

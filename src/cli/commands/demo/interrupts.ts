@@ -1,6 +1,6 @@
 import { constants } from 'node:os'
-import { EXIT } from '../common/exit.ts'
-import { Reader } from '../common/output-monitor.ts'
+import { EXIT } from '../../common/exit.ts'
+import { OutputMonitor } from '../../common/output-monitor.ts'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -24,8 +24,8 @@ export function watchInterrupts(stdout: NodeJS.WriteStream): {
       process.exit(controller.signal.reason)
   }
   for (const name of SIGNALS) process.on(name, interrupt)
-  const monitor = new Reader(stdout)
-  monitor.gone.addEventListener('abort', () => interrupt('SIGPIPE'))
+  const monitor = new OutputMonitor(stdout)
+  monitor.signal.addEventListener('abort', () => interrupt('SIGPIPE'))
   const dispose = (): void => {
     for (const name of SIGNALS) process.off(name, interrupt)
     monitor.close()

@@ -4,8 +4,8 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { engineError } from '../../errors.ts'
 import { type Command, request } from './connection.ts'
 import { toFailure } from './failure.ts'
+import { createDial } from './resp-connection.ts'
 import type { ResolveTarget, ServerTarget } from './target.ts'
-import { createDial } from './wire.ts'
 
 /** What a server says to a command, by its first word; `+OK` to all others. */
 type Script = Readonly<Record<string, string>>

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { connect, type Holdfast } from '../../../index.ts'
+import { connect, type Holdfast } from '../../../../index.ts'
 import type { SceneConfig, WorkerMessage } from './protocol.ts'
 import { runTask, type TaskContext } from './task.ts'
 

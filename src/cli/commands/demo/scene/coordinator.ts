@@ -1,5 +1,5 @@
-import { machineMs } from '../../../system/monotonic.ts'
-import { withoutSecrets } from '../../common/secret.ts'
+import { machineMs } from '../../../../system/monotonic.ts'
+import { redactSecrets } from '../../../common/secret.ts'
 import { FencedStore } from './fenced-store.ts'
 import type { DemoEvent, EventData, SceneConfig, WorkerMessage } from './protocol.ts'
 import { ReorderBuffer } from './reorder-buffer.ts'
@@ -88,7 +88,7 @@ export class Coordinator {
   #onMessage(worker: WorkerProcess, data: WorkerMessage, atMs: number): void {
     if (data.type === 'ready') return
     if (data.type === 'writes') return this.#onWrite(worker, data.fence, atMs)
-    if ('message' in data) data.message = withoutSecrets(data.message, this.#config.backend.url)
+    if ('message' in data) data.message = redactSecrets(data.message, this.#config.backend.url)
     this.#emit(worker, atMs, data)
     if (data.type === 'acquires') {
       this.#state.namesByIdentity.set(data.value, worker.name)
@@ -126,7 +126,7 @@ export class Coordinator {
     if (outcome === 'finished' || (this.#signal.aborted && !planned)) return
     if (outcome === 'holding') this.#deadHolder = { name: worker.name, atMs }
     this.#setOutcome(worker, 'finished')
-    const signal = withoutSecrets(reason, this.#config.backend.url)
+    const signal = redactSecrets(reason, this.#config.backend.url)
     this.#emit(worker, atMs, { type: 'killed', signal, planned })
   }
 

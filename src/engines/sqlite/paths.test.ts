@@ -1,7 +1,7 @@
 import { homedir } from 'node:os'
 import { resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { defaultPath, resolvePath } from './files.ts'
+import { defaultPath, resolvePath } from './paths.ts'
 import { machinePath } from './platform/machine-path.ts'
 
 describe('the default path', () => {

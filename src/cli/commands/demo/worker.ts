@@ -1,8 +1,8 @@
 /** Entry point of the processes that compete for the lock. */
 import { EventEmitter, once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, type Holdfast } from '../../index.ts'
-import { machineMs } from '../../system/monotonic.ts'
+import { connect, type Holdfast } from '../../../index.ts'
+import { machineMs } from '../../../system/monotonic.ts'
 import { removeFolder } from './backend/index.ts'
 import type { SceneConfig, WorkerCommand, WorkerMessage } from './scene/protocol.ts'
 import { runTask } from './scene/task.ts'

@@ -47,7 +47,7 @@ export interface Routing {
    * Receives the name of the server that replies, before the command resolves. After a Cluster
    * redirection, this is not the server that the command was first sent to.
    */
-  readonly answered?: (server: string) => void
+  readonly onServer?: (server: string) => void
   /** Rebuilds the arguments after a redirection to `server`. */
   readonly argsFor?: (server: string) => readonly (string | number)[]
 }
@@ -66,7 +66,7 @@ export interface SubscriptionListener {
  * The engine's interface to Redis. A transport opens dedicated connections, so a blocking command,
  * a MULTI or an offline queue on the user's client cannot delay a renewal.
  */
-export interface RedisPort {
+export interface Transport {
   /** The library name for error messages, such as `ioredis`. */
   readonly client: string
   readonly topology: 'single' | 'sentinel' | 'cluster'
@@ -75,7 +75,7 @@ export interface RedisPort {
   /** Identical for transports that share connections; absent if they are not shared. */
   readonly connections?: object
   /** The library reconnects internally, so a disconnect is reported late or never. */
-  readonly reconnectsInSilence?: boolean
+  readonly reconnectsSilently?: boolean
   /**
    * An opaque name for the primary that currently owns `key`; empty outside a Cluster. Locks on the
    * same server share its clock.
@@ -99,14 +99,14 @@ export interface RedisPort {
   /** Subscribes, and resubscribes after every reconnect. Returns immediately and never throws. */
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> }
   /** Reports a lost connection or a removed node. The server's clock estimate may now be stale. */
-  onBreak(listener: (server: string) => void): void
+  onDisconnect(listener: (server: string) => void): void
   /**
    * Reports the INFO replication output of a server that may have been demoted to a replica. It is
    * read on the command connection, before that connection is dropped.
    */
-  onEnd(listener: (server: string, info: string) => void): void
+  onDemotion(listener: (server: string, info: string) => void): void
   /** Reports that slots may have moved, which can change the result of `channelFor`. */
-  onMove(listener: () => void): void
+  onTopologyChange(listener: () => void): void
   /** Closes the transport's connections, but never the user's client. */
   close(): Promise<void>
 }
@@ -143,7 +143,7 @@ export interface AccessOptions {
   readonly address?: ((announced: Address) => Address | Promise<Address>) | undefined
 }
 
-export interface PortOptions {
+export interface TransportOptions {
   readonly access?: AccessOptions | undefined
   readonly clock: Clock
   readonly connectTimeoutMs: number

@@ -1,5 +1,11 @@
 import { TransportEvents } from './base/events.ts'
-import type { PortOptions, RedisPort, Reply, Routing, SubscriptionListener } from './base/port.ts'
+import type {
+  Reply,
+  Routing,
+  SubscriptionListener,
+  Transport,
+  TransportOptions,
+} from './base/transport.ts'
 import { type RedisClient, transportFor } from './detect.ts'
 import { selectedDatabase } from './libraries/ioredis.ts'
 import { closedFailure } from './protocol/failure.ts'
@@ -8,19 +14,19 @@ const activeGroups = new WeakMap<RedisClient, ConnectionGroup[]>()
 
 /** The underlying transport for one client and one set of options, and its users. */
 class ConnectionGroup {
-  readonly transport: RedisPort
-  readonly users = new Set<SharedPort>()
+  readonly transport: Transport
+  readonly users = new Set<SharedTransport>()
   readonly key: readonly unknown[]
   closed = false
   #forwardsDemotions = false
 
-  constructor(transport: RedisPort, key: readonly unknown[]) {
+  constructor(transport: Transport, key: readonly unknown[]) {
     this.transport = transport
     this.key = key
-    transport.onBreak((server) => {
+    transport.onDisconnect((server) => {
       for (const user of this.users) user.emitDisconnect(server)
     })
-    transport.onMove(() => {
+    transport.onTopologyChange(() => {
       for (const user of this.users) user.emitTopologyChange()
     })
   }
@@ -29,7 +35,7 @@ class ConnectionGroup {
   forwardDemotions(): void {
     if (this.#forwardsDemotions) return
     this.#forwardsDemotions = true
-    this.transport.onEnd((server, info) => {
+    this.transport.onDemotion((server, info) => {
       for (const user of this.users) user.emitDemotion(server, info)
     })
   }
@@ -41,12 +47,12 @@ class ConnectionGroup {
  * connections. They open on first use and close with their last user, so an unused transport does
  * not keep the process running.
  */
-export class SharedPort extends TransportEvents implements RedisPort {
+export class SharedTransport extends TransportEvents implements Transport {
   readonly client: string
-  readonly topology: RedisPort['topology']
+  readonly topology: Transport['topology']
   readonly keyPrefix: string
   readonly #userClient: RedisClient
-  readonly #options: PortOptions
+  readonly #options: TransportOptions
   readonly #extraKey: readonly unknown[]
   #group: ConnectionGroup
   #hasJoined = false
@@ -54,7 +60,7 @@ export class SharedPort extends TransportEvents implements RedisPort {
   readonly #subscriptions = new Set<{ close(): Promise<void> }>()
 
   /** Sharing also requires equal `extraKey` values. Throws TypeError for an unsupported client. */
-  constructor(client: RedisClient, options: PortOptions, extraKey: readonly unknown[]) {
+  constructor(client: RedisClient, options: TransportOptions, extraKey: readonly unknown[]) {
     super()
     this.#userClient = client
     this.#options = options
@@ -75,8 +81,8 @@ export class SharedPort extends TransportEvents implements RedisPort {
     return this.#group.transport.serverOf(key)
   }
 
-  get reconnectsInSilence(): boolean {
-    return this.#group.transport.reconnectsInSilence ?? false
+  get reconnectsSilently(): boolean {
+    return this.#group.transport.reconnectsSilently ?? false
   }
 
   firstSlotOf(server: string): number | undefined {
@@ -108,8 +114,8 @@ export class SharedPort extends TransportEvents implements RedisPort {
     }
   }
 
-  override onEnd(listener: (server: string, info: string) => void): void {
-    super.onEnd(listener)
+  override onDemotion(listener: (server: string, info: string) => void): void {
+    super.onDemotion(listener)
     this.#group.forwardDemotions()
   }
 
@@ -126,7 +132,7 @@ export class SharedPort extends TransportEvents implements RedisPort {
     await group.transport.close()
   }
 
-  #join(): RedisPort {
+  #join(): Transport {
     if (!this.#hasJoined && !this.#closed) {
       this.#hasJoined = true
       // Groups may have been opened or closed since the constructor ran.

@@ -1,7 +1,12 @@
-import { parse, readInteger, textOf, wordsOf } from '../common/arguments.ts'
-import { urlOf } from '../common/connection.ts'
-import { usageError } from '../common/exit.ts'
-import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../specs/demo.ts'
+import {
+  parseArguments,
+  readInteger,
+  readPositionals,
+  stringOption,
+} from '../../common/arguments.ts'
+import { resolveUrl } from '../../common/connection.ts'
+import { usageError } from '../../common/exit.ts'
+import { DEMO, MAX_PROCESSES, MAX_TASK_MS } from '../../specs/demo.ts'
 import type { Scene } from './scene/protocol.ts'
 
 export interface DemoOptions {
@@ -14,19 +19,24 @@ export interface DemoOptions {
 }
 
 export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): DemoOptions {
-  const parsed = parse(DEMO, args)
+  const parsed = parseArguments(DEMO, args)
   const { try: tryOnce, crash, redis = false, json = false } = parsed.options
-  wordsOf(DEMO, parsed, 0)
+  readPositionals(DEMO, parsed, 0)
   if (tryOnce && crash) throw usageError('--try and --crash are two scenes: choose one.')
   const scene = tryOnce ? 'try' : crash ? 'crash' : 'line'
-  const processes = readInteger('--processes', textOf(parsed, 'processes') ?? '5', 1, MAX_PROCESSES)
+  const processes = readInteger(
+    '--processes',
+    stringOption(parsed, 'processes') ?? '5',
+    1,
+    MAX_PROCESSES,
+  )
   if (scene === 'crash' && processes < 2) {
     throw usageError('--crash needs at least 2 processes: one dies, one follows.')
   }
-  const taskMs = readInteger('--task-ms', textOf(parsed, 'task-ms') ?? '1200', 1, MAX_TASK_MS)
-  if (redis && textOf(parsed, 'url') !== undefined) {
+  const taskMs = readInteger('--task-ms', stringOption(parsed, 'task-ms') ?? '1200', 1, MAX_TASK_MS)
+  if (redis && stringOption(parsed, 'url') !== undefined) {
     throw usageError('--redis finds a server, --url is one: choose.')
   }
-  const url = redis ? undefined : urlOf(parsed, env)
+  const url = redis ? undefined : resolveUrl(parsed, env)
   return { scene, processes, taskMs, url, redis: redis === true, json: json === true }
 }

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Holdfast, Lease } from '../../../index.ts'
+import type { Holdfast, Lease } from '../../../../index.ts'
 import type { SceneConfig, WorkerMessage } from './protocol.ts'
 
 export interface TaskContext {

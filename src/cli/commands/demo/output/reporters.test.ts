@@ -1,6 +1,6 @@
 import ansi from 'ansi-escapes'
 import { describe, expect, it } from 'vitest'
-import type { CommandStreams } from '../../terminal/streams.ts'
+import type { CommandStreams } from '../../../terminal/streams.ts'
 import type { Reporter } from '../scene/coordinator.ts'
 import type { DemoEvent, Scene, SceneConfig } from '../scene/protocol.ts'
 import { SceneState } from '../scene/state.ts'

@@ -1,7 +1,7 @@
 import { connect as connectTcp, type NetConnectOpts, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
-import type { AccessOptions, Reply } from '../base/port.ts'
+import type { AccessOptions, Reply } from '../base/transport.ts'
 import { withAccess } from './access.ts'
 import { type Destination, includesAny, lookupAddresses } from './address-lookup.ts'
 import { explainClose } from './close-reason.ts'

@@ -1,4 +1,4 @@
-import { duration } from '../../terminal/text.ts'
+import { duration } from '../../../terminal/text.ts'
 import type { DemoEvent, SceneConfig } from '../scene/protocol.ts'
 import type { Summary } from '../scene/summary.ts'
 

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { open } from '../../common/connection.ts'
-import { CliError, EXIT } from '../../common/exit.ts'
-import { shownUrl } from '../../common/secret.ts'
+import { openHoldfast } from '../../../common/connection.ts'
+import { CliError, EXIT } from '../../../common/exit.ts'
+import { displayUrl } from '../../../common/secret.ts'
 
 /** The server or file that stores the lock. */
 export interface Backend {
@@ -17,11 +17,11 @@ export interface Backend {
 
 /** Tests the connection, so that a problem is reported once instead of by every worker. */
 export async function openUrl(url: string): Promise<Backend> {
-  const holdfast = await open(url)
+  const holdfast = await openHoldfast(url)
   await holdfast.close()
   const engine = holdfast.engine.name
   const kind = engine === 'sqlite' ? 'the file of' : 'the server at'
-  return { url, engine, description: `${kind} ${shownUrl(url)}` }
+  return { url, engine, description: `${kind} ${displayUrl(url)}` }
 }
 
 export async function openTemporaryFile(): Promise<Backend> {

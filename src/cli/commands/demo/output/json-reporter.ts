@@ -1,4 +1,4 @@
-import { jsonLine } from '../../terminal/text.ts'
+import { jsonLine } from '../../../terminal/text.ts'
 import type { Reporter } from '../scene/coordinator.ts'
 
 export function createJsonReporter(stdout: NodeJS.WritableStream): Reporter {

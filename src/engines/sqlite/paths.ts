@@ -1,6 +1,6 @@
 import { homedir, userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
-import { formatValue } from '../../core/options/options.ts'
+import { formatValue } from '../../core/options/validation.ts'
 import { fileError } from './driver/errors.ts'
 import { machinePath } from './platform/machine-path.ts'
 

@@ -1,10 +1,10 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { LeaseLostError } from '../contract/errors.ts'
-import type { Lease, LeaseState } from '../lease/lease.ts'
 import type { RenewOptions } from '../options/options.ts'
 import { onAbort } from '../util/abort.ts'
 import { liveController } from '../util/live-signal.ts'
+import type { Lease, LeaseState } from './lease.ts'
 
 /**
  * A combined lease on several locks, valid while all of them are held. If one is lost, `signal`
@@ -102,7 +102,7 @@ export class AllLease implements AsyncDisposable {
   #abort({ reason }: AbortSignal): void {
     if (this.#isAborted) return
     this.#isAborted = true
-    for (const lease of this.#leases) lease.lapse()
+    for (const lease of this.#leases) lease.stopRenewing()
     this.#controller.abort(reason)
   }
 }

@@ -1,5 +1,5 @@
 import { fork } from 'node:child_process'
-import { machineMs } from '../../../system/monotonic.ts'
+import { machineMs } from '../../../../system/monotonic.ts'
 import type { WorkerCommand, WorkerMessage } from './protocol.ts'
 
 export interface WorkerProcess {

@@ -1,10 +1,10 @@
 import { acquire } from '../acquire/acquire.ts'
 import type { Absent, Occupant } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, type LeaseLostError } from '../contract/errors.ts'
+import { AllLease } from '../lease/all-lease.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { onAbort } from '../util/abort.ts'
-import { AllLease } from './all-lease.ts'
 import type { LockRequest } from './lock.ts'
 
 /** The lock that could not be acquired in time. */
@@ -67,7 +67,7 @@ export async function acquireAll(
   } finally {
     for (const unsubscribe of subscriptions) unsubscribe()
     // Release in the background, so that the call settles within its timeout.
-    if (!succeeded) for (const lease of acquired) runtime.trackBackground(lease.giveBack())
+    if (!succeeded) for (const lease of acquired) runtime.trackBackground(lease.discard())
   }
 }
 
@@ -85,7 +85,7 @@ async function acquireOne(
   const remainingMs = Math.max(0, until - runtime.clock.now())
   try {
     const limits = { timeoutMs: remainingMs, signal: cancel, throughOutages }
-    return await acquire(runtime, { place: entry, keeping: policy, ...limits })
+    return await acquire(runtime, { entry, policy, ...limits })
   } catch (error) {
     if (error instanceof AcquireTimeoutError) {
       throw new AcquireTimeoutError(name, timeoutMs, error)
@@ -113,7 +113,7 @@ async function applyRenewSetting(
         // A failed renewal leaves the lease valid until its current deadline.
         if (!(error instanceof EngineError)) throw error
       }
-      lease.lapse()
+      lease.stopRenewing()
     }),
   )
 }

@@ -1,6 +1,6 @@
 import picocolors from 'picocolors'
-import type { CommandStreams } from '../../terminal/streams.ts'
-import { type Style, styleFor, supportsColor } from '../../terminal/style.ts'
+import type { CommandStreams } from '../../../terminal/streams.ts'
+import { type Style, styleFor, supportsColor } from '../../../terminal/style.ts'
 
 export interface Theme extends Style {
   /** Applies the colour of the named worker. */
