@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 
@@ -29,10 +29,10 @@ function linesOf(files: readonly string[]): Line[] {
   )
 }
 
-const code = /\.(ts|mts|mjs|lua)$/
+const code = /\.(ts|mts|mjs|lua|sql)$/
 const generated = /\.generated\.ts$/
 const sources = filesUnder('src', code).filter((file) => !generated.test(file))
-const tests = filesUnder('test', code)
+const tests = filesUnder('test', code).filter((file) => !file.endsWith('.sql'))
 const everything = [
   ...sources,
   ...tests,
@@ -132,6 +132,26 @@ describe('the text of the project', () => {
 })
 
 describe('the layers', () => {
+  it('has no import cycle between folders, counting type imports', () => {
+    const imports = new Map<string, Set<string>>()
+    for (const file of sources.filter((name) => !name.endsWith('.test.ts'))) {
+      const folder = dirname(file)
+      const targets = imports.get(folder) ?? new Set()
+      for (const [, path = ''] of read(file).matchAll(/(?:from |import\()'(\.[^']+)'/g)) {
+        targets.add(dirname(join(folder, path)))
+      }
+      targets.delete(folder)
+      imports.set(folder, targets)
+    }
+    const cyclic = [...imports.keys()].filter((start) => {
+      const reached = new Set(imports.get(start))
+      for (const folder of reached) for (const next of imports.get(folder) ?? []) reached.add(next)
+      return reached.has(start)
+    })
+    expect(imports.get('src/core/locks')).toContain('src/core/lease')
+    expect(cyclic).toEqual([])
+  })
+
   it('loads nothing into the core at run time', () => {
     const core = sources.filter(
       (file) => file.startsWith('src/core/') && !file.endsWith('.test.ts'),
@@ -147,7 +167,9 @@ describe('the layers', () => {
       .filter((file) => file.startsWith('src/engines/') && !file.endsWith('.test.ts'))
       .flatMap((file) => linesOf([file]))
       .filter(({ text }) => /\bimport\('(\.\.\/)+(engines|cli|testing|memory|redis)\//.test(text))
-    expect(found.map(({ at }) => `${at}: what two engines need belongs to src/core`)).toEqual([])
+    expect(
+      found.map(({ at }) => `${at}: what two engines need belongs to src/engines/shared`),
+    ).toEqual([])
   })
 
   it('writes imports of its own files with their real ending', () => {
@@ -210,6 +232,7 @@ describe('the map of the project', () => {
   const files = [
     ...everything,
     ...pages,
+    ...filesUnder('src', generated),
     'test/project/tidy.test.ts',
     'package.json',
     'tsconfig.json',
@@ -228,23 +251,19 @@ describe('the map of the project', () => {
     return new RegExp(`${before}${name}\\b`, 'im').test(read(file))
   }
 
-  it.each(['CONTRIBUTING.md'])('%s names files that exist', (page) => {
-    const paths = [...read(page).matchAll(/`([\w.*/-]+\.(?:ts|mjs|lua|md|json))`/g)]
-    expect(paths.length).toBeGreaterThan(20)
-    const lost = paths.map(([, path = '']) => path).filter((path) => meant(path).length === 0)
-    expect(lost.map((path) => `${page}: ${path} is no file`)).toEqual([])
-  })
+  const maps = ['ARCHITECTURE.md', 'CONTRIBUTING.md', ...filesUnder('docs/internals', /\.md$/)]
 
-  it('says behind a file which of its functions to read', () => {
-    const functions = /`([\w/.-]+\.\w+)` \(((`#?\w+`(, )?)+)\)/g
-    const found = [...read('ARCHITECTURE.md').matchAll(functions)]
-    const lost = found.flatMap(([, path = '', names = '']) =>
-      [...names.matchAll(/`([^`]+)`/g)]
-        .map(([, name = '']) => name)
-        .filter((name) => !meant(path).some((file) => declares(file, name)))
-        .map((name) => `ARCHITECTURE.md: ${path} declares no ${name}`),
-    )
-    expect(lost).toEqual([])
+  it.each(maps)('%s names files and functions that exist', (page) => {
+    const reference = /`([\w.*/-]+\.(?:ts|mjs|lua|sql|md|json))`(?: \(((?:`#?\w+`(?:, )?)+)\))?/g
+    const found = [...read(page).matchAll(reference)]
+    expect(found.length).toBeGreaterThan(3)
+    const missing = found.flatMap(([, path = '', names = '']) => {
+      if (meant(path).length === 0) return [path]
+      return [...names.matchAll(/`([^`]+)`/g)]
+        .filter(([, name = '']) => !meant(path).some((file) => declares(file, name)))
+        .map(([name]) => `${name} in ${path}`)
+    })
+    expect(missing).toEqual([])
   })
 })
 
@@ -275,7 +294,7 @@ describe('the package', () => {
   })
 
   it('exports every engine', () => {
-    const folders = readdirSync(join(root, 'src/engines')).filter((name) => name !== 'shared')
+    const folders = readdirSync(join(root, 'src/engines'))
     const open = doors().map(({ source }) => source)
     const shut = folders.filter((engine) => !open.includes(`src/engines/${engine}/index.ts`))
     expect(shut.map((engine) => `export ./${engine} in package.json`)).toEqual([])

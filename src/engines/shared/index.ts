@@ -1,0 +1,32 @@
+export type { Clock } from '../../core/contract/clock.ts'
+export type {
+  Absent,
+  Claim,
+  Engine,
+  EntryStatus,
+  Guarantees,
+  Held,
+  HolderState,
+  Kind,
+  ListQuery,
+  LockPage,
+  LockState,
+  Occupant,
+  QueueEntry,
+  ReleaseOptions,
+  Shape,
+  StatusListener,
+  Unknown,
+  WaiterState,
+  Waiting,
+} from '../../core/contract/engine.ts'
+export { ALL } from '../../core/contract/engine.ts'
+export { closedError, EngineError, ShapeError } from '../../core/contract/errors.ts'
+export { backoffMs, withJitter } from '../../core/timing/backoff.ts'
+export { startTimeout } from '../../core/timing/timeout.ts'
+export { systemClock } from '../../system/clock.ts'
+export { ProcessRef } from '../../system/process-ref.ts'
+export { systemRandom } from '../../system/random.ts'
+export { type EntryKey, type Exchange, Mailboxes, POLL, type PushedGrant } from './mailboxes.ts'
+export { ServerClock } from './server-clock.ts'
+export { renewalTimeoutMs } from './timeouts.ts'
