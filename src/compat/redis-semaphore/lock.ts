@@ -190,9 +190,9 @@ export abstract class Lock {
     const { runtime } = sharedHoldfast(this.#target.clients)
     const identity = await findHolder(runtime, this.#target.name, this.#identifier)
     if (identity === undefined) return
-    const place = this.#createEntry(runtime, identity)
+    const entry = this.#createEntry(runtime, identity)
     await runtime.withRetry(() =>
-      runtime.engine.release(place, { force: !isHoldfastIdentity(identity) }),
+      runtime.engine.release(entry, { force: !isHoldfastIdentity(identity) }),
     )
   }
 

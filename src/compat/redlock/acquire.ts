@@ -48,11 +48,11 @@ export async function acquireResources<T>(
         const locks = lockRequestsFor(runtime, request, value)
         const [only] = locks
         if (only === undefined || locks.length > 1) return acquireAll(runtime, locks, limits)
-        const place = runtime.createEntry(only)
+        const entry = runtime.createEntry(only)
         return acquire(runtime, {
           ...limits,
           timeoutMs: remainingMs,
-          entry: place,
+          entry,
           policy: only.settings,
         })
       },

@@ -53,8 +53,8 @@ export function toClientError(error: unknown): unknown {
 /** Fails the waiters of a closed client. A quorum can continue on its other nodes. */
 function failWaiters({ engines, holdfast }: SharedHoldfast): void {
   if (engines.length > 1) return
-  for (const tended of holdfast.runtime.scheduler.participants)
-    if (!tended.leased) void tended.shutdown()
+  for (const participant of holdfast.runtime.scheduler.participants)
+    if (!participant.leased) void participant.shutdown()
 }
 
 function findInstance(clients: readonly RedisClient[]): SharedHoldfast | undefined {

@@ -130,16 +130,16 @@ export class LockManager {
     const { runtime } = this.#holdfast
     const { read, write } = this.#holdfast.readWriteLock(request.lock, this.#settings)
     const lockRequest = (request.mode === 'shared' ? read : write).request(runtime, undefined)
-    const keeping = lockRequest.settings
+    const policy = lockRequest.settings
     const { ifAvailable, signal } = request
     // Requests that were aborted earlier must not make the lock look unavailable.
     if (ifAvailable) await runtime.awaitCleanup()
-    const place = runtime.createEntry(lockRequest)
-    if (request.steal) return await seize(runtime, place, keeping)
+    const entry = runtime.createEntry(lockRequest)
+    if (request.steal) return await seize(runtime, entry, policy)
     const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY
     const result = await acquire(runtime, {
-      entry: place,
-      policy: keeping,
+      entry,
+      policy,
       timeoutMs,
       signal,
       onQueued,
