@@ -19,7 +19,9 @@ function writeSecondVersion(
   connection.exec(
     `PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SECOND_VERSION}`,
   )
-  connection.prepare('UPDATE meta SET version = ?, boot = ?').run(SECOND_VERSION, machine.boot)
+  connection
+    .prepare('UPDATE meta SET version = ?, boot = ?, seen_us = ?')
+    .run(SECOND_VERSION, machine.boot, machine.monotonicUs())
   const names = [...new Set(stands.map((stand) => stand.place.name))]
   const endsUs = machine.monotonicUs() + 60_000_000
   stands.forEach(({ held, place: { identity, name, permits, about }, fence }, at) => {
@@ -42,9 +44,10 @@ function writeSecondVersion(
   connection.close()
 }
 
-it('brings holders and waiters of the second version along', async () => {
+it.each(['first boot', ''])('keeps the entries of version 2, with boot ID %j', async (boot) => {
   using files = scratch()
   const machine = new Machine()
+  machine.boot = boot
   const semaphore = { kind: 'semaphore', capacity: 3 } as const
   const [holder, waiter] = [queueEntry('mutex'), queueEntry('mutex')]
   const pair = queueEntry('semaphore', { shape: semaphore, permits: 2 })

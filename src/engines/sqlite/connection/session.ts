@@ -60,7 +60,7 @@ export function openSession(options: SessionOptions): Session {
       const rows = connection.prepare('SELECT bell FROM process').all()
       const names = new Set(rows.map((row) => row['bell']))
       options.preflight.drainPreviousUsers(path, (name) => names.has(name))
-      if (isNewBoot(connection, machine, wasMigrated)) {
+      if (isNewBoot(connection, machine)) {
         if (!wasMigrated && options.previousFileId === fileId) throw otherMachineError(path)
         resetAfterBoot(connection, machine, options.wallMicros())
       }

@@ -5,15 +5,13 @@ import { EARLIER_BOOT, NEVER_US } from './schema.ts'
 import { STATEMENTS } from './statements.ts'
 
 /** Whether the machine has rebooted since the file was last used. */
-export function isNewBoot(
-  connection: SqliteConnection,
-  machine: MachineClock,
-  wasMigrated: boolean,
-): boolean {
+export function isNewBoot(connection: SqliteConnection, machine: MachineClock): boolean {
   const { boot } = machine.sources
   const meta = connection.prepare(STATEMENTS.meta).get() as Row
   if (meta['boot'] !== boot) return true
-  return boot === '' && (wasMigrated || machine.monotonicUs() < (meta['seen_us'] as number))
+  // Without a boot ID, only a clock that went back reveals a reboot. A new file has no time yet.
+  const seenUs = meta['seen_us'] as number
+  return boot === '' && (seenUs === 0 || machine.monotonicUs() < seenUs)
 }
 
 /** Removes the entries of the previous boot. Fencing tokens and minimum holds are preserved. */
