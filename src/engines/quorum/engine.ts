@@ -128,6 +128,8 @@ export class QuorumEngine implements Engine {
       return status
     } catch (error) {
       if (this.#closing !== undefined) throw closedError(claim.name)
+      // The caller will neither retry nor release, so nothing else would delete the record.
+      if (error instanceof ShapeError) this.#records.delete(record)
       throw error
     }
   }
