@@ -64,6 +64,14 @@ describe('the password of a URL', () => {
     })
   })
 
+  it('reaches the command if HOLDFAST_URL has quotes and a newline', async () => {
+    const url = `"${server.url.replace('redis://', `redis://app:${ENCODED}@`)}"\n`
+    const run = desk.holdfast(['run', 'x', '-c', 'printf %s "$HOLDFAST_URL"'], {
+      HOLDFAST_URL: url,
+    })
+    expect(await run.end()).toMatchObject({ code: 0, out: url })
+  })
+
   it('of a sentinel is masked too, and the rest of the URL is handed on', async () => {
     // Two holdfasts, one in the other; the first has a URL that any server serves.
     const { main } = await import('./support.ts')

@@ -1,4 +1,5 @@
 import type { Lease } from '../../index.ts'
+import { readEnv } from '../../system/env.ts'
 import { maskPasswords } from '../common/secret.ts'
 import type { Session } from './session.ts'
 
@@ -17,7 +18,7 @@ export function childEnvironment({ env, url, holdfast }: Session, lease: Lease):
     HOLDFAST_ENGINE: holdfast.engine.name,
     // ProcessTree finds the command's processes by this list of holders, outermost first.
     HOLDFAST_WITHIN: outer ? `${outer} ${lease.identity}` : lease.identity,
-    ...(url === undefined || url === env['HOLDFAST_URL']
+    ...(url === undefined || url === readEnv('HOLDFAST_URL', env)
       ? {}
       : { HOLDFAST_URL: maskPasswords(url) }),
   }

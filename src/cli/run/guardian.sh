@@ -40,8 +40,8 @@
   # The stopper failed, so signal the command or its group directly.
   [ "$child" = 0 ] && exit
   [ "$is_leader" = 1 ] && child=-$child
-  kill -TERM -- "$child"
+  kill -s TERM -- "$child"
   sleep 1
-  kill -KILL -- "$child"
+  kill -s KILL -- "$child"
   exit
 }
