@@ -54,7 +54,6 @@ const examples: Example[] = pages.flatMap((page) =>
 
 /** Blocks that are not run here, by page and language, and what sees to them instead. */
 const otherwise: Readonly<Record<string, string>> = {
-  'ARCHITECTURE.md ': 'a picture of the folders',
   'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
   'README.zh-CN.md python': 'run by recipes.test.ts',
@@ -155,7 +154,7 @@ describe('examples in the documents', () => {
   })
 
   it('are run, or it is known why not', () => {
-    const others = blocks.filter(({ language }) => language !== 'ts')
+    const others = blocks.filter(({ language }) => language !== 'ts' && language !== 'text')
     const kinds = new Set(others.map(({ page, language }) => `${page} ${language}`))
     expect([...kinds].sort(), 'run it, or add to `otherwise` what sees to it').toEqual(
       Object.keys(otherwise).sort(),

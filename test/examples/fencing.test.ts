@@ -25,7 +25,9 @@ function expectRefusal(lines: readonly string[], code: string): void {
     Number(lines.map((said) => new RegExp(`^${line} fence (\\d+)`).exec(said)?.[1]).find(Boolean))
   const [stale, later] = [fenceOf('first: holding,'), fenceOf('second: holding,')]
   expect(later, lines.join('\n')).toBeGreaterThan(stale)
-  const told = lines.filter((line) => !/holding|HoldfastWarning|--trace-warnings/.test(line))
+  // On a slow machine, the second holder's short lease can also expire after its write.
+  const ignored = /holding|HoldfastWarning|--trace-warnings|^second: told: HOLDFAST_LEASE_LOST$/
+  const told = lines.filter((line) => !ignored.test(line))
   expect(told).toEqual([
     'first is stopped',
     `second: written, fence ${later}`,

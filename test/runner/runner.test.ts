@@ -33,7 +33,7 @@ it.each([
   const args = ['node_modules/vitest/vitest.mjs', 'run', 'test/engines/quorum/matrix.test.ts']
   const result = spawnSync(process.execPath, args, { cwd: root, env, encoding: 'utf8' })
   expect(result.stdout).toMatch(
-    /NOT RUN: tests tagged "redis".*\nTo run them: .*install redis.*\n {2}test\/quorum\/matrix/,
+    /NOT RUN: tests tagged "redis".*\nTo run them: .*install redis.*\n {2}test\/engines\/quorum\/matrix/,
   )
   expect(result.status).toBe(status)
 })

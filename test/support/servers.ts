@@ -98,6 +98,18 @@ export async function startReplica(
   return replica
 }
 
+/** Waits until a replica has all earlier writes. WAIT covers only those of its own connection. */
+export async function untilReplicated(primary: RunningServer): Promise<void> {
+  const read = async (offset: RegExp): Promise<number> =>
+    Number(offset.exec(await primary.cli('info', 'replication'))?.[1])
+  const written = await read(/master_repl_offset:(\d+)/)
+  await until(async () => (await read(/state=online,offset=(\d+)/)) >= written, {
+    what: `a replica of port ${primary.port} to catch up`,
+    timeoutMs: 30_000,
+    everyMs: 25,
+  })
+}
+
 export class PortTakenError extends Error {
   override name = 'PortTakenError'
 }

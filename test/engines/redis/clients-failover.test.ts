@@ -4,6 +4,7 @@ import { redis } from 'holdfast/redis'
 import { describe, expect, it } from 'vitest'
 import { startCluster } from '../../support/cluster.ts'
 import { startSentinel } from '../../support/sentinel.ts'
+import { untilReplicated } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import {
   type Combination,
@@ -32,7 +33,7 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
       const lease = await holdfast.mutex('kept').acquire()
       const key = `${user.keyPrefix}holdfast:kept`
       const primary = await world.serverOf(key)
-      await primary.call('wait', 1, 5000)
+      await untilReplicated(primary)
       await primary.kill()
 
       // Each try is over within its time limit, whatever the client would wait for.

@@ -15,6 +15,7 @@ import { GlideClusterClient } from '../../support/glide.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { type Pair, type PairOptions, type Switch, startPair } from '../../support/roles.ts'
 import type { RunningServer } from '../../support/servers.ts'
+import { untilReplicated } from '../../support/servers.ts'
 import { inStallWindow, withStallWindows } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import { clientKinds, type OpenPort, openPort } from './clients-support.ts'
@@ -227,7 +228,7 @@ it('a Cluster whose only known primary is gone is found through its replica', as
   })
   await using holdfast = await connect(old.url.replace('redis:', 'redis+cluster:'))
   const lease = await holdfast.mutex('held').acquire()
-  await old.call('wait', 1, 5000)
+  await untilReplicated(old)
   await old.kill()
   await next.call('cluster', 'failover', 'takeover')
   await until(() => lease.renew().then(() => true), { what: 'a renewal at the replica' })
