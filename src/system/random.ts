@@ -11,6 +11,7 @@ const INITIAL_POOL_BYTES = 3 * IDENTITY_BYTES
 let pool: Buffer | undefined
 let offset = 0
 
+/** Randomness from the operating system. */
 export const systemRandom: Random = {
   identity() {
     // Pooled, because a call to the generator costs ten times as much as the bytes.

@@ -72,7 +72,10 @@ it('tells every option and event of the types, and no other', () => {
 function toldIn(comment: string): [column: 'range' | 'preset', words: string][] {
   const text = comment.replaceAll(/\s*\n\s*\*\s*/g, ' ')
   const ranges = [...text.matchAll(/\b\d+ to (?:\d+|the capacity|`\w+` - 1)/g)]
-  const presets = [...text.matchAll(/(`[^`]+`|\b\d+|one day) by default/g)]
+  const presets = [
+    ...text.matchAll(/(`[^`]+`|\b\d+|one day) by default/g),
+    ...text.matchAll(/Default: (`[^`]+`|\d+|one day)\./g),
+  ]
   return [
     ...ranges.map(([range]) => ['range', range] as ['range', string]),
     ...presets.map(([, preset = '']) => ['preset', preset] as ['preset', string]),

@@ -32,7 +32,7 @@ import { onAbort } from '../util/abort.ts'
 import { type AcquireRequest, reportWaiting, startCall } from './caller.ts'
 import { createClaim } from './claim.ts'
 
-/** A lease with `renew: false` must have this share of its TTL left when it is handed out. */
+/** With `renew: false`, a pushed grant below this share of its TTL is renewed first. */
 export const MIN_UNRENEWED_TTL_SHARE = 0.95
 
 /** How many grants may expire unused before a call that does not wait gives up. */
@@ -85,7 +85,7 @@ export class Acquisition implements Participant {
   #pendingClaim: Promise<void> | undefined
   /** The last claim failure with an unknown outcome: the engine may have stored the entry. */
   #ambiguousFailure: EngineError | undefined
-  /** Since when every grant has already expired on arrival. */
+  /** When grants started arriving already expired. */
   #expiredGrantsSince: number | undefined
   #grantedFence: number | undefined
   #waitController: AbortController | undefined

@@ -83,7 +83,7 @@ export interface Held {
   /** The fencing token, larger than all earlier ones of this lock. A retry gets the same one. */
   readonly fence: number
   /**
-   * The time on the engine's `Clock.now()` until which the lease is guaranteed. Its TTL must be
+   * The local `Clock.now()` time until which the lease is guaranteed. Its TTL must be
    * counted from before the request was sent, or from another time provably not after the grant.
    */
   readonly deadline: number

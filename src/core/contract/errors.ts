@@ -319,6 +319,7 @@ export class UnsupportedError extends HoldfastError {
   }
 }
 
+/** The `HOLDFAST_CLOSED` error for a call after `close`. */
 export function closedError(lock?: string): HoldfastError {
   const subject = lock === undefined ? 'This Holdfast' : `The Holdfast of lock ${quote(lock)}`
   return new HoldfastError(

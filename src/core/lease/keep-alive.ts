@@ -185,7 +185,7 @@ export class KeepAlive implements Participant {
     throw this.#loss ?? this.#lossError(remainingMs > 0 ? 'short' : ended)
   }
 
-  /** Schedules the next renewal now. After a slow reply, it would be confirmed too late. */
+  /** Schedules on send, because waiting for a slow reply would delay the next renewal. */
   onSent(now: number): void {
     this.#sentAt = now
     if (this.#awaitedExtensionMs !== undefined) this.#planExtension(this.#awaitedExtensionMs, now)

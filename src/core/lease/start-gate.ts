@@ -24,7 +24,7 @@ interface QueuedStart extends ListNode<QueuedStart> {
  * would run back to back, with no renewal or release in between.
  */
 export class StartGate {
-  /** Calls that have not passed yet, including those that still wait for their lock. */
+  /** Calls whose work has not started, including waiters. */
   expected = 0
   /** How many calls have started their work. */
   started = 0
@@ -85,7 +85,7 @@ export class StartGate {
     this.#tick()
   }
 
-  /** Delays an admission that is counting down, for work whose result takes longer to surface. */
+  /** Restarts the countdown to the next admission, for work whose result takes more microtasks. */
   linger(ticks: number): void {
     if (this.#mayLinger) this.#ticksLeft = ticks
     // Once only, or a loop of reentrant calls would keep every other call out.

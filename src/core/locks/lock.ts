@@ -150,7 +150,7 @@ export class Lock<Extra = unknown> {
     return this.#shape.kind === 'semaphore'
   }
 
-  /** Not async: each await between the check of a lease and its user lets other code block. */
+  /** Not async: an extra await would let other code block between checking and using a lease. */
   #start<T>(
     options: AcquireOptions | undefined,
     names: OptionNames,

@@ -145,7 +145,7 @@ export async function openRedis(
 ): Promise<
   Engine & {
     /** Rejects with `EngineError` if the server is unreachable or replies with an error. */
-    ping(patienceMs?: number): Promise<void>
+    ping(minTimeoutMs?: number): Promise<void>
   }
 > {
   const parsed = parseRedisUrl(url)

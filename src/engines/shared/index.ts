@@ -1,4 +1,4 @@
-export type { Clock } from '../../core/contract/clock.ts'
+export type { Clock, Random } from '../../core/contract/clock.ts'
 export type {
   Absent,
   Claim,
@@ -11,6 +11,8 @@ export type {
   ListQuery,
   LockPage,
   LockState,
+  NodeList,
+  NodeRegistration,
   Occupant,
   QueueEntry,
   ReleaseOptions,
@@ -22,6 +24,7 @@ export type {
 } from '../../core/contract/engine.ts'
 export { ALL } from '../../core/contract/engine.ts'
 export { closedError, EngineError, ShapeError } from '../../core/contract/errors.ts'
+export type { Expectations, Finding } from '../../core/contract/finding.ts'
 export { backoffMs, withJitter } from '../../core/timing/backoff.ts'
 export { startTimeout } from '../../core/timing/timeout.ts'
 export { systemClock } from '../../system/clock.ts'
