@@ -98,7 +98,17 @@ export interface Waiting {
   readonly ticket: number
   /** How soon to poll if no notification arrives. 0 means immediately. */
   readonly lookMs: number
+  /** Set if a recovery pause prevents the grant. */
+  readonly recovery?: Recovery
   readonly occupant?: Occupant
+}
+
+/** A pause in new grants after data loss. It lasts until the lost leases must have expired. */
+export interface Recovery {
+  /** Time until the pause ends. */
+  readonly remainingMs: number
+  /** `server`: every lock on the server is paused. `lock`: a long lease pauses only its own. */
+  readonly scope: 'server' | 'lock'
 }
 
 /** The entry does not exist: it was never queued, was released, expired or was removed. */
@@ -107,6 +117,8 @@ export interface Absent {
   readonly occupant?: Occupant
   /** Why the entry was removed, if the engine knows. */
   readonly cause?: EngineError
+  /** Set if a recovery pause prevents the grant. */
+  readonly recovery?: Recovery
 }
 
 /** The status of a queue entry. */
@@ -165,6 +177,8 @@ export interface LockState {
   readonly waiters: readonly WaiterState[]
   /** The total number of waiters. */
   readonly waiting: number
+  /** Set during a recovery pause, even if the lock has no holders or waiters. */
+  readonly recovery?: Recovery
 }
 
 /** Options of `Engine.release`. */
@@ -288,6 +302,16 @@ export interface Engine {
    * and this call. Returns a function that unsubscribes.
    */
   onLoss?(listener: (cause: EngineError) => void): () => void
+  /**
+   * Resolves to the longest pause with scope `server`, or else the longest of any single lock, or
+   * `null` if there is none.
+   */
+  recovery?(): Promise<Recovery | null>
+  /**
+   * Ends every recovery pause for all processes, and resolves to whether there was one. Waiters
+   * are granted no later than their next poll. Leases that were lost may overlap with new ones.
+   */
+  endRecovery?(): Promise<boolean>
   /**
    * Checks the environment for risks to the guarantees, without acquiring a lock. A check that is
    * not permitted becomes a finding. Rejects with `EngineError` if there is no reply.

@@ -13,6 +13,7 @@ export type {
   LockState,
   Occupant,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   Shape,
   StatusListener,
