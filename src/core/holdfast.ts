@@ -9,8 +9,9 @@ import {
   list,
   names,
 } from './admin/inspection.ts'
+import { endRecovery, readRecovery } from './admin/recovery.ts'
 import { sleep } from './contract/clock.ts'
-import type { Engine, LockPage } from './contract/engine.ts'
+import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
@@ -52,6 +53,7 @@ const EVENTS = [
   'lost',
   'released',
   'error',
+  'recovering',
 ] as const
 
 /** Provides locks on one engine. Create one per process with `connect` or `createHoldfast`. */
@@ -155,6 +157,7 @@ export class Holdfast implements AsyncDisposable {
 
   /**
    * Returns the holders and waiters of a lock without acquiring it, or `null` if there are none.
+   * During a recovery pause it returns a report with `recovery`, even for an unused name.
    * @example
    * ```ts
    * const lock = await holdfast.inspect('report')
@@ -186,7 +189,7 @@ export class Holdfast implements AsyncDisposable {
   /**
    * Removes the current holders, or `only` those given, along with any minimum hold or lock delay,
    * and grants the next waiters. Resolves to the removed holders. Rejects with `EngineError` if the
-   * engine is unreachable.
+   * engine is unreachable. Without `only`, it also ends a recovery pause with the scope `lock`.
    *
    * A removed holder gets a `LeaseLostError` with reason `refused`: immediately if it belongs to
    * this Holdfast, otherwise at its next renewal. Until then it can overlap with the next holder,
@@ -200,6 +203,29 @@ export class Holdfast implements AsyncDisposable {
     checkName(name)
     this.#runtime.warnUnknownOptions(options, OPTIONS.forceRelease)
     return await forceRelease(this.#runtime, name, options)
+  }
+
+  /**
+   * Returns the server-wide recovery pause, or else the longest pause of a single lock, or `null`
+   * if nothing is recovering. Rejects with `EngineError` if the engine is unreachable.
+   */
+  recovery(): Promise<Recovery | null> {
+    return readRecovery(this.#runtime)
+  }
+
+  /**
+   * Ends every recovery pause, for all names and processes, and resolves to whether there was one.
+   * Rejects with `EngineError` if the engine is unreachable.
+   *
+   * A holder whose lease was lost can then overlap with a new one until its next renewal. Call it
+   * only if those holders have stopped, or if the resource checks fencing tokens.
+   */
+  endRecovery(): Promise<boolean>
+  async endRecovery(...unused: readonly unknown[]): Promise<boolean> {
+    if (typeof unused[0] === 'string') {
+      throw new TypeError('endRecovery() affects all locks. For one lock, use forceRelease(name).')
+    }
+    return await endRecovery(this.#runtime)
   }
 
   /**

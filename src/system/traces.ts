@@ -7,6 +7,7 @@ export const traces: Traces = {
   hold: createTrace('holdfast:hold'),
   renew: createTrace('holdfast:renew'),
   waiting: createPublisher('holdfast:waiting'),
+  recovering: createPublisher('holdfast:recovering'),
 }
 
 function createTrace<T extends object>(name: string): Trace<T> {

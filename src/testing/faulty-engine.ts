@@ -8,12 +8,16 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   Unknown,
 } from '../core/contract/engine.ts'
 import { EngineError, type Outcome } from '../core/contract/errors.ts'
 
-/** The operations that a fault can affect. `push` is the notification of a waiter. */
+/**
+ * The operations that a fault can affect. `push` is the notification of a waiter. `inspect`
+ * includes `Engine.recovery`, and `release` includes `Engine.endRecovery`.
+ */
 export type Operation = 'acquire' | 'push' | 'renew' | 'release' | 'inspect' | 'list'
 
 /** The failures to inject during one period. Probabilities range from 0 to 1. */
@@ -81,6 +85,8 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
 class FaultyEngine implements Engine {
   readonly name: string
   readonly guarantees: Guarantees
+  declare readonly recovery?: () => Promise<Recovery | null>
+  declare readonly endRecovery?: () => Promise<boolean>
   readonly #engine: Engine
   readonly #random: Random
   readonly #clock: Clock
@@ -93,6 +99,10 @@ class FaultyEngine implements Engine {
     this.#random = random
     this.#clock = clock
     this.#plan = plan
+    const recovery = engine.recovery?.bind(engine)
+    if (recovery) this.recovery = () => this.#inject('inspect', recovery)
+    const endRecovery = engine.endRecovery?.bind(engine)
+    if (endRecovery) this.endRecovery = () => this.#inject('release', endRecovery)
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {

@@ -5,6 +5,7 @@ import type {
   Held,
   Occupant,
   QueueEntry,
+  Recovery,
   Unknown,
   Waiting,
 } from '../contract/engine.ts'
@@ -55,6 +56,8 @@ export interface AcquisitionListener {
   readonly releasing: Promise<unknown> | undefined
   onGranted(grant: Grant): void
   onUnavailable(status: Absent): void
+  /** Called once for each recovery pause that prevents the grant. It is not an outcome. */
+  onRecovery(recovery: Recovery): void
   fail(reason: Error): void
 }
 
@@ -93,6 +96,7 @@ export class Acquisition implements Participant {
   #lastWaiting: Waiting | undefined
   #occupant: Occupant | undefined
   #initialAhead: number | undefined
+  #pause: { readonly endsAt: number; readonly scope: Recovery['scope'] } | undefined
   /** The time of the last reply, and the clock's total of blocked time at that point. */
   #repliedAt: number
   #blockedAtReply: number
@@ -125,6 +129,13 @@ export class Acquisition implements Participant {
     return this.#listener.inCriticalSection
   }
 
+  /** The recovery pause of the last reply, with the time that is left now. */
+  get recovery(): Recovery | undefined {
+    if (this.#pause === undefined) return undefined
+    const { endsAt, scope } = this.#pause
+    return { remainingMs: Math.max(0, Math.round(endsAt - this.#runtime.clock.now())), scope }
+  }
+
   start(): void {
     const { signal } = this.#request
     this.#runtime.scheduler.add(this)
@@ -150,6 +161,12 @@ export class Acquisition implements Participant {
       this.#unusedGrants += 1
       return this.#restart()
     }
+    // A poll for an entry that no longer exists says nothing about a pause.
+    if (status.state === 'waiting' || (status.state === 'absent' && isClaimReply)) {
+      this.#trackRecovery(status.recovery)
+      // An event listener may have aborted the call.
+      if (this.#settled) return
+    }
     switch (status.state) {
       case 'held':
         return this.#onHeld(status, this.entry.ttlMs, now, blockedMs)
@@ -166,6 +183,18 @@ export class Acquisition implements Participant {
       default:
         status satisfies never
     }
+  }
+
+  #trackRecovery(recovery: Recovery | undefined): void {
+    const wasPaused = this.#pause !== undefined
+    this.#pause = recovery && {
+      endsAt: this.#runtime.clock.now() + recovery.remainingMs,
+      scope: recovery.scope,
+    }
+    if (recovery === undefined || wasPaused || this.#settled) return
+    // The last known holder was lost with the data.
+    this.#occupant = undefined
+    this.#listener.onRecovery(recovery)
   }
 
   #blockedSinceReply(now: number): number {
@@ -218,14 +247,14 @@ export class Acquisition implements Participant {
     this.fail(this.timeoutError(this.#request.timeoutMs))
   }
 
-  /** Blames the engine if it never replied; otherwise contention or a blocked event loop. */
+  /** Blames the engine if it never replied; otherwise contention, a pause or a blocked loop. */
   timeoutError(timeoutMs: number, blockedAtStart: number = this.#blockedAtStart): Error {
     const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
     if (!this.#hasReply && (blockedMs === 0 || this.#lastError !== undefined)) {
       return this.#lastError ?? this.#engineError(`no answer within timeoutMs (${timeoutMs} ms)`)
     }
     const ahead = this.#lastWaiting?.ahead ?? this.#initialAhead
-    const details = { occupant: this.#occupant, ahead, blockedMs }
+    const details = { occupant: this.#occupant, ahead, blockedMs, recovery: this.recovery }
     return new AcquireTimeoutError(this.entry.name, timeoutMs, details)
   }
 
@@ -303,6 +332,7 @@ export class Acquisition implements Participant {
   /** Lets a timeout that precedes the reply be reported as contention, not as an outage. */
   readonly #onQueued = (status: Waiting): void => {
     this.#hasReply = true
+    this.#trackRecovery(status.recovery)
     this.#occupant = status.occupant
     this.#initialAhead = status.ahead
   }
@@ -345,6 +375,7 @@ export class Acquisition implements Participant {
 
   #onExpiredGrant(fence: number, now: number, blockedMs: number): void {
     const { scheduler, requestTimeoutMs } = this.#runtime
+    this.#pause = undefined
     if (blockedMs > 0) {
       this.#expiredGrantsSince = undefined
       if (!this.#wait && ++this.#unusedGrants >= MAX_UNUSED_GRANTS) {

@@ -1,4 +1,4 @@
-import type { Absent, Occupant, QueueEntry } from '../contract/engine.ts'
+import type { Absent, Occupant, QueueEntry, Recovery } from '../contract/engine.ts'
 import type { Grant } from '../lease/grant.ts'
 import type { HoldPolicy } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
@@ -84,6 +84,16 @@ export class Caller {
   onUnavailable(status: Absent): void {
     this.#endTrace({ result: null })
     this.#resolvers.resolve(status)
+  }
+
+  onRecovery(recovery: Recovery): void {
+    const { events, traces } = this.#runtime
+    const { name, identity } = this.request.entry
+    if (this.trace !== undefined) {
+      this.trace.recovery = recovery
+      traces.recovering(this.trace)
+    }
+    events.emit('recovering', { name, identity, ...recovery })
   }
 
   fail(error: Error): void {

@@ -3,6 +3,7 @@ import type { EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { type Finding, sortBySeverity } from '../contract/finding.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
+import { readRecovery, recoveryFinding } from './recovery.ts'
 
 const TRIAL_TTL_MS = 10_000
 
@@ -36,7 +37,35 @@ export async function diagnose(runtime: Runtime): Promise<readonly Finding[]> {
     // Skip the trial, which would only run into the same failure.
     return sortBySeverity([...findings, unreachableFinding(error)])
   }
-  return sortBySeverity([...findings, ...(await runTrial(runtime))])
+  return sortBySeverity([...findings, ...(await withRecovery(runtime, await runTrial(runtime)))])
+}
+
+/** The findings of a trial that started during a pause, or was interrupted by the data loss. */
+const EXPLAINED_BY_PAUSE = ['recovering', 'lock-vanished']
+
+/** Adds the current pause. The trial alone would miss one on another shard or lock. */
+async function withRecovery(runtime: Runtime, trial: Finding[]): Promise<Finding[]> {
+  try {
+    const recovery = await readRecovery(runtime)
+    if (recovery === null) return trial
+    const explained = recovery.scope === 'server' ? EXPLAINED_BY_PAUSE : []
+    return [recoveryFinding(recovery), ...trial.filter(({ code }) => !explained.includes(code))]
+  } catch (error) {
+    runtime.assertOpen()
+    // A trial that failed has already reported the cause.
+    if (trial.some(({ code }) => code === 'trial-failed')) return trial
+    return [...trial, recoveryUnknownFinding(error)]
+  }
+}
+
+function recoveryUnknownFinding(error: unknown): Finding {
+  return {
+    code: 'not-checked',
+    severity: 'note',
+    seen: `The recovery state could not be read: ${messageOf(error)}`,
+    endangers: 'A recovery pause may be missing from these findings.',
+    advice: 'Fix the cause in the message, and run the check again.',
+  }
 }
 
 function notSharedFinding(engine: string): Finding {
@@ -69,7 +98,9 @@ async function runTrial(runtime: Runtime): Promise<Finding[]> {
   const first = runtime.createEntry({ ...lock, settings: { ...settings, lockDelayMs: 1 } })
   const second = runtime.createEntry(lock)
   try {
-    const fence = await checkAcquire(runtime, first)
+    const status = await claim(runtime, first, false)
+    if (status.state !== 'held' && status.recovery) return [recoveryFinding(status.recovery)]
+    const fence = checkGranted(status)
     await checkExclusion(runtime, second)
     const entries = notifiesWaiters(runtime) ? [first, second] : [first]
     const slowestMs = await timeRenewals(runtime, entries)
@@ -100,15 +131,13 @@ function claim(runtime: Runtime, entry: QueueEntry, wait: boolean): Promise<Entr
   return runtime.withRetry(() => runtime.engine.acquire({ ...entry, wait }))
 }
 
-async function checkAcquire(runtime: Runtime, entry: QueueEntry): Promise<number> {
-  const status = await claim(runtime, entry, false)
+function checkGranted(status: EntryStatus): number {
   if (status.state === 'held') return status.fence
   throw new TrialFailure(
     'trial-failed',
     'A lock with a new name could not be taken at once.',
     'Locks cannot be taken now.',
-    'Ask again in a minute: after a server lost its locks, nobody is let in before the last lease ' +
-      'of before is over. If it stays so, report it: the engine does not keep its contract.',
+    'Run the check again. If it still fails, report it as a bug in the engine.',
   )
 }
 

@@ -3,6 +3,7 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Recovery,
   WaiterState,
 } from '../contract/engine.ts'
 import { type OwnerInfo, parseOwnerInfo } from '../contract/owner-info.ts'
@@ -46,6 +47,15 @@ export interface BreakReport {
   readonly name: string
   /** The holders that were removed, as inspected just before. */
   readonly broken: readonly HolderReport[]
+  /** The lock's own recovery pause, if this call ended it. */
+  readonly endedRecovery?: Recovery
+  /** Set if the lock was recovering and still is. `endRecovery` ends a server-wide pause. */
+  readonly recovery?: Recovery
+}
+
+/** Without entries, a report shows only a recovery pause, and its shape is a placeholder. */
+export function hasEntries({ holders, waiting }: LockReport): boolean {
+  return holders.length > 0 || waiting > 0
 }
 
 export async function inspect(runtime: Runtime, name: string): Promise<LockReport | null> {
@@ -105,7 +115,21 @@ export async function forceRelease(
     only === undefined || only.has(identity) || (fence > 0 && only.has(fence))
   const targets = state.holders.filter(isTarget)
   const removed = await Promise.all(targets.map((holder) => evictHolder(runtime, state, holder)))
-  return { name, broken: targets.filter((_, index) => removed[index]) }
+  const report = { name, broken: targets.filter((_, index) => removed[index]) }
+  if (state.recovery === undefined) return report
+  const hasEnded = only === undefined && (await endLockRecovery(runtime, state))
+  const recovery = (await inspect(runtime, name))?.recovery
+  return {
+    ...report,
+    ...(hasEnded && { endedRecovery: state.recovery }),
+    ...(recovery && { recovery }),
+  }
+}
+
+/** Ends the pause that protects a lost long lease, and resolves to whether there was one. */
+export async function endLockRecovery(runtime: Runtime, report: LockReport): Promise<boolean> {
+  if (report.recovery?.scope !== 'lock') return false
+  return await evictHolder(runtime, report, { identity: '', permits: report.capacity, fence: 0 })
 }
 
 function parseOnlyOption(options: ForceReleaseOptions): ReadonlySet<string | number> | undefined {

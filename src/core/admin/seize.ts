@@ -4,7 +4,7 @@ import type { QueueEntry } from '../contract/engine.ts'
 import type { HoldPolicy } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { evictHolder, inspect } from './inspection.ts'
+import { endLockRecovery, evictHolder, inspect } from './inspection.ts'
 
 /** Smaller than every ticket that an engine issues. */
 const FRONT_TICKET = 0
@@ -50,6 +50,7 @@ async function evictHolders(runtime: Runtime, entry: QueueEntry, done: AbortSign
       // The entry is already granted; its notification may still be in transit.
       if (others.length < state.holders.length) return
       await Promise.all(others.map((holder) => evictHolder(runtime, state, holder)))
+      await endLockRecovery(runtime, state)
     }
     await sleep(runtime.clock, POLL_MS, done).catch(() => undefined)
   }

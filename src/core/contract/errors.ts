@@ -1,5 +1,6 @@
-import type { Occupant, Shape } from './engine.ts'
+import type { Occupant, Recovery, Shape } from './engine.ts'
 import { describeOccupant } from './owner-info.ts'
+import { describeRecovery } from './recovery.ts'
 
 /** Stable within a major version; messages are not. Match on `error.code`. */
 export type ErrorCode =
@@ -44,6 +45,8 @@ export class AcquireTimeoutError extends HoldfastError {
   readonly ahead: number | undefined
   /** How long the event loop was blocked, if that used up much of the timeout; otherwise 0. */
   readonly blockedMs: number
+  /** Set if a recovery pause prevented the grant. */
+  readonly recovery: Recovery | undefined
 
   constructor(
     lock: string,
@@ -52,28 +55,35 @@ export class AcquireTimeoutError extends HoldfastError {
       occupant?: Occupant | undefined
       ahead?: number | undefined
       blockedMs?: number | undefined
+      recovery?: Recovery | undefined
     },
   ) {
     const blockedMs = Math.round(details.blockedMs ?? 0)
     const holder = details.occupant ? `; held by ${describeOccupant(details.occupant)}` : ''
     const position = details.ahead === undefined ? '' : `; ${details.ahead} ahead in the line`
     const blocked = blockedMs > 0 ? `; ${describeBlock(blockedMs)}` : ''
-    const advice =
-      blockedMs > 0
-        ? 'Move blocking work to a worker thread, or raise timeoutMs'
-        : timeoutMs === 0
-          ? 'Try later, or wait with a larger timeoutMs'
-          : 'Raise timeoutMs, or inspect the lock to see who keeps it'
+    const { recovery } = details
+    const pause = recovery ? `; ${describeRecovery(recovery)}` : ''
+    const advice = timeoutAdvice(timeoutMs, blockedMs, recovery)
     super(
       'HOLDFAST_ACQUIRE_TIMEOUT',
-      `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${holder}${position}${blocked}. ${advice}.`,
+      `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${pause}${holder}${position}${blocked}. ${advice}.`,
       { lock },
     )
     this.timeoutMs = timeoutMs
     this.occupant = details.occupant
     this.ahead = details.ahead
+    this.recovery = recovery
     this.blockedMs = blockedMs
   }
+}
+
+function timeoutAdvice(timeoutMs: number, blockedMs: number, recovery?: Recovery): string {
+  if (recovery) return 'Grants are paused after possible data loss: retry later, or raise timeoutMs'
+  if (blockedMs > 0) return 'Move blocking work to a worker thread, or raise timeoutMs'
+  return timeoutMs === 0
+    ? 'Try later, or wait with a larger timeoutMs'
+    : 'Raise timeoutMs, or inspect the lock to see who keeps it'
 }
 
 function describeBlock(blockedMs: number): string {

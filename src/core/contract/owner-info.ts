@@ -56,10 +56,7 @@ export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
   const { host, pid, label } = parseOwnerInfo(occupant.about)
   if (occupant.identity === '') {
-    // A cooldown keeps the last holder's owner info. A recovery pause has none.
-    return pid === undefined
-      ? 'nobody, but its server lost its locks, and older leases may still stand'
-      : 'nobody, but kept for a minimum hold, a lock delay or a guarded transaction'
+    return 'nobody, but kept for a minimum hold, a lock delay or a guarded transaction'
   }
   const process = pid === undefined ? occupant.identity : `process ${pid}`
   const where = host === undefined ? '' : ` on ${host}`

@@ -4,7 +4,7 @@ import {
   MIN_UNRENEWED_TTL_SHARE,
 } from '../acquire/acquire.ts'
 import { type Caller, reportWaiting } from '../acquire/caller.ts'
-import type { Absent, Occupant, QueueEntry } from '../contract/engine.ts'
+import type { Absent, Occupant, QueueEntry, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Grant, HandoverHooks } from '../lease/grant.ts'
 import { safeDeadline } from '../lease/keep-alive.ts'
@@ -72,6 +72,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
 
   join(caller: Caller): void {
     const ahead = this.#waiters.size
+    const recovery = this.#acquisition?.recovery
     const waiter = new LocalWaiter(this.#runtime, caller, this)
     this.#waiters.add(waiter)
     if (this.#turn === undefined) this.#acquireFromEngine()
@@ -79,6 +80,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     if (ahead > 0 || this.#turn !== undefined) {
       reportWaiting(this.#runtime, waiter.entry, caller.trace, ahead, this.#occupant)
     }
+    if (recovery !== undefined) caller.onRecovery(recovery)
   }
 
   remove(waiter: LocalWaiter, reason: Error): void {
@@ -105,6 +107,10 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     this.#turn = turn
     this.#grantToNext(turn, blockedMs)
     if (this.#waiters.size > 0) this.#reserveFences(turn)
+  }
+
+  onRecovery(recovery: Recovery): void {
+    for (const { caller } of this.#waiters.toArray()) caller.onRecovery(recovery)
   }
 
   /** Never called, because the acquisition has no timeout. */

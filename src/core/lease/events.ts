@@ -1,4 +1,4 @@
-import type { Kind, Occupant } from '../contract/engine.ts'
+import type { Kind, Occupant, Recovery } from '../contract/engine.ts'
 import type { HoldfastError, LeaseLostError } from '../contract/errors.ts'
 import type { Lease } from './lease.ts'
 
@@ -14,6 +14,8 @@ export interface HoldfastEvents {
     readonly ahead: number
     readonly occupant: Occupant | undefined
   }
+  /** A recovery pause delays or refuses a call. Emitted once per call and pause. */
+  readonly recovering: Recovery & { readonly name: string; readonly identity: string }
   /** A waiting call cannot reach the engine and is retrying. Emitted once per outage. */
   readonly stalled: {
     readonly name: string

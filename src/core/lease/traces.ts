@@ -1,4 +1,4 @@
-import type { EntryStatus, Kind, QueueEntry, Unknown } from '../contract/engine.ts'
+import type { EntryStatus, Kind, QueueEntry, Recovery, Unknown } from '../contract/engine.ts'
 import type { Lease } from './lease.ts'
 
 /** The trace of an acquisition. The same object is updated from start to end. */
@@ -17,6 +17,8 @@ export interface AcquireTrace {
   joinedAhead?: number
   /** The last known number of waiters ahead. */
   ahead?: number
+  /** The recovery pause that delayed or refused the call, as it was first reported. */
+  recovery?: Recovery
   /** Set at the end: the duration of the call. */
   waitedMs?: number
   /** Set at the end: the lease, or `null` if the lock was taken and the call did not wait. */
@@ -73,4 +75,6 @@ export interface Traces {
   readonly renew: Trace<RenewTrace>
   /** Publishes a change of queue position, between the start and end of an acquisition. */
   waiting(trace: AcquireTrace): void
+  /** Publishes that an acquisition has met a recovery pause. */
+  recovering(trace: AcquireTrace): void
 }

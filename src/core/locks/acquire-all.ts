@@ -1,5 +1,5 @@
 import { acquire } from '../acquire/acquire.ts'
-import type { Absent, Occupant } from '../contract/engine.ts'
+import type { Absent, Occupant, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, type LeaseLostError } from '../contract/errors.ts'
 import { AllLease } from '../lease/all-lease.ts'
 import { Lease } from '../lease/lease.ts'
@@ -10,7 +10,8 @@ import type { LockRequest } from './lock.ts'
 /** The lock that could not be acquired in time. */
 export interface Unavailable {
   readonly name: string
-  readonly occupant: Occupant | undefined
+  readonly occupant?: Occupant
+  readonly recovery?: Recovery
 }
 
 interface AttemptLimits {
@@ -45,7 +46,7 @@ export async function acquireAll(
         cancel: cancel.signal,
         isFirst: !acquired.length,
       })
-      if (!(result instanceof Lease)) return { name: request.name, occupant: result.occupant }
+      if (!(result instanceof Lease)) return { ...result, name: request.name }
       acquired.push(result)
       cancelOn(result.signal)
     }
@@ -63,7 +64,7 @@ export async function acquireAll(
     const loss = error as LeaseLostError
     // A blocked event loop must not be reported as a lock that is taken.
     if (loss.blockedMs > 0 || runtime.clock.now() < limits.until) return loss
-    return { name: lost.name, occupant: undefined }
+    return { name: lost.name }
   } finally {
     for (const unsubscribe of subscriptions) unsubscribe()
     // Release in the background, so that the call settles within its timeout.

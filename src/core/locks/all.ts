@@ -127,7 +127,7 @@ function applyOptions(requests: readonly LockRequest[], options?: LeaseOptions):
 
 function requireLease(result: AllLease | Unavailable, timeoutMs: number): AllLease {
   if (result instanceof AllLease) return result
-  throw new AcquireTimeoutError(result.name, timeoutMs, { occupant: result.occupant })
+  throw new AcquireTimeoutError(result.name, timeoutMs, result)
 }
 
 function requestsOf(runtime: Runtime, member: unknown, index: number): readonly LockRequest[] {

@@ -1,7 +1,7 @@
 import { acquire } from '../acquire/acquire.ts'
 import { acquireAndStart } from '../acquire/start.ts'
-import { inspect } from '../admin/inspection.ts'
-import type { Shape } from '../contract/engine.ts'
+import { hasEntries, inspect } from '../admin/inspection.ts'
+import type { Absent, Shape } from '../contract/engine.ts'
 import { AcquireTimeoutError, ShapeError } from '../contract/errors.ts'
 import type { OwnerInfo } from '../contract/owner-info.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -80,8 +80,7 @@ export class Election {
         acquire(runtime, { ...request, entry: runtime.createEntry(lock), timeoutMs: remainingMs }),
       start: (result) => {
         if (result instanceof Leadership) return result
-        const { occupant } = result as { occupant?: never }
-        throw new AcquireTimeoutError(this.name, timeoutMs, { occupant })
+        throw new AcquireTimeoutError(this.name, timeoutMs, result as Absent)
       },
     })
   }
@@ -118,13 +117,13 @@ export class Election {
 
   async #poll(): Promise<{ leader: Leader | null; remainingMs: number }> {
     const report = await inspect(this.#runtime, this.name)
-    if (report !== null && report.kind !== SHAPE.kind) {
+    if (report !== null && hasEntries(report) && report.kind !== SHAPE.kind) {
       const { kind, capacity } = report
       throw new ShapeError(this.name, SHAPE, { kind, capacity })
     }
     const holder = report?.holders[0]
     const remainingMs = holder?.ttlMs ?? Number.POSITIVE_INFINITY
-    // An empty identity is not a leader: the lock is in a cooldown or a recovery pause.
+    // An empty identity is not a leader: the lock is in a cooldown.
     if (holder === undefined || holder.identity === '') return { leader: null, remainingMs }
     const { identity, fence, about } = holder
     return { leader: { identity, fence, note: about.note, about }, remainingMs }

@@ -80,7 +80,8 @@ export class Lock<Extra = unknown> {
   }
 
   /**
-   * Resolves to a lease, or to `null` if too few permits are free or other callers are waiting.
+   * Resolves to a lease, or to `null` if too few permits are free, other callers are waiting, or
+   * a recovery pause applies. The `recovering` event reports a pause.
    * @example
    * ```ts
    * await using lease = await mutex.tryAcquire()
@@ -142,8 +143,8 @@ export class Lock<Extra = unknown> {
   }
 
   /** @internal For helpers built on this lock, such as `oncePer`. */
-  warnUnknownOptions(options: unknown, names: OptionNames): void {
-    this.#runtime.warnUnknownOptions(options, names)
+  get runtime(): Runtime {
+    return this.#runtime
   }
 
   get #isSemaphore(): boolean {
@@ -173,7 +174,7 @@ export class Lock<Extra = unknown> {
   /** The result is `absent` only if the timeout was 0. */
   #requireLease(result: Lease | Absent): Lease {
     if (result instanceof Lease) return result
-    throw new AcquireTimeoutError(this.name, 0, { occupant: result.occupant })
+    throw new AcquireTimeoutError(this.name, 0, result)
   }
 
   #attempt(options: AcquireOptions | undefined, timeoutMs: number): Promise<Lease | Absent> {

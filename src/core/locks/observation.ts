@@ -1,7 +1,7 @@
 import { sleep } from '../contract/clock.ts'
 import { EngineError } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { onAbort } from '../util/abort.ts'
+import { onAbort, untilAborted } from '../util/abort.ts'
 import type { Leader } from './election.ts'
 
 interface Observation {
@@ -90,12 +90,4 @@ async function* pollLeaders(
   } finally {
     for (const unsubscribe of subscriptions) unsubscribe()
   }
-}
-
-/** Settles like `work`, or resolves to `undefined` as soon as the signal aborts. */
-function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const stop = onAbort(signal, () => resolve(undefined))
-    void work.then(resolve, reject).finally(stop)
-  })
 }

@@ -1,8 +1,12 @@
+import type { Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
-import { type LeaseOptions, MAX_MS } from '../options/options.ts'
+import { type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
 import { checkFunction, checkInteger, checkObject, formatValue } from '../options/validation.ts'
+import { untilAborted } from '../util/abort.ts'
+import { DelayedTick } from './delayed-tick.ts'
 import { Lock } from './lock.ts'
 import type { Mutex } from './mutex.ts'
 
@@ -19,6 +23,9 @@ export type OncePerOutcome<T> =
  * The first caller keeps the mutex for at least `minHoldMs`, half a period by default, so the
  * machines' ticks may be that far apart. Ticks are skipped while the job is running. Rejects like
  * `Lock.run`. A failed job keeps its minimum hold and is not retried.
+ *
+ * During a recovery pause the call waits, until `signal` aborts or the Holdfast closes. The job
+ * then runs once, on one machine, for all the ticks of that pause.
  * @example
  * ```ts
  * const { ran } = await oncePer(holdfast.mutex('digest'), 3_600_000, () => sendDigest())
@@ -28,7 +35,7 @@ export async function oncePer<T>(
   mutex: Mutex,
   periodMs: number,
   job: (lease: Lease) => T | PromiseLike<T>,
-  options: LeaseOptions = {},
+  options: LeaseOptions & { readonly signal?: AbortSignal | undefined } = {},
 ): Promise<OncePerOutcome<T>> {
   if (typeof (mutex as Partial<Mutex> | undefined)?.run !== 'function') {
     throw new TypeError(
@@ -38,18 +45,64 @@ export async function oncePer<T>(
   checkInteger('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
-  if (mutex instanceof Lock) mutex.warnUnknownOptions(options, OPTIONS.oncePer)
+  const runtime = mutex instanceof Lock ? mutex.runtime : undefined
+  runtime?.warnUnknownOptions(options, OPTIONS.oncePer)
   let started = false
   const work = (lease: Lease) => {
     started = true
     return job(lease)
   }
-  try {
-    const minHoldMs = options.minHoldMs ?? Math.floor(periodMs / 2)
-    const value = await mutex.run(work, asChecked({ ...options, minHoldMs, timeoutMs: 0 }))
-    return { ran: true, value }
-  } catch (error) {
-    if (!started && error instanceof AcquireTimeoutError) return { ran: false }
-    throw error
+  const attempt = async (minHoldMs: number): Promise<OncePerOutcome<T> | Recovery> => {
+    try {
+      const value = await mutex.run(work, asChecked({ ...options, minHoldMs, timeoutMs: 0 }))
+      return { ran: true, value }
+    } catch (error) {
+      if (started || !(error instanceof AcquireTimeoutError)) throw error
+      // A stand-in for a mutex has no clock to wait on, so it reports the pause.
+      if (error.recovery !== undefined && runtime === undefined) throw error
+      return error.recovery ?? { ran: false }
+    }
   }
+  const minHoldMs = options.minHoldMs ?? Math.floor(periodMs / 2)
+  const first = await attempt(minHoldMs)
+  if ('ran' in first) return first
+
+  const signal = parseSignal(options)
+  const tick = new DelayedTick(runtime as Runtime, { periodMs, minHoldMs })
+  const retry = async (): Promise<OncePerOutcome<T>> => {
+    let result: OncePerOutcome<T> | Recovery = first
+    while (!('ran' in result)) {
+      await tick.waitForRetry(result, signal)
+      result = await attempt(tick.minHoldMs)
+    }
+    return result
+  }
+  return await coalesce(mutex, signal, retry, () => started)
+}
+
+/** The retrying call of each lock name. It resolves to whether the job was started anywhere. */
+const retrying = new WeakMap<Runtime, Map<string, Promise<boolean>>>()
+
+/**
+ * Lets one call per lock retry, so that ticks that pile up in a pause add no load. The others share
+ * its run, or take over if it fails before the job starts.
+ */
+async function coalesce<T>(
+  { runtime, name }: Mutex,
+  signal: AbortSignal | undefined,
+  retry: () => Promise<OncePerOutcome<T>>,
+  hasStarted: () => boolean,
+): Promise<OncePerOutcome<T>> {
+  const calls = retrying.get(runtime) ?? new Map<string, Promise<boolean>>()
+  retrying.set(runtime, calls)
+  for (let earlier = calls.get(name); earlier !== undefined; earlier = calls.get(name)) {
+    signal?.throwIfAborted()
+    if (await (signal ? untilAborted(signal, earlier) : earlier)) return { ran: false }
+  }
+  const outcome = retry().finally(() => calls.delete(name))
+  calls.set(
+    name,
+    outcome.then(() => true, hasStarted),
+  )
+  return await outcome
 }

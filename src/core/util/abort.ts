@@ -48,3 +48,11 @@ export function anySignal(signals: readonly AbortSignal[]): readonly [AbortSigna
   }
   return [controller.signal, dispose]
 }
+
+/** Settles like `work`, or resolves to `undefined` as soon as the signal aborts. */
+export function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const stop = onAbort(signal, () => resolve(undefined))
+    void work.then(resolve, reject).finally(stop)
+  })
+}
