@@ -3,6 +3,7 @@ import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { EXIT } from '../common/exit.ts'
 import { inspectLocks, listLockNames } from '../common/inspection.ts'
 import { formatLockTable, lockToJson } from '../common/lock-format.ts'
+import { recoveryNotice, summarizeRecovery } from '../common/recovery-format.ts'
 import { LIST } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { tableOptionsFor } from '../terminal/style.ts'
@@ -22,6 +23,11 @@ export async function list(args: readonly string[], io: CommandStreams): Promise
       return EXIT.ok
     }
     const reports = await inspectLocks(holdfast, names)
+    const recovery = await holdfast.recovery()
+    if (recovery !== null) {
+      if (json) io.stderr.write(`${jsonLine(recoveryNotice(recovery))}\n`)
+      else stdout.write(`${summarizeRecovery(recovery)}\n`)
+    }
     if (json) {
       for (const report of reports) stdout.write(`${jsonLine(lockToJson(report.name, report))}\n`)
     } else if (reports.length === 0) {

@@ -1,12 +1,12 @@
-import { once } from 'node:events'
-import { createInterface } from 'node:readline'
-import type { HolderReport, Holdfast, LockReport } from '../../index.ts'
+import { endLockRecovery } from '../../core/admin/inspection.ts'
+import type { BreakReport, HolderReport, Holdfast, LockReport } from '../../index.ts'
 import { parseArguments, readLockName } from '../common/arguments.ts'
+import { confirm, needsConfirmation } from '../common/confirm.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { EXIT, usageError } from '../common/exit.ts'
-import { describeOwner, lockToJson } from '../common/lock-format.ts'
+import { describeOwner, holderToJson } from '../common/lock-format.ts'
+import { formatRecovery, recoveryField, recoveryToJson } from '../common/recovery-format.ts'
 import { RELEASE } from '../specs/locks.ts'
-import { hardWrap } from '../terminal/layout.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
 import { duration, jsonLine, visible } from '../terminal/text.ts'
 
@@ -14,17 +14,14 @@ import { duration, jsonLine, visible } from '../terminal/text.ts'
 export async function release(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(RELEASE, args)
   const name = readLockName(RELEASE, parsed)
-  const { force, yes, json } = parsed.options
+  const { force, json } = parsed.options
   if (!force) {
     throw usageError(
       'this breaks the lease of a holder that may still work: say --force if you mean it. ' +
         'A holder of yours releases by ending.',
     )
   }
-  const interactive = !yes
-  if (interactive && !process.stdin.isTTY) {
-    throw usageError('there is no terminal to ask on: add --yes.')
-  }
+  const interactive = needsConfirmation(parsed)
   return await withHoldfast(resolveUrl(parsed, io.env), (holdfast) =>
     forceRelease(holdfast, name, { interactive, json: json === true }, io),
   )
@@ -36,31 +33,59 @@ async function forceRelease(
   { interactive, json }: { interactive: boolean; json: boolean },
   { stdout, stderr }: CommandStreams,
 ): Promise<number> {
-  const displayName = visible(name)
   for (let attempt = 0; ; attempt++) {
     const report = await holdfast.inspect(name)
-    if (report === null || report.holders.length === 0) {
+    const endsPause = attempt === 0 && report?.recovery?.scope === 'lock'
+    if (report === null || (report.holders.length === 0 && !endsPause)) {
+      const result = { name, broken: [], ...recoveryField(report?.recovery) }
       const outcome = attempt === 0 ? 'nobody holds it' : 'it was released meanwhile'
-      stdout.write(json ? `${jsonLine({ name, broken: [] })}\n` : `${displayName}: ${outcome}.\n`)
+      stdout.write(
+        json ? resultToJson(result) : formatResult(result) || `${visible(name)}: ${outcome}.\n`,
+      )
       return EXIT.ok
     }
     if (interactive) {
       if (attempt > 0) stderr.write('They have let go meanwhile, and nothing was changed.\n')
       if (!(await confirmRelease(report, stderr))) return EXIT.failed
     }
-    // Spare any holder that acquired the lock while the prompt was open.
-    const only = interactive ? holderIds(report) : undefined
-    if (interactive && only === undefined && !(await hasAnonymousHolder(holdfast, name))) continue
-    const { broken } = await holdfast.forceRelease(name, { only })
-    if (broken.length === 0) continue
-    if (json) {
-      const { holders } = lockToJson(name, { ...report, holders: broken }) as { holders: object[] }
-      stdout.write(`${jsonLine({ name, broken: holders })}\n`)
-    } else {
-      stdout.write(`${displayName}: broke the lease of\n${broken.map(formatHolder).join('')}`)
-    }
+    const result = await (interactive
+      ? releaseConfirmed(holdfast, report)
+      : holdfast.forceRelease(name))
+    if (result.broken.length === 0 && result.endedRecovery === undefined) continue
+    stdout.write(json ? resultToJson(result) : formatResult(result))
     return EXIT.ok
   }
+}
+
+/** Spares any holder that acquired or reclaimed the lock while the prompt was open. */
+async function releaseConfirmed(holdfast: Holdfast, confirmed: LockReport): Promise<BreakReport> {
+  const { name } = confirmed
+  const only = holderIds(confirmed)
+  const current = await holdfast.inspect(name)
+  if (current === null || (only === undefined && holderIds(current) !== undefined)) {
+    return { name, broken: [] }
+  }
+  const pause = confirmed.recovery?.scope === 'lock' ? current.recovery : undefined
+  const hasEnded = pause !== undefined && (await endLockRecovery(holdfast.runtime, current))
+  const result = await holdfast.forceRelease(name, { only })
+  return hasEnded ? { ...result, endedRecovery: pause } : result
+}
+
+function resultToJson({ name, broken, endedRecovery, recovery }: BreakReport): string {
+  const ended = endedRecovery && { endedRecovery: recoveryToJson(endedRecovery) }
+  return `${jsonLine({ name, broken: broken.map(holderToJson), ...ended, ...recoveryField(recovery) })}\n`
+}
+
+function formatResult({ name, broken, endedRecovery, recovery }: BreakReport): string {
+  const parts: string[] = []
+  if (broken.length > 0) parts.push(`broke the lease of\n${broken.map(formatHolder).join('')}`)
+  if (endedRecovery) parts.push('ended its recovery pause.\n')
+  if (recovery) {
+    parts.push(
+      `still ${formatRecovery(recovery)}. To end the pause for all locks: holdfast recovery end.\n`,
+    )
+  }
+  return parts.map((part) => `${visible(name)}: ${part}`).join('')
 }
 
 /**
@@ -72,45 +97,26 @@ function holderIds({ holders }: LockReport): (string | number)[] | undefined {
   return ids.includes(0) ? undefined : ids
 }
 
-async function hasAnonymousHolder(holdfast: Holdfast, name: string): Promise<boolean> {
-  const report = await holdfast.inspect(name)
-  return report !== null && holderIds(report) === undefined
-}
-
 async function confirmRelease(report: LockReport, stderr: NodeJS.WritableStream): Promise<boolean> {
-  const { name, holders, waiting } = report
+  const { name, holders, waiting, recovery } = report
   const waitersNote = waiting === 0 ? '' : ` ${waiting} ${waiting === 1 ? 'waits' : 'wait'} for it.`
+  const pauseNote =
+    recovery?.scope === 'lock'
+      ? `${visible(name)} is ${formatRecovery(recovery)}. This ends the pause, although the holder of the lost lease may still be running.`
+      : ''
+  if (holders.length === 0) return await confirm(pauseNote + waitersNote, 'End the pause?', stderr)
   const notice =
     `${visible(name)} is held by\n${holders.map(formatHolder).join('')}` +
-    `They work on until they notice: two may be at work.${waitersNote}`
-  // Some terminals, such as serial consoles, report 0 columns.
-  const width = Math.max(20, (stderr as Partial<NodeJS.WriteStream>).columns || 80)
-  const lines = notice.split('\n').flatMap((line) => {
-    const [indent = ''] = /^ */.exec(line) ?? []
-    return hardWrap(line.slice(indent.length), width - indent.length).map((part) => indent + part)
-  })
-  stderr.write(`${lines.join('\n')}\n`)
-  const isConfirmed = await promptYesNo(
+    `They work on until they notice: two may be at work.${waitersNote}${pauseNote && `\n${pauseNote}`}`
+  return await confirm(
+    notice,
     `Break ${holders.length === 1 ? 'this lease' : 'these leases'}?`,
+    stderr,
   )
-  if (!isConfirmed) stderr.write('Nothing was changed.\n')
-  return isConfirmed
 }
 
 function formatHolder(holder: HolderReport): string {
   const held = holder.heldMs === 0 ? '' : `, held for ${duration(holder.heldMs)}`
   const fence = holder.fence === 0 ? '' : `, fence ${holder.fence}`
   return `  ${describeOwner(holder)}${held}${fence}\n`
-}
-
-async function promptYesNo(question: string): Promise<boolean> {
-  const lines = createInterface({ input: process.stdin, output: process.stderr })
-  try {
-    const input = new Promise<string>((resolve) => lines.question(`${question} [y/N] `, resolve))
-    // Ctrl-C and Ctrl-D close the prompt, which counts as no.
-    const answer = await Promise.race([input, once(lines, 'close').then(() => '')])
-    return /^\s*y(es)?\s*$/i.test(answer)
-  } finally {
-    lines.close()
-  }
 }

@@ -23,8 +23,7 @@ export async function run(args: readonly string[], { env }: CommandStreams): Pro
   }
   const timeoutMs = nonblock ? 0 : options.timeoutMs
   const refusedCode = once ? codes.once : nonblock ? codes.conflict : codes.timeout
-  // With --once-per, it is normal that another machine has already taken the job.
-  const request = { ...options, timeoutMs, refusedCode, expectsRefusal: once }
+  const request = { ...options, timeoutMs, refusedCode }
   const { name, deadline } = options
   const sessionOptions = { command: RUN.name, url, env, lock: name, deadline }
   return await runSession(parsed, sessionOptions, async (session) => {

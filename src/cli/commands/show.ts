@@ -7,7 +7,7 @@ import type { CommandStreams } from '../terminal/streams.ts'
 import { tableOptionsFor } from '../terminal/style.ts'
 import { jsonLine, visible } from '../terminal/text.ts'
 
-/** `holdfast show`: prints one lock. Exits with 1 if it has no holders or waiters. */
+/** `holdfast show`: prints one lock. Exits with 1 if it is free. */
 export async function show(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(SHOW, args)
   const name = readLockName(SHOW, parsed)

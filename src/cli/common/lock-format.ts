@@ -1,7 +1,14 @@
+import { hasEntries } from '../../core/admin/inspection.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
 import { count, duration, visible } from '../terminal/text.ts'
+import {
+  explainRecovery,
+  formatRecovery,
+  formatTimeLeft,
+  recoveryField,
+} from './recovery-format.ts'
 
 /** The `--json` representation of a lock. */
 export function lockToJson(name: string, report: LockReport | null): object {
@@ -10,24 +17,29 @@ export function lockToJson(name: string, report: LockReport | null): object {
   return {
     name,
     held: holders.length > 0,
-    kind,
-    capacity,
-    holders: holders.map(({ identity, ours, permits, fence, ttlMs, heldMs, about }) => ({
-      ...about,
-      holder: identity,
-      ours,
-      permits,
-      fence,
-      // Another program's key may have no TTL, and JSON cannot represent Infinity.
-      ttlMs: Number.isFinite(ttlMs) ? Math.round(ttlMs) : null,
-      heldMs: Math.round(heldMs),
-    })),
+    ...(hasEntries(report) && { kind, capacity }),
+    holders: holders.map(holderToJson),
     waiters: waiters.map(({ identity, permits, about }) => ({
       ...about,
       holder: identity,
       permits,
     })),
     waiting,
+    ...recoveryField(report.recovery),
+  }
+}
+
+export function holderToJson(holder: HolderReport): object {
+  const { identity, ours, permits, fence, ttlMs, heldMs, about } = holder
+  return {
+    ...about,
+    holder: identity,
+    ours,
+    permits,
+    fence,
+    // Another program's key may have no TTL, and JSON cannot represent Infinity.
+    ttlMs: Number.isFinite(ttlMs) ? Math.round(ttlMs) : null,
+    heldMs: Math.round(heldMs),
   }
 }
 
@@ -46,7 +58,7 @@ export function describeOwner({ about, ...entry }: HolderReport | WaiterReport):
   )
   if (entry.identity !== '') return owner
   return pid === undefined
-    ? 'a pause after the server lost its locks'
+    ? 'a minimum hold or lock delay'
     : `a minimum hold, lock delay or guarded transaction after ${owner}`
 }
 
@@ -60,11 +72,11 @@ export function formatStartTime(heldMs: number, now: Date = new Date()): string 
   return `${start.getFullYear()}-${pad(start.getMonth() + 1)}-${pad(start.getDate())} ${time}`
 }
 
-/** Shown in the HOST column during a cooldown or recovery pause. */
+/** Shown in the HOST column during a cooldown. */
 const ENDED = '(ended)'
 const ENDED_NOTE =
-  `${ENDED}: nobody holds the lock, but it is kept for a minimum hold, a lock delay, a guarded ` +
-  'transaction, or because its server lost its locks.'
+  `${ENDED}: nobody holds the lock, but it is kept for a minimum hold, a lock delay or a guarded ` +
+  'transaction.'
 
 const LOCK_COLUMNS: readonly Column[] = [
   { title: 'LOCK', minWidth: 12, preferredWidth: 24 },
@@ -80,8 +92,21 @@ const LOCK_COLUMNS: readonly Column[] = [
 /** One row per lock, showing its first holder. */
 export function formatLockTable(reports: readonly LockReport[], style: TableOptions): string[] {
   const rows = reports.map((report) => {
-    const { name, holders, waiting } = report
+    const { name, holders, waiting, recovery } = report
     const [first] = holders
+    if (first === undefined && recovery !== undefined) {
+      const kind = hasEntries(report) ? describeKind(report) : ''
+      return [
+        visible(name),
+        kind,
+        '(recovering)',
+        '',
+        '',
+        '',
+        formatTimeLeft(recovery),
+        String(waiting),
+      ]
+    }
     const others = holders.length > 1 ? ` +${holders.length - 1}` : ''
     return [
       visible(name),
@@ -139,6 +164,8 @@ const WAITER_COLUMNS: readonly Column[] = [
 /** A summary of one lock, followed by tables of its holders and waiters. */
 export function formatLockDetails(report: LockReport, style: TableOptions): string[] {
   const { holders, waiters, waiting } = report
+  const pause = formatPause(report).flatMap((line) => hardWrap(line, style.width))
+  if (pause.length > 0 && !hasEntries(report)) return pause
   const showsPermits = report.kind === 'semaphore' || report.kind === 'read-write'
   const selectColumns = (columns: readonly Column[]): Column[] =>
     columns.filter(({ title }) => showsPermits || title !== 'PERMITS')
@@ -170,6 +197,7 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
     count(waiting, 'waiter')
   return [
     ...hardWrap(title, style.width),
+    ...pause,
     ...(holderRows.length === 0
       ? []
       : ['', ...formatTable(selectColumns(HOLDER_COLUMNS), holderRows, style)]),
@@ -179,4 +207,10 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
       : ['', 'Waiting:', ...formatTable(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
     ...(hidden > 0 ? [`… and ${hidden} more`] : []),
   ]
+}
+
+function formatPause({ name, recovery }: LockReport): string[] {
+  return recovery
+    ? [`${visible(name)}: ${formatRecovery(recovery)}.`, explainRecovery(recovery)]
+    : []
 }

@@ -1,5 +1,14 @@
-import { type AcquireOptions, EngineError, type Holdfast, ReplicaError } from '../../index.ts'
+import { DelayedTick } from '../../core/locks/delayed-tick.ts'
+import {
+  type AcquireOptions,
+  type AcquireTimeoutError,
+  EngineError,
+  type Holdfast,
+  ReplicaError,
+} from '../../index.ts'
+import { explainRecovery, formatRecovery, recoveryField } from '../common/recovery-format.ts'
 import { duration } from '../terminal/text.ts'
+import type { Logger } from './logger.ts'
 import type { RunOptions } from './options.ts'
 import type { Session } from './session.ts'
 import { QueueReporter } from './wait-reporters.ts'
@@ -7,8 +16,6 @@ import { QueueReporter } from './wait-reporters.ts'
 interface LockRequest extends RunOptions {
   /** The exit code to report if the lock is not granted. */
   readonly refusedCode: number
-  /** If set, a refusal is logged only with `--verbose`. */
-  readonly expectsRefusal?: boolean
 }
 
 /** A shorter timeout could expire before the engine's first reply. */
@@ -24,28 +31,35 @@ export async function acquireLease<L>(
   // The time spent connecting counts against --wait.
   const remainingMs = Math.ceil(request.deadline - performance.now())
   const waitMs = timeoutMs && Math.max(remainingMs, Math.min(timeoutMs, ROUND_TRIP_MS))
+  const isScheduled = request.periodMs > 0
   const queue = new QueueReporter(logger, lock, env)
   const subscriptions = [
     holdfast.on('waiting', ({ ahead, occupant }) => {
       outages.onReply()
       queue.update(ahead, occupant)
     }),
+    holdfast.on('recovering', (recovery) => {
+      // A call that does not wait reports the pause in its refusal.
+      if (isScheduled || timeoutMs !== 0) queue.onRecovery(recovery)
+    }),
     holdfast.on('stalled', ({ error }) => outages.onFailure(error)),
     holdfast.on('resumed', () => outages.onReply()),
   ]
   const startedAt = performance.now()
-  try {
-    const lease = await tryAtLeastOnce(waitMs, (limitMs) => {
-      return acquire({
-        signal: signals.abortSignal,
-        ttlMs,
-        lockDelayMs: effectiveLockDelayMs(holdfast, request),
-        minHoldMs,
-        throughOutages: true,
-        ...(limitMs === undefined ? {} : { timeoutMs: limitMs }),
-        ...(label === undefined ? {} : { label }),
-      })
+  const attempt = (limitMs: number | undefined, holdMs = minHoldMs): Promise<L> =>
+    acquire({
+      signal: signals.abortSignal,
+      ttlMs,
+      lockDelayMs: effectiveLockDelayMs(holdfast, request),
+      minHoldMs: holdMs,
+      throughOutages: true,
+      ...(limitMs === undefined ? {} : { timeoutMs: limitMs }),
+      ...(label === undefined ? {} : { label }),
     })
+  try {
+    const lease = await (isScheduled
+      ? tryAfterRecovery(holdfast, request, signals.abortSignal, (holdMs) => attempt(0, holdMs))
+      : tryAtLeastOnce(waitMs, attempt))
     outages.onSuccess()
     const waitedMs = Math.round(performance.now() - startedAt)
     const message = `lock ${JSON.stringify(lock)}: granted after ${duration(waitedMs)}.`
@@ -53,20 +67,55 @@ export async function acquireLease<L>(
     return lease
   } catch (error) {
     if (!isTimeout(error)) throw error
-    // Drop the last sentence, which is advice for API users, and show the original --wait.
-    const outcome = timeoutMs ? `was not granted within ${duration(timeoutMs)}` : 'is taken'
-    const message = error.message
-      .replace(/^Lock/, 'lock')
-      .replace(/\. [^.]*\.$/, '.')
-      .replace(/was not granted within \d+ ms/, outcome)
-    const fields = { lock, exitCode: request.refusedCode }
-    if (request.expectsRefusal) logger.verbose('refused', message, fields)
-    else logger.info('refused', message, fields)
+    logRefusal(logger, request, error)
     return undefined
   } finally {
     for (const unsubscribe of subscriptions) unsubscribe()
     queue.close()
     outages.cancelPending()
+  }
+}
+
+function logRefusal(logger: Logger, request: LockRequest, error: AcquireTimeoutError): void {
+  const { name: lock, timeoutMs, periodMs, refusedCode } = request
+  const message = describeRefusal(error, timeoutMs)
+  const fields = { lock, exitCode: refusedCode, ...recoveryField(error.recovery) }
+  // With --once-per, it is normal that another machine has already taken the job.
+  if (periodMs > 0) logger.verbose('refused', message, fields)
+  else logger.info('refused', message, fields)
+}
+
+function describeRefusal(
+  { lock, message, recovery }: AcquireTimeoutError,
+  timeoutMs: number | undefined,
+): string {
+  const timedOut = timeoutMs ? `was not granted within ${duration(timeoutMs)}` : undefined
+  if (recovery !== undefined) {
+    const outcome = `${timedOut ? `${timedOut}:` : 'is'} ${formatRecovery(recovery)}`
+    return `lock ${JSON.stringify(lock)} ${outcome}. ${explainRecovery(recovery)}`
+  }
+  // Drop the last sentence, which is advice for API users, and show the original --wait.
+  return message
+    .replace(/^Lock/, 'lock')
+    .replace(/\. [^.]*\.$/, '.')
+    .replace(/was not granted within \d+ ms/, timedOut ?? 'is taken')
+}
+
+/** Retries a non-blocking attempt for as long as a recovery pause refuses it, like `oncePer`. */
+async function tryAfterRecovery<L>(
+  { runtime }: Holdfast,
+  options: RunOptions,
+  signal: AbortSignal,
+  attempt: (minHoldMs: number) => Promise<L>,
+): Promise<L> {
+  const tick = new DelayedTick(runtime, options)
+  for (let { minHoldMs } = options; ; minHoldMs = tick.minHoldMs) {
+    try {
+      return await attempt(minHoldMs)
+    } catch (error) {
+      if (!isTimeout(error) || error.recovery === undefined) throw error
+      await tick.waitForRetry(error.recovery, signal)
+    }
   }
 }
 
@@ -78,7 +127,7 @@ function effectiveLockDelayMs({ engine }: Holdfast, { lockDelayMs, graceMs }: Ru
   return engine.name === 'sqlite' ? Math.max(lockDelayMs, graceMs + 1000) : lockDelayMs
 }
 
-function isTimeout(error: unknown): error is Error {
+function isTimeout(error: unknown): error is AcquireTimeoutError {
   return (error as { code?: unknown }).code === 'HOLDFAST_ACQUIRE_TIMEOUT'
 }
 

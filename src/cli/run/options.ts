@@ -26,6 +26,8 @@ export interface RunOptions {
   readonly graceMs: number
   readonly lockDelayMs: number
   readonly minHoldMs: number
+  /** The value of `--once-per`, or 0. */
+  readonly periodMs: number
   readonly label: string | undefined
 }
 
@@ -57,6 +59,7 @@ export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
     graceMs,
     lockDelayMs,
     minHoldMs: readMs('min-hold', 0, Math.floor(periodMs / 2)),
+    periodMs,
     label: stringOption(args, 'label') ?? defaultLabel(command),
   }
 }

@@ -1,9 +1,12 @@
 import { isatty } from 'node:tty'
-import { type Occupant, ReplicaError } from '../../index.ts'
+import { type Occupant, type Recovery, ReplicaError } from '../../index.ts'
+import { explainRecovery, formatRecovery, recoveryField } from '../common/recovery-format.ts'
 import type { Logger } from './logger.ts'
 
 /** Shorter waits and outages are not reported by default. */
 const NOTICE_DELAY_MS = 1000
+
+const SAME_PAUSE_MS = 5000
 
 /** Reports the queue position: once on a terminal, or on every change with `--verbose`. */
 export class QueueReporter {
@@ -14,6 +17,8 @@ export class QueueReporter {
   #ahead = 0
   #timer: NodeJS.Timeout | undefined
   #deadlockReported = false
+  /** When the last reported recovery pause ends, by `performance.now()`. */
+  #pauseEndsAt = Number.NEGATIVE_INFINITY
 
   constructor(logger: Logger, lock: string, env: NodeJS.ProcessEnv) {
     this.#logger = logger
@@ -30,6 +35,18 @@ export class QueueReporter {
     else if (isatty(2) && !this.#logger.json) {
       this.#timer ??= setTimeout(() => this.#report(), NOTICE_DELAY_MS).unref()
     }
+  }
+
+  /** Reports each pause once, even without a terminal, so that logs explain a late job. */
+  onRecovery(recovery: Recovery): void {
+    const now = performance.now()
+    // Retries report the same pause, and their replies may be late.
+    const isReported = now < this.#pauseEndsAt + SAME_PAUSE_MS
+    this.#pauseEndsAt = now + recovery.remainingMs
+    if (isReported) return
+    const lock = this.#lock
+    const message = `lock ${JSON.stringify(lock)} is ${formatRecovery(recovery)}; waiting. ${explainRecovery(recovery)}`
+    this.#logger.info('recovering', message, { lock, ...recoveryField(recovery) })
   }
 
   close(): void {

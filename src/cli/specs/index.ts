@@ -1,7 +1,7 @@
 import type { CommandSpec } from '../common/spec.ts'
 import { DEMO } from './demo.ts'
 import { BENCH, DOCTOR } from './diagnostics.ts'
-import { LIST, RELEASE, SHOW, WATCH } from './locks.ts'
+import { LIST, RECOVERY, RELEASE, SHOW, WATCH } from './locks.ts'
 import { ELECT, RUN } from './run.ts'
 import { COMPLETION, POSTGRES } from './setup.ts'
 
@@ -13,6 +13,7 @@ export const COMMAND_SPECS: readonly CommandSpec[] = [
   SHOW,
   WATCH,
   RELEASE,
+  RECOVERY,
   DOCTOR,
   BENCH,
   DEMO,

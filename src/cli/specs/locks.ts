@@ -40,8 +40,8 @@ export const SHOW: CommandSpec = {
     },
   ],
   exitCodes: [
-    ['0', 'Somebody holds the lock or waits for it.'],
-    ['1', 'Nobody does.'],
+    ['0', 'Somebody holds the lock or waits for it, or it is recovering.'],
+    ['1', 'The lock is free.'],
   ],
   firstArgument: 'lock',
 }
@@ -80,6 +80,7 @@ export const RELEASE: CommandSpec = {
     'Ends the leases of all holders and lets the next in line in. It says whose leases they ' +
       'are, and asks first; a holder who gets the lock meanwhile keeps it. The holders learn it at their next renewal; until then they work on, ' +
       'so a resource should check the fence.',
+    'It also ends the recovery pause of a lost long lease, but not a server-wide pause.',
   ],
   options: [
     { name: 'force', short: 'f', text: 'Needed: say that you mean it.' },
@@ -97,4 +98,32 @@ export const RELEASE: CommandSpec = {
     ['1', 'You said no.'],
   ],
   firstArgument: 'lock',
+}
+
+export const RECOVERY: CommandSpec = {
+  name: 'recovery',
+  summary: 'Show or end the pause after data loss.',
+  usage: ['recovery [options]', 'recovery end [options]'],
+  description: [
+    'After a restart or failover that may have lost leases, new grants are paused until those ' +
+      'leases have expired. This command shows the remaining time.',
+    '"recovery end" ends the pause for all locks, after a confirmation. Use it only if the ' +
+      'earlier holders have stopped, or if your resources check fencing tokens. If a lost long ' +
+      'lease pauses a single lock, "release --force" ends only that pause.',
+  ],
+  options: [
+    { name: 'yes', short: 'y', text: 'End the pause without a confirmation.' },
+    URL_OPTION,
+    jsonOption('the result'),
+    HELP_OPTION,
+  ],
+  examples: [
+    { text: 'Show the remaining time.', line: 'holdfast recovery' },
+    { text: 'End the pause from a script.', line: 'holdfast recovery end --yes' },
+  ],
+  exitCodes: [
+    ['0', 'The state was shown, the pause was ended, or there was none.'],
+    ['1', 'You said no.'],
+  ],
+  firstArgument: ['end'],
 }

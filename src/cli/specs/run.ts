@@ -80,7 +80,8 @@ export const RUN: CommandSpec = {
         'For a job that many machines start once in this time, each by its own cron: one of them ' +
         'runs it, the others leave in silence with 0 (-E changes it). It takes the lock without ' +
         'waiting and keeps it for half of the time at least, so that clocks may differ. 1d also does ' +
-        'for a job that comes more seldom, such as once a month.',
+        'for a job that comes more seldom, such as once a month. During a recovery pause it waits, ' +
+        'and then one machine runs the job.',
     },
     {
       name: 'min-hold',

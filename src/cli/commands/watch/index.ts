@@ -32,7 +32,7 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   const json = parsed.options['json'] === true
   const holdfast = await openHoldfast(url)
   const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)
-  const view = screen ? new ScreenView(screen, io) : new LogView(io.stdout, json)
+  const view = screen ? new ScreenView(screen, io) : new LogView(io, json)
 
   const controller = new AbortController()
   const quit = (): void => controller.abort()
@@ -45,7 +45,8 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
     while (!controller.signal.aborted) {
       try {
         const names = name === undefined ? await listLockNames(holdfast, prefix ?? '') : [name]
-        view.update(name, await inspectLocks(holdfast, names))
+        const recovery = name === undefined ? await holdfast.recovery() : null
+        view.update(name, await inspectLocks(holdfast, names), recovery)
       } catch (error) {
         const cliError = toCliError(error, url)
         if (!(cliError instanceof CliError)) throw cliError

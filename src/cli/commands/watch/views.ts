@@ -1,4 +1,4 @@
-import type { LockReport } from '../../../index.ts'
+import type { LockReport, Recovery } from '../../../index.ts'
 import {
   describeKind,
   describeOwner,
@@ -7,6 +7,7 @@ import {
   formatStartTime,
   lockToJson,
 } from '../../common/lock-format.ts'
+import { formatRecovery, recoveryNotice, summarizeRecovery } from '../../common/recovery-format.ts'
 import { hardWrap, truncate } from '../../terminal/layout.ts'
 import type { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
@@ -14,8 +15,8 @@ import { styleFor, tableOptionsFor, widthFor } from '../../terminal/style.ts'
 import { count, jsonLine, visible } from '../../terminal/text.ts'
 
 interface WatchView {
-  /** `name` is set if a single lock is being watched. */
-  update(name: string | undefined, reports: readonly LockReport[]): void
+  /** `name` is set if a single lock is being watched. Its pause is then in its report. */
+  update(name: string | undefined, reports: readonly LockReport[], recovery: Recovery | null): void
   showError(message: string): void
 }
 
@@ -29,11 +30,17 @@ export class ScreenView implements WatchView {
     this.#io = io
   }
 
-  update(name: string | undefined, reports: readonly LockReport[]): void {
+  update(
+    name: string | undefined,
+    reports: readonly LockReport[],
+    recovery: Recovery | null,
+  ): void {
     const [report] = reports
     const style = tableOptionsFor(this.#io)
     if (name === undefined) {
-      this.#draw(reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style))
+      const notice = recovery === null ? [] : hardWrap(summarizeRecovery(recovery), style.width)
+      const table = reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style)
+      this.#draw([...notice, ...table])
     } else if (report === undefined) {
       this.#draw(hardWrap(`${visible(name)}: nobody holds it or waits for it.`, style.width))
     } else {
@@ -54,19 +61,25 @@ export class ScreenView implements WatchView {
 
 /** Prints a line of text or JSON for each lock that changed. */
 export class LogView implements WatchView {
-  readonly #stdout: NodeJS.WritableStream
+  readonly #io: CommandStreams
   readonly #json: boolean
   #previous = new Map<string, string>()
   #started = false
+  #recoveryScope: Recovery['scope'] | undefined
   /** Set during an outage, to avoid repeating the same error. */
   #lastError: string | undefined
 
-  constructor(stdout: NodeJS.WritableStream, json: boolean) {
-    this.#stdout = stdout
+  constructor(io: CommandStreams, json: boolean) {
+    this.#io = io
     this.#json = json
   }
 
-  update(name: string | undefined, reports: readonly LockReport[]): void {
+  update(
+    name: string | undefined,
+    reports: readonly LockReport[],
+    recovery: Recovery | null,
+  ): void {
+    this.#updateRecovery(recovery)
     const current = new Map(reports.map((report) => [report.name, fingerprint(report)]))
     // Print every lock again after an outage, so that the log shows when it ended.
     const hasRecovered = this.#lastError !== undefined
@@ -90,29 +103,38 @@ export class LogView implements WatchView {
     this.#write(this.#json ? { error: message } : `error: ${visible(message)}`)
   }
 
+  #updateRecovery(recovery: Recovery | null): void {
+    if (recovery?.scope === this.#recoveryScope) return
+    this.#recoveryScope = recovery?.scope
+    if (this.#json) this.#write(recoveryNotice(recovery), this.#io.stderr)
+    else this.#write(summarizeRecovery(recovery))
+  }
+
   #writeLock(name: string, report: LockReport | null): void {
     if (this.#json) this.#write(lockToJson(name, report))
     else this.#write(report === null ? `${visible(name)}: free` : summarize(report))
   }
 
-  #write(text: string | object): void {
+  #write(text: string | object, stream: NodeJS.WritableStream = this.#io.stdout): void {
     const at = new Date().toISOString()
     const line = typeof text === 'string' ? `${at} ${text}` : jsonLine({ at, ...text })
-    this.#stdout.write(`${line}\n`)
+    stream.write(`${line}\n`)
   }
 }
 
 /** Covers holders and waiters but not TTLs, so that renewals do not count as changes. */
-function fingerprint({ holders, waiters, waiting }: LockReport): string {
+function fingerprint({ holders, waiters, waiting, recovery }: LockReport): string {
   const held = holders.map(({ identity, fence }) => [identity, fence])
-  return JSON.stringify([held, waiters.map(({ identity }) => identity), waiting])
+  return JSON.stringify([held, waiters.map(({ identity }) => identity), waiting, recovery?.scope])
 }
 
 function summarize(report: LockReport): string {
-  const { name, holders, waiting } = report
+  const { name, holders, waiting, recovery } = report
+  const queue = `${recovery ? `${formatRecovery(recovery)}; ` : ''}${count(waiting, 'waiter')}`
+  if (recovery && holders.length === 0) return `${visible(name)}: ${queue}`
   const held =
     holders.length === 0
       ? 'held by nobody'
       : `held by ${holders.map((holder) => `${describeOwner(holder)}, fence ${holder.fence}`).join('; ')}`
-  return `${visible(name)} (${describeKind(report)}): ${held}; ${count(waiting, 'waiter')}`
+  return `${visible(name)} (${describeKind(report)}): ${held}; ${queue}`
 }

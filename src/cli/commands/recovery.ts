@@ -1,0 +1,37 @@
+import { parseArguments, readPositionals } from '../common/arguments.ts'
+import { confirm, needsConfirmation } from '../common/confirm.ts'
+import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { EXIT, usageError } from '../common/exit.ts'
+import { recoveryField, summarizeRecovery } from '../common/recovery-format.ts'
+import { RECOVERY } from '../specs/locks.ts'
+import type { CommandStreams } from '../terminal/streams.ts'
+import { jsonLine } from '../terminal/text.ts'
+
+const RISK = 'Holders of lost leases may still be running, and can overlap with new holders.'
+
+/** `holdfast recovery [end]`: shows the recovery pause, or ends it after confirmation. */
+export async function recovery(args: readonly string[], io: CommandStreams): Promise<number> {
+  const parsed = parseArguments(RECOVERY, args)
+  const [action] = readPositionals(RECOVERY, parsed, 1)
+  if (action !== undefined && action !== 'end') {
+    throw usageError(`unknown action ${JSON.stringify(action)}. See holdfast recovery --help.`)
+  }
+  const interactive = action === 'end' && needsConfirmation(parsed)
+  const print = (fields: object, text: string): number => {
+    io.stdout.write(`${parsed.options['json'] ? jsonLine(fields) : text}\n`)
+    return EXIT.ok
+  }
+  return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
+    const pause = await holdfast.recovery()
+    const summary = summarizeRecovery(pause)
+    if (action === undefined) {
+      return print({ recovering: pause !== null, ...recoveryField(pause) }, summary)
+    }
+    if (pause === null) return print({ ended: false }, summary)
+    const question = 'End the pause for all locks?'
+    if (interactive && !(await confirm(`${summary}\n${RISK}`, question, io.stderr)))
+      return EXIT.failed
+    const ended = await holdfast.endRecovery()
+    return print({ ended }, ended ? 'Ended the recovery pause.' : 'The pause had already ended.')
+  })
+}
