@@ -16,6 +16,8 @@ import {
   JOINED_AHEAD,
   lockAttributes,
   PERMITS,
+  RECOVERY_REMAINING,
+  RECOVERY_SCOPE,
   WAITED,
 } from './attributes.ts'
 import { recordFailure } from './errors.ts'
@@ -74,6 +76,16 @@ export class Acquires {
     this.#meters.waiters.add(1, open.metricAttributes)
   }
 
+  recovering(acquire: AcquireTrace): void {
+    const open = this.#spans.get(acquire)
+    if (open === undefined || acquire.recovery === undefined) return
+    const seconds = acquire.recovery.remainingMs / 1000
+    const scope = { [RECOVERY_SCOPE]: acquire.recovery.scope }
+    const spanContext = trace.setSpan(open.parent, open.span)
+    this.#meters.recovery.record(seconds, { ...open.metricAttributes, ...scope }, spanContext)
+    open.span.setAttributes({ ...scope, [RECOVERY_REMAINING]: seconds })
+  }
+
   end(acquire: AcquireTrace): void {
     const open = this.#spans.get(acquire)
     if (open === undefined) return
@@ -117,8 +129,9 @@ export class Acquires {
   }
 }
 
-function outcomeOf({ error, result }: AcquireTrace): string {
-  if (result !== undefined) return result === null ? 'busy' : 'granted'
+function outcomeOf({ error, result, recovery }: AcquireTrace): string {
+  if (result === null) return recovery ? 'recovering' : 'busy'
+  if (result !== undefined) return 'granted'
   if (error instanceof AcquireTimeoutError) return 'timeout'
   // Any other error is the reason of the caller's signal.
   return error instanceof HoldfastError ? 'failed' : 'aborted'

@@ -61,6 +61,7 @@ export function instrument(options: InstrumentOptions = {}): () => void {
   const subscriptions = [
     listen<AcquireTrace>('tracing:holdfast:acquire:start', (traced) => acquires.start(traced)),
     listen<AcquireTrace>('holdfast:waiting', (traced) => acquires.waiting(traced)),
+    listen<AcquireTrace>('holdfast:recovering', (traced) => acquires.recovering(traced)),
     listen<AcquireTrace>('tracing:holdfast:acquire:asyncEnd', (traced) => acquires.end(traced)),
     listen<HoldTrace>('tracing:holdfast:hold:start', (traced) =>
       holds.start(traced, acquires.origin(traced.acquire)),

@@ -11,10 +11,14 @@ const HOLD_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300,
 /** In seconds, from a fast round trip to a timeout. */
 const RENEW_BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5]
 
+/** In seconds, from the end of a server-wide pause to the pause of a long lease. */
+const RECOVERY_BUCKETS = [1, 2.5, 5, 10, 30, 60, 300, 900, 3600, 14_400]
+
 export class Meters {
   readonly wait: Histogram
   readonly hold: Histogram
   readonly renew: Histogram
+  readonly recovery: Histogram
   readonly waiters: UpDownCounter
   readonly leases: UpDownCounter
   readonly losses: Counter
@@ -35,6 +39,11 @@ export class Meters {
       description: 'Round-trip time of a renewal batch.',
       unit: 's',
       advice: { explicitBucketBoundaries: RENEW_BUCKETS },
+    })
+    this.recovery = meter.createHistogram('holdfast.recovery.remaining', {
+      description: 'Time left in a recovery pause when it first delays or refuses a call.',
+      unit: 's',
+      advice: { explicitBucketBoundaries: RECOVERY_BUCKETS },
     })
     this.waiters = meter.createUpDownCounter('holdfast.waiter.count', {
       description: 'Calls in this process that are waiting for a lock.',

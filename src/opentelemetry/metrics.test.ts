@@ -2,6 +2,7 @@ import { DiagLogLevel, diag, trace } from '@opentelemetry/api'
 import { instrument } from 'holdfast/opentelemetry'
 import { afterEach, describe, expect, it } from 'vitest'
 import { heard } from '../../test/support/channels.ts'
+import { RecoveringServer } from '../../test/support/recovering-server.ts'
 import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
 
@@ -16,6 +17,29 @@ const report = (...options: ConstructorParameters<typeof Reports>): Reports => {
 afterEach(() => reports.stop())
 
 describe('metrics', () => {
+  it('distinguish a recovery pause from contention', async () => {
+    const { clock, process } = rig()
+    const server = new RecoveringServer(clock)
+    const mutex = process({ engine: server.engine() }).holdfast.mutex('m', { handover: true })
+    report()
+    server.pause(8000)
+    await mutex.tryAcquire()
+    watch(mutex.acquire({ timeoutMs: 1000 }))
+    watch(mutex.acquire())
+    await clock.advance(9000)
+    const scope = { 'holdfast.recovery.scope': 'server' }
+    expect(await reports.series('holdfast.recovery.remaining')).toMatchObject([
+      { attributes: scope, value: { count: 3, sum: 24 } },
+    ])
+    expect(reports.spans.map(({ attributes }) => attributes)).toMatchObject(
+      ['recovering', 'timeout', 'granted'].map((outcome) => ({
+        ...scope,
+        'holdfast.recovery.remaining': 8,
+        'holdfast.acquire.outcome': outcome,
+      })),
+    )
+  })
+
   it('count the wait by its outcome', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
