@@ -5,6 +5,7 @@ import type {
   ListQuery,
   NodeList,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   StatusListener,
 } from '../../core/contract/engine.ts'
@@ -103,6 +104,14 @@ export class ClientEngine implements Engine {
   async enlist(entry: NodeList): ReturnType<NonNullable<Engine['enlist']>> {
     const engine = this.#engine('enlist') as Required<Engine>
     return await engine.enlist(entry)
+  }
+
+  async recovery(): Promise<Recovery | null> {
+    return (await this.#engine('recovery').recovery?.()) ?? null
+  }
+
+  async endRecovery(): Promise<boolean> {
+    return (await this.#engine('endRecovery').endRecovery?.()) ?? false
   }
 
   async diagnose(expected: Expectations): ReturnType<NonNullable<Engine['diagnose']>> {

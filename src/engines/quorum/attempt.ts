@@ -1,11 +1,19 @@
 import { createClaim } from '../../core/acquire/claim.ts'
 import { sleep } from '../../core/contract/clock.ts'
-import type { Claim, EntryStatus, Held, Unknown, Waiting } from '../../core/contract/engine.ts'
+import type {
+  Claim,
+  EntryStatus,
+  Held,
+  Recovery,
+  Unknown,
+  Waiting,
+} from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { retryDelayMs } from '../../core/timing/retry.ts'
 import type { QuorumContext } from './context.ts'
 import { noQuorumError } from './errors.ts'
 import type { EntryRecord } from './records/entry-record.ts'
+import { majorityRecovery, withRecovery } from './recovery.ts'
 import type { Node } from './voting/node.ts'
 import {
   anyOccupant,
@@ -71,8 +79,10 @@ export class Attempt {
       const result = await this.#requestGrants()
       if (this.#hasEnded()) break
       const status = await this.#applyDecision(result)
-      if (status?.state === 'held') this.#dequeueWinner(result)
-      if (status !== undefined) return status
+      if (status === undefined) continue
+      if (status.state !== 'held') return withRecovery(status, recoveryOf(result.replies))
+      this.#dequeueWinner(result)
+      return status
     }
     return { state: 'absent' }
   }
@@ -215,7 +225,10 @@ export class Attempt {
       return queueStatus
     }
     const holder = majorityOccupant(replies)?.identity
-    const keptNode = holder === undefined || this.#isHandoff ? this.#nodeToKeep(replies) : undefined
+    // Further rounds cannot win during a recovery pause.
+    const isPaused = recoveryOf(replies) !== undefined
+    const mayWin = !isPaused && (holder === undefined || this.#isHandoff)
+    const keptNode = mayWin ? this.#nodeToKeep(replies) : undefined
     this.#rollBackRound(result, keptNode)
     if (keptNode !== undefined) {
       this.#record.grants.set(keptNode, true)
@@ -224,7 +237,7 @@ export class Attempt {
       return undefined
     }
     if (this.#claim.wait) return this.#markWaiting(replies, holder)
-    if (holder !== undefined || this.#rounds >= MAX_ROUNDS) {
+    if (holder !== undefined || isPaused || this.#rounds >= MAX_ROUNDS) {
       return { state: 'absent', ...anyOccupant(replies) }
     }
     await this.#pause(elapsedMs * 2)
@@ -260,6 +273,8 @@ export class Attempt {
       // The reply to a poll may omit the occupant.
       const { occupant } = status
       record.isInWrongQueue = occupant ? occupant.identity !== holder : wasInWrongQueue
+      // A paused node does not have the holder, so it would not announce the release.
+      record.isInWrongQueue ||= status.recovery !== undefined
     }
     // A single mismatch may be a handoff in progress, so check again soon before moving.
     if (record.isInWrongQueue && wasInWrongQueue) return this.#changeQueue(replies, holder)
@@ -314,6 +329,10 @@ export class Attempt {
       vote: state === 'held' ? 'granted' : 'taken',
     }))
   }
+}
+
+function recoveryOf(replies: StatusReplies): Recovery | undefined {
+  return majorityRecovery(replies, (status) => (status.state === 'held' ? null : status.recovery))
 }
 
 /** Unwraps the reply to a renewal of one entry. */

@@ -9,6 +9,7 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   StatusListener,
   Unknown,
@@ -32,6 +33,7 @@ import { NodeListCheck } from './node-lists.ts'
 import { OriginCheck } from './origin-check.ts'
 import type { EntryRecord } from './records/entry-record.ts'
 import { EntryRecords } from './records/entry-records.ts'
+import { endRecovery, readRecovery } from './recovery.ts'
 import { release } from './release.ts'
 import { type LeaseToRenew, renewLeases, renewWaiter } from './renewal.ts'
 import { Node } from './voting/node.ts'
@@ -243,7 +245,8 @@ export class QuorumEngine implements Engine {
         // An attempt that started meanwhile has newer information.
         if (status?.state === 'absent' && record.attempt === undefined) return status
         if (status?.state === 'held') record.grants.set(record.queueNode, true)
-        if (status?.state === 'waiting' && status.ahead > 0) return status
+        // Only a round on all nodes shows whether one node's pause affects the quorum.
+        if (status?.state === 'waiting' && status.ahead > 0 && !status.recovery) return status
       }
       return await this.#attempt(record, { ...entry, wait: true }, record.queueNode !== undefined)
     } catch (error) {
@@ -269,6 +272,16 @@ export class QuorumEngine implements Engine {
   async list(query: ListQuery): Promise<LockPage> {
     this.#assertOpen()
     return await listLocks(this.#context, query)
+  }
+
+  async recovery(): Promise<Recovery | null> {
+    this.#assertOpen()
+    return await readRecovery(this.#context)
+  }
+
+  async endRecovery(): Promise<boolean> {
+    this.#assertOpen()
+    return await endRecovery(this.#context)
   }
 
   async diagnose(expected: Expectations): Promise<readonly Finding[]> {

@@ -30,7 +30,7 @@ export function failedVote(error: unknown): Vote {
 /** The error for a read-only operation that too few nodes completed. */
 export function readError(
   context: QuorumContext,
-  operation: 'inspect' | 'list' | 'diagnose',
+  operation: 'inspect' | 'list' | 'diagnose' | 'recovery',
   replies: readonly NodeReply<unknown>[],
   lock?: string,
 ): Error {

@@ -1,6 +1,7 @@
 import type { HolderState, ListQuery, LockPage, LockState } from '../../core/contract/engine.ts'
 import type { QuorumContext } from './context.ts'
 import { readError } from './errors.ts'
+import { majorityRecovery, withRecovery } from './recovery.ts'
 import { countOk, resultOf } from './voting/replies.ts'
 import { collectReplies } from './voting/round.ts'
 import { majorityDeadline, majorityValue } from './voting/tally.ts'
@@ -13,13 +14,21 @@ export async function inspectLock(context: QuorumContext, name: string): Promise
   if (okCount < majority) throw readError(context, 'inspect', replies, name)
   const states = replies.flatMap((reply) => resultOf(reply) ?? [])
   if (states.length === 0) return null
-  const holder = majorityHolder(context, states, nodes.length - okCount)
-  const longest = states.reduce((max, state) => (state.waiting > max.waiting ? state : max))
-  if (holder === undefined && longest.waiting === 0) return null
-  return { ...longest, holders: holder === undefined ? [] : [holder] }
+  const recovery = majorityRecovery(replies, (state) => state?.recovery)
+  const pausedCount = states.filter((state) => state.recovery).length
+  const holder = recovery
+    ? undefined
+    : majorityHolder(context, states, nodes.length - okCount + pausedCount)
+  // A node that reports only a pause does not know the lock's kind.
+  const longest = states.reduce((max, state) => {
+    const isTieWithPaused = state.waiting === max.waiting && max.recovery !== undefined
+    return state.waiting > max.waiting || isTieWithPaused ? state : max
+  })
+  if (holder === undefined && longest.waiting === 0 && recovery === undefined) return null
+  return withRecovery({ ...longest, holders: holder === undefined ? [] : [holder] }, recovery)
 }
 
-/** Nodes that did not reply count towards the holder, because they may have its lease. */
+/** Unresponsive and paused nodes count towards the holder, because they may have granted it. */
 function majorityHolder(
   { nodes, majority }: QuorumContext,
   states: readonly LockState[],
