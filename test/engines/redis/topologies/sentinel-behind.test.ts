@@ -1,5 +1,6 @@
 // @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
+import { createSentinel } from 'redis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type RunningServer, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
@@ -65,6 +66,38 @@ describe('Sentinels that disagree', () => {
     const lease = await a.mutex('job').acquire()
     expect(await now.call('get', 'holdfast:job')).toBe(lease.identity)
     expect(await b.mutex('job').tryAcquire()).toBeNull()
+  })
+
+  async function openNodeRedis(...asked: readonly RunningServer[]): Promise<Holdfast> {
+    const sentinelRootNodes = asked.map(({ host, port }) => ({ host, port }))
+    const holdfast = await connect(createSentinel({ name: 'main', sentinelRootNodes }))
+    opened.push(holdfast)
+    return holdfast
+  }
+
+  /** A Sentinel that stalls is heard late, so the move to its primary may take a moment. */
+  async function expectNewPrimary(holdfast: Holdfast, name: string): Promise<void> {
+    await now.call('set', `holdfast:${name}`, 'held')
+    await until(() => holdfast.inspect(name).then(Boolean, () => false), {
+      what: 'the new primary',
+      timeoutMs: 25_000,
+    })
+    expect(await holdfast.mutex(name).tryAcquire()).toBeNull()
+  }
+
+  it('are all compared through node-redis, which itself trusts the first', async () => {
+    await expectNewPrimary(await openNodeRedis(behind, ahead), 'compared')
+  })
+
+  it('move a node-redis user whose own Sentinel misses the failover', async () => {
+    const denied = await sentinelOf({ server: now, epoch: 2 })
+    sentinels.push(denied)
+    await denied.call('acl', 'setuser', 'default', '-sentinel')
+    const holdfast = await openNodeRedis(behind, denied)
+    await old.call('set', 'holdfast:before', 'held')
+    expect(await holdfast.inspect('before')).not.toBeNull()
+    await denied.call('acl', 'setuser', 'default', '+sentinel')
+    await expectNewPrimary(holdfast, 'moved')
   })
 
   it('may mean one server by its name and by its address', async () => {

@@ -15,10 +15,34 @@ export interface SentinelClient<Client> {
   /** Since version 6. */
   duplicate?(overrides: object): SentinelClient<Client>
   getMasterNode(): Address | undefined
+  getSentinelNode(): Address | undefined
   on(event: string, listener: (change: TopologyChange) => void): unknown
   off(event: string, listener: (change: TopologyChange) => void): unknown
   /** Calls `use` with the internal client for the primary. */
   _execute<T>(isReadonly: boolean, use: (client: Client) => Promise<T>): Promise<T>
+}
+
+/**
+ * Reads the client's private options, or returns `undefined` if it cannot, as in version 5.
+ * `duplicate` passes them to the constructor of its receiver's prototype, so it is called on a
+ * stand-in whose constructor records them. The client is not modified.
+ */
+export function readSentinelOptions(client: SentinelClient<unknown>): unknown {
+  class Recorder {
+    readonly options: unknown
+
+    constructor(options: unknown) {
+      this.options = options
+    }
+  }
+  const prototype = Object.create(client, { constructor: { value: Recorder } }) as object
+  try {
+    const copy: unknown = client.duplicate?.call(Object.create(prototype), {})
+    return copy instanceof Recorder ? copy.options : undefined
+  } catch {
+    // Another version may implement `duplicate` differently.
+    return undefined
+  }
 }
 
 /** Provides an open Sentinel client: the user's if it is open, otherwise a duplicate. */
@@ -29,6 +53,10 @@ export class SentinelClientProvider<Client> {
 
   constructor(userClient: SentinelClient<Client>) {
     this.#userClient = userClient
+  }
+
+  get current(): SentinelClient<Client> | undefined {
+    return this.#userClient.isOpen ? this.#userClient : this.#duplicate?.client
   }
 
   async open(): Promise<SentinelClient<Client>> {

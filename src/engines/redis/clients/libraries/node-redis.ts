@@ -1,12 +1,19 @@
-import { formatAddress } from '../base/address.ts'
+import { formatAddress, parseAddress } from '../base/address.ts'
 import type { Address, Transport, TransportOptions } from '../base/transport.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
 import { ServerTransport } from '../connection/server-transport.ts'
+import { withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
 import { createDial } from '../protocol/resp-connection.ts'
 import type { Credentials, ResolveTarget, ServerTarget } from '../protocol/target.ts'
-import { type SentinelClient, SentinelClientProvider, watchPrimary } from './node-redis-sentinel.ts'
+import { SentinelMonitor } from '../sentinel/monitor.ts'
+import {
+  readSentinelOptions,
+  type SentinelClient,
+  SentinelClientProvider,
+  watchPrimary,
+} from './node-redis-sentinel.ts'
 
 /** A standalone, Cluster or Sentinel client from node-redis 5 or 6. */
 export interface NodeRedisClient {
@@ -51,9 +58,16 @@ interface ClusterOptions {
   readonly rootNodes?: readonly { readonly url?: string; readonly socket?: Partial<Address> }[]
   readonly defaults?: Options
   readonly keyPrefix?: string
-  readonly nodeAddressMap?:
-    | Readonly<Record<string, Address>>
-    | ((address: string) => Address | undefined)
+  readonly nodeAddressMap?: AddressMap
+}
+
+type AddressMap = Readonly<Record<string, Address>> | ((address: string) => Address | undefined)
+
+interface SentinelOptions {
+  readonly name: string
+  readonly sentinelRootNodes: readonly Address[]
+  readonly sentinelClientOptions?: Options
+  readonly nodeAddressMap?: AddressMap
 }
 
 interface ClusterClient {
@@ -107,15 +121,16 @@ function clusterTransport(client: NodeRedisClient, options: TransportOptions): T
         ...(userClient._options?.rootNodes ?? []).map(rootAddress),
         ...userClient.masters,
       ],
-      translate(address) {
-        const name = formatAddress(address)
-        const map = userClient._options?.nodeAddressMap
-        return (typeof map === 'function' ? map(name) : map?.[name]) ?? address
-      },
+      translate: (address) => translate(address, userClient._options?.nodeAddressMap),
       dial,
     },
     options,
   )
+}
+
+function translate(address: Address, map: AddressMap | undefined): Address {
+  const name = formatAddress(address)
+  return (typeof map === 'function' ? map(name) : map?.[name]) ?? address
 }
 
 function rootAddress({ url, socket = {} }: { url?: string; socket?: Partial<Address> }): Address {
@@ -129,6 +144,8 @@ function rootAddress({ url, socket = {} }: { url?: string; socket?: Partial<Addr
 function sentinelTransport(client: NodeRedisClient, options: TransportOptions): Transport {
   const userClient = client as unknown as SentinelClient<Client>
   const provider = new SentinelClientProvider(userClient)
+  const settings = readSentinelOptions(userClient) as SentinelOptions | undefined
+  const monitor = settings && createSentinelMonitor(settings, provider, options)
   const loadTemplate = memoize(async () => {
     const sentinel = await provider.open()
     // Sends no command. This only copies the options of the client for the primary.
@@ -137,17 +154,23 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
   const resolveTarget: ResolveTarget = async (listener) => {
     const template = await loadTemplate()
     const sentinel = await provider.open()
-    const target = targetOf(template.options)
-    // No await from here on, or a failover between the lookup and the watch would be missed.
-    const primary = sentinel.getMasterNode()
-    const dispose = watchPrimary(sentinel, listener)
-    if (!primary) {
-      dispose()
-      throw new NotSent('the Sentinels know no primary')
+    const targetAt = (primary: Address) => targetOf(optionsForNode(primary, template.options))
+    // Watch first, or a failover during the lookup would be missed.
+    const unwatch = watchPrimary(sentinel, listener)
+    try {
+      const resolve = monitor?.resolver((name) =>
+        targetAt(translate(parseAddress(name), settings?.nodeAddressMap)),
+      )
+      const target = resolve ? await resolve(listener) : targetAt(primaryOf(sentinel))
+      const dispose = (): void => {
+        unwatch()
+        target.dispose?.()
+      }
+      return { ...target, requirePrimary: true, dispose }
+    } catch (error) {
+      unwatch()
+      throw error
     }
-    const { host, port } = primary
-    const socket = { ...target.socket, host, port, path: undefined }
-    return { ...target, socket, requirePrimary: true, dispose }
   }
   return new ServerTransport(
     {
@@ -156,10 +179,47 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
       keyPrefix: nodeRedisPrefix(client),
       dialCommands: createDial(resolveTarget, 'commands', options.access),
       dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
-      close: () => provider.close(),
+      close: () => {
+        monitor?.close()
+        provider.close()
+      },
     },
     options,
   )
+}
+
+function primaryOf(client: SentinelClient<Client>): Address {
+  const primary = client.getMasterNode()
+  if (!primary) throw new NotSent('the Sentinels know no primary')
+  return primary
+}
+
+/** Compares all Sentinels, because node-redis trusts the first that replies even if it is stale. */
+function createSentinelMonitor(
+  { name, sentinelRootNodes, sentinelClientOptions, nodeAddressMap }: SentinelOptions,
+  provider: SentinelClientProvider<Client>,
+  options: TransportOptions,
+): SentinelMonitor<string> {
+  const roots = sentinelRootNodes.map((node) => formatAddress(translate(node, nodeAddressMap)))
+  return new SentinelMonitor(options, {
+    name,
+    polls: true,
+    get sentinels() {
+      // The client may have discovered a Sentinel that is not listed.
+      const current = provider.current?.getSentinelNode()
+      return [...new Set(current ? [...roots, formatAddress(current)] : roots)]
+    },
+    disputes(primary) {
+      const known = provider.current?.getMasterNode()
+      const chosen = translate(parseAddress(primary), nodeAddressMap)
+      return known !== undefined && formatAddress(known) !== formatAddress(chosen)
+    },
+    dial(address) {
+      const resolveTarget = () =>
+        targetOf(optionsForNode(parseAddress(address), sentinelClientOptions))
+      return createDial(withAddress(resolveTarget, options.access), 'subscriptions')
+    },
+  })
 }
 
 /** Caches the result, but retries after a rejection. */

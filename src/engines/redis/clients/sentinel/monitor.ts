@@ -1,3 +1,4 @@
+import type { Timer } from '../../../../core/contract/clock.ts'
 import { RedisFailure, type TransportOptions } from '../base/transport.ts'
 import { Subscriptions } from '../connection/subscriptions.ts'
 import { TemporaryConnections } from '../connection/temporary-connections.ts'
@@ -18,11 +19,15 @@ import {
   parseDetails,
   type SentinelReport,
 } from './reports.ts'
+import { queryState } from './state-query.ts'
 
 const CHANNEL = '+switch-master'
 
 /** Sentinels exchange their configuration every 2 s, but a busy Sentinel takes longer. */
 const MAX_SENTINEL_LAG_MS = 10_000
+
+/** The interval at which Sentinels exchange their configuration. */
+const POLL_MS = 2000
 
 /** Short because a caller is waiting, but not zero because the fastest Sentinel may be stale. */
 const CONNECT_WINDOW: ReplyWindow = { withMajorityMs: 50, maxMs: 250 }
@@ -35,6 +40,13 @@ export interface SentinelProfile<Sentinel> {
   readonly name: string
   readonly sentinels: readonly Sentinel[]
   dial(sentinel: Sentinel): Dial
+  /**
+   * Polls instead of subscribing. An ACL written for node-redis allows neither SUBSCRIBE nor
+   * SENTINEL GET-MASTER-ADDR-BY-NAME.
+   */
+  readonly polls?: boolean
+  /** Whether the user's client has discovered another primary than this one. */
+  disputes?(primary: string): boolean
 }
 
 /** A connection and the primary that was chosen for it. */
@@ -62,6 +74,8 @@ export class SentinelMonitor<Sentinel> {
   #lastFailedAddress: string | undefined
   #mayQueryDetails = true
   #subscriptions: Subscriptions[] = []
+  #pollTimer: Timer | undefined
+  #latestEpoch = 0
   #closed = false
 
   constructor(options: TransportOptions, profile: SentinelProfile<Sentinel>) {
@@ -91,6 +105,7 @@ export class SentinelMonitor<Sentinel> {
 
   close(): void {
     this.#closed = true
+    this.#pollTimer?.cancel()
     for (const subscription of this.#subscriptions) subscription.close()
     this.#queries.destroyAll()
   }
@@ -110,16 +125,19 @@ export class SentinelMonitor<Sentinel> {
 
   async #discover(): Promise<PrimaryChoice> {
     try {
-      return await this.#decide(
-        CONNECT_WINDOW,
-        (sentinel, report) => void this.#recheck(sentinel, report),
-      )
+      const recheck = (sentinel: Sentinel, report: SentinelReport) =>
+        void this.#recheck(sentinel, report)
+      const choice = await this.#decide(CONNECT_WINDOW, recheck)
+      // The user's client may know of a failover from a Sentinel that has not replied yet.
+      const isDisputed = this.#profile.disputes?.(choice.primary) === true
+      return isDisputed ? await this.#decide(RECHECK_WINDOW, recheck) : choice
     } catch (error) {
       const { kind, message, cause } = toFailure(error, false)
       throw new RedisFailure(kind, false, `no Sentinel names the primary: ${message}`, cause)
     } finally {
       // Subscribe afterwards, so that the extra connections do not delay the first caller.
-      this.#subscribe()
+      if (this.#profile.polls) this.#schedulePoll()
+      else this.#subscribe()
     }
   }
 
@@ -158,6 +176,17 @@ export class SentinelMonitor<Sentinel> {
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   }
 
+  #schedulePoll(): void {
+    if (this.#closed) return
+    this.#pollTimer ??= this.#options.clock.setTimer(() => {
+      this.#pollTimer = undefined
+      // The next discovery starts polling again.
+      if (this.#tracked.size === 0) return
+      for (const sentinel of this.#profile.sentinels) void this.#catchUp(sentinel)
+      this.#schedulePoll()
+    }, POLL_MS)
+  }
+
   #subscribe(): void {
     if (this.#closed || this.#subscriptions.length > 0) return
     this.#subscriptions = this.#profile.sentinels.map((sentinel) => {
@@ -191,7 +220,7 @@ export class SentinelMonitor<Sentinel> {
     try {
       await this.#recheck(sentinel, await this.#query(sentinel))
     } catch {
-      // The next resubscription retries the query.
+      // The next poll or resubscription retries the query.
     }
   }
 
@@ -230,13 +259,30 @@ export class SentinelMonitor<Sentinel> {
     if (this.#closed) throw new NotSent('the connection was closed by close()')
     const { name } = this.#profile
     return await this.#queries.use(this.#profile.dial(sentinel), async (connection) => {
+      if (this.#profile.polls) return await this.#queryState(connection)
       const reply = await request(connection, 'sentinel', ['get-master-addr-by-name', name])
       if (!Array.isArray(reply)) throw new NotSent(`it knows none named ${name}`)
       const primary = addressName(String(reply[0]), String(reply[1]))
-      if (this.#isDemoted(primary))
-        throw new NotSent(`it still names ${primary}, which another has left`)
+      this.#assertNotDemoted(primary)
       return withDetails ? await this.#queryDetails(connection, primary) : { primary }
     })
+  }
+
+  async #queryState(connection: Connection): Promise<SentinelReport> {
+    const report = await queryState(connection, this.#profile.name)
+    const { primary, epoch = 0 } = report
+    // Without announcements, only a new epoch shows that a demoted server was promoted again.
+    if (epoch > this.#latestEpoch) {
+      this.#latestEpoch = epoch
+      this.#demotedAt.delete(primary)
+    }
+    this.#assertNotDemoted(primary)
+    return report
+  }
+
+  #assertNotDemoted(primary: string): void {
+    if (this.#isDemoted(primary))
+      throw new NotSent(`it still names ${primary}, which another has left`)
   }
 
   async #queryDetails(connection: Connection, primary: string): Promise<SentinelReport> {

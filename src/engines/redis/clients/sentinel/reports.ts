@@ -26,11 +26,7 @@ export interface PrimaryChoice {
  * reply still describes the old one, so the run ID is used only if the addresses match.
  */
 export function parseDetails(primary: string, reply: Reply): SentinelReport {
-  const fields: readonly Reply[] = Array.isArray(reply) ? reply : []
-  const field = (name: string): string | undefined => {
-    const position = fields.findIndex((value, index) => index % 2 === 0 && value === name)
-    return position === -1 ? undefined : String(fields[position + 1])
-  }
+  const field = (name: string) => fieldOf(reply, name)
   const epoch = field('config-epoch')
   const describesPrimary = addressName(field('ip') ?? '', field('port') ?? '') === primary
   return {
@@ -39,6 +35,13 @@ export function parseDetails(primary: string, reply: Reply): SentinelReport {
     // The run ID is empty until the Sentinel has reached the server.
     runId: (describesPrimary && field('runid')) || undefined,
   }
+}
+
+/** Reads one field of a server's description, which is a flat list of names and values. */
+export function fieldOf(reply: Reply, name: string): string | undefined {
+  const fields: readonly Reply[] = Array.isArray(reply) ? reply : []
+  const position = fields.findIndex((value, index) => index % 2 === 0 && value === name)
+  return position === -1 ? undefined : String(fields[position + 1])
 }
 
 /**
