@@ -3,6 +3,7 @@
 import { diagnose } from './admin/diagnosis.ts'
 import {
   type BreakReport,
+  endLockRecovery,
   forceRelease,
   inspect,
   type LockReport,
@@ -16,6 +17,7 @@ import type { Finding } from './contract/finding.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
 import { AllLocks, type AllMember } from './locks/all.ts'
+import { DelayedTick, type TickSchedule } from './locks/delayed-tick.ts'
 import { Election } from './locks/election.ts'
 import { Mutex } from './locks/mutex.ts'
 import { ReadWriteLock } from './locks/read-write-lock.ts'
@@ -71,6 +73,16 @@ export class Holdfast implements AsyncDisposable {
   /** @internal For the compatibility layers and the CLI. */
   get runtime(): Runtime {
     return this.#runtime
+  }
+
+  /** @internal For `holdfast run --once-per`, which shares its retry timing with `oncePer`. */
+  delayTick(schedule: TickSchedule): DelayedTick {
+    return new DelayedTick(this.#runtime, schedule)
+  }
+
+  /** @internal For `holdfast release`, which must end a pause without removing a new holder. */
+  endLockRecovery(report: LockReport): Promise<boolean> {
+    return endLockRecovery(this.#runtime, report)
   }
 
   /** The engine that stores the locks. */

@@ -46,6 +46,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   show: ['show', 'held', '--json'],
   watch: ['watch', '--json'],
   release: ['release', 'held', '--force', '--yes', '--json'],
+  recovery: ['recovery', '--json'],
   doctor: ['doctor', '--json'],
   bench: ['bench', '--seconds', '1', '--json'],
   demo: ['demo', '--processes', '2', '--task-ms', '50', '--json'],

@@ -123,7 +123,7 @@ describe('docs/cli.md', () => {
     const types = [...source.matchAll(/\b(?:error|warn|info|verbose)\(\s*'(\w+)'/g)].map(
       ([, type]) => type,
     )
-    expect(new Set(told)).toEqual(new Set([...types, 'error', 'warning']))
+    expect(new Set(told)).toEqual(new Set([...types, 'recovered', 'error', 'warning']))
   })
 
   it('speaks of every command', () => {

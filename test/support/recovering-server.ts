@@ -28,6 +28,7 @@ export class RecoveringServer {
       name: inner.name,
       guarantees: { ...inner.guarantees, shared: true },
       acquire: async (claim) => {
+        if (claim.isOver?.()) return { state: 'absent' }
         this.claims += 1
         return this.#refusal(claim, claim.wait) ?? (await inner.acquire(claim))
       },

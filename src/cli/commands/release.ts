@@ -1,4 +1,3 @@
-import { endLockRecovery } from '../../core/admin/inspection.ts'
 import type { BreakReport, HolderReport, Holdfast, LockReport } from '../../index.ts'
 import { parseArguments, readLockName } from '../common/arguments.ts'
 import { confirm, needsConfirmation } from '../common/confirm.ts'
@@ -66,7 +65,7 @@ async function releaseConfirmed(holdfast: Holdfast, confirmed: LockReport): Prom
     return { name, broken: [] }
   }
   const pause = confirmed.recovery?.scope === 'lock' ? current.recovery : undefined
-  const hasEnded = pause !== undefined && (await endLockRecovery(holdfast.runtime, current))
+  const hasEnded = pause !== undefined && (await holdfast.endLockRecovery(current))
   const result = await holdfast.forceRelease(name, { only })
   return hasEnded ? { ...result, endedRecovery: pause } : result
 }

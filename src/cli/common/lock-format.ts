@@ -1,4 +1,3 @@
-import { hasEntries } from '../../core/admin/inspection.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
@@ -27,6 +26,11 @@ export function lockToJson(name: string, report: LockReport | null): object {
     waiting,
     ...recoveryField(report.recovery),
   }
+}
+
+/** Without entries, a report shows only a recovery pause, and its shape is a placeholder. */
+function hasEntries({ holders, waiting }: LockReport): boolean {
+  return holders.length > 0 || waiting > 0
 }
 
 export function holderToJson(holder: HolderReport): object {

@@ -1,4 +1,3 @@
-import { DelayedTick } from '../../core/locks/delayed-tick.ts'
 import {
   type AcquireOptions,
   type AcquireTimeoutError,
@@ -103,12 +102,12 @@ function describeRefusal(
 
 /** Retries a non-blocking attempt for as long as a recovery pause refuses it, like `oncePer`. */
 async function tryAfterRecovery<L>(
-  { runtime }: Holdfast,
+  holdfast: Holdfast,
   options: RunOptions,
   signal: AbortSignal,
   attempt: (minHoldMs: number) => Promise<L>,
 ): Promise<L> {
-  const tick = new DelayedTick(runtime, options)
+  const tick = holdfast.delayTick(options)
   for (let { minHoldMs } = options; ; minHoldMs = tick.minHoldMs) {
     try {
       return await attempt(minHoldMs)

@@ -53,11 +53,6 @@ export interface BreakReport {
   readonly recovery?: Recovery
 }
 
-/** Without entries, a report shows only a recovery pause, and its shape is a placeholder. */
-export function hasEntries({ holders, waiting }: LockReport): boolean {
-  return holders.length > 0 || waiting > 0
-}
-
 export async function inspect(runtime: Runtime, name: string): Promise<LockReport | null> {
   runtime.assertOpen(name)
   const state = await runtime.withRetry(() => runtime.engine.inspect(name))

@@ -13,7 +13,7 @@ const MIN_HOLD_MS = 500
 /** A minimum hold is not shortened below this, so that a slow machine still sees it. */
 const SAFE_HOLD_MS = 5000
 
-interface Schedule {
+export interface TickSchedule {
   readonly periodMs: number
   readonly minHoldMs: number
 }
@@ -27,10 +27,10 @@ interface Schedule {
  */
 export class DelayedTick {
   readonly #runtime: Runtime
-  readonly #schedule: Schedule
+  readonly #schedule: TickSchedule
   readonly #tickAt: number
 
-  constructor(runtime: Runtime, schedule: Schedule) {
+  constructor(runtime: Runtime, schedule: TickSchedule) {
     this.#runtime = runtime
     this.#schedule = schedule
     this.#tickAt = runtime.clock.now()

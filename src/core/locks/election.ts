@@ -1,6 +1,6 @@
 import { acquire } from '../acquire/acquire.ts'
 import { acquireAndStart } from '../acquire/start.ts'
-import { hasEntries, inspect } from '../admin/inspection.ts'
+import { inspect } from '../admin/inspection.ts'
 import type { Absent, Shape } from '../contract/engine.ts'
 import { AcquireTimeoutError, ShapeError } from '../contract/errors.ts'
 import type { OwnerInfo } from '../contract/owner-info.ts'
@@ -117,7 +117,9 @@ export class Election {
 
   async #poll(): Promise<{ leader: Leader | null; remainingMs: number }> {
     const report = await inspect(this.#runtime, this.name)
-    if (report !== null && hasEntries(report) && report.kind !== SHAPE.kind) {
+    // A recovering lock without entries has only a placeholder for its kind.
+    const isInUse = report !== null && report.holders.length + report.waiting > 0
+    if (isInUse && report.kind !== SHAPE.kind) {
       const { kind, capacity } = report
       throw new ShapeError(this.name, SHAPE, { kind, capacity })
     }

@@ -1,0 +1,137 @@
+import { PassThrough } from 'node:stream'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { RecoveringServer } from '../../../test/support/recovering-server.ts'
+import { rig, watch } from '../../../test/support/rig.ts'
+import type { Holdfast } from '../../index.ts'
+import { parseArguments } from '../common/arguments.ts'
+import * as prompts from '../common/confirm.ts'
+import * as connection from '../common/connection.ts'
+import { acquireLease } from '../run/acquire.ts'
+import { readRunOptions } from '../run/options.ts'
+import type { Session } from '../run/session.ts'
+import { OutageReporter } from '../run/wait-reporters.ts'
+import { RUN } from '../specs/run.ts'
+import { list } from './list.ts'
+import { recovery } from './recovery.ts'
+import { release } from './release.ts'
+import { show } from './show.ts'
+import { LogView } from './watch/views.ts'
+
+const PAUSE = { remainingMs: 8000, scope: 'server' }
+
+let world: ReturnType<typeof rig>
+let server: RecoveringServer
+let holdfast: Holdfast
+
+beforeEach(() => {
+  world = rig()
+  server = new RecoveringServer(world.clock)
+  holdfast = world.process({ engine: server.engine() }).holdfast
+  vi.spyOn(connection, 'withHoldfast').mockImplementation((_, work) => work(holdfast))
+  return () => vi.restoreAllMocks()
+})
+
+function streams() {
+  const [stdout, stderr] = [new PassThrough(), new PassThrough()]
+  const read = () => ({ out: String(stdout.read() ?? ''), err: String(stderr.read() ?? '') })
+  return { stdout: stdout as unknown as NodeJS.WriteStream, stderr, env: {}, read }
+}
+
+async function cli(command: typeof show, ...args: string[]) {
+  const io = streams()
+  return { code: await command(args, io), ...io.read() }
+}
+
+async function json(command: typeof show, ...args: string[]): Promise<unknown> {
+  return JSON.parse((await cli(command, ...args, '--json')).out)
+}
+
+function answer(respond: () => Promise<boolean>): void {
+  vi.spyOn(prompts, 'needsConfirmation').mockReturnValue(true)
+  vi.spyOn(prompts, 'confirm').mockImplementation(respond)
+}
+
+describe('the CLI during a recovery pause', () => {
+  it('shows the time left', async () => {
+    server.pause(8000)
+    const results = [cli(show, 'a'), cli(list), cli(recovery), cli(release, 'a', '-f', '-y')]
+    for (const result of await Promise.all(results)) {
+      expect(result).toMatchObject({
+        code: 0,
+        out: expect.stringContaining('recovering, 8 s left'),
+      })
+    }
+    expect(await json(show, 'a')).toEqual({
+      name: 'a',
+      held: false,
+      holders: [],
+      waiters: [],
+      waiting: 0,
+      recovery: PAUSE,
+    })
+    expect(await json(recovery)).toEqual({ recovering: true, recovery: PAUSE })
+    const { out, err } = await cli(list, '--json')
+    expect([out, JSON.parse(err)]).toMatchObject(['', { type: 'recovering', recovery: PAUSE }])
+  })
+
+  it.each(['a', undefined])('logs only the start and the end when watching %s', async (name) => {
+    server.pause(8000)
+    const io = streams()
+    const view = new LogView(io, false)
+    for (let poll = 0; poll < 4; poll++) {
+      const report = name && (await holdfast.inspect(name))
+      view.update(name, report ? [report] : [], name ? null : await holdfast.recovery())
+      await world.clock.advance(4000)
+    }
+    expect(io.read().out).toMatch(/^.*recovering, 8 s left.*\n.*(free|No recovery pause\.)\n$/)
+  })
+
+  it('ends the pause only after a confirmation', async () => {
+    server.pause(8000)
+    await expect(cli(recovery, 'stop', '--yes')).rejects.toThrow('unknown action')
+    answer(async () => false)
+    expect((await cli(recovery, 'end')).code).toBe(1)
+    answer(async () => true)
+    expect(await json(recovery, 'end')).toEqual({ ended: true })
+    expect(await json(recovery, 'end')).toEqual({ ended: false })
+  })
+
+  it('ends the pause of one lock, but spares a holder that arrives during the prompt', async () => {
+    for (const name of ['a', 'b']) server.pause(8000, name)
+    answer(async () => true)
+    expect(await json(release, 'a', '-f')).toMatchObject({ endedRecovery: { scope: 'lock' } })
+    answer(async () => {
+      await holdfast.endRecovery()
+      // Says no to the second prompt, which is about the new holder.
+      return (await holdfast.mutex('b').tryAcquire()) !== null
+    })
+    expect((await cli(release, 'b', '-f')).code).toBe(1)
+    expect((await holdfast.inspect('b'))?.holders).toHaveLength(1)
+  })
+
+  function tryLock(...flags: string[]) {
+    const info = vi.fn()
+    const logger = { info, verbose: () => {} } as unknown as Session['logger']
+    const machine = world.process({ engine: server.engine() }).holdfast
+    const signals = { abortSignal: new AbortController().signal }
+    const outages = new OutageReporter(logger, 'a')
+    const session = { holdfast: machine, logger, signals, outages, env: {} } as Session
+    const options = readRunOptions(RUN, parseArguments(RUN, ['a', ...flags, '--', 'true']))
+    const request = { ...options, timeoutMs: 0, refusedCode: 1 }
+    const lease = watch(
+      acquireLease(session, request, (each) => machine.mutex('a').run(() => 'ran', each)),
+    )
+    return { lease, logged: info.mock.calls }
+  }
+
+  it('refuses --nonblock with the reason, and delays --once-per', async () => {
+    server.pause(8000)
+    const nonblocking = tryLock()
+    const ticks = [1, 2, 3].map(() => tryLock('--once-per', '1m'))
+    await world.clock.advance(9000)
+    const report = [expect.stringContaining('is recovering, 8 s left'), { recovery: PAUSE }]
+    expect(nonblocking.logged).toMatchObject([['refused', ...report]])
+    for (const { logged } of ticks) expect(logged).toMatchObject([['recovering', ...report]])
+    expect(ticks.filter(({ lease }) => lease.value === 'ran')).toHaveLength(1)
+  })
+})
