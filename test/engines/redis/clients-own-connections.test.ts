@@ -199,6 +199,9 @@ describe.each([
     await port.command('set', ['a', 1], limit)
     expect(await server.cli('info', 'keyspace')).toMatch(/db5:keys=1/)
     await port.close()
+    // ioredis sends SELECT once it is ready, and does not handle its rejection on a disconnect.
+    if (client.status !== 'ready') await once(client, 'ready')
+    await client.ping()
     client.disconnect()
   })
 })
