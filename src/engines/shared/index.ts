@@ -15,6 +15,7 @@ export type {
   NodeRegistration,
   Occupant,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   Shape,
   StatusListener,
