@@ -22,6 +22,8 @@ function embed(source: string, ...options: string[]): string {
     'includes/constants.sql': '\\set MAX 5',
     'includes/request.sql': '\\set ttl args[1]',
     'tables.sql': '\\set private 1',
+    'recovery-tables.sql': '',
+    'upgrade.sql': '',
     'functions/f.sql': source,
   }
   for (const [name, text] of Object.entries(files)) {

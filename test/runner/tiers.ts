@@ -38,7 +38,8 @@ const EXTENDED = [
   // Fault injection
   'test/guarantees/chaos/**',
   'test/cli/{loss,outages}.test.ts',
-  'test/engines/postgres/{busy-pool,crash,full-disk,late}.test.ts',
+  'test/engines/postgres/{busy-pool,full-disk,late}.test.ts',
+  'test/engines/postgres/recovery/**',
   'test/engines/quorum/{busy-process,failures}.test.ts',
   'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
   'test/engines/sqlite/{disk-full,loss,storm}.test.ts',

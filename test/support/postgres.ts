@@ -21,6 +21,8 @@ export interface RunningPostgres extends AsyncDisposable {
   readonly pid: number
   /** The folder of its data. */
   readonly data: string
+  /** The folder of its programs. A downloaded server has no client programs, such as `pg_dump`. */
+  readonly programs: string
   /** Ends it as a crash does, or in order: what was in memory is lost, or written down. */
   stop(how: 'crash' | 'in order'): Promise<void>
   /** Starts it again on the same port with the same data. */
@@ -32,12 +34,18 @@ export async function startPostgres({
   name = 'postgresql',
   settings = [],
   replicaOf,
+  backupOf,
+  signalFile,
 }: {
   readonly name?: PostgresName
   /** More settings, such as `max_connections=200`. */
   readonly settings?: readonly string[]
   /** Makes it a replica of that one, which restarts for it. */
   readonly replicaOf?: RunningPostgres
+  /** Starts from a base backup of that server, which keeps running. */
+  readonly backupOf?: RunningPostgres
+  /** Starts the backup as a streaming replica, or in archive recovery. */
+  readonly signalFile?: 'standby.signal' | 'recovery.signal'
 } = {}): Promise<RunningPostgres> {
   const { bin } = await declaredServer(name)
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
@@ -47,7 +55,11 @@ export async function startPostgres({
   const programs = dirname(await realpath(user ? await readable(folder, bin) : bin))
   const data = join(folder, 'data')
   if (user) await chown(folder, user.uid, user.gid)
-  if (replicaOf === undefined) {
+  if (backupOf !== undefined) {
+    await baseBackup(backupOf, data)
+    if (user) await chown(join(data, 'backup_label'), user.uid, user.gid)
+    if (signalFile !== undefined) await writeFile(join(data, signalFile), '')
+  } else if (replicaOf === undefined) {
     await run(
       join(programs, 'initdb'),
       ['-D', data, '-U', 'holdfast', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'],
@@ -61,8 +73,9 @@ export async function startPostgres({
   }
   const port = await freePort()
   const all = ['listen_addresses=127.0.0.1', 'unix_socket_directories=', 'fsync=off', ...settings]
-  if (replicaOf !== undefined) {
-    all.push(`primary_conninfo=host=127.0.0.1 port=${replicaOf.port} user=holdfast`)
+  const primary = replicaOf ?? backupOf
+  if (primary !== undefined) {
+    all.push(`primary_conninfo=host=127.0.0.1 port=${primary.port} user=holdfast`)
   }
   const args = ['-D', data, '-p', String(port), ...all.flatMap((one) => ['-c', one])]
   const url = `postgres://holdfast@127.0.0.1:${port}/postgres`
@@ -88,6 +101,7 @@ export async function startPostgres({
     get pid() {
       return child?.pid ?? 0
     },
+    programs,
     start,
     stop: (how) => stop(how === 'crash' ? 'SIGQUIT' : 'SIGINT'),
     async [Symbol.asyncDispose]() {
@@ -97,12 +111,41 @@ export async function startPostgres({
   }
 }
 
+/** Takes a base backup with the low-level API, which needs no `pg_basebackup`. */
+async function baseBackup(source: RunningPostgres, target: string): Promise<void> {
+  // A file can vanish while it is being copied.
+  const copy = (from: string) =>
+    until(() => run('cp', ['-a', `${source.data}/${from}`, target]), {
+      what: 'a copy',
+      timeoutMs: 60_000,
+    })
+  const client = new pg.Client(source.url)
+  await client.connect()
+  try {
+    const version = await client.query('SHOW server_version_num')
+    const [start, stop] =
+      Number(version.rows[0].server_version_num) >= 150_000
+        ? ["pg_backup_start('test', true)", 'pg_backup_stop(false)']
+        : ["pg_start_backup('test', true, false)", 'pg_stop_backup(false, false)']
+    await client.query(`SELECT ${start}`)
+    await copy('.')
+    const { rows } = await client.query(`SELECT labelfile FROM ${stop}`)
+    await copy('pg_wal')
+    await writeFile(join(target, 'backup_label'), rows[0].labelfile)
+    await rm(join(target, 'postmaster.pid'))
+  } finally {
+    await client.end()
+  }
+}
+
 /**
  * Leaves no lock in a database. Engines that still wait in it look all the time, and a TRUNCATE
  * beside them may end in a deadlock.
  */
 export async function forgetLocks(pool: pg.Pool): Promise<void> {
-  for (const table of ['lock', 'holder', 'waiter'])
+  // Deleting the marker row would start a recovery pause.
+  await pool.query("DELETE FROM holdfast.lock WHERE name <> ''")
+  for (const table of ['holder', 'waiter', 'long_lease'])
     await pool.query(`DELETE FROM holdfast.${table}`)
 }
 

@@ -1,5 +1,6 @@
 import type { Finding } from '../../core/contract/finding.ts'
 import { columnValue, onPrimary, type PostgresRow } from './clients/query.ts'
+import { INSTALLED_VERSION, SCHEMA_VERSION } from './schema.ts'
 
 export interface EngineState {
   readonly isListening: boolean
@@ -17,14 +18,18 @@ const SERVER_STATE = onPrimary(`SELECT
   (to_regproc('pg_catalog.aurora_version') IS NOT NULL)::text AS aurora,
   pg_has_role('pg_read_all_stats', 'USAGE')::text AS privileged,
   (SELECT coalesce(max(extract(epoch FROM clock_timestamp() - xact_start))::int, 0)::text
-    FROM pg_stat_activity WHERE backend_xmin IS NOT NULL AND pid <> pg_backend_pid()) AS oldest,
+    FROM pg_stat_activity WHERE (backend_xmin IS NOT NULL OR backend_xid IS NOT NULL)
+      AND pid <> pg_backend_pid()) AS oldest,
+  (SELECT coalesce(string_agg(slot_name, ', ' ORDER BY slot_name), '') FROM pg_replication_slots
+    WHERE NOT active AND (database IS NULL OR database = current_database())) AS slots,
+  ${INSTALLED_VERSION}::text AS installed,
   (SELECT coalesce(max(extract(epoch FROM replay_lag))::int, 0)::text
     FROM pg_stat_replication) AS lag`)
 
 /** An older transaction holds back vacuum enough to slow down busy locks. */
 const LONG_TRANSACTION_S = 300
 
-/** The lag that recovery tolerates on a promoted replica. Must match sql/functions/cover.sql. */
+/** A replica this far behind has missed at least one whole usage window. */
 const MAX_REPLICA_LAG_S = 60
 
 export async function diagnoseServer(
@@ -36,7 +41,8 @@ export async function diagnoseServer(
   return [
     ...checkListener(state),
     ...checkOldestTransaction(Number(column('oldest'))),
-    ...checkReplicaLag(Number(column('lag'))),
+    ...checkReplicas(Number(column('lag')), column('slots')),
+    ...checkSchemaVersion(Number(column('installed'))),
     ...(state.setsIsolation ? [] : checkIsolation(column('isolation'))),
     ...(column('aurora') === 'true' ? [AURORA] : []),
     ...(column('privileged') === 'true' ? [] : [NOT_CHECKED]),
@@ -96,16 +102,39 @@ function checkOldestTransaction(oldestS: number): Finding[] {
   ]
 }
 
-function checkReplicaLag(lagS: number): Finding[] {
-  if (lagS < MAX_REPLICA_LAG_S) return []
+/** A disconnected replica is missing from pg_stat_replication. Only its slot reveals it. */
+function checkReplicas(lagS: number, inactiveSlots: string): Finding[] {
+  const problems = [
+    ...(lagS < MAX_REPLICA_LAG_S ? [] : [`A replica is ${lagS} s behind.`]),
+    ...(inactiveSlots === ''
+      ? []
+      : [`No replica is connected to these replication slots: ${inactiveSlots}.`]),
+  ]
+  if (problems.length === 0) return []
   return [
     {
       code: 'replica-behind',
       severity: 'warning',
-      seen: `A replica is ${lagS} s behind.`,
+      seen: problems.join(' '),
+      endangers: 'If that replica is promoted, it may grant locks whose leases it has missed.',
+      advice: 'Let the replica catch up before promoting it, and drop slots that are not in use.',
+    },
+  ]
+}
+
+function checkSchemaVersion(installed: number): Finding[] {
+  if (installed >= SCHEMA_VERSION) return []
+  return [
+    {
+      code: 'schema-outdated',
+      severity: 'warning',
+      seen: `The schema holdfast has version ${installed}; the current version is ${SCHEMA_VERSION}.`,
       endangers:
-        'Should it become the primary, it may not know that locks were in use, and grant them at once.',
-      advice: 'Promote a replica that is less than a minute behind.',
+        'A copy of the database may grant locks that are still held. After a crash or failover, ' +
+        'one long lease pauses every lock, and oncePer skips its job during the pause.',
+      advice:
+        'As the owner of the schema, run: npx holdfast postgres schema | psql. With logical ' +
+        'replication, upgrade the subscriber first and refresh its subscription afterwards.',
     },
   ]
 }

@@ -9,6 +9,7 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   StatusListener,
   Unknown,
@@ -27,7 +28,7 @@ import type { Listener } from './listener.ts'
 import { Notifications } from './notifications.ts'
 import {
   decodeHeld,
-  decodeOccupant,
+  decodeObstacle,
   encodeAcquire,
   encodeBarrier,
   encodeRelease,
@@ -35,6 +36,7 @@ import {
   FIELD_SEPARATOR,
   splitReplies,
 } from './protocol.ts'
+import { endRecovery, readRecovery } from './recovery.ts'
 import { RequestLimiter } from './request-limiter.ts'
 
 export { traffic } from './executor.ts'
@@ -160,15 +162,15 @@ export class PostgresEngine implements Engine {
     if (schema !== 'older' || this.#hasTriedUpgrade) return
     this.#hasTriedUpgrade = true
     // The old functions still work if this fails.
-    await this.#executor.installSchema().catch(() => undefined)
+    await this.#executor.upgradeSchema(task).catch(() => undefined)
   }
 
   /** Decodes a status reply, and registers a waiter for its grant. */
   #readStatus(entry: QueueEntry, reply: string[], sentAt: number, sentPid: number): EntryStatus {
     const [state, , ...fields] = reply
     if (state === 'held') return decodeHeld(reply, sentAt)
-    if (state !== 'waiting') return { state: 'absent', ...decodeOccupant(fields) }
-    const [ahead, ticket, checkInUs, aliveUntil, storedPid, ...occupant] = fields
+    if (state !== 'waiting') return { state: 'absent', ...decodeObstacle(fields) }
+    const [ahead, ticket, checkInUs, aliveUntil, storedPid, ...obstacle] = fields
     this.#mailboxes.markWaiting(entry, { sentAt, aliveUntil: Number(aliveUntil) }, storedPid)
     this.#notifications.track(entry, sentPid, storedPid)
     return {
@@ -176,7 +178,7 @@ export class PostgresEngine implements Engine {
       ahead: Number(ahead),
       ticket: Number(ticket),
       lookMs: Math.ceil(Number(checkInUs) / 1000),
-      ...decodeOccupant(occupant),
+      ...decodeObstacle(obstacle),
     }
   }
 
@@ -285,6 +287,18 @@ export class PostgresEngine implements Engine {
 
   list(query: ListQuery): Promise<LockPage> {
     return listLocks(this.#executor, query)
+  }
+
+  async recovery(): Promise<Recovery | null> {
+    const task = { operation: 'recovery', lock: undefined }
+    await this.#handshake(task)
+    return await readRecovery(this.#executor, task)
+  }
+
+  async endRecovery(): Promise<boolean> {
+    const task = { operation: 'endRecovery', lock: undefined }
+    await this.#handshake(task)
+    return await endRecovery(this.#executor, task)
   }
 
   fenceMicros(): number | undefined {

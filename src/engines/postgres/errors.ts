@@ -166,6 +166,7 @@ function rootCause(error: unknown): unknown {
 
 function serverAdvice(state: string, message: string, operation: string): string | undefined {
   if (state === '42501' && operation === 'install') return CANNOT_CREATE_SCHEMA
+  if (state === LOCK_NOT_AVAILABLE && message.includes('primary key')) return INCOMPLETE_SCHEMA
   if (state === '28000' && NOT_ENCRYPTED.test(message)) return TLS_REQUIRED
   // The missing object could also be unrelated to the schema, such as PL/pgSQL.
   if (MISSING_OBJECT.test(state) && message.includes('holdfast.')) return INCOMPLETE_SCHEMA

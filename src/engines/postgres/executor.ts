@@ -17,7 +17,7 @@ import {
 import type { Invoke } from './invocation.ts'
 import { PoolDelay } from './pool-delay.ts'
 import { PROTOCOL } from './protocol.ts'
-import { postgresSchema, withUpgradeCheck } from './schema.ts'
+import { IS_PUBLISHED, postgresSchema, withUpgradeCheck } from './schema.ts'
 
 export interface ExecutorSettings {
   readonly query: Query
@@ -35,7 +35,16 @@ interface ReplyOptions<T> {
   readonly onLate?: (reply: T) => void
 }
 
-type FunctionName = 'acquire' | 'renew' | 'release' | 'inspect' | 'list' | 'look' | 'heard' | 'time'
+type FunctionName =
+  | 'acquire'
+  | 'renew'
+  | 'release'
+  | 'inspect'
+  | 'list'
+  | 'look'
+  | 'heard'
+  | 'time'
+  | 'recovery'
 
 /** How many statements this process has sent, for `holdfast bench`. */
 export const traffic: { commands: number } = { commands: 0 }
@@ -110,7 +119,7 @@ export class Executor {
           continue
         }
         if (!MISSING_OBJECT.test(state) || attempt > 1) throw error
-        await this.installSchema()
+        await this.#installSchema()
       }
     }
   }
@@ -119,7 +128,11 @@ export class Executor {
     return this.#run(task, () => this.#settings.query(text, []))
   }
 
-  async installSchema(): Promise<void> {
+  async upgradeSchema(task: PostgresTask): Promise<void> {
+    if ((await this.query(task, IS_PUBLISHED)).length === 0) await this.#installSchema()
+  }
+
+  async #installSchema(): Promise<void> {
     // Calls for different locks share one installation, so its error names no lock.
     const task = { operation: 'install', lock: undefined }
     this.#installing ??= this.query(task, this.#setLockTimeout + postgresSchema()).finally(() => {

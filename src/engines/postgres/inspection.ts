@@ -15,10 +15,12 @@ export async function inspectLock(executor: Executor, name: string): Promise<Loc
   const reply = await executor.call(task, 'inspect', escapeText(name))
   if (reply === '') return null
   const { holders, waiters, ...lock } = JSON.parse(reply) as InspectReply
+  // During a pause, the last holder is a placeholder for older clients.
+  const realHolders = lock.recovery === undefined ? holders : holders.slice(0, -1)
   return {
     name,
     ...lock,
-    holders: holders.map(({ ttlUs, heldUs, about, ...holder }) => ({
+    holders: realHolders.map(({ ttlUs, heldUs, about, ...holder }) => ({
       ...holder,
       ours: true,
       about: unescapeText(about),

@@ -3,7 +3,7 @@
  * client and pooler passes through unchanged. The constants match sql/includes/constants.sql.
  */
 
-import type { Claim, Held, Occupant, QueueEntry } from '../../core/contract/engine.ts'
+import type { Claim, Held, Occupant, QueueEntry, Recovery } from '../../core/contract/engine.ts'
 
 /** The suffix of the function names. */
 export const PROTOCOL = 1
@@ -91,8 +91,19 @@ export function decodeHeld([, , fence, ttlUs]: readonly string[], sentAt: number
   return { state: 'held', fence: Number(fence), deadline: sentAt + Number(ttlUs) / 1000 }
 }
 
-export function decodeOccupant(fields: readonly string[]): { occupant?: Occupant } {
-  const [isTaken, identity = '', about = ''] = fields
+export function decodeRecovery([remainingUs, scope]: readonly string[]): Recovery | null {
+  if (scope !== 'server' && scope !== 'lock') return null
+  return { remainingMs: Math.ceil(Number(remainingUs) / 1000), scope }
+}
+
+/** Decodes what prevents a grant: an occupant or a recovery pause. */
+export function decodeObstacle(fields: readonly string[]): {
+  occupant?: Occupant
+  recovery?: Recovery
+} {
+  const [isTaken, identity = '', about = '', ...pause] = fields
+  const recovery = decodeRecovery(pause)
+  if (recovery !== null) return { recovery }
   return isTaken === '1' ? { occupant: { identity, ours: true, about: unescapeText(about) } } : {}
 }
 

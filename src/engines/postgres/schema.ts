@@ -1,8 +1,9 @@
+import { onPrimary } from './clients/query.ts'
 import { ADVISORY_CLASS } from './protocol.ts'
-import { FUNCTIONS, TABLES } from './sql.generated.ts'
+import { FUNCTIONS, RECOVERY_TABLES, TABLES, UPGRADE } from './sql.generated.ts'
 
 /** Raise this to have existing databases install changed functions. */
-export const SCHEMA_VERSION = 2
+export const SCHEMA_VERSION = 3
 
 /**
  * The comment on this function stores the version. `meta` is unsuitable: its row can be lost or
@@ -10,7 +11,8 @@ export const SCHEMA_VERSION = 2
  */
 const VERSIONED_FUNCTION = 'holdfast.release_1(text)'
 
-const INSTALLED_VERSION = `coalesce(substring(pg_catalog.obj_description(
+/** An SQL expression for the version of the installed schema. */
+export const INSTALLED_VERSION: string = `coalesce(substring(pg_catalog.obj_description(
     pg_catalog.to_regprocedure('${VERSIONED_FUNCTION}'), 'pg_proc')
     FROM '^version ([0-9]+)')::int, 1)`
 
@@ -27,6 +29,7 @@ const INSTALLED_VERSION = `coalesce(substring(pg_catalog.obj_description(
 export function postgresSchema(): string {
   return `DO $holdfast$
 DECLARE found_version int := 0;
+  old_functions oid[];
 BEGIN
   PERFORM pg_advisory_xact_lock(${ADVISORY_CLASS}, 0);
   IF to_regnamespace('holdfast') IS NULL THEN CREATE SCHEMA holdfast; END IF;
@@ -34,7 +37,10 @@ BEGIN
     found_version := ${INSTALLED_VERSION};
   END IF;
   IF found_version < 1 THEN${TABLES}  END IF;
-  IF found_version < ${SCHEMA_VERSION} THEN${FUNCTIONS}
+  IF found_version < ${SCHEMA_VERSION} THEN
+    old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = to_regnamespace('holdfast'));
+${RECOVERY_TABLES}${FUNCTIONS}
+    IF found_version > 0 THEN${UPGRADE}    END IF;
     COMMENT ON FUNCTION ${VERSIONED_FUNCTION} IS 'version ${SCHEMA_VERSION}';
   END IF;
 END $holdfast$;
@@ -53,3 +59,10 @@ export function withUpgradeCheck(expression: string): string {
       AND ${INSTALLED_VERSION} < ${SCHEMA_VERSION} AND pg_catalog.pg_has_role(proowner, 'USAGE')
       AND pg_catalog.has_schema_privilege(pronamespace, 'CREATE')))`
 }
+
+/**
+ * Returns a row if the schema is published. Its upgrade is then left to the operator, because
+ * logical replication stops at a new table that the subscriber lacks.
+ */
+export const IS_PUBLISHED: string = onPrimary(`SELECT 1 AS published
+  WHERE EXISTS (SELECT 1 FROM pg_catalog.pg_publication_tables WHERE schemaname = 'holdfast')`)

@@ -72,6 +72,47 @@ CREATE UNLOGGED TABLE holdfast.waiter (
 ) WITH (fillfactor = 50, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 2000);
 `
 
+export const RECOVERY_TABLES: string = `
+CREATE UNLOGGED TABLE IF NOT EXISTS holdfast.state (
+  id int PRIMARY KEY CHECK (id = 1),
+  meta_xmin xid NOT NULL,
+  started timestamptz NOT NULL,
+  fresh_until_us bigint NOT NULL,
+  longest_us bigint NOT NULL,
+  used_until_us bigint NOT NULL,
+  fence bigint NOT NULL,
+  paused_until_us bigint NOT NULL,
+  path text COLLATE "C" NOT NULL,
+  origin text COLLATE "C" NOT NULL,
+  patrolled text COLLATE "C" NOT NULL
+) WITH (fillfactor = 10);
+CREATE TABLE IF NOT EXISTS holdfast.origin (
+  id text COLLATE "C" PRIMARY KEY,
+  meta_xmin xid NOT NULL,
+  written timestamptz NOT NULL,
+  started timestamptz NOT NULL,
+  timeline int NOT NULL,
+  port text NOT NULL,
+  address text NOT NULL
+);
+CREATE TABLE IF NOT EXISTS holdfast.long_lease (
+  lock text COLLATE "C" NOT NULL,
+  identity text COLLATE "C" NOT NULL,
+  kind text COLLATE "C" NOT NULL,
+  permits bigint NOT NULL,
+  capacity bigint NOT NULL,
+  fence bigint NOT NULL,
+  granted_us bigint NOT NULL,
+  ends_us bigint NOT NULL,
+  hold_until_us bigint NOT NULL,
+  about text NOT NULL,
+  PRIMARY KEY (lock, identity)
+);
+IF to_regclass('holdfast.long_lease_expiry') IS NULL THEN
+  CREATE INDEX long_lease_expiry ON holdfast.long_lease (greatest(ends_us, hold_until_us));
+END IF;
+`
+
 export const FUNCTIONS: string = `
 CREATE OR REPLACE FUNCTION holdfast.acquire_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -87,10 +128,10 @@ BEGIN
       quiet_us = now_us + args[6]::bigint, holder = args[5], rest = false,
       ends_us = now_us + args[6]::bigint, granted_us = now_us, min_hold_us = 0,
       delay_us = args[10]::bigint, about = args[11]
-      FROM holdfast.epoch e
+      FROM holdfast.state st, holdfast.meta mt
       WHERE k.name = args[1] AND k.kind = args[2] AND k.taken = 0 AND k.waiting = 0 AND k.fence > 0
-        AND e.id = 1 AND e.fresh_until_us > now_us
-        AND e.longest_us >= args[6]::bigint + args[10]::bigint
+        AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
+        AND st.longest_us >= args[6]::bigint + args[10]::bigint
       RETURNING k.fence INTO l.fence;
     IF FOUND THEN
       IF holdfast.now_1() <= args[16]::bigint THEN
@@ -137,9 +178,16 @@ DECLARE
   w holdfast.waiter;
   first_free_us bigint := 9007199254740991;
 BEGIN
+  IF l.fence = 0 THEN
+    IF (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN RETURN; END IF;
+  END IF;
   WHILE l.waiting > 0 LOOP
     SELECT * INTO w FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
       ORDER BY ticket, joined LIMIT 1;
+    IF NOT FOUND THEN
+      l.waiting := 0;
+      EXIT;
+    END IF;
     IF w.permits > w.capacity - l.taken THEN
       IF w.identity <> caller
         AND first_free_us - now_us < (w.ends_us - now_us) / 3 THEN
@@ -151,11 +199,13 @@ BEGIN
     l.waiting := l.waiting - 1;
     l.front := w.ticket;
     IF w.identity = caller THEN
-      l := holdfast.grant_1(l, w, caller_ttl_us, now_us);
+      l := holdfast.grant_2(l, w, caller_ttl_us, now_us);
+      PERFORM holdfast.cover_2(l, w.identity, caller_ttl_us + w.delay_us, w.min_hold_us);
       first_free_us := least(first_free_us,
         greatest(now_us + caller_ttl_us + w.delay_us, now_us + w.min_hold_us));
     ELSIF w.process = 0 OR NOT pg_try_advisory_xact_lock_shared(1213156420, w.process) THEN
-      l := holdfast.grant_1(l, w, w.grant_ttl_us, now_us);
+      l := holdfast.grant_2(l, w, w.grant_ttl_us, now_us);
+      PERFORM holdfast.cover_2(l, w.identity, w.grant_ttl_us + w.delay_us, w.min_hold_us);
       first_free_us := least(first_free_us,
         greatest(now_us + w.grant_ttl_us + w.delay_us, now_us + w.min_hold_us));
       IF w.process <> 0 THEN
@@ -173,42 +223,43 @@ DECLARE
   now_us bigint;
   l holdfast.lock;
   w holdfast.waiter;
-  e holdfast.epoch;
+  is_paused boolean := false;
   ttl bigint := args[6];
+  span_us bigint := ttl + args[10]::bigint;
+  started_us bigint := holdfast.now_1();
+  is_covered boolean := true;
   will_wait boolean := args[13] = '1';
   restored_ticket bigint := nullif(args[14], '');
   has_entry boolean := false;
   is_settled boolean := true;
 BEGIN
-  SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
+  SELECT * INTO l FROM holdfast.lock
+    WHERE name = args[1] AND EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.longest_us >= span_us AND st.fresh_until_us > started_us) FOR UPDATE;
   IF l.name IS NULL THEN
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
-      VALUES (args[1], args[2], 0, holdfast.now_1()) ON CONFLICT DO NOTHING;
+      SELECT args[1], args[2], greatest(st.fence, 1), started_us
+        FROM holdfast.state st, holdfast.meta mt, holdfast.lock marker
+        WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.longest_us >= span_us AND st.fresh_until_us > started_us AND marker.name = '' AND st.paused_until_us <= started_us
+          AND NOT EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = args[1]) AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = args[1]) AND NOT EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = args[1])
+      ON CONFLICT DO NOTHING RETURNING * INTO l;
+  END IF;
+  IF l.name IS NULL THEN
+    is_covered := false;
+    PERFORM holdfast.verify_1();
+    INSERT INTO holdfast.lock (name, kind, fence, used_us)
+      VALUES (args[1], args[2], 0, started_us) ON CONFLICT (name) DO NOTHING;
     SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
     IF l.name IS NULL THEN RETURN 'again'; END IF;
   END IF;
   now_us := holdfast.now_1();
   IF now_us > args[16]::bigint THEN RETURN concat_ws(E'\\001;', 'late', now_us); END IF;
   IF l.fence = 0 THEN
-    l.kind := args[2];
-    e := holdfast.cover_1(l.name, ttl + args[10]::bigint);
-    l.fence := e.fence;
-    IF e.closed_until_us > now_us THEN
-      l.quiet_us := e.closed_until_us;
-      IF l.kind IN ('mutex', 'election') THEN
-        l.taken := 1;
-        l.rest := true;
-        l.ends_us := e.closed_until_us;
-        l.granted_us := now_us;
-      ELSE
-        l.taken := 2147483647;
-        l.joined := 1;
-        INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence,
-            ends_us, granted_us, min_hold_us, delay_us, about)
-          VALUES (l.name, '', 1, true, l.taken, args[3]::bigint, 0, e.closed_until_us, now_us, 0,
-            0, '');
-      END IF;
+    IF l.taken > 0 OR EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = args[1]) OR EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = args[1]) OR l.waiting = 0 AND EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = args[1]) THEN
+      DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = args[5];
+      l.quiet_us := 0;
     END IF;
+    is_paused := (holdfast.pause_1(l.name, now_us)).remaining_us IS NOT NULL;
+    is_settled := l.waiting = 0;
   END IF;
   IF now_us >= l.quiet_us THEN
     l := holdfast.sweep_1(l, now_us);
@@ -231,7 +282,7 @@ BEGIN
         WHERE lock = l.name AND identity = args[5] AND NOT rest;
       has_entry := FOUND;
     END IF;
-    IF has_entry THEN PERFORM holdfast.cover_1(l.name, ttl + args[10]::bigint); END IF;
+    IF has_entry THEN PERFORM holdfast.cover_2(l, args[5], span_us); END IF;
   END IF;
   IF NOT has_entry AND l.waiting > 0 THEN
     UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + args[7]::bigint),
@@ -253,8 +304,13 @@ BEGIN
     w.about := args[11];
     w.ticket := coalesce(restored_ticket, greatest(l.ticket + 1, now_us));
     l.ticket := greatest(l.ticket, w.ticket);
-    IF l.waiting = 0 AND w.permits <= w.capacity - l.taken THEN
-      l := holdfast.grant_1(l, w, ttl, now_us);
+    IF l.waiting = 0 AND w.permits <= w.capacity - l.taken AND NOT is_paused THEN
+      l := holdfast.grant_2(l, w, ttl, now_us);
+      IF NOT is_covered OR w.min_hold_us > 0 THEN
+        PERFORM holdfast.cover_2(l, w.identity, span_us, w.min_hold_us);
+      END IF;
+      PERFORM holdfast.save_1(l, now_us);
+      RETURN concat_ws(E'\\001;', 'held', now_us, l.fence, ttl);
     ELSIF will_wait OR restored_ticket IS NOT NULL OR NOT is_settled THEN
       l.joined := l.joined + 1;
       w.joined := l.joined;
@@ -276,7 +332,8 @@ BEGIN
     END IF;
   END IF;
   PERFORM holdfast.save_1(l, now_us);
-  RETURN holdfast.spot_1(l, args[5], now_us);
+  w.lock := NULL;
+  RETURN holdfast.spot_1(l, args[5], now_us, w);
 END $ask$;
 
 CREATE OR REPLACE FUNCTION holdfast.capacity_1(l holdfast.lock) RETURNS bigint
@@ -292,70 +349,63 @@ BEGIN
     SELECT capacity INTO lock_capacity FROM holdfast.waiter
       WHERE lock = l.name AND ticket >= l.front ORDER BY ticket, joined LIMIT 1;
   END IF;
-  RETURN lock_capacity;
+  RETURN coalesce(lock_capacity,
+    (SELECT max(capacity) FROM holdfast.long_lease WHERE lock = l.name), 1);
 END $capacity$;
 
-CREATE OR REPLACE FUNCTION holdfast.cover_1(a_name text, lives bigint) RETURNS holdfast.epoch
+CREATE OR REPLACE FUNCTION holdfast.cover_2(l holdfast.lock, a_identity text, span_us bigint,
+  hold_us bigint DEFAULT 0) RETURNS void
 LANGUAGE plpgsql AS $cover$
 DECLARE
-  duration_us ALIAS FOR lives;
   now_us bigint := holdfast.now_1();
+  is_long boolean := span_us > 60000000;
+  short_us bigint := CASE WHEN is_long THEN 0 ELSE span_us END;
   m holdfast.meta;
-  e holdfast.epoch;
+  s holdfast.state;
 BEGIN
-  SELECT * INTO e FROM holdfast.epoch WHERE id = 1;
-  IF e.fresh_until_us > now_us AND e.longest_us >= duration_us THEN RETURN e; END IF;
-  IF e.used_until_us > now_us AND e.longest_us >= duration_us THEN
-    PERFORM 1 FROM holdfast.epoch WHERE id = 1 AND fresh_until_us <= now_us FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN PERFORM holdfast.forget_1(e, a_name, now_us); END IF;
-    RETURN e;
+  IF is_long OR hold_us >= least(span_us, 1000000) THEN
+  PERFORM set_config('synchronous_commit', 'on', true)
+    WHERE current_setting('synchronous_commit') IN ('off', 'local');
+    DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = a_identity;
+    INSERT INTO holdfast.long_lease (lock, identity, kind, permits, capacity, fence, granted_us,
+        ends_us, hold_until_us, about)
+      SELECT l.name, a_identity, l.kind, permits, capacity, fence, granted_us,
+          CASE WHEN is_long THEN ends_us + delay_us ELSE 0 END, granted_us + min_hold_us, about
+        FROM (SELECT permits, capacity, fence, granted_us, ends_us, delay_us, min_hold_us, about
+            FROM holdfast.holder WHERE lock = l.name AND identity = a_identity AND NOT rest
+          UNION ALL SELECT 1, 1, l.fence, l.granted_us, l.ends_us, l.delay_us, l.min_hold_us,
+            l.about WHERE l.kind IN ('mutex', 'election')) h;
   END IF;
+  SELECT * INTO s FROM holdfast.state WHERE id = 1;
+  IF s.used_until_us > now_us AND s.longest_us >= short_us THEN
+    IF s.fresh_until_us > now_us THEN RETURN; END IF;
+    PERFORM 1 FROM holdfast.state WHERE id = 1 AND fresh_until_us <= now_us FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN PERFORM holdfast.forget_2(s, l.name, now_us); END IF;
+    RETURN;
+  END IF;
+  PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
   SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
+  SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid);
   IF NOT FOUND THEN
-    INSERT INTO holdfast.meta (id, version) VALUES (1, 1) ON CONFLICT DO NOTHING;
-    SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
+    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'serialization_failure';
   END IF;
   now_us := holdfast.now_1();
-  SELECT * INTO e FROM holdfast.epoch WHERE id = 1;
-  IF e.id IS NULL THEN
-    INSERT INTO holdfast.epoch (id, closed_until_us, fence, used_until_us, longest_us,
-        fresh_until_us, patrolled)
-      VALUES (1, CASE WHEN m.used_until_us = 0 THEN 0 ELSE greatest(m.older_until_us,
-          least(now_us, m.used_until_us + 60000000) + m.longest_us) END,
-        0, 0, 0, 0, '')
-      RETURNING * INTO e;
-    m.older_until_us := greatest(m.older_until_us, e.closed_until_us);
-    IF m.used_until_us > 0 THEN
-      m.fence := greatest(m.fence, m.used_until_us) + 60000000;
-      e.fence := m.fence;
-    END IF;
-  ELSIF e.used_until_us > now_us AND e.longest_us >= duration_us THEN
-    RETURN e;
-  END IF;
-  IF m.used_until_us > now_us THEN
-    m.longest_us := greatest(m.longest_us, duration_us);
+  IF s.used_until_us > now_us THEN
+    IF s.longest_us >= short_us THEN RETURN; END IF;
+    m.longest_us := short_us;
   ELSE
-    m.older_until_us := greatest(m.older_until_us, m.used_until_us + m.longest_us);
+    m.older_until_us := greatest(m.older_until_us, s.used_until_us + s.longest_us);
     m.used_until_us := now_us + 30000000;
-    m.longest_us := duration_us;
+    m.longest_us := greatest(short_us, least(m.longest_us, 10000000));
   END IF;
-  PERFORM set_config('synchronous_commit', 'on', true)
-    WHERE current_setting('synchronous_commit') = 'off';
-  UPDATE holdfast.meta SET used_until_us = m.used_until_us, longest_us = m.longest_us,
-    older_until_us = m.older_until_us, fence = m.fence WHERE id = 1;
-  e.used_until_us := m.used_until_us;
-  e.longest_us := m.longest_us;
-  UPDATE holdfast.epoch SET fence = e.fence, used_until_us = e.used_until_us,
-    longest_us = e.longest_us WHERE id = 1;
-  PERFORM holdfast.forget_1(e, a_name, now_us);
-  RETURN e;
+  PERFORM holdfast.forget_2(holdfast.save_meta_1(m), l.name, now_us);
 END $cover$;
 
-CREATE OR REPLACE FUNCTION holdfast.forget_1(e holdfast.epoch, a_name text, t bigint) RETURNS void
+CREATE OR REPLACE FUNCTION holdfast.forget_2(s holdfast.state, a_name text, now_us bigint)
+RETURNS void
 LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off AS $forget$
 DECLARE
-  now_us ALIAS FOR t;
   cutoff_us bigint := now_us - 86400000000;
   scanned int;
   last_name text;
@@ -363,11 +413,14 @@ DECLARE
 BEGIN
   SELECT count(*), max(name), array_agg(name) FILTER (WHERE used_us < cutoff_us AND name <> a_name)
     INTO scanned, last_name, names
-    FROM (SELECT name, used_us FROM holdfast.lock WHERE name > e.patrolled
+    FROM (SELECT name, used_us FROM holdfast.lock WHERE name > s.patrolled
       ORDER BY name LIMIT 500) page;
-  UPDATE holdfast.epoch SET patrolled = CASE WHEN scanned < 500 THEN '' ELSE last_name END,
-    fresh_until_us = CASE WHEN scanned < 500 THEN e.used_until_us
-      ELSE least(e.used_until_us, now_us + 250000) END WHERE id = 1;
+  UPDATE holdfast.state SET patrolled = CASE WHEN scanned < 500 THEN '' ELSE last_name END,
+    fresh_until_us = CASE WHEN scanned < 500 THEN s.used_until_us
+      ELSE least(s.used_until_us, now_us + 250000) END WHERE id = 1;
+  DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
+    WHERE greatest(ends_us, hold_until_us) < s.used_until_us - 60000000
+    FOR UPDATE SKIP LOCKED));
   IF names IS NULL THEN RETURN; END IF;
   names := ARRAY(SELECT name FROM holdfast.lock k WHERE name = ANY (names) AND used_us < cutoff_us
     AND (taken = 0 OR greatest(ends_us + delay_us, granted_us + min_hold_us) < cutoff_us
@@ -394,16 +447,11 @@ BEGIN
   RETURN now_us + 50000;
 END $free$;
 
-CREATE OR REPLACE FUNCTION holdfast.grant_1(INOUT l holdfast.lock, w holdfast.waiter, ttl bigint,
-  t bigint)
+CREATE OR REPLACE FUNCTION holdfast.grant_2(INOUT l holdfast.lock, w holdfast.waiter, ttl bigint,
+  now_us bigint)
 LANGUAGE plpgsql AS $grant$
-DECLARE
-  now_us ALIAS FOR t;
-  duration_us bigint := ttl + w.delay_us;
 BEGIN
-  PERFORM 1 FROM holdfast.epoch
-    WHERE id = 1 AND fresh_until_us > now_us AND longest_us >= duration_us;
-  IF NOT FOUND THEN PERFORM holdfast.cover_1(l.name, duration_us); END IF;
+  IF l.fence = 0 THEN SELECT fence INTO l.fence FROM holdfast.state WHERE id = 1; END IF;
   l.fence := greatest(l.fence + 1, now_us, w.fence);
   l.taken := l.taken + w.permits;
   l.quiet_us := least(l.quiet_us, now_us + ttl);
@@ -425,7 +473,8 @@ BEGIN
 END $grant$;
 
 CREATE OR REPLACE FUNCTION holdfast.guard_1(a_name text, a_identity text, a_fence text) RETURNS text
-LANGUAGE plpgsql AS $guard$
+LANGUAGE plpgsql
+SET jit = off AS $guard$
 DECLARE
   is_held boolean;
   now_us bigint;
@@ -445,6 +494,9 @@ BEGIN
       AND kind IN ('mutex', 'election'))
     OR EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = a_name AND identity = a_identity
       AND NOT rest AND ends_us > now_us AND fence >= a_fence::bigint) INTO is_held;
+  IF is_held AND NOT EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid)) THEN
+    is_held := holdfast.intact_1(holdfast.origin_1());
+  END IF;
   IF NOT is_held THEN
     RAISE EXCEPTION 'the lease with fence % of lock % is over, or is one of another database',
       a_fence, a_name
@@ -472,25 +524,37 @@ BEGIN
 END $heard$;
 
 CREATE OR REPLACE FUNCTION holdfast.inspect_1(a_name text) RETURNS text
-LANGUAGE plpgsql AS $inspect$
+LANGUAGE plpgsql
+SET jit = off AS $inspect$
 DECLARE
   now_us bigint;
   l holdfast.lock;
   lock_capacity bigint;
+  pause_us bigint;
+  pause_scope text;
 BEGIN
+  PERFORM holdfast.verify_1();
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
-  IF NOT FOUND OR l.taken = 0 AND l.waiting = 0 THEN RETURN ''; END IF;
-  SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
-  IF NOT FOUND THEN RETURN ''; END IF;
+  IF l.taken > 0 OR l.waiting > 0 THEN
+    SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
+  END IF;
   now_us := holdfast.now_1();
-  IF now_us >= l.quiet_us THEN
+  IF l.name IS NULL THEN
+    SELECT a_name, 'mutex', 0, 0, 0 INTO l.name, l.kind, l.fence, l.taken, l.waiting;
+  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR l.fence = 0) THEN
     l := holdfast.sweep_1(l, now_us);
     IF l.waiting > 0 THEN l := holdfast.admit_1(l, now_us, '', 0); END IF;
     PERFORM holdfast.save_1(l, now_us);
   END IF;
-  IF l.taken = 0 AND l.waiting = 0 THEN RETURN ''; END IF;
   lock_capacity := holdfast.capacity_1(l);
-  RETURN json_build_object('kind', l.kind, 'capacity', lock_capacity, 'waiting', l.waiting,
+  IF l.fence = 0 AND l.taken < lock_capacity THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(a_name, now_us);
+  END IF;
+  IF l.taken = 0 AND l.waiting = 0 AND pause_us IS NULL THEN RETURN ''; END IF;
+  RETURN json_strip_nulls(json_build_object('kind', l.kind, 'capacity', lock_capacity,
+    'waiting', l.waiting,
+    'recovery', CASE WHEN pause_us > 0 THEN
+      json_build_object('remainingMs', ceil(pause_us / 1000.0), 'scope', pause_scope) END,
     'holders', (SELECT coalesce(json_agg(json_build_object(
         'identity', CASE WHEN rest THEN '' ELSE identity END,
         'permits', least(permits, lock_capacity), 'fence', fence, 'ttlUs', ends_us - now_us,
@@ -499,12 +563,26 @@ BEGIN
       FROM (SELECT rest, identity, permits, fence, ends_us, granted_us, about, joined
           FROM holdfast.holder WHERE lock = l.name
         UNION ALL SELECT l.rest, l.holder, 1, l.fence, l.ends_us, l.granted_us, l.about, 0
-          WHERE l.kind IN ('mutex', 'election') AND l.taken > 0) h),
+          WHERE l.kind IN ('mutex', 'election') AND l.taken > 0
+        UNION ALL SELECT true, '', lock_capacity, 1, now_us + pause_us, now_us, '',
+          9007199254740991 WHERE pause_us > 0) h),
     'waiters', (SELECT coalesce(json_agg(json_build_object('identity', identity, 'permits', permits,
         'about', about) ORDER BY ticket, joined), '[]')
       FROM (SELECT * FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
-        ORDER BY ticket, joined LIMIT 100) w));
+        ORDER BY ticket, joined LIMIT 100) w)));
 END $inspect$;
+
+CREATE OR REPLACE FUNCTION holdfast.intact_1(here holdfast.origin) RETURNS boolean
+LANGUAGE plpgsql AS $intact$
+BEGIN
+  RETURN EXISTS (SELECT 1 FROM holdfast.state s, holdfast.meta m, holdfast.origin o, holdfast.lock l
+      WHERE s.id = 1 AND m.id = 1 AND o.id = here.id AND l.name = ''
+        AND s.origin = here.id AND s.meta_xmin = m.xmin
+        AND o.timeline = here.timeline AND o.port = here.port
+        AND (here.started = o.started OR here.started > o.written))
+    OR EXISTS (SELECT 1 FROM holdfast.epoch e JOIN holdfast.meta m
+      USING (id, used_until_us, longest_us) WHERE id = 1);
+END $intact$;
 
 CREATE OR REPLACE FUNCTION holdfast.list_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -517,11 +595,13 @@ DECLARE
   scanned int := 0;
   last_name text;
 BEGIN
+  PERFORM holdfast.verify_1();
   SELECT name INTO last_name FROM holdfast.lock WHERE name > args[2] AND name >= args[1]
     ORDER BY name OFFSET 9999 LIMIT 1;
   IF NOT starts_with(last_name, args[1]) THEN last_name := NULL; END IF;
   FOR l IN SELECT * FROM (SELECT * FROM holdfast.lock WHERE name > args[2] AND name >= args[1]
-      ORDER BY name LIMIT 10000) page WHERE taken > 0 LIMIT args[3]::int LOOP
+      ORDER BY name LIMIT 10000) page WHERE taken > 0 OR waiting > 0
+      LIMIT args[3]::int LOOP
     EXIT WHEN NOT starts_with(l.name, args[1]);
     scanned := scanned + 1;
     IF l.quiet_us > now_us
@@ -543,7 +623,7 @@ END $list$;
 
 CREATE OR REPLACE FUNCTION holdfast.look_1(call text) RETURNS text
 LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $look$
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $look$
 DECLARE
   args text[] := string_to_array(call, E'\\001;');
   now_us bigint := holdfast.now_1();
@@ -552,6 +632,9 @@ DECLARE
   l holdfast.lock;
   h holdfast.holder;
 BEGIN
+  IF NOT EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid)) THEN
+    RETURN rtrim(repeat('look,', array_length(args, 1) / 2), ',');
+  END IF;
   FOR i IN 1 .. array_length(args, 1) BY 2 LOOP
     SELECT told INTO should_check FROM holdfast.waiter WHERE lock = args[i] AND identity = args[i + 1];
     IF FOUND THEN
@@ -571,8 +654,176 @@ BEGIN
   RETURN array_to_string(replies, ',');
 END $look$;
 
+CREATE OR REPLACE FUNCTION holdfast.lost_until_1(m holdfast.meta, here holdfast.origin)
+RETURNS bigint
+LANGUAGE plpgsql AS $lost_until$
+DECLARE
+  now_us bigint := holdfast.now_1();
+  last_grant_us bigint := now_us;
+  span_us bigint := coalesce(nullif(m.longest_us, 0), 10000000);
+  o holdfast.origin;
+BEGIN
+  IF m.used_until_us = 0 THEN RETURN 0; END IF;
+  SELECT * INTO o FROM holdfast.origin
+    WHERE id = here.id AND meta_xmin = (SELECT xmin FROM holdfast.meta WHERE id = 1);
+  IF span_us > 60000000 THEN
+    last_grant_us := least(now_us, m.used_until_us + 60000000);
+  ELSIF o.id IS NULL THEN
+    IF EXISTS (SELECT 1 FROM pg_subscription_rel WHERE srrelid = to_regclass('holdfast.meta')) THEN
+      last_grant_us := least(greatest(now_us, m.used_until_us),
+        now_us + 60000000 - span_us);
+    END IF;
+  ELSIF o.started = here.started OR current_setting('neon.timeline_id', true) <> '' THEN
+    last_grant_us := least(now_us, m.used_until_us);
+    span_us := m.longest_us;
+  ELSIF o.timeline <> here.timeline THEN
+    last_grant_us := least(now_us, holdfast.promoted_1(here.timeline));
+  ELSIF (o.address, o.port) = (here.address, here.port) AND here.started > o.written THEN
+    last_grant_us := least(now_us, extract(epoch FROM here.started) * 1000000);
+    span_us := m.longest_us;
+  END IF;
+  RETURN greatest(m.older_until_us, last_grant_us + span_us);
+END $lost_until$;
+
+CREATE OR REPLACE FUNCTION holdfast.migrate_1(INOUT m holdfast.meta, paused_until_us bigint)
+LANGUAGE plpgsql
+SET enable_seqscan = on AS $migrate$
+DECLARE
+  now_us bigint := holdfast.now_1();
+  short_until_us bigint;
+  is_alone boolean := NOT EXISTS (SELECT 1 FROM pg_locks k JOIN pg_database d ON d.oid = k.database
+    WHERE d.datname = current_database() AND k.relation = to_regclass('holdfast.epoch')
+      AND k.pid <> pg_backend_pid());
+BEGIN
+  IF paused_until_us > now_us THEN
+    UPDATE holdfast.lock SET taken = 0, fence = 0
+      WHERE kind IN ('mutex', 'election') AND taken > 0 AND rest AND holder = ''
+        OR name IN (SELECT lock FROM holdfast.holder WHERE identity = '');
+    DELETE FROM holdfast.holder WHERE identity = '';
+  END IF;
+  WITH lease AS (
+    SELECT *, CASE WHEN rest THEN 0 ELSE ends_us + delay_us END AS span_until_us,
+        CASE WHEN rest THEN ends_us ELSE granted_us + min_hold_us END AS hold_until_us
+      FROM (SELECT name, holder, kind, 1 AS permits, 1 AS capacity, fence, granted_us, about, rest,
+            ends_us, delay_us, min_hold_us
+          FROM holdfast.lock WHERE taken > 0 AND kind IN ('mutex', 'election')
+        UNION ALL SELECT h.lock, h.identity, l.kind, h.permits, h.capacity, h.fence, h.granted_us,
+            h.about, h.rest, h.ends_us, h.delay_us, h.min_hold_us
+          FROM holdfast.holder h JOIN holdfast.lock l ON l.name = h.lock) entry),
+  recorded AS (
+    INSERT INTO holdfast.long_lease (lock, identity, kind, permits, capacity, fence, granted_us,
+        ends_us, hold_until_us, about)
+      SELECT name, holder, kind, permits, capacity, fence, granted_us, span_until_us,
+          hold_until_us, about
+        FROM lease WHERE span_until_us > now_us + 60000000 OR hold_until_us > now_us
+      ON CONFLICT (lock, identity) DO NOTHING)
+  SELECT max(span_until_us) INTO short_until_us FROM lease
+    WHERE span_until_us <= now_us + 60000000;
+  m.older_until_us := CASE WHEN is_alone THEN greatest(paused_until_us, short_until_us)
+    ELSE greatest(m.older_until_us, least(now_us, m.used_until_us) + m.longest_us) END;
+  IF m.longest_us > 60000000 THEN m.longest_us := 10000000; END IF;
+END $migrate$;
+
 CREATE OR REPLACE FUNCTION holdfast.now_1() RETURNS bigint
 LANGUAGE sql AS 'SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
+
+CREATE OR REPLACE FUNCTION holdfast.origin_1() RETURNS holdfast.origin
+LANGUAGE plpgsql AS $origin$
+DECLARE
+  o holdfast.origin;
+BEGIN
+  BEGIN
+    o.id := (pg_control_system()).system_identifier;
+  EXCEPTION WHEN OTHERS THEN
+  END;
+  BEGIN
+    o.timeline := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int;
+  EXCEPTION WHEN OTHERS THEN
+    o.timeline := 0;
+  END;
+  o.id := concat_ws('/', o.id, current_setting('neon.timeline_id', true),
+    (SELECT oid FROM pg_database WHERE datname = current_database()),
+    to_regclass('holdfast.meta')::oid);
+  o.written := clock_timestamp();
+  o.started := pg_postmaster_start_time();
+  o.port := current_setting('port');
+  o.address := coalesce(host(inet_server_addr()), '');
+  RETURN o;
+END $origin$;
+
+CREATE OR REPLACE FUNCTION holdfast.pause_1(a_name text, now_us bigint, OUT remaining_us bigint,
+  OUT scope text)
+LANGUAGE plpgsql AS $pause$
+BEGIN
+  SELECT p.until_us - now_us, p.scope INTO remaining_us, scope
+    FROM (SELECT paused_until_us, 'server' FROM holdfast.state WHERE id = 1
+      UNION ALL SELECT ends_us, 'lock' FROM holdfast.long_lease WHERE lock = a_name
+    ) p (until_us, scope)
+    WHERE p.until_us > now_us ORDER BY p.until_us DESC LIMIT 1;
+END $pause$;
+
+CREATE OR REPLACE FUNCTION holdfast.promoted_1(timeline int) RETURNS bigint
+LANGUAGE plpgsql AS $promoted$
+BEGIN
+  IF pg_last_wal_receive_lsn() IS NULL THEN RETURN NULL; END IF;
+  RETURN extract(epoch FROM least(
+    (SELECT max(backend_start) FROM pg_stat_activity WHERE backend_type = 'walwriter'),
+    (SELECT checkpoint_time + interval '1 second' FROM pg_control_checkpoint()
+      WHERE timeline_id = timeline))) * 1000000;
+EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
+  RETURN NULL;
+END $promoted$;
+
+CREATE OR REPLACE FUNCTION holdfast.rebuild_1() RETURNS void
+LANGUAGE plpgsql
+SET enable_seqscan = off SET jit = off AS $rebuild$
+DECLARE
+  now_us bigint := holdfast.now_1();
+  l holdfast.lock;
+BEGIN
+  DELETE FROM holdfast.lock WHERE true;
+  DELETE FROM holdfast.holder WHERE true;
+  DELETE FROM holdfast.waiter WHERE true;
+  FOR l IN INSERT INTO holdfast.lock (name, kind, fence, used_us)
+    SELECT DISTINCT ON (lock) lock, kind, 0, now_us FROM holdfast.long_lease
+      WHERE greatest(ends_us, hold_until_us) > now_us ORDER BY lock, granted_us DESC
+    RETURNING * LOOP
+    PERFORM holdfast.save_1(holdfast.sweep_1(l, now_us), now_us);
+  END LOOP;
+END $rebuild$;
+
+CREATE OR REPLACE FUNCTION holdfast.recovery_1(call text) RETURNS text
+LANGUAGE plpgsql
+SET jit = off AS $recovery$
+DECLARE
+  s holdfast.state := holdfast.verify_1();
+  now_us bigint := holdfast.now_1();
+  m holdfast.meta;
+  reply text;
+BEGIN
+  IF s.paused_until_us > now_us THEN
+    reply := concat_ws(E'\\001;', s.paused_until_us - now_us, 'server');
+  ELSE
+    SELECT concat_ws(E'\\001;', r.ends_us - now_us, 'lock') INTO reply
+      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND l.fence > 0)
+      ORDER BY r.ends_us DESC LIMIT 1;
+    IF NOT FOUND THEN RETURN ''; END IF;
+  END IF;
+  IF call = 'end' THEN
+    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND l.fence > 0);
+  PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
+  SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
+  SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid);
+  IF NOT FOUND THEN
+    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'serialization_failure';
+  END IF;
+    m.older_until_us := least(m.older_until_us,
+      CASE m.longest_us WHEN 0 THEN now_us ELSE now_us + 60000000 END);
+    UPDATE holdfast.state SET paused_until_us = 0 WHERE id = 1;
+    PERFORM holdfast.save_meta_1(m);
+  END IF;
+  RETURN reply;
+END $recovery$;
 
 CREATE OR REPLACE FUNCTION holdfast.release_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -591,15 +842,17 @@ BEGIN
     UPDATE holdfast.lock SET taken = CASE waiting WHEN 0 THEN 0 ELSE 1 END, used_us = now_us,
       quiet_us = CASE waiting WHEN 0 THEN 9007199254740991 ELSE quiet_us END
       WHERE name = args[1] AND kind = args[2] AND holder = args[3] AND taken = 1 AND NOT rest
-        AND ends_us > now_us
+        AND ends_us > now_us AND min_hold_us = 0
+        AND ends_us + delay_us - granted_us <= 60000000
       RETURNING waiting, front, quiet_us INTO queue_length, front_ticket, next_expiry_us;
     IF queue_length = 0 THEN RETURN '1'; END IF;
     now_us := holdfast.now_1();
     IF next_expiry_us > now_us THEN
-      WITH w AS (DELETE FROM holdfast.waiter p USING holdfast.epoch e
+      WITH w AS (DELETE FROM holdfast.waiter p USING holdfast.state st, holdfast.meta mt
         WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
             WHERE lock = args[1] AND ticket >= front_ticket ORDER BY ticket, joined LIMIT 1)
-          AND e.id = 1 AND e.fresh_until_us > now_us AND e.longest_us >= p.grant_ttl_us + p.delay_us
+          AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
+          AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
           AND (p.grant_ttl_us >= 3400000 OR queue_length = 1)
           AND p.process <> 0 AND NOT pg_try_advisory_xact_lock_shared(1213156420, p.process)
         RETURNING p.*)
@@ -617,7 +870,7 @@ BEGIN
 END;
 DECLARE
   args text[] := string_to_array(call, E'\\001;');
-  now_us bigint := holdfast.now_1();
+  now_us bigint;
   l holdfast.lock;
   h holdfast.holder;
   w holdfast.waiter;
@@ -626,18 +879,31 @@ DECLARE
   is_forced boolean := args[5] = '1';
   had_entry boolean := false;
   should_wake boolean := false;
+  ends_pause boolean := is_forced AND args[3] = '' AND args[6]::bigint <= 1;
+  recorded text[];
 BEGIN
-  IF args[4] = '0' AND args[3] <> '' AND args[2] IN ('mutex', 'election')
-    AND pg_try_advisory_xact_lock(hashtextextended(args[3], 1213156420)) THEN
-    UPDATE holdfast.lock SET taken = 0, quiet_us = 9007199254740991, used_us = now_us
-      WHERE name = args[1] AND kind = args[2] AND holder = args[3] AND taken = 1 AND NOT rest
-        AND ends_us > now_us AND waiting = 0;
-    IF FOUND THEN RETURN '1'; END IF;
-  END IF;
   SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
+  IF l.waiting > 0 OR l.fence = 0 THEN PERFORM 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid); END IF;
+  IF NOT FOUND THEN
+    PERFORM holdfast.verify_1();
+    IF ends_pause THEN
+      INSERT INTO holdfast.lock (name, kind, fence, used_us)
+        VALUES (args[1], args[2], 0, holdfast.now_1()) ON CONFLICT (name) DO NOTHING;
+    END IF;
+    SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
+  END IF;
   IF NOT FOUND OR l.kind <> args[2] THEN RETURN '0'; END IF;
   now_us := holdfast.now_1();
   IF now_us >= l.quiet_us THEN l := holdfast.sweep_1(l, now_us); END IF;
+  IF l.fence = 0 THEN
+    recorded := ARRAY(SELECT identity FROM holdfast.long_lease
+      WHERE lock = l.name AND (ends_pause OR identity = args[3]));
+    had_entry := ends_pause AND cardinality(recorded) > 0;
+    IF ends_pause AND args[6] <> '0' AND (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN
+      had_entry := true;
+      SELECT greatest(fence, 1) INTO l.fence FROM holdfast.state WHERE id = 1;
+    END IF;
+  END IF;
   IF l.taken > 0 THEN
     IF l.kind IN ('mutex', 'election') THEN
       IF NOT l.rest AND l.holder = args[3] THEN
@@ -660,6 +926,7 @@ BEGIN
         l.quiet_us := least(l.quiet_us, l.ends_us);
         IF l.ends_us <= now_us THEN l.taken := 0; END IF;
       END IF;
+      IF had_entry THEN recorded := recorded || l.holder; END IF;
     ELSE
       FOR h IN DELETE FROM holdfast.holder
         WHERE lock = l.name AND identity >= args[3]
@@ -667,6 +934,10 @@ BEGIN
           AND (is_forced OR NOT rest) AND (args[3] <> '' OR rest AND args[6] IN ('0', fence::text))
         RETURNING * LOOP
         had_entry := true;
+        IF h.rest OR h.min_hold_us > 0
+          OR h.ends_us + h.delay_us - h.granted_us > 60000000 THEN
+          recorded := recorded || h.identity;
+        END IF;
         free_us := CASE
           WHEN NOT h.rest THEN holdfast.free_1(h.identity,
             CASE WHEN is_forced THEN now_us ELSE h.granted_us + args[4]::bigint END, now_us)
@@ -686,6 +957,14 @@ BEGIN
       END LOOP;
     END IF;
   END IF;
+  IF recorded IS NOT NULL THEN
+    DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = ANY (recorded)
+      AND (is_forced OR granted_us + args[4]::bigint <= now_us);
+    IF args[4] <> '0' THEN
+      UPDATE holdfast.long_lease SET ends_us = 0
+        WHERE lock = l.name AND identity = args[3] AND ends_us > 0;
+    END IF;
+  END IF;
   IF l.waiting > 0 THEN
     IF is_forced OR NOT had_entry THEN
       SELECT * INTO head FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
@@ -701,7 +980,7 @@ BEGIN
     IF should_wake AND l.waiting > 0 THEN
       SELECT * INTO head FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
         ORDER BY ticket, joined LIMIT 1;
-      PERFORM holdfast.tell_1(head);
+      IF FOUND THEN PERFORM holdfast.tell_1(head); END IF;
     END IF;
   END IF;
   PERFORM holdfast.save_1(l, now_us);
@@ -711,14 +990,16 @@ END $release$;
 
 CREATE OR REPLACE FUNCTION holdfast.renew_1(call text) RETURNS text
 LANGUAGE plpgsql
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $renew$
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $renew$
 DECLARE
   args text[] := string_to_array(call, E'\\001;');
   names text[];
   replies text[];
   now_us bigint;
   l holdfast.lock;
-  max_duration_us bigint := 0;
+  s holdfast.state := holdfast.verify_1();
+  span_us bigint;
+  is_covered boolean;
   holder_fence bigint;
   has_entry boolean;
   w holdfast.waiter;
@@ -727,14 +1008,12 @@ DECLARE
 BEGIN
   FOR i IN 1 .. array_length(args, 1) BY 8 LOOP
     names := names || args[i];
-    max_duration_us := greatest(max_duration_us, args[i + 3]::bigint + args[i + 5]::bigint);
   END LOOP;
   names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (names) ORDER BY name FOR UPDATE);
   now_us := holdfast.now_1();
-  PERFORM 1 FROM holdfast.epoch
-    WHERE id = 1 AND fresh_until_us > now_us AND longest_us >= max_duration_us;
-  IF NOT FOUND THEN PERFORM holdfast.cover_1('', max_duration_us); END IF;
   FOR i IN 1 .. array_length(args, 1) BY 8 LOOP
+    span_us := args[i + 3]::bigint + args[i + 5]::bigint;
+    is_covered := s.fresh_until_us > now_us AND s.longest_us >= span_us;
     UPDATE holdfast.lock SET ends_us = greatest(ends_us, now_us + args[i + 3]::bigint),
       fence = greatest(fence, args[i + 6]::bigint), used_us = now_us,
       quiet_us = CASE waiting WHEN 0 THEN greatest(ends_us, now_us + args[i + 3]::bigint)
@@ -743,6 +1022,7 @@ BEGIN
         AND (quiet_us > now_us OR waiting = 0 AND ends_us > now_us) AND kind IN ('mutex', 'election')
       RETURNING * INTO l;
     IF FOUND THEN
+      IF NOT is_covered THEN PERFORM holdfast.cover_2(l, args[i + 2], span_us); END IF;
       replies := replies ||
         concat_ws(E'\\001;', 'held', now_us, l.fence, l.ends_us - now_us);
       CONTINUE;
@@ -752,7 +1032,8 @@ BEGIN
       replies := replies || concat_ws(E'\\001;', 'absent', now_us, 0);
       CONTINUE;
     END IF;
-    IF now_us < l.quiet_us AND l.waiting > 0 THEN
+    IF now_us < l.quiet_us AND l.waiting > 0
+      AND (l.fence > 0 OR (holdfast.pause_1(l.name, now_us)).remaining_us > 0) THEN
       UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + args[i + 4]::bigint),
         told = false, process = holdfast.heard_1(args[i + 7])::int
         WHERE lock = l.name AND identity = args[i + 2] RETURNING * INTO w;
@@ -795,6 +1076,7 @@ BEGIN
         IF has_entry THEN l.fence := greatest(l.fence, holder_fence); END IF;
       END IF;
     END IF;
+    IF has_entry AND NOT is_covered THEN PERFORM holdfast.cover_2(l, args[i + 2], span_us); END IF;
     IF l.waiting > 0 THEN
       IF NOT has_entry THEN
         UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + args[i + 4]::bigint),
@@ -808,6 +1090,49 @@ BEGIN
   END LOOP;
   RETURN array_to_string(replies, E'\\001,');
 END $renew$;
+
+CREATE OR REPLACE FUNCTION holdfast.restore_1(INOUT l holdfast.lock, now_us bigint)
+LANGUAGE plpgsql AS $restore$
+DECLARE
+  r holdfast.long_lease;
+BEGIN
+  l.taken := 0;
+  DELETE FROM holdfast.holder WHERE lock = l.name AND joined = 0;
+  FOR r IN SELECT * FROM holdfast.long_lease
+    WHERE lock = l.name AND kind = l.kind AND hold_until_us > now_us ORDER BY hold_until_us LOOP
+    IF l.kind IN ('mutex', 'election') THEN
+      l.taken := 1;
+      l.holder := r.identity;
+      l.rest := true;
+      l.ends_us := r.hold_until_us;
+      l.granted_us := r.granted_us;
+      l.about := r.about;
+    ELSIF NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = l.name AND identity = r.identity)
+    THEN
+      l.taken := l.taken + r.permits;
+      INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence, ends_us,
+          granted_us, min_hold_us, delay_us, about)
+        VALUES (l.name, r.identity, 0, true, r.permits, r.capacity, r.fence, r.hold_until_us,
+          r.granted_us, 0, 0, r.about);
+    END IF;
+  END LOOP;
+END $restore$;
+
+CREATE OR REPLACE FUNCTION holdfast.save_meta_1(m holdfast.meta) RETURNS holdfast.state
+LANGUAGE plpgsql AS $save_meta$
+DECLARE
+  s holdfast.state;
+BEGIN
+  PERFORM set_config('synchronous_commit', 'on', true)
+    WHERE current_setting('synchronous_commit') IN ('off', 'local');
+  UPDATE holdfast.meta SET used_until_us = m.used_until_us, longest_us = m.longest_us,
+    older_until_us = m.older_until_us, fence = m.fence WHERE id = 1 RETURNING xmin INTO s.meta_xmin;
+  UPDATE holdfast.state SET meta_xmin = s.meta_xmin, used_until_us = m.used_until_us,
+    longest_us = m.longest_us, fence = m.fence WHERE id = 1 RETURNING * INTO s;
+  UPDATE holdfast.origin SET meta_xmin = s.meta_xmin, written = clock_timestamp()
+    WHERE id = s.origin;
+  RETURN s;
+END $save_meta$;
 
 CREATE OR REPLACE FUNCTION holdfast.save_1(l holdfast.lock, t bigint) RETURNS void
 LANGUAGE plpgsql AS $save$
@@ -828,6 +1153,10 @@ DECLARE
   h holdfast.holder;
   is_exclusive boolean := l.kind IN ('mutex', 'election');
   check_at_us bigint := l.quiet_us;
+  does_fit boolean := w.permits <= w.capacity - l.taken;
+  is_occupied boolean := l.taken > 0;
+  pause_us bigint;
+  pause_scope text;
 BEGIN
   IF w.lock IS NULL THEN
     IF is_exclusive THEN
@@ -861,14 +1190,23 @@ BEGIN
     SELECT CASE WHEN rest THEN '' ELSE identity END, about INTO h.identity, h.about
       FROM holdfast.holder WHERE lock = l.name LIMIT 1;
   END IF;
-  IF w.lock IS NULL THEN
-    RETURN concat_ws(E'\\001;', 'absent', now_us, CASE WHEN l.taken > 0 THEN 1 ELSE 0 END,
-      h.identity, h.about);
-  END IF;
   IF ahead > 0 THEN check_at_us := w.ends_us; END IF;
+  IF l.fence = 0 AND coalesce(w.permits <= w.capacity - l.taken, does_fit) THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l.name, now_us);
+    IF pause_us > 0 THEN
+      is_occupied := false;
+      h.identity := '';
+      h.about := '';
+      check_at_us := least(w.ends_us, now_us + pause_us);
+    END IF;
+  END IF;
+  IF w.lock IS NULL THEN
+    RETURN concat_ws(E'\\001;', 'absent', now_us, is_occupied::int, h.identity, h.about,
+      pause_us, pause_scope);
+  END IF;
   RETURN concat_ws(E'\\001;', 'waiting', now_us, ahead, w.ticket,
-    greatest(0, check_at_us - now_us), w.ends_us, w.process,
-    CASE WHEN l.taken > 0 THEN 1 ELSE 0 END, h.identity, h.about);
+    greatest(0, check_at_us - now_us), w.ends_us, w.process, is_occupied::int, h.identity, h.about,
+    pause_us, pause_scope);
 END $spot$;
 
 CREATE OR REPLACE FUNCTION holdfast.sweep_1(INOUT l holdfast.lock, t bigint)
@@ -878,8 +1216,10 @@ DECLARE
   h holdfast.holder;
   w holdfast.waiter;
   free_us bigint;
+  counted bigint;
   next_expiry_us bigint := 9007199254740991;
 BEGIN
+  IF l.fence = 0 THEN l := holdfast.restore_1(l, now_us); END IF;
   IF l.kind IN ('mutex', 'election') THEN
     IF l.taken > 0 AND l.ends_us <= now_us THEN
       free_us := holdfast.free_1(l.holder, CASE WHEN l.rest THEN l.ends_us ELSE
@@ -892,7 +1232,7 @@ BEGIN
       END IF;
     END IF;
     IF l.taken > 0 THEN next_expiry_us := l.ends_us; END IF;
-  ELSIF l.taken > 0 THEN
+  ELSIF l.taken > 0 OR l.fence = 0 THEN
     FOR h IN DELETE FROM holdfast.holder WHERE lock = l.name AND ends_us <= now_us RETURNING * LOOP
       IF NOT h.rest THEN
         h.ends_us := greatest(h.ends_us + h.delay_us, h.granted_us + h.min_hold_us);
@@ -909,16 +1249,31 @@ BEGIN
         l.taken := l.taken - h.permits;
       END IF;
     END LOOP;
-    SELECT coalesce(min(ends_us), next_expiry_us) INTO next_expiry_us FROM holdfast.holder
-      WHERE lock = l.name;
+    SELECT coalesce(min(ends_us), next_expiry_us), coalesce(sum(permits), 0)
+      INTO next_expiry_us, counted FROM holdfast.holder WHERE lock = l.name;
+    IF counted < l.taken THEN
+      SELECT greatest(older_until_us, least(l.used_us, used_until_us) + longest_us,
+          (SELECT max(greatest(r.ends_us, r.hold_until_us)) FROM holdfast.long_lease r
+            WHERE r.lock = l.name))
+        INTO free_us FROM holdfast.meta WHERE id = 1;
+      IF free_us > now_us THEN
+        l.joined := l.joined + 1;
+        INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence,
+            ends_us, granted_us, min_hold_us, delay_us, about)
+          VALUES (l.name, '', l.joined, true, l.taken - counted, l.taken, 0, free_us, now_us, 0, 0,
+            '');
+        counted := l.taken;
+        next_expiry_us := least(next_expiry_us, free_us);
+      END IF;
+    END IF;
+    l.taken := counted;
   END IF;
-  IF l.waiting > 0 THEN
+  IF l.waiting > 0 OR l.fence = 0 THEN
     FOR w IN DELETE FROM holdfast.waiter WHERE lock = l.name AND ends_us <= now_us RETURNING * LOOP
-      l.waiting := l.waiting - 1;
       PERFORM holdfast.tell_1(w);
     END LOOP;
-    SELECT least(min(ends_us), next_expiry_us) INTO next_expiry_us FROM holdfast.waiter
-      WHERE lock = l.name;
+    SELECT least(min(ends_us), next_expiry_us), count(*) INTO next_expiry_us, l.waiting
+      FROM holdfast.waiter WHERE lock = l.name;
   END IF;
   l.quiet_us := next_expiry_us;
 END $sweep$;
@@ -936,7 +1291,95 @@ END $tell$;
 CREATE OR REPLACE FUNCTION holdfast.time_1(call text) RETURNS text
 LANGUAGE plpgsql AS $time$
 BEGIN
-  PERFORM 1 FROM holdfast.epoch WHERE id = 1;
+  PERFORM 1 FROM holdfast.state WHERE id = 1;
   RETURN holdfast.now_1();
 END $time$;
+
+CREATE OR REPLACE FUNCTION holdfast.verify_1() RETURNS holdfast.state
+LANGUAGE plpgsql
+SET jit = off AS $verify$
+DECLARE
+  s holdfast.state;
+  m holdfast.meta;
+  here holdfast.origin;
+BEGIN
+  SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
+  IF FOUND THEN RETURN s; END IF;
+  IF (SELECT count(*) FROM pg_class c JOIN pg_index i ON i.indrelid = c.oid
+      WHERE c.relnamespace = to_regnamespace('holdfast') AND c.relname IN ('meta', 'epoch', 'lock', 'holder', 'waiter', 'state', 'origin', 'long_lease')
+        AND i.indisunique) < 9 THEN
+    RAISE EXCEPTION 'the schema holdfast lacks a primary key'
+      USING ERRCODE = 'lock_not_available', HINT = 'Wait for the restore to finish.';
+  END IF;
+  PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
+  INSERT INTO holdfast.meta (id, version) VALUES (1, 1) ON CONFLICT (id) DO NOTHING;
+  SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
+  SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
+  IF FOUND THEN RETURN s; END IF;
+  SELECT * INTO s FROM holdfast.state WHERE id = 1;
+  here := holdfast.origin_1();
+  IF NOT holdfast.intact_1(here) THEN
+    IF m.used_until_us = 0 AND NOT EXISTS (SELECT 1 FROM holdfast.lock WHERE name = '') THEN
+      s := NULL;
+    END IF;
+    m.used_until_us := greatest(m.used_until_us, s.used_until_us);
+    m.longest_us := greatest(m.longest_us, s.longest_us);
+    s.paused_until_us := greatest(s.paused_until_us, holdfast.lost_until_1(m, here));
+    IF m.used_until_us > 0 THEN
+      m.fence := greatest(m.fence, s.fence, m.used_until_us) + 60000000;
+    END IF;
+    m.older_until_us := s.paused_until_us;
+    m.used_until_us := least(m.used_until_us, holdfast.now_1());
+    m.longest_us := 0;
+    PERFORM holdfast.rebuild_1();
+  ELSIF EXISTS (SELECT 1 FROM holdfast.epoch WHERE id = 1) THEN
+    SELECT closed_until_us INTO s.paused_until_us FROM holdfast.epoch WHERE id = 1;
+    m := holdfast.migrate_1(m, s.paused_until_us);
+  END IF;
+  DELETE FROM holdfast.epoch WHERE id = 1;
+  INSERT INTO holdfast.lock (name, kind, fence, used_us) VALUES ('', '', 0, 9007199254740991)
+    ON CONFLICT (name) DO NOTHING;
+  here.meta_xmin := '0';
+  DELETE FROM holdfast.origin WHERE id = here.id;
+  INSERT INTO holdfast.origin SELECT here.*;
+  DELETE FROM holdfast.state WHERE id = 1;
+  INSERT INTO holdfast.state (id, meta_xmin, started, fresh_until_us, longest_us, used_until_us,
+      fence, paused_until_us, path, origin, patrolled)
+    VALUES (1, '0', here.started, 0, 0, 0, 0, s.paused_until_us,
+      pg_relation_filepath('holdfast.state'), here.id, '');
+  RETURN holdfast.save_meta_1(m);
+END $verify$;
+`
+
+export const UPGRADE: string = `
+DROP FUNCTION IF EXISTS holdfast.cover_1(text, bigint);
+DROP FUNCTION IF EXISTS holdfast.forget_1(holdfast.epoch, text, bigint);
+DROP FUNCTION IF EXISTS holdfast.grant_1(holdfast.lock, holdfast.waiter, bigint, bigint);
+DECLARE
+  target record;
+  privilege record;
+BEGIN
+  FOR target IN
+    SELECT 'TABLE ' || c.oid::regclass AS name, model.relowner AS owner,
+        c.relowner <> model.relowner AS has_other_owner,
+        coalesce(model.relacl, acldefault('r', model.relowner)) AS acl
+      FROM pg_class c JOIN pg_class model USING (relnamespace)
+      WHERE model.oid = to_regclass('holdfast.lock')
+        AND c.relname IN ('state', 'origin', 'long_lease')
+    UNION ALL SELECT 'FUNCTION ' || p.oid::regprocedure, model.proowner,
+        p.proowner <> model.proowner, coalesce(model.proacl, acldefault('f', model.proowner))
+      FROM pg_proc p JOIN pg_proc model USING (pronamespace)
+      WHERE model.oid = to_regprocedure('holdfast.acquire_1(text)')
+        AND p.oid <> ALL (old_functions)
+  LOOP
+    FOR privilege IN SELECT * FROM aclexplode(target.acl) LOOP
+      EXECUTE concat_ws(' ', 'GRANT', privilege.privilege_type, 'ON', target.name, 'TO',
+        CASE privilege.grantee WHEN 0 THEN 'PUBLIC' ELSE privilege.grantee::regrole::text END,
+        CASE WHEN privilege.is_grantable THEN 'WITH GRANT OPTION' END);
+    END LOOP;
+    IF target.has_other_owner AND has_schema_privilege(target.owner, 'holdfast', 'CREATE') THEN
+      EXECUTE concat_ws(' ', 'ALTER', target.name, 'OWNER TO', target.owner::regrole);
+    END IF;
+  END LOOP;
+END;
 `

@@ -20,8 +20,8 @@ const MOMENTS = {
   lock: ['used_us', 'quiet_us', 'ends_us', 'granted_us', 'ticket', 'front', 'fence'],
   holder: ['ends_us', 'granted_us', 'fence'],
   waiter: ['ends_us', 'ticket'],
-  epoch: ['fresh_until_us', 'used_until_us'],
-  meta: ['used_until_us', 'older_until_us'],
+  state: ['fresh_until_us', 'used_until_us'],
+  long_lease: ['ends_us', 'granted_us', 'hold_until_us'],
 } as const
 
 describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
@@ -58,11 +58,12 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
 
   /** The names that are left after a look at all of them. */
   async function left(): Promise<readonly string[]> {
-    await pool.query("UPDATE holdfast.epoch SET fresh_until_us = 0, patrolled = ''")
+    await pool.query("UPDATE holdfast.state SET fresh_until_us = 0, patrolled = ''")
     const one = queueEntry('new')
     await acquire(a, one)
     await a.release(one)
-    const { rows } = await pool.query(`SELECT name FROM holdfast.lock UNION
+    const { rows } = await pool.query(`SELECT name FROM holdfast.lock WHERE name <> '' UNION
+      SELECT lock FROM holdfast.long_lease UNION
       SELECT lock FROM holdfast.holder UNION SELECT lock FROM holdfast.waiter ORDER BY name`)
     return rows.map(({ name }) => name as string)
   }
@@ -87,8 +88,8 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       await acquire(a, first)
       await pass(2)
       await enqueue(b, next)
-      await pool.query('UPDATE holdfast.lock SET used_us = 1')
-      await pool.query('UPDATE holdfast.epoch SET fresh_until_us = 0')
+      await pool.query("UPDATE holdfast.lock SET used_us = 1 WHERE name <> ''")
+      await pool.query('UPDATE holdfast.state SET fresh_until_us = 0')
       await a.release(first)
       expect(await tryAcquire(a, fresh())).toMatchObject({ state: 'absent' })
       expect(await b.renew([next])).toMatchObject([{ state: 'held' }])
@@ -149,7 +150,7 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
   it('are forgotten faster than new ones come', async () => {
     await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
       SELECT 'old:' || number, 'mutex', 1, 1 FROM generate_series(1, 5000) number`)
-    await pool.query('UPDATE holdfast.epoch SET fresh_until_us = 0')
+    await pool.query('UPDATE holdfast.state SET fresh_until_us = 0')
     const isDone = async () => {
       const one = entryFactory(EXCLUSIVE_LOCKS[0]!)()
       await acquire(a, one)

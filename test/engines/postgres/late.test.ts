@@ -39,7 +39,7 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
   it('takes no new lock for a call that gave up while the server waited for a disk', async () => {
     const url = await database('disk')
     const pool = new pg.Pool({ connectionString: url() })
-    await pool.query(postgresSchema())
+    await pool.query(`${postgresSchema()} SELECT holdfast.verify_1()`)
     let releases = 0
     const query = async (text: string, values: string[]) => {
       const answer = await pool.query(text, values)
@@ -56,7 +56,8 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     // It finds nothing: the row of the lock is not there for others yet.
     await until(() => releases > 0, { what: 'a release' })
     await admin.query('COMMIT')
-    const isMade = async () => (await admin.query('SELECT 1 FROM holdfast.lock')).rows.length > 0
+    const isMade = async () =>
+      (await admin.query("SELECT 1 FROM holdfast.lock WHERE name = 'a'")).rows.length > 0
     await until(isMade, { what: 'the end of the call' })
     await until(async () => (await holdfast.inspect('a')) === null, { what: 'a free lock' })
     await holdfast.close()

@@ -203,9 +203,11 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     const client = new pg.Client(url())
     await client.connect()
     await client.query(`UPDATE holdfast.lock SET used_us = used_us - 90000000000;
-      UPDATE holdfast.epoch SET fresh_until_us = 0`)
+      UPDATE holdfast.state SET fresh_until_us = 0`)
     await holdfast.mutex('new').run(() => undefined)
-    const { rows } = await client.query('SELECT name FROM holdfast.lock ORDER BY name')
+    const { rows } = await client.query(
+      "SELECT name FROM holdfast.lock WHERE name <> '' ORDER BY name",
+    )
     expect(rows.map(({ name }) => name as string)).toEqual(['held', 'new'])
     await client.end()
     const again = await holdfast.mutex('old').acquire()

@@ -2,7 +2,7 @@ import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { SCHEMA_VERSION } from '../../../src/engines/postgres/schema.ts'
-import { TABLES } from '../../../src/engines/postgres/sql.generated.ts'
+import { RECOVERY_TABLES, TABLES } from '../../../src/engines/postgres/sql.generated.ts'
 import { databases, releasedSchema } from './databases.ts'
 
 const VERSIONS = Array.from({ length: SCHEMA_VERSION }, (_, index) => index + 1)
@@ -59,7 +59,9 @@ describe('released PostgreSQL schemas', { tags: ['postgresql'] }, () => {
 
   it('have the same code as a new installation of the same version', async () => {
     const released = releasedSchema(SCHEMA_VERSION)
-    expect(tokenize(released).join(' ')).toContain(tokenize(TABLES).join(' '))
+    for (const tables of [TABLES, RECOVERY_TABLES]) {
+      expect(tokenize(released).join(' ')).toContain(tokenize(tables).join(' '))
+    }
     expect(
       await installedFunctions(await install(postgresSchema())),
       'raise SCHEMA_VERSION and add its fixture',

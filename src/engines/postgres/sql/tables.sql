@@ -1,7 +1,7 @@
 -- Columns that end in _us are microseconds: durations, or times on the server's wall clock.
 
--- The only logged table: it survives a crash and is replicated. It bounds what may have been
--- granted, which determines the recovery pause.
+-- This table is logged: it survives a crash and is replicated. It bounds the short leases that may
+-- have been granted, which determines the server-wide recovery pause.
 CREATE TABLE holdfast.meta (
   id int PRIMARY KEY CHECK (id = 1),
   -- Always 1. The schema version is the comment on release_1.
@@ -17,8 +17,8 @@ CREATE TABLE holdfast.meta (
 );
 INSERT INTO holdfast.meta (id, version) VALUES (1, 1);
 
--- PostgreSQL empties unlogged tables after a crash and on a promoted replica. This row proves that
--- the other unlogged tables are intact.
+-- The predecessor of holdfast.state in schema versions 1 and 2. The first call after an upgrade
+-- reads and deletes its row.
 CREATE UNLOGGED TABLE holdfast.epoch (
   id int PRIMARY KEY CHECK (id = 1),
   -- End of the recovery pause.
@@ -37,7 +37,8 @@ CREATE UNLOGGED TABLE holdfast.epoch (
 CREATE UNLOGGED TABLE holdfast.lock (
   name text COLLATE "C" PRIMARY KEY,
   kind text COLLATE "C" NOT NULL,
-  -- The latest fencing token, ticket and sequence number.
+  -- The latest fencing token, ticket and sequence number. The token is 0 while a recovery pause may
+  -- apply, at most until the first grant.
   fence bigint NOT NULL,
   ticket bigint NOT NULL DEFAULT 0,
   joined bigint NOT NULL DEFAULT 0,

@@ -20,10 +20,10 @@ BEGIN
       quiet_us = now_us + :ttl_us::bigint, holder = :identity, rest = false,
       ends_us = now_us + :ttl_us::bigint, granted_us = now_us, min_hold_us = 0,
       delay_us = :lock_delay_us::bigint, about = :about
-      FROM holdfast.epoch e
+      FROM :STATE_TABLES
       WHERE k.name = :name AND k.kind = :kind AND k.taken = 0 AND k.waiting = 0 AND k.fence > 0
-        AND e.id = 1 AND e.fresh_until_us > now_us
-        AND e.longest_us >= :ttl_us::bigint + :lock_delay_us::bigint
+        AND :IS_VERIFIED AND st.fresh_until_us > now_us
+        AND st.longest_us >= :ttl_us::bigint + :lock_delay_us::bigint
       RETURNING k.fence INTO l.fence;
     IF FOUND THEN
       -- Check again after waiting for the row. The caller may have given up and released in the

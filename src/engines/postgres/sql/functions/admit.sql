@@ -13,9 +13,17 @@ DECLARE
   w holdfast.waiter;
   first_free_us bigint := :NEVER;
 BEGIN
+  IF l.fence = 0 THEN
+    IF (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN RETURN; END IF;
+  END IF;
   WHILE l.waiting > 0 LOOP
     SELECT * INTO w FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
       ORDER BY ticket, joined LIMIT 1;
+    IF NOT FOUND THEN
+      -- Rows were deleted by hand. Live waiters rejoin with their tickets.
+      l.waiting := 0;
+      EXIT;
+    END IF;
     IF w.permits > w.capacity - l.taken THEN
       -- Wake the first waiter if a lease granted here could expire before its next renewal.
       IF w.identity <> caller
@@ -28,13 +36,15 @@ BEGIN
     l.waiting := l.waiting - 1;
     l.front := w.ticket;
     IF w.identity = caller THEN
-      l := holdfast.grant_1(l, w, caller_ttl_us, now_us);
+      l := holdfast.grant_2(l, w, caller_ttl_us, now_us);
+      PERFORM holdfast.cover_2(l, w.identity, caller_ttl_us + w.delay_us, w.min_hold_us);
       first_free_us := least(first_free_us,
         greatest(now_us + caller_ttl_us + w.delay_us, now_us + w.min_hold_us));
     -- A listener holds an advisory lock. If it is gone, drop the waiter: an unreceived grant would
     -- block the lock for a whole lease. A live waiter rejoins with its ticket.
     ELSIF w.process = 0 OR NOT pg_try_advisory_xact_lock_shared(:ADVISORY_CLASS, w.process) THEN
-      l := holdfast.grant_1(l, w, w.grant_ttl_us, now_us);
+      l := holdfast.grant_2(l, w, w.grant_ttl_us, now_us);
+      PERFORM holdfast.cover_2(l, w.identity, w.grant_ttl_us + w.delay_us, w.min_hold_us);
       first_free_us := least(first_free_us,
         greatest(now_us + w.grant_ttl_us + w.delay_us, now_us + w.min_hold_us));
       IF w.process <> 0 THEN

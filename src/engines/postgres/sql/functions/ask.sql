@@ -1,7 +1,10 @@
 -- The general path of acquire_1, for every kind of lock and every option.
 
 \ir ../includes/acquire-request.sql
-\set ALL_PERMITS 2147483647
+\set IS_COVERED :IS_VERIFIED AND st.longest_us >= span_us AND st.fresh_until_us > started_us
+\set IS_RECORDED EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = :name)
+\set HAS_HOLDERS EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = :name)
+\set HAS_WAITERS EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = :name)
 
 CREATE OR REPLACE FUNCTION holdfast.ask_1(a text[]) RETURNS text
 LANGUAGE plpgsql AS $ask$
@@ -10,8 +13,12 @@ DECLARE
   now_us bigint;
   l holdfast.lock;
   w holdfast.waiter;
-  e holdfast.epoch;
+  is_paused boolean := false;
   ttl bigint := :ttl_us;
+  span_us bigint := ttl + :lock_delay_us::bigint;
+  started_us bigint := holdfast.now_1();
+  -- The client counts its TTL from before the request, so it suffices that the start is covered.
+  is_covered boolean := true;
   will_wait boolean := :wait = '1';
   -- 0 is a valid ticket, which sorts before all issued ones.
   restored_ticket bigint := nullif(:ticket, '');
@@ -19,38 +26,37 @@ DECLARE
   -- False after a sweep, which may have made room for waiters.
   is_settled boolean := true;
 BEGIN
-  SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;
+  SELECT * INTO l FROM holdfast.lock
+    WHERE name = :name AND EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_COVERED) FOR UPDATE;
   IF l.name IS NULL THEN
+    -- A new name with nothing to recover. Its nonzero fencing token skips the checks below.
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
-      VALUES (:name, :kind, 0, holdfast.now_1()) ON CONFLICT DO NOTHING;
+      SELECT :name, :kind, greatest(st.fence, 1), started_us
+        FROM :STATE_TABLES, holdfast.lock marker
+        WHERE :IS_COVERED AND marker.name = '' AND st.paused_until_us <= started_us
+          AND NOT :IS_RECORDED AND NOT :HAS_HOLDERS AND NOT :HAS_WAITERS
+      ON CONFLICT DO NOTHING RETURNING * INTO l;
+  END IF;
+  IF l.name IS NULL THEN
+    is_covered := false;
+    PERFORM holdfast.verify_1();
+    INSERT INTO holdfast.lock (name, kind, fence, used_us)
+      VALUES (:name, :kind, 0, started_us) ON CONFLICT (name) DO NOTHING;
     SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;
     -- Cleanup deleted the row in between. The client retries.
     IF l.name IS NULL THEN RETURN 'again'; END IF;
   END IF;
   now_us := holdfast.now_1();
   IF now_us > :not_after_us::bigint THEN RETURN concat_ws(:FIELD_SEPARATOR, 'late', now_us); END IF;
-  -- The row is new, or was created by a late request. Leases may have been lost in a crash, so
-  -- apply the recovery pause, as a cooldown on all permits.
   IF l.fence = 0 THEN
-    l.kind := :kind;
-    e := holdfast.cover_1(l.name, ttl + :lock_delay_us::bigint);
-    l.fence := e.fence;
-    IF e.closed_until_us > now_us THEN
-      l.quiet_us := e.closed_until_us;
-      IF l.kind IN :EXCLUSIVE_KINDS THEN
-        l.taken := 1;
-        l.rest := true;
-        l.ends_us := e.closed_until_us;
-        l.granted_us := now_us;
-      ELSE
-        l.taken := :ALL_PERMITS;
-        l.joined := 1;
-        INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence,
-            ends_us, granted_us, min_hold_us, delay_us, about)
-          VALUES (l.name, '', 1, true, l.taken, :capacity::bigint, 0, e.closed_until_us, now_us, 0,
-            0, '');
-      END IF;
+    -- Entries that outlived the lock's previous row are restored or counted by a sweep.
+    IF l.taken > 0 OR :IS_RECORDED OR :HAS_HOLDERS OR l.waiting = 0 AND :HAS_WAITERS THEN
+      -- A caller that retries never received its grant, so it need not wait for that lease.
+      DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = :identity;
+      l.quiet_us := 0;
     END IF;
+    is_paused := (holdfast.pause_1(l.name, now_us)).remaining_us IS NOT NULL;
+    is_settled := l.waiting = 0;
   END IF;
   IF now_us >= l.quiet_us THEN
     l := holdfast.sweep_1(l, now_us);
@@ -74,7 +80,7 @@ BEGIN
         WHERE lock = l.name AND identity = :identity AND NOT rest;
       has_entry := FOUND;
     END IF;
-    IF has_entry THEN PERFORM holdfast.cover_1(l.name, ttl + :lock_delay_us::bigint); END IF;
+    IF has_entry THEN PERFORM holdfast.cover_2(l, :identity, span_us); END IF;
   END IF;
   IF NOT has_entry AND l.waiting > 0 THEN
     UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),
@@ -96,8 +102,13 @@ BEGIN
     w.about := :about;
     w.ticket := coalesce(restored_ticket, greatest(l.ticket + 1, now_us));
     l.ticket := greatest(l.ticket, w.ticket);
-    IF l.waiting = 0 AND w.permits <= w.capacity - l.taken THEN
-      l := holdfast.grant_1(l, w, ttl, now_us);
+    IF l.waiting = 0 AND w.permits <= w.capacity - l.taken AND NOT is_paused THEN
+      l := holdfast.grant_2(l, w, ttl, now_us);
+      IF NOT is_covered OR w.min_hold_us > 0 THEN
+        PERFORM holdfast.cover_2(l, w.identity, span_us, w.min_hold_us);
+      END IF;
+      PERFORM holdfast.save_1(l, now_us);
+      RETURN concat_ws(:FIELD_SEPARATOR, 'held', now_us, l.fence, ttl);
     -- Even a caller that will not wait joins briefly if the queue may now advance up to it.
     ELSIF will_wait OR restored_ticket IS NOT NULL OR NOT is_settled THEN
       l.joined := l.joined + 1;
@@ -120,5 +131,6 @@ BEGIN
     END IF;
   END IF;
   PERFORM holdfast.save_1(l, now_us);
-  RETURN holdfast.spot_1(l, :identity, now_us);
+  w.lock := NULL;
+  RETURN holdfast.spot_1(l, :identity, now_us, w);
 END $ask$;

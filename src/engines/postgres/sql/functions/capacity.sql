@@ -12,5 +12,6 @@ BEGIN
     SELECT capacity INTO lock_capacity FROM holdfast.waiter
       WHERE lock = l.name AND ticket >= l.front ORDER BY ticket, joined LIMIT 1;
   END IF;
-  RETURN lock_capacity;
+  RETURN coalesce(lock_capacity,
+    (SELECT max(capacity) FROM holdfast.long_lease WHERE lock = l.name), 1);
 END $capacity$;

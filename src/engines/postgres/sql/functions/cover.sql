@@ -1,71 +1,53 @@
--- Records durably that leases of this duration are in use, before a grant that a crash would lose.
--- Also detects data loss, starts the recovery pause and triggers cleanup.
+-- Makes sure that a lease just granted or extended is respected after data loss. A short span is
+-- covered by the usage window in meta; a long span or a minimum hold is recorded by name. Also
+-- triggers cleanup.
 --
 -- To avoid deadlocks, the caller must already have locked every lock row that it needs.
 
 -- How long one write to meta covers new grants.
 \set USAGE_WINDOW_US 30000000
-\set MAX_REPLICA_LAG_US 60000000
-\set FENCE_MARGIN 60000000
 
-CREATE OR REPLACE FUNCTION holdfast.cover_1(a_name text, lives bigint) RETURNS holdfast.epoch
+CREATE OR REPLACE FUNCTION holdfast.cover_2(l holdfast.lock, a_identity text, span_us bigint,
+  hold_us bigint DEFAULT 0) RETURNS void
 LANGUAGE plpgsql AS $cover$
 DECLARE
-  duration_us ALIAS FOR lives;
   now_us bigint := holdfast.now_1();
+  is_long boolean := span_us > :MAX_SHORT_SPAN_US;
+  short_us bigint := CASE WHEN is_long THEN 0 ELSE span_us END;
   m holdfast.meta;
-  e holdfast.epoch;
+  s holdfast.state;
 BEGIN
-  SELECT * INTO e FROM holdfast.epoch WHERE id = 1;
-  IF e.fresh_until_us > now_us AND e.longest_us >= duration_us THEN RETURN e; END IF;
-  IF e.used_until_us > now_us AND e.longest_us >= duration_us THEN
+  IF is_long OR hold_us >= least(span_us, :MIN_RECORDED_HOLD_US) THEN
+\ir ../includes/durable-commit.sql
+    -- Not an UPDATE, which a logical subscriber skips if it lacks the row.
+    DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = a_identity;
+    INSERT INTO holdfast.long_lease (lock, identity, kind, permits, capacity, fence, granted_us,
+        ends_us, hold_until_us, about)
+      SELECT l.name, a_identity, l.kind, permits, capacity, fence, granted_us,
+          CASE WHEN is_long THEN ends_us + delay_us ELSE 0 END, granted_us + min_hold_us, about
+        FROM (SELECT permits, capacity, fence, granted_us, ends_us, delay_us, min_hold_us, about
+            FROM holdfast.holder WHERE lock = l.name AND identity = a_identity AND NOT rest
+          UNION ALL SELECT 1, 1, l.fence, l.granted_us, l.ends_us, l.delay_us, l.min_hold_us,
+            l.about WHERE l.kind IN :EXCLUSIVE_KINDS) h;
+  END IF;
+  SELECT * INTO s FROM holdfast.state WHERE id = 1;
+  IF s.used_until_us > now_us AND s.longest_us >= short_us THEN
+    IF s.fresh_until_us > now_us THEN RETURN; END IF;
     -- Only cleanup is due. One call runs it, and the others do not wait.
-    PERFORM 1 FROM holdfast.epoch WHERE id = 1 AND fresh_until_us <= now_us FOR UPDATE SKIP LOCKED;
-    IF FOUND THEN PERFORM holdfast.forget_1(e, a_name, now_us); END IF;
-    RETURN e;
+    PERFORM 1 FROM holdfast.state WHERE id = 1 AND fresh_until_us <= now_us FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN PERFORM holdfast.forget_2(s, l.name, now_us); END IF;
+    RETURN;
   END IF;
-  SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
-  IF NOT FOUND THEN
-    -- The schema was copied without data, or the tables were truncated.
-    INSERT INTO holdfast.meta (id, version) VALUES (1, 1) ON CONFLICT DO NOTHING;
-    SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
-  END IF;
+\ir ../includes/lock-meta.sql
   now_us := holdfast.now_1();
-  SELECT * INTO e FROM holdfast.epoch WHERE id = 1;
-  IF e.id IS NULL THEN
-    -- First use, or data loss. On a promoted replica, meta may be out of date.
-    INSERT INTO holdfast.epoch (id, closed_until_us, fence, used_until_us, longest_us,
-        fresh_until_us, patrolled)
-      VALUES (1, CASE WHEN m.used_until_us = 0 THEN 0 ELSE greatest(m.older_until_us,
-          least(now_us, m.used_until_us + :MAX_REPLICA_LAG_US) + m.longest_us) END,
-        0, 0, 0, 0, '')
-      RETURNING * INTO e;
-    -- A second loss during the pause must not shorten it.
-    m.older_until_us := greatest(m.older_until_us, e.closed_until_us);
-    -- Fencing tokens follow the clock, or count up from the previous recovery's starting value. The
-    -- margin covers both.
-    IF m.used_until_us > 0 THEN
-      m.fence := greatest(m.fence, m.used_until_us) + :FENCE_MARGIN;
-      e.fence := m.fence;
-    END IF;
-  ELSIF e.used_until_us > now_us AND e.longest_us >= duration_us THEN
-    RETURN e;
-  END IF;
-  IF m.used_until_us > now_us THEN
-    m.longest_us := greatest(m.longest_us, duration_us);
+  IF s.used_until_us > now_us THEN
+    IF s.longest_us >= short_us THEN RETURN; END IF;
+    m.longest_us := short_us;
   ELSE
-    m.older_until_us := greatest(m.older_until_us, m.used_until_us + m.longest_us);
+    m.older_until_us := greatest(m.older_until_us, s.used_until_us + s.longest_us);
     m.used_until_us := now_us + :USAGE_WINDOW_US;
-    m.longest_us := duration_us;
+    -- A replica or backup may miss the next write, so keep covering default leases.
+    m.longest_us := greatest(short_us, least(m.longest_us, :DEFAULT_SPAN_US));
   END IF;
-  PERFORM set_config('synchronous_commit', 'on', true)
-    WHERE current_setting('synchronous_commit') = 'off';
-  UPDATE holdfast.meta SET used_until_us = m.used_until_us, longest_us = m.longest_us,
-    older_until_us = m.older_until_us, fence = m.fence WHERE id = 1;
-  e.used_until_us := m.used_until_us;
-  e.longest_us := m.longest_us;
-  UPDATE holdfast.epoch SET fence = e.fence, used_until_us = e.used_until_us,
-    longest_us = e.longest_us WHERE id = 1;
-  PERFORM holdfast.forget_1(e, a_name, now_us);
-  RETURN e;
+  PERFORM holdfast.forget_2(holdfast.save_meta_1(m), l.name, now_us);
 END $cover$;

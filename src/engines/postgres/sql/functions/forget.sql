@@ -6,14 +6,17 @@
 
 -- One day.
 \set RETENTION_US 86400000000
+-- Counted back from the end of the usage window, so that records are deleted by the call that opens
+-- a window, which flushes anyway.
+\set RECORD_RETENTION_US 60000000
 \set PAGE_SIZE 500
 \set PAGE_INTERVAL_US 250000
 
-CREATE OR REPLACE FUNCTION holdfast.forget_1(e holdfast.epoch, a_name text, t bigint) RETURNS void
+CREATE OR REPLACE FUNCTION holdfast.forget_2(s holdfast.state, a_name text, now_us bigint)
+RETURNS void
 LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off AS $forget$
 DECLARE
-  now_us ALIAS FOR t;
   cutoff_us bigint := now_us - :RETENTION_US;
   scanned int;
   last_name text;
@@ -21,11 +24,14 @@ DECLARE
 BEGIN
   SELECT count(*), max(name), array_agg(name) FILTER (WHERE used_us < cutoff_us AND name <> a_name)
     INTO scanned, last_name, names
-    FROM (SELECT name, used_us FROM holdfast.lock WHERE name > e.patrolled
+    FROM (SELECT name, used_us FROM holdfast.lock WHERE name > s.patrolled
       ORDER BY name LIMIT :PAGE_SIZE) page;
-  UPDATE holdfast.epoch SET patrolled = CASE WHEN scanned < :PAGE_SIZE THEN '' ELSE last_name END,
-    fresh_until_us = CASE WHEN scanned < :PAGE_SIZE THEN e.used_until_us
-      ELSE least(e.used_until_us, now_us + :PAGE_INTERVAL_US) END WHERE id = 1;
+  UPDATE holdfast.state SET patrolled = CASE WHEN scanned < :PAGE_SIZE THEN '' ELSE last_name END,
+    fresh_until_us = CASE WHEN scanned < :PAGE_SIZE THEN s.used_until_us
+      ELSE least(s.used_until_us, now_us + :PAGE_INTERVAL_US) END WHERE id = 1;
+  DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
+    WHERE greatest(ends_us, hold_until_us) < s.used_until_us - :RECORD_RETENTION_US
+    FOR UPDATE SKIP LOCKED));
   IF names IS NULL THEN RETURN; END IF;
   names := ARRAY(SELECT name FROM holdfast.lock k WHERE name = ANY (names) AND used_us < cutoff_us
     AND (taken = 0 OR greatest(ends_us + delay_us, granted_us + min_hold_us) < cutoff_us

@@ -1,15 +1,9 @@
--- Makes `w` a holder for `ttl` microseconds. The caller dequeues `w` and saves `l`.
-CREATE OR REPLACE FUNCTION holdfast.grant_1(INOUT l holdfast.lock, w holdfast.waiter, ttl bigint,
-  t bigint)
+-- Makes `w` a holder for `ttl` microseconds. The caller dequeues `w`, covers the lease, and saves `l`.
+CREATE OR REPLACE FUNCTION holdfast.grant_2(INOUT l holdfast.lock, w holdfast.waiter, ttl bigint,
+  now_us bigint)
 LANGUAGE plpgsql AS $grant$
-DECLARE
-  now_us ALIAS FOR t;
-  -- Excludes the minimum hold, which could stretch the recovery pause of all locks to a day.
-  duration_us bigint := ttl + w.delay_us;
 BEGIN
-  PERFORM 1 FROM holdfast.epoch
-    WHERE id = 1 AND fresh_until_us > now_us AND longest_us >= duration_us;
-  IF NOT FOUND THEN PERFORM holdfast.cover_1(l.name, duration_us); END IF;
+  IF l.fence = 0 THEN SELECT fence INTO l.fence FROM holdfast.state WHERE id = 1; END IF;
   l.fence := greatest(l.fence + 1, now_us, w.fence);
   l.taken := l.taken + w.permits;
   l.quiet_us := least(l.quiet_us, now_us + ttl);

@@ -4,7 +4,8 @@
 \set UNLOCK_ROWS_STATE 'HF000'
 
 CREATE OR REPLACE FUNCTION holdfast.guard_1(a_name text, a_identity text, a_fence text) RETURNS text
-LANGUAGE plpgsql AS $guard$
+LANGUAGE plpgsql
+SET jit = off AS $guard$
 DECLARE
   is_held boolean;
   now_us bigint;
@@ -26,6 +27,9 @@ BEGIN
       AND kind IN :EXCLUSIVE_KINDS)
     OR EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = a_name AND identity = a_identity
       AND NOT rest AND ends_us > now_us AND fence >= a_fence::bigint) INTO is_held;
+  IF is_held AND NOT EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_VERIFIED) THEN
+    is_held := holdfast.intact_1(holdfast.origin_1());
+  END IF;
   IF NOT is_held THEN
     RAISE EXCEPTION 'the lease with fence % of lock % is over, or is one of another database',
       a_fence, a_name

@@ -1,27 +1,42 @@
 -- Returns a lock's holders and first waiters as JSON, or '' if the lock is idle.
+--
+-- Clients that predate `recovery` expect a pause as a cooldown, which they can release by force. It
+-- is the last of the holders, and newer clients drop it.
 
 \set MAX_WAITERS 100
 
 CREATE OR REPLACE FUNCTION holdfast.inspect_1(a_name text) RETURNS text
-LANGUAGE plpgsql AS $inspect$
+LANGUAGE plpgsql
+SET jit = off AS $inspect$
 DECLARE
   now_us bigint;
   l holdfast.lock;
   lock_capacity bigint;
+  pause_us bigint;
+  pause_scope text;
 BEGIN
+  PERFORM holdfast.verify_1();
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
-  IF NOT FOUND OR l.taken = 0 AND l.waiting = 0 THEN RETURN ''; END IF;
-  SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
-  IF NOT FOUND THEN RETURN ''; END IF;
+  IF l.taken > 0 OR l.waiting > 0 THEN
+    SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
+  END IF;
   now_us := holdfast.now_1();
-  IF now_us >= l.quiet_us THEN
+  IF l.name IS NULL THEN
+    SELECT a_name, 'mutex', 0, 0, 0 INTO l.name, l.kind, l.fence, l.taken, l.waiting;
+  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR l.fence = 0) THEN
     l := holdfast.sweep_1(l, now_us);
     IF l.waiting > 0 THEN l := holdfast.admit_1(l, now_us, '', 0); END IF;
     PERFORM holdfast.save_1(l, now_us);
   END IF;
-  IF l.taken = 0 AND l.waiting = 0 THEN RETURN ''; END IF;
   lock_capacity := holdfast.capacity_1(l);
-  RETURN json_build_object('kind', l.kind, 'capacity', lock_capacity, 'waiting', l.waiting,
+  IF l.fence = 0 AND l.taken < lock_capacity THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(a_name, now_us);
+  END IF;
+  IF l.taken = 0 AND l.waiting = 0 AND pause_us IS NULL THEN RETURN ''; END IF;
+  RETURN json_strip_nulls(json_build_object('kind', l.kind, 'capacity', lock_capacity,
+    'waiting', l.waiting,
+    'recovery', CASE WHEN pause_us > 0 THEN
+      json_build_object('remainingMs', ceil(pause_us / 1000.0), 'scope', pause_scope) END,
     'holders', (SELECT coalesce(json_agg(json_build_object(
         'identity', CASE WHEN rest THEN '' ELSE identity END,
         'permits', least(permits, lock_capacity), 'fence', fence, 'ttlUs', ends_us - now_us,
@@ -30,9 +45,11 @@ BEGIN
       FROM (SELECT rest, identity, permits, fence, ends_us, granted_us, about, joined
           FROM holdfast.holder WHERE lock = l.name
         UNION ALL SELECT l.rest, l.holder, 1, l.fence, l.ends_us, l.granted_us, l.about, 0
-          WHERE l.kind IN :EXCLUSIVE_KINDS AND l.taken > 0) h),
+          WHERE l.kind IN :EXCLUSIVE_KINDS AND l.taken > 0
+        UNION ALL SELECT true, '', lock_capacity, :PLACEHOLDER_FENCE, now_us + pause_us, now_us, '',
+          :NEVER WHERE pause_us > 0) h),
     'waiters', (SELECT coalesce(json_agg(json_build_object('identity', identity, 'permits', permits,
         'about', about) ORDER BY ticket, joined), '[]')
       FROM (SELECT * FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
-        ORDER BY ticket, joined LIMIT :MAX_WAITERS) w));
+        ORDER BY ticket, joined LIMIT :MAX_WAITERS) w)));
 END $inspect$;

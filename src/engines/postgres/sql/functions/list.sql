@@ -19,11 +19,13 @@ DECLARE
   scanned int := 0;
   last_name text;
 BEGIN
+  PERFORM holdfast.verify_1();
   SELECT name INTO last_name FROM holdfast.lock WHERE name > :cursor AND name >= :prefix
     ORDER BY name OFFSET :LAST_SCAN_OFFSET LIMIT 1;
   IF NOT starts_with(last_name, :prefix) THEN last_name := NULL; END IF;
   FOR l IN SELECT * FROM (SELECT * FROM holdfast.lock WHERE name > :cursor AND name >= :prefix
-      ORDER BY name LIMIT :MAX_SCAN) page WHERE taken > 0 LIMIT :page_size::int LOOP
+      ORDER BY name LIMIT :MAX_SCAN) page WHERE taken > 0 OR waiting > 0
+      LIMIT :page_size::int LOOP
     EXIT WHEN NOT starts_with(l.name, :prefix);
     scanned := scanned + 1;
     -- If an entry may have expired, check for a live one. A waiter counts, since the next call

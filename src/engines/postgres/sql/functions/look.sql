@@ -7,7 +7,7 @@
 
 CREATE OR REPLACE FUNCTION holdfast.look_1(call text) RETURNS text
 LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $look$
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $look$
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   now_us bigint := holdfast.now_1();
@@ -16,6 +16,10 @@ DECLARE
   l holdfast.lock;
   h holdfast.holder;
 BEGIN
+  -- A grant in a copy of the database is not valid. The renewal will start the recovery.
+  IF NOT EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_VERIFIED) THEN
+    RETURN rtrim(repeat('look,', array_length(args, 1) / :FIELDS_PER_ENTRY), ',');
+  END IF;
   FOR i IN 1 .. array_length(args, 1) BY :FIELDS_PER_ENTRY LOOP
     SELECT told INTO should_check FROM holdfast.waiter WHERE lock = :name AND identity = :identity;
     IF FOUND THEN

@@ -15,7 +15,7 @@ CREATE OR REPLACE FUNCTION holdfast.release_1(call text) RETURNS text
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $release$
 BEGIN
--- Fast paths: an unguarded mutex or election without a minimum hold.
+-- Fast paths: an unguarded mutex or election that cannot have a row in long_lease.
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   now_us bigint := holdfast.now_1();
@@ -30,17 +30,19 @@ BEGIN
     UPDATE holdfast.lock SET taken = CASE waiting WHEN 0 THEN 0 ELSE 1 END, used_us = now_us,
       quiet_us = CASE waiting WHEN 0 THEN :NEVER ELSE quiet_us END
       WHERE name = :name AND kind = :kind AND holder = :identity AND taken = 1 AND NOT rest
-        AND ends_us > now_us
+        AND ends_us > now_us AND min_hold_us = 0
+        AND ends_us + delay_us - granted_us <= :MAX_SHORT_SPAN_US
       RETURNING waiting, front, quiet_us INTO queue_length, front_ticket, next_expiry_us;
     IF queue_length = 0 THEN RETURN '1'; END IF;
     now_us := holdfast.now_1();
     IF next_expiry_us > now_us THEN
-      -- Handoff to a listening waiter: admit_1 and grant_1 in one statement. A short lease takes
+      -- Handoff to a listening waiter: admit_1 and grant_2 in one statement. A short lease takes
       -- the general path, which wakes the next waiter in time for its expiry.
-      WITH w AS (DELETE FROM holdfast.waiter p USING holdfast.epoch e
+      WITH w AS (DELETE FROM holdfast.waiter p USING :STATE_TABLES
         WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
             WHERE lock = :name AND ticket >= front_ticket ORDER BY ticket, joined LIMIT 1)
-          AND e.id = 1 AND e.fresh_until_us > now_us AND e.longest_us >= p.grant_ttl_us + p.delay_us
+          AND :IS_VERIFIED AND st.fresh_until_us > now_us
+          AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
           AND (p.grant_ttl_us >= :MAX_WAITER_RENEWAL_US OR queue_length = 1)
           AND p.process <> 0 AND NOT pg_try_advisory_xact_lock_shared(:ADVISORY_CLASS, p.process)
         RETURNING p.*)
@@ -60,7 +62,7 @@ END;
 -- The general path.
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
-  now_us bigint := holdfast.now_1();
+  now_us bigint;
   l holdfast.lock;
   h holdfast.holder;
   w holdfast.waiter;
@@ -69,18 +71,36 @@ DECLARE
   is_forced boolean := :force = '1';
   had_entry boolean := false;
   should_wake boolean := false;
+  ends_pause boolean := is_forced AND :identity = '' AND :fence::bigint <= :PLACEHOLDER_FENCE;
+  -- The identities of released entries that may have a row in long_lease.
+  recorded text[];
 BEGIN
-  IF :min_hold_us = '0' AND :identity <> '' AND :kind IN :EXCLUSIVE_KINDS
-    AND pg_try_advisory_xact_lock(hashtextextended(:identity, :ADVISORY_CLASS)) THEN
-    UPDATE holdfast.lock SET taken = 0, quiet_us = :NEVER, used_us = now_us
-      WHERE name = :name AND kind = :kind AND holder = :identity AND taken = 1 AND NOT rest
-        AND ends_us > now_us AND waiting = 0;
-    IF FOUND THEN RETURN '1'; END IF;
-  END IF;
   SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;
+  -- Verification is needed only if the release may grant the lock or end a pause.
+  IF l.waiting > 0 OR l.fence = 0 THEN PERFORM 1 FROM :STATE_TABLES WHERE :IS_VERIFIED; END IF;
+  IF NOT FOUND THEN
+    PERFORM holdfast.verify_1();
+    IF ends_pause THEN
+      INSERT INTO holdfast.lock (name, kind, fence, used_us)
+        VALUES (:name, :kind, 0, holdfast.now_1()) ON CONFLICT (name) DO NOTHING;
+    END IF;
+    SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;
+  END IF;
   IF NOT FOUND OR l.kind <> :kind THEN RETURN '0'; END IF;
   now_us := holdfast.now_1();
   IF now_us >= l.quiet_us THEN l := holdfast.sweep_1(l, now_us); END IF;
+  IF l.fence = 0 THEN
+    -- The holder of a lost lease can still release it, which ends the pause that it causes.
+    recorded := ARRAY(SELECT identity FROM holdfast.long_lease
+      WHERE lock = l.name AND (ends_pause OR identity = :identity));
+    had_entry := ends_pause AND cardinality(recorded) > 0;
+    -- Older clients lack endRecovery, so their forced release also exempts this lock from the
+    -- server-wide pause.
+    IF ends_pause AND :fence <> '0' AND (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN
+      had_entry := true;
+      SELECT greatest(fence, 1) INTO l.fence FROM holdfast.state WHERE id = 1;
+    END IF;
+  END IF;
   IF l.taken > 0 THEN
     IF l.kind IN :EXCLUSIVE_KINDS THEN
       IF NOT l.rest AND l.holder = :identity THEN
@@ -103,6 +123,7 @@ BEGIN
         l.quiet_us := least(l.quiet_us, l.ends_us);
         IF l.ends_us <= now_us THEN l.taken := 0; END IF;
       END IF;
+      IF had_entry THEN recorded := recorded || l.holder; END IF;
     ELSE
       -- The empty identity matches every cooldown. Identities are hex, so they sort before '~'.
       FOR h IN DELETE FROM holdfast.holder
@@ -111,6 +132,10 @@ BEGIN
           AND (is_forced OR NOT rest) AND (:identity <> '' OR rest AND :fence IN ('0', fence::text))
         RETURNING * LOOP
         had_entry := true;
+        IF h.rest OR h.min_hold_us > 0
+          OR h.ends_us + h.delay_us - h.granted_us > :MAX_SHORT_SPAN_US THEN
+          recorded := recorded || h.identity;
+        END IF;
         free_us := CASE
           WHEN NOT h.rest THEN holdfast.free_1(h.identity,
             CASE WHEN is_forced THEN now_us ELSE h.granted_us + :min_hold_us::bigint END, now_us)
@@ -130,6 +155,14 @@ BEGIN
       END LOOP;
     END IF;
   END IF;
+  IF recorded IS NOT NULL THEN
+    DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = ANY (recorded)
+      AND (is_forced OR granted_us + :min_hold_us::bigint <= now_us);
+    IF :min_hold_us <> '0' THEN
+      UPDATE holdfast.long_lease SET ends_us = 0
+        WHERE lock = l.name AND identity = :identity AND ends_us > 0;
+    END IF;
+  END IF;
   IF l.waiting > 0 THEN
     IF is_forced OR NOT had_entry THEN
       SELECT * INTO head FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
@@ -146,7 +179,7 @@ BEGIN
       -- The first waiter must reschedule its check: a cooldown began, or it has just become first.
       SELECT * INTO head FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
         ORDER BY ticket, joined LIMIT 1;
-      PERFORM holdfast.tell_1(head);
+      IF FOUND THEN PERFORM holdfast.tell_1(head); END IF;
     END IF;
   END IF;
   PERFORM holdfast.save_1(l, now_us);

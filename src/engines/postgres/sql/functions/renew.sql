@@ -12,14 +12,16 @@
 
 CREATE OR REPLACE FUNCTION holdfast.renew_1(call text) RETURNS text
 LANGUAGE plpgsql
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $renew$
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $renew$
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   names text[];
   replies text[];
   now_us bigint;
   l holdfast.lock;
-  max_duration_us bigint := 0;
+  s holdfast.state := holdfast.verify_1();
+  span_us bigint;
+  is_covered boolean;
   holder_fence bigint;
   has_entry boolean;
   w holdfast.waiter;
@@ -29,16 +31,14 @@ DECLARE
 BEGIN
   FOR i IN 1 .. array_length(args, 1) BY :FIELDS_PER_ENTRY LOOP
     names := names || :name;
-    max_duration_us := greatest(max_duration_us, :ttl_us::bigint + :lock_delay_us::bigint);
   END LOOP;
   -- Lock in name order to avoid deadlocks. A row created after this is not locked and must not be
   -- saved, or a concurrent grant would be overwritten.
   names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (names) ORDER BY name FOR UPDATE);
   now_us := holdfast.now_1();
-  PERFORM 1 FROM holdfast.epoch
-    WHERE id = 1 AND fresh_until_us > now_us AND longest_us >= max_duration_us;
-  IF NOT FOUND THEN PERFORM holdfast.cover_1('', max_duration_us); END IF;
   FOR i IN 1 .. array_length(args, 1) BY :FIELDS_PER_ENTRY LOOP
+    span_us := :ttl_us::bigint + :lock_delay_us::bigint;
+    is_covered := s.fresh_until_us > now_us AND s.longest_us >= span_us;
     -- Fast path: the holder of a mutex or election.
     UPDATE holdfast.lock SET ends_us = greatest(ends_us, now_us + :ttl_us::bigint),
       fence = greatest(fence, :min_fence::bigint), used_us = now_us,
@@ -48,6 +48,7 @@ BEGIN
         AND (quiet_us > now_us OR waiting = 0 AND ends_us > now_us) AND kind IN :EXCLUSIVE_KINDS
       RETURNING * INTO l;
     IF FOUND THEN
+      IF NOT is_covered THEN PERFORM holdfast.cover_2(l, :identity, span_us); END IF;
       replies := replies ||
         concat_ws(:FIELD_SEPARATOR, 'held', now_us, l.fence, l.ends_us - now_us);
       CONTINUE;
@@ -59,7 +60,8 @@ BEGIN
     END IF;
     -- Fast path: a waiter, if nothing has expired. The lock row is not rewritten, and the position
     -- is counted from the previous waiter so that a long queue does not take quadratic time.
-    IF now_us < l.quiet_us AND l.waiting > 0 THEN
+    IF now_us < l.quiet_us AND l.waiting > 0
+      AND (l.fence > 0 OR (holdfast.pause_1(l.name, now_us)).remaining_us > 0) THEN
       UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),
         told = false, process = holdfast.heard_1(:listener_pid)::int
         WHERE lock = l.name AND identity = :identity RETURNING * INTO w;
@@ -102,6 +104,7 @@ BEGIN
         IF has_entry THEN l.fence := greatest(l.fence, holder_fence); END IF;
       END IF;
     END IF;
+    IF has_entry AND NOT is_covered THEN PERFORM holdfast.cover_2(l, :identity, span_us); END IF;
     IF l.waiting > 0 THEN
       IF NOT has_entry THEN
         UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),

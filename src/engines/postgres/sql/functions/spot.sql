@@ -1,5 +1,6 @@
 -- Formats an entry's status as a reply: held, waiting or absent. A caller that already has the
--- waiter's row and position passes `w` and `ahead` to save the lookups.
+-- waiter's row and position passes `w` and `ahead` to save the lookups. A `w` without a lock name
+-- only supplies the permits and capacity that were requested.
 CREATE OR REPLACE FUNCTION holdfast.spot_1(l holdfast.lock, a_identity text, t bigint,
   w holdfast.waiter DEFAULT NULL, ahead bigint DEFAULT 0) RETURNS text
 LANGUAGE plpgsql AS $spot$
@@ -8,6 +9,10 @@ DECLARE
   h holdfast.holder;
   is_exclusive boolean := l.kind IN :EXCLUSIVE_KINDS;
   check_at_us bigint := l.quiet_us;
+  does_fit boolean := w.permits <= w.capacity - l.taken;
+  is_occupied boolean := l.taken > 0;
+  pause_us bigint;
+  pause_scope text;
 BEGIN
   IF w.lock IS NULL THEN
     IF is_exclusive THEN
@@ -41,12 +46,21 @@ BEGIN
     SELECT CASE WHEN rest THEN '' ELSE identity END, about INTO h.identity, h.about
       FROM holdfast.holder WHERE lock = l.name LIMIT 1;
   END IF;
-  IF w.lock IS NULL THEN
-    RETURN concat_ws(:FIELD_SEPARATOR, 'absent', now_us, CASE WHEN l.taken > 0 THEN 1 ELSE 0 END,
-      h.identity, h.about);
-  END IF;
   IF ahead > 0 THEN check_at_us := w.ends_us; END IF;
+  IF l.fence = 0 AND coalesce(w.permits <= w.capacity - l.taken, does_fit) THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l.name, now_us);
+    IF pause_us > 0 THEN
+      is_occupied := false;
+      h.identity := '';
+      h.about := '';
+      check_at_us := least(w.ends_us, now_us + pause_us);
+    END IF;
+  END IF;
+  IF w.lock IS NULL THEN
+    RETURN concat_ws(:FIELD_SEPARATOR, 'absent', now_us, is_occupied::int, h.identity, h.about,
+      pause_us, pause_scope);
+  END IF;
   RETURN concat_ws(:FIELD_SEPARATOR, 'waiting', now_us, ahead, w.ticket,
-    greatest(0, check_at_us - now_us), w.ends_us, w.process,
-    CASE WHEN l.taken > 0 THEN 1 ELSE 0 END, h.identity, h.about);
+    greatest(0, check_at_us - now_us), w.ends_us, w.process, is_occupied::int, h.identity, h.about,
+    pause_us, pause_scope);
 END $spot$;

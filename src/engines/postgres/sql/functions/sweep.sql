@@ -1,5 +1,6 @@
 -- Removes expired holders, cooldowns and waiters, and recomputes quiet_us. An expired lease becomes
--- a cooldown if a lock delay, a minimum hold or a guarded transaction requires it.
+-- a cooldown if a lock delay, a minimum hold or a guarded transaction requires it. The counters are
+-- recomputed too, which repairs a lock whose rows were deleted by hand.
 CREATE OR REPLACE FUNCTION holdfast.sweep_1(INOUT l holdfast.lock, t bigint)
 LANGUAGE plpgsql AS $sweep$
 DECLARE
@@ -7,8 +8,10 @@ DECLARE
   h holdfast.holder;
   w holdfast.waiter;
   free_us bigint;
+  counted bigint;
   next_expiry_us bigint := :NEVER;
 BEGIN
+  IF l.fence = 0 THEN l := holdfast.restore_1(l, now_us); END IF;
   IF l.kind IN :EXCLUSIVE_KINDS THEN
     IF l.taken > 0 AND l.ends_us <= now_us THEN
       free_us := holdfast.free_1(l.holder, CASE WHEN l.rest THEN l.ends_us ELSE
@@ -21,7 +24,7 @@ BEGIN
       END IF;
     END IF;
     IF l.taken > 0 THEN next_expiry_us := l.ends_us; END IF;
-  ELSIF l.taken > 0 THEN
+  ELSIF l.taken > 0 OR l.fence = 0 THEN
     FOR h IN DELETE FROM holdfast.holder WHERE lock = l.name AND ends_us <= now_us RETURNING * LOOP
       IF NOT h.rest THEN
         h.ends_us := greatest(h.ends_us + h.delay_us, h.granted_us + h.min_hold_us);
@@ -40,16 +43,32 @@ BEGIN
         l.taken := l.taken - h.permits;
       END IF;
     END LOOP;
-    SELECT coalesce(min(ends_us), next_expiry_us) INTO next_expiry_us FROM holdfast.holder
-      WHERE lock = l.name;
+    SELECT coalesce(min(ends_us), next_expiry_us), coalesce(sum(permits), 0)
+      INTO next_expiry_us, counted FROM holdfast.holder WHERE lock = l.name;
+    IF counted < l.taken THEN
+      -- The missing holders may still be working. Their permits cool down until they have expired.
+      SELECT greatest(older_until_us, least(l.used_us, used_until_us) + longest_us,
+          (SELECT max(greatest(r.ends_us, r.hold_until_us)) FROM holdfast.long_lease r
+            WHERE r.lock = l.name))
+        INTO free_us FROM holdfast.meta WHERE id = 1;
+      IF free_us > now_us THEN
+        l.joined := l.joined + 1;
+        INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence,
+            ends_us, granted_us, min_hold_us, delay_us, about)
+          VALUES (l.name, '', l.joined, true, l.taken - counted, l.taken, 0, free_us, now_us, 0, 0,
+            '');
+        counted := l.taken;
+        next_expiry_us := least(next_expiry_us, free_us);
+      END IF;
+    END IF;
+    l.taken := counted;
   END IF;
-  IF l.waiting > 0 THEN
+  IF l.waiting > 0 OR l.fence = 0 THEN
     FOR w IN DELETE FROM holdfast.waiter WHERE lock = l.name AND ends_us <= now_us RETURNING * LOOP
-      l.waiting := l.waiting - 1;
       PERFORM holdfast.tell_1(w);
     END LOOP;
-    SELECT least(min(ends_us), next_expiry_us) INTO next_expiry_us FROM holdfast.waiter
-      WHERE lock = l.name;
+    SELECT least(min(ends_us), next_expiry_us), count(*) INTO next_expiry_us, l.waiting
+      FROM holdfast.waiter WHERE lock = l.name;
   END IF;
   l.quiet_us := next_expiry_us;
 END $sweep$;

@@ -14,3 +14,19 @@
 \set ENTRY_SEPARATOR E'\001,'
 \set CHANNEL_PREFIX 'holdfast_'
 \set LEASE_LOST_STATE 'HF001'
+
+-- The longest span (TTL plus lock delay) that the server-wide recovery pause covers.
+\set MAX_SHORT_SPAN_US 60000000
+-- The span to assume if the real one is unknown: the default TTL.
+\set DEFAULT_SPAN_US 10000000
+-- A shorter minimum hold is not worth a flush, provided that the lease's span covers it.
+\set MIN_RECORDED_HOLD_US 1000000
+-- The fencing token of the cooldown that represents a pause for older clients. See inspect.sql.
+\set PLACEHOLDER_FENCE 1
+
+-- A FROM list and condition that yield the state row `st` only if verify_1 has accepted it in this
+-- run of the server and in this database, and nothing else has written meta since.
+\set STATE_TABLES holdfast.state st, holdfast.meta mt
+\set SAME_RUN st.started = pg_postmaster_start_time()
+\set SAME_FILE st.path = pg_relation_filepath(st.tableoid)
+\set IS_VERIFIED st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND :SAME_RUN AND :SAME_FILE

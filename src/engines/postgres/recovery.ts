@@ -1,0 +1,46 @@
+import type { Recovery } from '../../core/contract/engine.ts'
+import { EngineError } from '../../core/contract/errors.ts'
+import { columnValue, onPrimary } from './clients/query.ts'
+import type { PostgresTask } from './errors.ts'
+import type { Executor } from './executor.ts'
+import { decodeRecovery, FIELD_SEPARATOR } from './protocol.ts'
+
+/** Schema versions 1 and 2 lack `recovery_1`, and store their pause in `epoch`. */
+const OLD_SCHEMA_PAUSE = onPrimary(`SELECT
+  (pg_catalog.to_regprocedure('holdfast.recovery_1(text)') IS NULL)::text AS outdated,
+  (SELECT closed_until_us - holdfast.now_1() FROM holdfast.epoch WHERE id = 1)::text AS remaining`)
+
+export async function readRecovery(
+  executor: Executor,
+  task: PostgresTask,
+): Promise<Recovery | null> {
+  const pause = await readOldSchemaPause(executor, task)
+  if (pause !== undefined) return pause
+  return decodeRecovery((await executor.call(task, 'recovery', 'read')).split(FIELD_SEPARATOR))
+}
+
+export async function endRecovery(executor: Executor, task: PostgresTask): Promise<boolean> {
+  const pause = await readOldSchemaPause(executor, task)
+  if (pause === undefined) return (await executor.call(task, 'recovery', 'end')) !== ''
+  if (pause === null) return false
+  throw new EngineError({
+    engine: 'postgres',
+    ...task,
+    outcome: 'none',
+    transient: false,
+    problem:
+      'the installed schema is too old to end a recovery pause; upgrade it as its owner with: ' +
+      'npx holdfast postgres schema | psql',
+  })
+}
+
+/** Resolves to `undefined` if the schema is current. */
+async function readOldSchemaPause(
+  executor: Executor,
+  task: PostgresTask,
+): Promise<Recovery | null | undefined> {
+  const [row] = await executor.query(task, OLD_SCHEMA_PAUSE)
+  if (columnValue(row, 'outdated') !== 'true') return undefined
+  const remainingMs = Math.ceil(Number(columnValue(row, 'remaining')) / 1000)
+  return remainingMs > 0 ? { remainingMs, scope: 'server' } : null
+}

@@ -1,0 +1,33 @@
+-- Replies with the remaining time and scope of the server-wide pause, or else of the longest pause
+-- of any lock, or with ''. The request 'end' also ends them all. Minimum holds remain.
+
+\set IS_LOST NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND l.fence > 0)
+
+CREATE OR REPLACE FUNCTION holdfast.recovery_1(call text) RETURNS text
+LANGUAGE plpgsql
+SET jit = off AS $recovery$
+DECLARE
+  s holdfast.state := holdfast.verify_1();
+  now_us bigint := holdfast.now_1();
+  m holdfast.meta;
+  reply text;
+BEGIN
+  IF s.paused_until_us > now_us THEN
+    reply := concat_ws(:FIELD_SEPARATOR, s.paused_until_us - now_us, 'server');
+  ELSE
+    SELECT concat_ws(:FIELD_SEPARATOR, r.ends_us - now_us, 'lock') INTO reply
+      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND :IS_LOST
+      ORDER BY r.ends_us DESC LIMIT 1;
+    IF NOT FOUND THEN RETURN ''; END IF;
+  END IF;
+  IF call = 'end' THEN
+    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE r.ends_us > now_us AND :IS_LOST;
+\ir ../includes/lock-meta.sql
+    -- Otherwise the next data loss would resume the pause. Leases granted during it stay covered.
+    m.older_until_us := least(m.older_until_us,
+      CASE m.longest_us WHEN 0 THEN now_us ELSE now_us + :MAX_SHORT_SPAN_US END);
+    UPDATE holdfast.state SET paused_until_us = 0 WHERE id = 1;
+    PERFORM holdfast.save_meta_1(m);
+  END IF;
+  RETURN reply;
+END $recovery$;

@@ -1,0 +1,28 @@
+-- For a lock whose fencing token is 0: makes its cooldowns match the recorded minimum holds.
+CREATE OR REPLACE FUNCTION holdfast.restore_1(INOUT l holdfast.lock, now_us bigint)
+LANGUAGE plpgsql AS $restore$
+DECLARE
+  r holdfast.long_lease;
+BEGIN
+  l.taken := 0;
+  -- Only restored cooldowns have the sequence number 0.
+  DELETE FROM holdfast.holder WHERE lock = l.name AND joined = 0;
+  FOR r IN SELECT * FROM holdfast.long_lease
+    WHERE lock = l.name AND kind = l.kind AND hold_until_us > now_us ORDER BY hold_until_us LOOP
+    IF l.kind IN :EXCLUSIVE_KINDS THEN
+      l.taken := 1;
+      l.holder := r.identity;
+      l.rest := true;
+      l.ends_us := r.hold_until_us;
+      l.granted_us := r.granted_us;
+      l.about := r.about;
+    ELSIF NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = l.name AND identity = r.identity)
+    THEN
+      l.taken := l.taken + r.permits;
+      INSERT INTO holdfast.holder (lock, identity, joined, rest, permits, capacity, fence, ends_us,
+          granted_us, min_hold_us, delay_us, about)
+        VALUES (l.name, r.identity, 0, true, r.permits, r.capacity, r.fence, r.hold_until_us,
+          r.granted_us, 0, 0, r.about);
+    END IF;
+  END LOOP;
+END $restore$;

@@ -1,0 +1,153 @@
+// @module-tag postgresql
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { postgresSchema } from 'holdfast/postgres'
+import { describe, expect, it } from 'vitest'
+import type { QueueEntry } from '../../../../src/core/contract/engine.ts'
+import { acquire, queueEntry, renew, tryAcquire } from '../../../../src/testing/contract/steps.ts'
+import { startPostgres } from '../../../support/postgres.ts'
+import { databases } from '../databases.ts'
+import {
+  ageUsage,
+  HOUR_MS,
+  nowUs,
+  openEngine,
+  pausedFor,
+  pauseEndUs,
+  rivalOf,
+  sql,
+  untilTrue,
+} from './helpers.ts'
+
+/** Leaves a free lock, which the fast path could grant, and a long lease, which it returns. */
+async function useLocks(url: string): Promise<QueueEntry> {
+  const engine = openEngine(url)
+  const [free, held] = [queueEntry('free'), queueEntry('held', { ttlMs: HOUR_MS })]
+  await acquire(engine, held)
+  await acquire(engine, free)
+  await engine.release(free)
+  return held
+}
+
+/** The source may have granted locks until now, so the pause must count from the first call. */
+async function expectRecognized(url: string, held: QueueEntry): Promise<void> {
+  const engine = openEngine(url)
+  const firstCallUs = await nowUs(url)
+  const guarded = sql(url, `SELECT holdfast.guard_1('held', '${held.identity}', '0')`)
+  await expect(guarded).rejects.toMatchObject({ code: 'HF001' })
+  expect(await tryAcquire(engine, queueEntry('free'))).toMatchObject(pausedFor('server'))
+  expect(await pauseEndUs(url)).toBeGreaterThanOrEqual(firstCallUs + 60e6)
+  expect((await engine.recovery?.())?.remainingMs).toBeLessThanOrEqual(60_000)
+  expect(await renew(engine, held)).toEqual({ state: 'absent' })
+  expect(await tryAcquire(engine, rivalOf(held))).toMatchObject(pausedFor('lock'))
+}
+
+describe('recovery on a copy of the database', () => {
+  const here = databases()
+
+  it('recognizes a TEMPLATE copy, even under the name of the original', async () => {
+    const url = await here.database('template')
+    const held = await useLocks(url())
+    await here.owner.query(`CREATE DATABASE copied TEMPLATE ${url.called}`)
+    await here.owner.query(`ALTER DATABASE ${url.called} RENAME TO original`)
+    await here.owner.query(`ALTER DATABASE copied RENAME TO ${url.called}`)
+    await expectRecognized(url(), held)
+  })
+
+  it('recognizes a dump, and writes nothing until its restore is complete', async ({ skip }) => {
+    const { programs } = here.server
+    skip(!existsSync(join(programs, 'pg_dump')), 'pg_dump is not installed')
+    const url = (await here.database('dump'))()
+    const held = await useLocks(url)
+    const input = execFileSync(join(programs, 'pg_dump'), ['-d', url, '-Fc'])
+    await sql(url, 'DROP SCHEMA holdfast CASCADE')
+    const restore = (section: string) =>
+      execFileSync(join(programs, 'pg_restore'), ['-d', url, `--section=${section}`], { input })
+    for (const section of ['pre-data', 'data']) {
+      restore(section)
+      await expect(tryAcquire(openEngine(url), queueEntry('free'))).rejects.toMatchObject({
+        transient: true,
+        message: expect.stringContaining('restore'),
+      })
+    }
+    restore('post-data')
+    await expectRecognized(url, held)
+  })
+
+  it('recognizes a base backup and point-in-time recovery, however old', async () => {
+    await using source = await startPostgres()
+    const held = await useLocks(source.url)
+    await ageUsage(source.url)
+    await using backup = await startPostgres({ backupOf: source })
+    await expectRecognized(backup.url, held)
+    await using recovered = await startPostgres({
+      backupOf: source,
+      signalFile: 'recovery.signal',
+      settings: [
+        'restore_command=false',
+        'recovery_target=immediate',
+        'recovery_target_action=promote',
+      ],
+    })
+    await untilTrue(recovered.url, 'NOT pg_is_in_recovery()')
+    await expectRecognized(recovered.url, held)
+  })
+
+  it('recognizes a logical subscriber that has granted locks of its own', async () => {
+    await using blue = await startPostgres({ settings: ['wal_level=logical'] })
+    const green = (await here.database('green'))()
+    await sql(blue.url, `${postgresSchema()} CREATE PUBLICATION everything FOR ALL TABLES`)
+    await sql(green, `${postgresSchema()} DELETE FROM holdfast.meta`)
+    await sql(green, `CREATE SUBSCRIPTION follow CONNECTION '${blue.url}' PUBLICATION everything`)
+    await untilTrue(green, "bool_and(srsubstate IN ('s', 'r')) FROM pg_subscription_rel")
+    const [onBlue, onGreen] = [openEngine(blue.url), openEngine(green)]
+    const smokeTest = queueEntry('free')
+    await acquire(onGreen, smokeTest)
+    await onGreen.release(smokeTest)
+
+    const replicateMinimumHold = async (name: string) => {
+      await acquire(onBlue, queueEntry(name, { minHoldMs: HOUR_MS }))
+      await untilTrue(green, `true FROM holdfast.long_lease WHERE lock = '${name}'`)
+    }
+    const held = await useLocks(blue.url)
+    await replicateMinimumHold('before')
+    await expectRecognized(green, held)
+    await replicateMinimumHold('during')
+    for (const name of ['before', 'during']) {
+      expect(await tryAcquire(onGreen, queueEntry(name))).toHaveProperty('occupant')
+    }
+  })
+
+  it('waits for a synchronous standby, and counts the pause from its promotion', async () => {
+    await using primary = await startPostgres({
+      settings: ['synchronous_commit=local', 'wal_keep_size=128MB'],
+    })
+    const engine = openEngine(primary.url)
+    await engine.inspect('any')
+    await using replica = await startPostgres({ backupOf: primary, signalFile: 'standby.signal' })
+    await expect(openEngine(replica.url).inspect('any')).rejects.toThrow(/server is a replica/)
+    await sql(primary.url, "ALTER SYSTEM SET synchronous_standby_names = '*'")
+    await primary.stop('in order')
+    await primary.start()
+    await engine.inspect('any')
+    for (const entry of [queueEntry('first'), queueEntry('long', { ttlMs: HOUR_MS })]) {
+      await replica.stop('in order')
+      const granted = acquire(engine, entry)
+      await untilTrue(primary.url, "true FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
+      await replica.start()
+      await granted
+    }
+    await primary.stop('crash')
+    const beforeUs = await nowUs(replica.url)
+    await sql(replica.url, 'SELECT pg_promote()')
+    await untilTrue(replica.url, "true FROM pg_stat_activity WHERE backend_type = 'walwriter'")
+    const afterUs = await nowUs(replica.url)
+    const startUs = (await pauseEndUs(replica.url)) - 60e6
+    expect(startUs).toBeGreaterThanOrEqual(beforeUs)
+    expect(startUs).toBeLessThanOrEqual(afterUs)
+    expect(await tryAcquire(openEngine(replica.url), queueEntry('long'))).toMatchObject(
+      pausedFor('lock'),
+    )
+  })
+})

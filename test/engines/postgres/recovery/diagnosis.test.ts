@@ -1,0 +1,34 @@
+// @module-tag postgresql
+import { postgresSchema } from 'holdfast/postgres'
+import pg from 'pg'
+import { describe, expect, it } from 'vitest'
+import { diagnoseServer } from '../../../../src/engines/postgres/diagnosis.ts'
+import { databases } from '../databases.ts'
+
+describe('diagnose on PostgreSQL', () => {
+  const here = databases()
+
+  it('warns of a disconnected replica, and of an idle transaction that has written', async () => {
+    await here.owner.query(postgresSchema())
+    await here.owner.query("SELECT pg_create_physical_replication_slot('standby', true)")
+    const idle = new pg.Client(here.server.url)
+    await idle.connect()
+    await idle.query('BEGIN; SELECT txid_current()')
+    const inTenMinutes = async (text: string) => {
+      const later = text.replace('clock_timestamp()', "clock_timestamp() + interval '10 minutes'")
+      return (await here.owner.query(later)).rows
+    }
+    const findings = await diagnoseServer(inTenMinutes, {
+      isListening: true,
+      isPooled: false,
+      isMisdirected: false,
+      failure: undefined,
+      setsIsolation: true,
+    })
+    await idle.end()
+    expect(findings).toMatchObject([
+      { code: 'long-transaction' },
+      { code: 'replica-behind', seen: expect.stringContaining('standby') },
+    ])
+  })
+})

@@ -1,0 +1,63 @@
+// @module-tag postgresql
+import { describe, expect, it } from 'vitest'
+import {
+  acquire,
+  enqueue,
+  queueEntry,
+  renew,
+  SEMAPHORE_3,
+  tryAcquire,
+} from '../../../../src/testing/contract/steps.ts'
+import { databases } from '../databases.ts'
+import { everyKind, HOUR_MS, openEngine, pausedFor, rivalOf, sql } from './helpers.ts'
+
+describe('tables that were emptied by hand', () => {
+  const { database } = databases()
+
+  it('waiter: holders keep their leases, and waiters can rejoin', async () => {
+    const url = (await database('waiter'))()
+    const engine = openEngine(url)
+    for (const holder of everyKind('job')) {
+      const waiter = rivalOf(holder)
+      await acquire(engine, holder)
+      await enqueue(engine, waiter)
+      await sql(url, 'DELETE FROM holdfast.waiter')
+      expect(await engine.renew([holder, waiter])).toMatchObject([
+        { state: 'held' },
+        { state: 'absent' },
+      ])
+      await enqueue(engine, waiter)
+      await engine.release(holder)
+      expect(await renew(engine, waiter)).toMatchObject({ state: 'held' })
+      await engine.release(waiter)
+      expect(await engine.inspect(holder.name)).toBeNull()
+    }
+  })
+
+  it('holder: the permits become free, but not before the renewed lease ends', async () => {
+    const url = (await database('holder'))()
+    const engine = openEngine(url)
+    const holder = queueEntry('job', { shape: SEMAPHORE_3, permits: 3 })
+    await acquire(engine, holder)
+    await renew(engine, { ...holder, ttlMs: HOUR_MS })
+    // The sweep is due at the lease's original expiry.
+    await sql(url, 'DELETE FROM holdfast.holder; UPDATE holdfast.lock SET quiet_us = 0')
+    expect(await tryAcquire(engine, rivalOf(holder))).toMatchObject({ state: 'absent' })
+    expect((await engine.inspect('job'))?.holders[0]?.ttlMs).toBeGreaterThan(HOUR_MS / 2)
+    await sql(url, 'UPDATE holdfast.holder SET ends_us = 0; UPDATE holdfast.lock SET quiet_us = 0')
+    await acquire(engine, rivalOf(holder))
+  })
+
+  it.each(['lock', 'state', 'meta'])('%s: a recovery pause begins', async (table) => {
+    const url = (await database(table))()
+    const engine = openEngine(url)
+    const holders = everyKind('job')
+    for (const holder of holders) await acquire(engine, holder)
+    await sql(url, `TRUNCATE holdfast.${table}`)
+    for (const holder of holders) {
+      expect(await tryAcquire(engine, rivalOf(holder))).toMatchObject(pausedFor('server'))
+    }
+    await engine.endRecovery?.()
+    for (const holder of holders) await acquire(engine, rivalOf(holder))
+  })
+})

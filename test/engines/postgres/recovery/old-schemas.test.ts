@@ -1,0 +1,73 @@
+// @module-tag postgresql
+import { postgresSchema } from 'holdfast/postgres'
+import { describe, expect, it } from 'vitest'
+import { acquire, queueEntry, renew, tryAcquire } from '../../../../src/testing/contract/steps.ts'
+import { databases, releasedSchema } from '../databases.ts'
+import { everyKind, HOUR_MS, openEngine, pausedFor, rivalOf, sql } from './helpers.ts'
+
+const EXPECTED = { ttlMs: 10_000, requestTimeoutMs: 10_000, quick: false }
+const LOSE_LOCKS = 'TRUNCATE holdfast.epoch, holdfast.lock, holdfast.holder, holdfast.waiter'
+const OUTDATED = expect.objectContaining({ code: 'schema-outdated' })
+
+describe('recovery and older schemas', () => {
+  const here = databases()
+
+  /** Installs a released schema, and opens an engine that may use it but not upgrade it. */
+  async function install(version: number) {
+    const [url, app] = [await here.database('old'), await here.user('app')]
+    await sql(
+      url(),
+      `ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; ${releasedSchema(version)}
+      GRANT USAGE ON SCHEMA holdfast TO ${app};
+      GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${app};
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app}`,
+    )
+    return { url: url(), engine: openEngine(url(app)) }
+  }
+
+  it.each([1, 2])('records the live long leases of version %i by name', async (version) => {
+    const { url, engine } = await install(version)
+    const entries = everyKind('long', { ttlMs: HOUR_MS })
+    const short = queueEntry('short')
+    for (const entry of [...entries, short]) await acquire(engine, entry)
+    expect(await engine.diagnose?.(EXPECTED)).toContainEqual(OUTDATED)
+    expect(await engine.recovery?.()).toBeNull()
+    await sql(url, postgresSchema())
+    await sql(url, `SELECT holdfast.guard_1('short', '${short.identity}', '0')`)
+    expect(await renew(engine, short)).toMatchObject({ state: 'held' })
+    expect(await engine.diagnose?.(EXPECTED)).not.toContainEqual(OUTDATED)
+
+    await sql(url, `${LOSE_LOCKS}, holdfast.state`)
+    expect((await engine.recovery?.())?.remainingMs).toBeLessThanOrEqual(60_000)
+    for (const entry of entries) {
+      expect(await tryAcquire(engine, rivalOf(entry))).toMatchObject(pausedFor('lock'))
+    }
+  })
+
+  it.each([false, true])(
+    'protects a long lease lost before the upgrade (noticed: %s)',
+    async (isNoticed) => {
+      const { url, engine } = await install(2)
+      await acquire(engine, queueEntry('long', { ttlMs: HOUR_MS }))
+      await sql(url, LOSE_LOCKS)
+      const entries = everyKind('other')
+      if (isNoticed) {
+        for (const entry of entries) await tryAcquire(engine, entry)
+        expect(await engine.recovery?.()).toMatchObject({ scope: 'server' })
+        await expect(engine.endRecovery?.()).rejects.toThrow(/holdfast postgres schema/)
+      }
+      await sql(url, postgresSchema())
+      expect((await engine.recovery?.())?.remainingMs).toBeGreaterThan(HOUR_MS / 2)
+      for (const entry of entries)
+        expect(await tryAcquire(engine, entry)).toMatchObject(pausedFor('server'))
+      await engine.endRecovery?.()
+      for (const entry of entries) await acquire(engine, entry)
+    },
+  )
+
+  it('does not upgrade a published schema by itself, which would stop the subscriber', async () => {
+    const { url } = await install(2)
+    await sql(url, 'CREATE PUBLICATION everything FOR ALL TABLES')
+    expect(await openEngine(url).diagnose?.(EXPECTED)).toContainEqual(OUTDATED)
+  })
+})
