@@ -4,13 +4,13 @@ import { systemRandom } from '../../system/random.ts'
 import { RedisFailure, type Reply, type Transport } from './clients/base/transport.ts'
 import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
 import { type Info, parseInfo } from './findings/info.ts'
-import { clusterFindings, serverFindings } from './findings/server.ts'
+import { clusterFindings, NO_REPLICATION_ID, serverFindings } from './findings/server.ts'
 import { isAuxiliaryKey, lockKeys } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 import type { ReplicaSettings } from './replicas/options.ts'
 import { asText, parseTime } from './replies.ts'
 import { allKeys } from './script-calls.ts'
-import { permissions } from './scripts.generated.ts'
+import { detectsLoss, permissions } from './scripts.generated.ts'
 
 interface DiagnosisContext extends RedisSettings {
   readonly transport: Transport
@@ -92,6 +92,10 @@ async function diagnoseServer(context: ServerContext, { quick }: Expectations): 
   const { transport, replicas, waitsAfterFailover } = context
   const findings = serverFindings(info, transport.topology, replicas?.min, waitsAfterFailover)
   if (quick) return findings
+  // A quick check omits this, because the handshake has already warned.
+  if (waitsAfterFailover && (await probe.trySend('EVAL', 'eval', detectsLoss.source, 0)) === 0) {
+    findings.push(NO_REPLICATION_ID)
+  }
   if (info.get('cluster_enabled') === '1') {
     const reply = await probe.trySend('CLUSTER INFO', 'cluster', 'info')
     findings.push(...clusterFindings(parseInfo(asText(reply ?? ''))))

@@ -9,13 +9,14 @@ import type {
   NodeList,
   NodeRegistration,
   QueueEntry,
+  Recovery,
   ReleaseOptions,
   Shape,
   StatusListener,
   Unknown,
   Waiting,
 } from '../../core/contract/engine.ts'
-import { EngineError, type ReplicaError, ShapeError } from '../../core/contract/errors.ts'
+import { EngineError, ReplicaError, ShapeError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
 import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
@@ -27,13 +28,15 @@ import { slotOfKey } from './clients/base/slots.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { transientError } from './errors.ts'
-import { Handshakes } from './handshake.ts'
-import { HeldLeases } from './held-leases.ts'
 import { listLocks } from './inspection.ts'
 import { createKeyCache, type LockKeys } from './keys.ts'
 import { registerNodeList } from './node-lists.ts'
 import { deliver, GrantChannels } from './notifications.ts'
 import type { RedisSettings } from './options.ts'
+import { Handshakes, pauseEndFor, type ServerState } from './recovery/handshakes.ts'
+import type { HeldLease } from './recovery/held-leases.ts'
+import { LeaseProtection } from './recovery/protection.ts'
+import { isLong, spanOf } from './recovery/spans.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
 import {
@@ -46,7 +49,7 @@ import {
   parseTime,
   serverTimeOf,
 } from './replies.ts'
-import { Requests, type ScriptResult } from './requests.ts'
+import { Requests } from './requests.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 
@@ -58,6 +61,11 @@ const MAX_HANDSHAKE_RETRIES = 5
 const UNSUBSCRIBED_POLL_MS = 250
 
 const IDENTITY = /^[0-9a-f]{32}$/
+
+interface CheckedCall extends ScriptCall {
+  /** By server: the handshake that the call's `recovery` argument was built from. */
+  readonly states?: ReadonlyMap<string, ServerState | undefined>
+}
 
 /**
  * Locks on Redis or Valkey. Each operation is one Lua script, so a state change and the grants that
@@ -77,9 +85,9 @@ export class RedisEngine implements Engine {
   readonly #replicas: ReplicaPolicy
   readonly #settings: RedisSettings
   readonly #clocks: ServerClocks
-  /** Set only with `afterFailover: 'wait'`, like `#leases`. */
-  readonly #handshakes: Handshakes | undefined
-  readonly #leases: HeldLeases | undefined
+  readonly #handshakes: Handshakes
+  /** Set only with `afterFailover: 'wait'`. */
+  readonly #protection: LeaseProtection | undefined
   readonly #mailboxes = new Mailboxes()
   /** False if replicas must confirm a grant, which a notification cannot prove. */
   readonly #trustsGrants: boolean
@@ -100,19 +108,26 @@ export class RedisEngine implements Engine {
       message: (text) => deliver(this.#mailboxes, text, this.#trustsGrants),
       ready: () => this.#mailboxes.wakeAll(),
     })
+    this.#handshakes = new Handshakes(transport, this.#requests, this.#clocks, settings, {
+      resumed: () => this.#mailboxes.wakeAll(),
+      connected: () => this.#protection?.restoreAll(),
+    })
     if (settings.waitsAfterFailover) {
-      const onResume = () => this.#mailboxes.wakeAll()
-      this.#leases = new HeldLeases(settings.clock)
-      this.#handshakes = new Handshakes(transport, this.#requests, this.#clocks, settings, onResume)
+      transport.onDemotion((server, info) => this.#handshakes.onDemoted(server, info))
+      this.#protection = new LeaseProtection(this.#handshakes, this.#requests, settings.clock, {
+        serverOf: (name) => this.#serverOf(name),
+        reclaim: (entry, lease) => this.#acquire({ ...entry, wait: false }, lease),
+        release: (entry, force, lease) => this.#release(entry, force, lease),
+      })
     }
     for (const source of [transport, replicas]) {
       source?.onDisconnect((server) => {
-        this.#handshakes?.forget(server)
+        this.#handshakes.forget(server)
         this.#clocks.forget(server)
       })
     }
     transport.onTopologyChange(() => {
-      this.#handshakes?.onSlotsMoved()
+      this.#handshakes.onSlotsMoved()
       this.#mailboxes.wakeMoved((entry) => this.#channel(entry))
     })
   }
@@ -126,8 +141,9 @@ export class RedisEngine implements Engine {
   }
 
   async #syncClock(operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {
-    if (this.#handshakes !== undefined) {
-      return await this.#handshakes.perform('', operation, lock, minTimeoutMs)
+    if (this.#protection !== undefined) {
+      await this.#handshakes.perform('', operation, lock, minTimeoutMs)
+      return
     }
     const { clock, prefix } = this.#settings
     const sample = await this.#requests.send(
@@ -158,7 +174,7 @@ export class RedisEngine implements Engine {
       }
       if (status.state === 'held') this.#mailboxes.markSettled(claim, status)
       else if (status.state === 'absent') this.#mailboxes.markSettled(claim)
-      return this.#leases?.track(claim, status) ?? status
+      return status
     } catch (error) {
       // If the outcome is unknown, a grant may still arrive before the caller retries or releases.
       if (!(error instanceof EngineError) || error.outcome === 'none') {
@@ -179,7 +195,8 @@ export class RedisEngine implements Engine {
         return { ...joined, lookMs: 0 }
       }))
     // Keep `occupant`, which renewal replies do not include.
-    return status.state === 'waiting' ? { ...joined, ...status } : status
+    const { occupant } = joined
+    return status.state === 'waiting' && occupant ? { occupant, ...status } : status
   }
 
   /** Without a subscription, for example if the ACL denies channels, waiters rely on polling. */
@@ -200,13 +217,13 @@ export class RedisEngine implements Engine {
     return channel !== undefined && channel !== this.#channel(entry)
   }
 
-  /** A nonzero `lostFence` restores the lease with that fencing token after data loss. */
-  async #acquire(claim: Claim, lostFence = 0): Promise<EntryStatus> {
+  /** With `lost`, reclaims that lease after data loss and never grants a new one. */
+  async #acquire(claim: Claim, lost?: HeldLease): Promise<EntryStatus> {
     const { commandTimeoutMs, fenceTtlMs, clock } = this.#settings
     const keys = this.#keys(claim.name)
     let serverClock = this.#clockOf(claim.name)
     for (let resynced = false, swept = false, retries = 0; ; ) {
-      const handshake = this.#ensureHandshake('acquire', [claim])
+      const handshake = this.#ensureHandshake('acquire', claim)
       if (handshake !== undefined) {
         await handshake
         serverClock = this.#clockOf(claim.name)
@@ -226,13 +243,13 @@ export class RedisEngine implements Engine {
           channel,
           recovery,
         })
-      const call = this.#withRecovery(claim.name, sentAt, build, lostFence)
+      const call = this.#withRecovery(claim, build, lost && (() => lost))
       const result = await this.#requests.grant('acquire', call, claim.name)
       const { replicas, server } = result
       const reply = expandAcquireReply(result.reply, request.ttlMs)
       // After a redirection, the times in the reply are from another server's clock.
       serverClock = this.#clocks.of(server)
-      if (this.#replicationIdChanged(call, result, { name: claim.name, sentAt })) {
+      if (reply[0] === 'history') {
         await this.#repeatHandshake('acquire', claim.name, server, retries)
         retries += 1
         serverClock = this.#clockOf(claim.name)
@@ -250,58 +267,60 @@ export class RedisEngine implements Engine {
         if (resynced) throw transientError('acquire', claim.name, 'none', problem)
         resynced = true
       } else if (reply[0] === 'held' && this.#replicas.areTooFew(replicas)) {
-        // Treat a restored lease like an unconfirmed renewal: do not roll it back.
-        if (lostFence > 0) throw this.#replicas.error('renew', claim.name, replicas, 'unknown')
+        // Treat a reclaimed lease like an unconfirmed renewal: do not roll it back.
+        if (lost) throw this.#replicas.error('renew', claim.name, replicas, 'unknown')
         throw await this.#rollBackGrant(claim, replicas)
       } else if (reply[0] !== 'again') {
         if (reply[0] === 'waiting') this.#grantChannels.subscribe(channel)
-        return this.#recordStatus(claim, reply, { sentAt, serverClock, channel })
+        const status = this.#recordStatus(claim, reply, { sentAt, serverClock, channel })
+        const recording =
+          status.state === 'held' &&
+          this.#protection?.protect('acquire', claim, status, call.states?.get(server))
+        if (recording) await (lost ? recording : this.#releaseIfUnconfirmed(claim, recording))
+        return status
       }
     }
   }
 
-  /** Returns a promise if a handshake must complete before a request for these entries. */
-  #ensureHandshake(operation: string, entries: readonly QueueEntry[]): Promise<void> | undefined {
-    if (this.#handshakes === undefined) return undefined
-    const { name = '' } = entries[0] ?? {}
-    let maxTtlMs = 0
-    for (const { ttlMs, lockDelayMs } of entries) maxTtlMs = Math.max(maxTtlMs, ttlMs + lockDelayMs)
-    return this.#handshakes.ensure(this.#serverOf(name), maxTtlMs, operation, name)
+  /** A long lease that replicas did not confirm must not keep its lock, or its minimum hold. */
+  async #releaseIfUnconfirmed(claim: Claim, recording: Promise<void>): Promise<void> {
+    try {
+      await recording
+    } catch (error) {
+      if (error instanceof ReplicaError) await this.release(claim, { force: true }).catch(() => {})
+      throw error
+    }
+  }
+
+  /** Returns a promise if a handshake must complete before a request for this entry. */
+  #ensureHandshake(operation: string, entry: QueueEntry): Promise<unknown> | undefined {
+    if (this.#protection === undefined) return undefined
+    return this.#handshakes.ensure(this.#serverOf(entry.name), spanOf(entry), operation, entry.name)
   }
 
   /**
-   * Builds a script call with its `recovery` argument (see lua/includes/recovery.lua). `fence`
-   * identifies a lease that the server may have lost.
+   * Builds a script call with its `recovery` argument (see lua/includes/recovery.lua). `lostOn`
+   * returns the lease that a server may have lost.
    */
   #withRecovery(
-    name: string,
-    now: number,
+    entry: QueueEntry,
     build: (recovery?: string) => ScriptCall,
-    fence = 0,
-  ): ScriptCall {
-    const handshakes = this.#handshakes
-    if (handshakes === undefined) return build()
-    const recoveryFor = (server: string) => {
-      const recovery = handshakes.recoveryArgument(server, now)
-      return recovery !== undefined && fence > 0 ? `${recovery} ${fence}` : recovery
+    lostOn?: (state?: ServerState) => HeldLease | undefined,
+  ): CheckedCall {
+    if (this.#protection === undefined) return build()
+    const owner = this.#serverOf(entry.name)
+    const states = new Map<string, ServerState | undefined>()
+    const callFor = (server: string, asking = false) => {
+      // A node that is importing its first slot cannot store a record, so the source's applies.
+      const isNewNode = asking && this.#transport.firstSlotOf(server) === undefined
+      const state = this.#handshakes.stateOf(isNewNode ? owner : server)
+      states.set(server, state)
+      const recovery = this.#handshakes.recoveryArgument(state, spanOf(entry), lostOn?.(state))
+      return build(isNewNode ? recovery?.replace(/^\w+/, '*') : recovery)
     }
-    const recovery = recoveryFor(this.#serverOf(name))
-    const call = { ...build(recovery), recovery }
-    if (this.#transport.topology !== 'cluster') return call
-    return { ...call, argsFor: (server) => build(recoveryFor(server)).args }
-  }
-
-  /** If true, the script changed nothing. If false, records any check that it made. */
-  #replicationIdChanged(
-    { recovery }: ScriptCall,
-    { reply, server }: ScriptResult,
-    { name, sentAt }: { name: string; sentAt: number },
-  ): boolean {
-    if (reply[0] === 'history') return true
-    if (recovery !== undefined && server === this.#serverOf(name)) {
-      this.#handshakes?.markVerified(server, sentAt)
-    }
-    return false
+    const { script, keys, args } = callFor(owner)
+    if (this.#transport.topology !== 'cluster') return { script, keys, args, states }
+    return { script, keys, args, states, argsFor: (server, asking) => callFor(server, asking).args }
   }
 
   async #repeatHandshake(
@@ -314,7 +333,7 @@ export class RedisEngine implements Engine {
       const problem = 'commands reach one server after the other, each with other data'
       throw transientError(operation, lock, 'none', problem)
     }
-    await this.#handshakes?.perform(server, operation, lock)
+    await this.#handshakes.perform(server, operation, lock)
   }
 
   #recordStatus(
@@ -334,10 +353,10 @@ export class RedisEngine implements Engine {
 
   wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     const notification: Promise<EntryStatus> = this.#mailboxes.wait(entry, signal)
-    const leases = this.#leases
-    if (leases === undefined) return notification
+    const protection = this.#protection
+    if (protection === undefined) return notification
     return notification.then((status) =>
-      status.state === 'held' ? leases.track(entry, status) : status,
+      status.state === 'held' ? protection.acceptPushed(entry, status) : status,
     )
   }
 
@@ -350,12 +369,18 @@ export class RedisEngine implements Engine {
     return renewInBatches(entries, (entry) => this.#groupOf(entry), renew, onStatus)
   }
 
-  /** Entries can share a renewal request if they use the same script and hash slot. */
-  #groupOf({ name, shape }: QueueEntry): string {
+  /**
+   * Entries can share a renewal request if they use the same script, hash slot and pause. Long leases
+   * wait for replicas, which must not delay short ones.
+   */
+  #groupOf(entry: QueueEntry): string {
+    const { name, shape } = entry
     const { keyPrefix, topology } = this.#transport
     const key = keyPrefix + this.#settings.prefix + name
     const slot = topology === 'cluster' ? slotOfKey(key) : 0
-    return `${slot} ${shape.kind === 'mutex'}`
+    const state = this.#protection && this.#handshakes.stateOf(this.#serverOf(name))
+    const recovery = state ? `${pauseEndFor(state, spanOf(entry))} ${isLong(entry)}` : ''
+    return `${slot} ${shape.kind === 'mutex'} ${recovery}`
   }
 
   async #renew(
@@ -365,7 +390,8 @@ export class RedisEngine implements Engine {
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const [first] = entries
     if (first === undefined) return []
-    const handshake = this.#ensureHandshake('renew', entries)
+    const longest = entries.reduce((a, b) => (spanOf(b) > spanOf(a) ? b : a))
+    const handshake = this.#ensureHandshake('renew', longest)
     if (handshake !== undefined) await handshake
     const targets = entries.map((entry) => ({
       keys: this.#keys(entry.name),
@@ -373,13 +399,15 @@ export class RedisEngine implements Engine {
     }))
     const { clock, fenceTtlMs } = this.#settings
     const sentAt = clock.now()
-    const call = this.#withRecovery(first.name, sentAt, (recovery) =>
+    const protection = this.#protection
+    const leases = protection && entries.map((entry) => protection.leaseOf(entry))
+    const call = this.#withRecovery(longest, (recovery) =>
       scriptsFor(first.shape).renew(targets, { fenceTtlMs, recovery }),
     )
     // Name the lock in errors only if the request has a single entry.
     const lock = entries.length > 1 ? undefined : first.name
     const result = await this.#requests.grant('renew', call, lock, maxTimeoutMs)
-    if (this.#replicationIdChanged(call, result, { name: first.name, sentAt })) {
+    if (result.reply[0] === 'history') {
       await this.#repeatHandshake('renew', first.name, result.server, retries)
       return await this.#renew(entries, maxTimeoutMs, retries + 1)
     }
@@ -406,38 +434,13 @@ export class RedisEngine implements Engine {
       if (status.state === 'held') this.#mailboxes.markSettled(entry, status)
       return this.#capPollDelay(entry, status)
     })
-    return this.#leases === undefined ? statuses : await this.#restoreLostLeases(entries, statuses)
-  }
-
-  /** Restores leases that the server lost. This is safe only during the recovery pause. */
-  async #restoreLostLeases(
-    entries: readonly QueueEntry[],
-    statuses: readonly (EntryStatus | Unknown)[],
-  ): Promise<readonly (EntryStatus | Unknown)[]> {
+    if (protection === undefined) return statuses
+    const state = call.states?.get(result.server)
     return await Promise.all(
-      statuses.map(async (status, index): Promise<EntryStatus | Unknown> => {
-        const entry = entries[index]
-        if (entry === undefined || status.state === 'unknown') return status
-        const fence = this.#leases?.validFence(entry) ?? 0
-        if (status.state === 'held' || fence === 0 || !this.#isPaused(entry)) {
-          return this.#leases?.track(entry, status) ?? status
-        }
-        try {
-          const restored = await this.#acquire({ ...entry, wait: false }, fence)
-          if (restored.state !== 'held') return status
-          // Restored permits get a new token. Track it, but report the original to the holder.
-          this.#leases?.track(entry, restored)
-          return { ...restored, fence }
-        } catch (error) {
-          if (error instanceof EngineError) return { state: 'unknown', error }
-          throw error
-        }
-      }),
+      statuses.map((status, index) =>
+        protection.afterRenewal(entries[index] as QueueEntry, status, leases?.[index], state),
+      ),
     )
-  }
-
-  #isPaused({ name }: QueueEntry): boolean {
-    return this.#handshakes?.isPaused(this.#serverOf(name)) === true
   }
 
   /** Force-releases a grant that too few replicas confirmed, and returns the error to throw. */
@@ -453,13 +456,16 @@ export class RedisEngine implements Engine {
     this.#mailboxes.markReleased(entry)
     // A value that is not a Holdfast identity is another program's, and only force deletes it.
     if (!force && !IDENTITY.test(entry.identity)) return Promise.resolve(false)
-    if (this.#leases === undefined) return this.#release(entry, force)
-    return this.#leases.release(entry, (fence) => this.#release(entry, force, fence))
+    return this.#protection?.release(entry, force) ?? this.#release(entry, force)
   }
 
-  /** `fence` identifies a lease that the server may have lost. */
-  async #release(entry: QueueEntry, force = false, fence = 0, retries = 0): Promise<boolean> {
-    const handshake = this.#ensureHandshake('release', [entry])
+  async #release(
+    entry: QueueEntry,
+    force = false,
+    lease?: HeldLease,
+    retries = 0,
+  ): Promise<boolean> {
+    const handshake = this.#ensureHandshake('release', entry)
     if (handshake !== undefined) await handshake
     const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#channel(entry)
     const { clock, fenceTtlMs } = this.#settings
@@ -471,13 +477,16 @@ export class RedisEngine implements Engine {
         channel,
         recovery,
       })
-    const call = this.#withRecovery(entry.name, sentAt, build, fence)
+    const call = this.#withRecovery(entry, build, (state) =>
+      // Describing the lease disables the fast handoff, so do it only if it may be lost.
+      lease?.replicationId === state?.replicationId ? undefined : lease,
+    )
     try {
       const result = await this.#requests.run('release', call, entry.name)
       const { reply, server } = result
-      if (this.#replicationIdChanged(call, result, { name: entry.name, sentAt })) {
+      if (reply[0] === 'history') {
         await this.#repeatHandshake('release', entry.name, server, retries)
-        return await this.#release(entry, force, fence, retries + 1)
+        return await this.#release(entry, force, lease, retries + 1)
       }
       if (reply.length > 1) this.#clocks.of(server).record(sentAt, Number(reply[1]))
       if (reply.length > 2) deliver(this.#mailboxes, asText(reply[2]), this.#trustsGrants)
@@ -490,6 +499,47 @@ export class RedisEngine implements Engine {
   }
 
   async inspect(name: string): Promise<LockState | null> {
+    const state = await this.#inspect(name)
+    if (this.#protection === undefined) return state
+    const lock = state ?? { name, kind: 'mutex', capacity: 1, holders: [], waiters: [], waiting: 0 }
+    if (lock.holders.reduce((sum, { permits }) => sum + permits, 0) >= lock.capacity) return state
+    const recovery = await this.#handshakes.recovery(this.#serverOf(name), 'inspect', name)
+    return recovery === undefined ? state : { ...lock, recovery }
+  }
+
+  async recovery(): Promise<Recovery | null> {
+    const pauses = await this.#onProtectedServers('recovery', (server) =>
+      this.#handshakes.recovery(server, 'recovery'),
+    )
+    const remainingMs = Math.max(0, ...pauses.map((pause) => pause?.remainingMs ?? 0))
+    return remainingMs > 0 ? { remainingMs, scope: 'server' } : null
+  }
+
+  async endRecovery(): Promise<boolean> {
+    const ended = await this.#onProtectedServers('endRecovery', (server) =>
+      this.#handshakes.endRecovery(server),
+    )
+    return ended.includes(true)
+  }
+
+  /** An operator's URL may lack `afterFailover`, so any primary with a recovery record counts. */
+  async #onProtectedServers<T>(
+    operation: string,
+    action: (server: string) => Promise<T>,
+  ): Promise<readonly (T | undefined)[]> {
+    const servers = await this.#requests.send(operation, undefined, (transport, timeoutMs) =>
+      transport.servers({ timeoutMs }),
+    )
+    return await Promise.all(
+      servers.map(async (server) => {
+        const isProtected =
+          this.#protection !== undefined || (await this.#handshakes.hasRecord(server, operation))
+        return isProtected ? await action(server) : undefined
+      }),
+    )
+  }
+
+  async #inspect(name: string): Promise<LockState | null> {
     const call = { script: inspect, keys: allKeys(this.#keys(name)), args: [MAX_INSPECTED_WAITERS] }
     const { reply } = await this.#requests.run('inspect', call, name)
     if (reply[0] === 'free') return null
@@ -540,7 +590,8 @@ export class RedisEngine implements Engine {
   }
 
   async #close(): Promise<void> {
-    this.#handshakes?.close()
+    this.#protection?.close()
+    this.#handshakes.close()
     this.#mailboxes.close()
     await this.#grantChannels.close()
     await this.#requests.close()

@@ -62,7 +62,7 @@ export function engineError(operation: string, cause: unknown, lock?: string): E
 /** A retryable failure that the engine detected itself. */
 export function transientError(
   operation: string,
-  lock: string,
+  lock: string | undefined,
   outcome: Outcome,
   problem: string,
 ): EngineError {

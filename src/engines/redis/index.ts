@@ -90,7 +90,7 @@ export interface RedisUrlOptions extends RedisOptions {
  * `rediss:`, `valkey:` or `valkeys:` URL, optionally with `+sentinel` or `+cluster`. Rejects with
  * `EngineError` if the server is unreachable, and with TypeError for an invalid URL.
  *
- * `ttlMs` is the usual lease TTL, which `afterFailover: 'wait'` announces to the server.
+ * `ttlMs` is the usual lease TTL, for which a recovery pause is reported.
  *
  * @example
  * ```ts

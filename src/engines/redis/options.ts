@@ -43,8 +43,10 @@ export interface RedisOptions extends AccessOptions {
    * What to do when a failover or restart may have lost leases.
    *
    * - `grant` (default): grant locks immediately. A lock may then have two holders.
-   * - `wait`: grant nothing until the longest such lease has expired. Existing holders keep
-   *   their locks. A planned switchover causes no wait.
+   * - `wait`: grant nothing until such leases have expired: one TTL, and at most 60 s. Existing
+   *   holders keep their locks. A server that starts empty also pauses, for at least 10 s. Leases
+   *   over 60 s and minimum holds over the TTL wait for the connected replicas, and reject with
+   *   `ReplicaError` if one does not confirm.
    */
   readonly afterFailover?: 'wait' | 'grant' | undefined
   /** Replaces the system clock, for tests. */
@@ -59,7 +61,7 @@ export interface RedisSettings {
   readonly fenceTtlMs: number
   /** `afterFailover: 'wait'`. */
   readonly waitsAfterFailover: boolean
-  /** The lease TTL that handshakes announce in advance, or 0 if unknown. */
+  /** The lease TTL for which a recovery pause is reported, or 0 if unknown. */
   readonly defaultTtlMs: number
   /** The Pub/Sub channel for this engine's notifications. */
   readonly channel: string

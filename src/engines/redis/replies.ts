@@ -1,4 +1,11 @@
-import type { EntryStatus, Kind, LockState, Occupant, Shape } from '../../core/contract/engine.ts'
+import type {
+  EntryStatus,
+  Kind,
+  LockState,
+  Occupant,
+  Recovery,
+  Shape,
+} from '../../core/contract/engine.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
 import type { Reply } from './clients/base/transport.ts'
 import { unexpectedReplyError } from './errors.ts'
@@ -41,17 +48,22 @@ export function parseAcquireReply(
     case 'held':
       return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
     case 'waiting': {
-      const [, ahead, pollMs, , ticket, holder, ours, about] = reply
+      const [, ahead, pollMs, , ticket, holder, ours, about, pauseMs] = reply
       return {
         state: 'waiting',
         ahead: Number(ahead),
         ticket: Number(ticket),
-        lookMs: Number(pollMs),
+        lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
+        ...parseRecovery(pauseMs),
         ...parseOccupant(holder, ours, about),
       }
     }
     case 'absent':
-      return { state: 'absent', ...parseOccupant(reply[2], reply[3], reply[4]) }
+      return {
+        state: 'absent',
+        ...parseOccupant(reply[2], reply[3], reply[4]),
+        ...parseRecovery(reply[5]),
+      }
     default:
       throw unexpectedReplyError('acquire', lock, reply)
   }
@@ -72,12 +84,13 @@ export function parseRenewReply(
     case 'held':
       return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
     case 'waiting': {
-      const [, ahead, pollMs, ticket] = reply
+      const [, ahead, pollMs, ticket, pauseMs] = reply
       return {
         state: 'waiting',
         ahead: Number(ahead),
         ticket: Number(ticket),
-        lookMs: Number(pollMs),
+        lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
+        ...parseRecovery(pauseMs),
       }
     }
     case 'absent':
@@ -85,6 +98,12 @@ export function parseRenewReply(
     default:
       throw unexpectedReplyError('renew', lock, reply)
   }
+}
+
+function parseRecovery(pauseMs: Reply | undefined): { recovery?: Recovery } {
+  return pauseMs === undefined
+    ? {}
+    : { recovery: { remainingMs: Number(pauseMs), scope: 'server' } }
 }
 
 function parseOccupant(

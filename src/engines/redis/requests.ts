@@ -131,7 +131,10 @@ export class Requests {
     }
     const routing = (shaOrSource: string): PortCommand[2] =>
       argsFor
-        ? { ...options, argsFor: (target) => buildArgs(shaOrSource, argsFor(target)) }
+        ? {
+            ...options,
+            argsFor: (target, asking) => buildArgs(shaOrSource, argsFor(target, asking)),
+          }
         : options
     const { sha1, source } = script
     for (let attempt = 1; ; attempt++) {

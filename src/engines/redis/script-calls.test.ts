@@ -115,6 +115,7 @@ describe('a script gets what its header names', () => {
       fence_ttl_ms: 201,
       force: 1,
       shape: 'semaphore 5',
+      permits: 3,
       fence: 106,
       recovery,
     })

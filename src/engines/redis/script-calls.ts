@@ -11,9 +11,7 @@ export interface ScriptCall {
   readonly keys: readonly string[]
   readonly args: ScriptArguments
   /** Rebuilds `args` for the Cluster node that the call is routed to. */
-  readonly argsFor?: (server: string) => ScriptArguments
-  /** The `recovery` argument in `args`, if any. */
-  readonly recovery?: string | undefined
+  readonly argsFor?: (server: string, asking: boolean) => ScriptArguments
 }
 
 interface CallContext {
@@ -87,7 +85,11 @@ const PERMITS: LockScripts = {
       ...optional(context.recovery),
     ],
   }),
-  release: (keys, { identity, minHoldMs, shape, fence = 0 }, { fenceTtlMs, force, recovery }) => ({
+  release: (
+    keys,
+    { identity, minHoldMs, shape, permits, fence = 0 },
+    { fenceTtlMs, force, recovery },
+  ) => ({
     script: scripts.releasePermits,
     keys: allKeys(keys),
     args: [
@@ -97,7 +99,7 @@ const PERMITS: LockScripts = {
       force ? 1 : 0,
       formatShape(shape),
       fence,
-      ...optional(recovery),
+      ...(recovery === undefined ? [] : [recovery, permits]),
     ],
   }),
   renew: (entries, { fenceTtlMs, recovery }) => ({
@@ -204,7 +206,15 @@ function mutexReleaseArguments(
 ): ScriptArguments {
   const { identity, minHoldMs, lockDelayMs, fence = 0 } = entry
   if (recovery !== undefined) {
-    return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence, recovery]
+    return [
+      identity,
+      fenceTtlMs,
+      force ? 1 : (channel ?? 0),
+      minHoldMs,
+      lockDelayMs,
+      fence,
+      recovery,
+    ]
   }
   if (force || minHoldMs > 0 || lockDelayMs > 0) {
     return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence]

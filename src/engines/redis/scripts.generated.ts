@@ -39,21 +39,31 @@ if type(info) ~= 'string' then return nil end
 local previous = string.match(info, 'master_replid2:(%x+)')
 if previous and not string.find(previous, '[^0]') then previous = nil end
 return string.match(info, 'master_replid:(%x+)'), previous,
-tonumber(string.match(info, 'second_repl_offset:(%-?%d+)'))
+tonumber(string.match(info, 'second_repl_offset:(%-?%d+)')), info
 end
 `
 
 const recoveryLua = `local paused_until = 0
-local lost_fence = 0
+local reclaim
 local function replid_changed(recovery)
 if not recovery then return false end
-local replid, until_ms, fence = string.match(recovery, '^(%S+) (%d+) ?(%d*)$')
-paused_until = tonumber(until_ms)
-if now < paused_until then lost_fence = tonumber(fence) or 0 end
-return replid ~= read_replication()
+local replid, until_ms, fence, held_ms, lost =
+string.match(recovery, '^(%S+) ?(%d*) ?(%d*) ?(%d*) ?(%d?)$')
+paused_until = tonumber(until_ms) or 0
+if fence ~= '' then
+reclaim = { fence = tonumber(fence), granted_at = now - held_ms, may_be_lost = lost == '1' }
+end
+return replid ~= '*' and replid ~= read_replication()
 end
 local function after_pause(ms)
 return paused_until > 0 and math.max(ms, paused_until - now + 1) or ms
+end
+local function pause_ms(fits)
+return fits and paused_until > 0 and math.max(1, paused_until - now) or nil
+end
+local function revoke_fence(key)
+local fence, suffix = string.match(redis.call('GET', key) or '', '^(%d+)(.*)$')
+if fence then redis.pcall('SET', key, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL') end
 end
 `
 
@@ -258,15 +268,16 @@ local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_t
 if reply.err then return nil, reply end
 return first
 end
-local function add_holders(lock, granted)
+local function add_holders(lock, granted, granted_at)
+granted_at = granted_at or now
 local scores, fields = {}, {}
 for _, waiter in ipairs(granted) do
 local entry = waiter.entry
-scores[#scores + 1] = now + lock_ttl(waiter.ttl, entry.delay, entry.min_hold)
+scores[#scores + 1] = now + lock_ttl(waiter.ttl, entry.delay, granted_at + entry.min_hold - now)
 scores[#scores + 1] = waiter.identity
 fields[#fields + 1] = waiter.identity
 fields[#fields + 1] = format_lease({
-permits = entry.permits, fence = waiter.fence, granted_at = now,
+permits = entry.permits, fence = waiter.fence, granted_at = granted_at,
 expires_at = now + waiter.ttl, delay = entry.delay, min_hold = entry.min_hold,
 owner_info = entry.owner_info,
 })
@@ -396,6 +407,59 @@ return after_pause(first and math.max(0, first - now) + 1 or IDLE_POLL_MS)
 end
 `
 
+const reclaimPermitsLua = `local SUSPENDED = '~suspended:'
+local function last_fence(lock)
+return tonumber(string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')) or 0
+end
+local function resolve_lost_lease(lock, identity, is_exclusive)
+if find_lease(lock, SUSPENDED .. identity) then
+remove_holders(lock, { SUSPENDED .. identity })
+return not is_exclusive
+end
+if not reclaim or not reclaim.may_be_lost then return false end
+return last_fence(lock) <= reclaim.fence or paused_until > 0 and not is_exclusive
+end
+local function suspend(lock, identity, lease)
+local keys, name = lock.keys, SUSPENDED .. identity
+lease.expires_at = 0
+redis.call('HSET', keys.leases, name, format_lease(lease))
+redis.call('ZADD', keys.holders, redis.call('ZSCORE', keys.holders, identity), name)
+redis.call('HDEL', keys.leases, identity)
+redis.call('ZREM', keys.holders, identity)
+end
+local function make_room(lock, entry)
+if lock.taken + entry.permits <= entry.capacity then return true end
+local older, older_permits, needed, capacity = {}, 0, entry.permits, entry.capacity
+for _, identity in ipairs(redis.call('ZRANGE', lock.keys.holders, 0, -1)) do
+local lease = string.sub(identity, 1, #SUSPENDED) ~= SUSPENDED and find_lease(lock, identity)
+if lease and lease.fence > reclaim.fence then
+needed = needed + lease.permits
+capacity = math.max(capacity, string.match(lease.owner_info, '^{"of":(%d+)') or 0)
+elseif lease and lease.expires_at > now then
+older[identity], older_permits = lease, older_permits + lease.permits
+end
+end
+if needed > capacity then return false end
+if needed + older_permits > capacity then
+for identity, lease in pairs(older) do suspend(lock, identity, lease) end
+end
+return true
+end
+local function reclaim_permits(lock, identity, entry, ttl, fence_ttl)
+local keys = lock.keys
+dequeue(keys, identity)
+local is_allowed = resolve_lost_lease(lock, identity, entry.permits == entry.capacity)
+if not is_allowed or not make_room(lock, entry) then return nil end
+remove_holders(lock, { identity })
+local key_ttl = math.max(fence_ttl, lock_ttl(ttl, entry.delay, entry.min_hold))
+local last = string.format('%.0f', math.max(last_fence(lock), reclaim.fence))
+redis.call('SET', keys.fence, last, 'PX', math.max(key_ttl, redis.call('PTTL', keys.fence)))
+add_holders(lock, { { identity = identity, entry = entry, fence = reclaim.fence, ttl = ttl } },
+reclaim.granted_at)
+return reclaim.fence
+end
+`
+
 const mutexLua = `local SHAPE = 'mutex 1'
 local FOREIGN_POLL_MS = 250
 local FALLBACK_TTL = 86400000
@@ -442,7 +506,8 @@ end
 return value, grant
 end
 local function is_latest_grant(keys, holder, grant)
-return (grant or not holder) and read_grant(keys.fence).fence <= lost_fence
+local last = tonumber(string.match(redis.call('GET', keys.fence) or '', '^%d+')) or 0
+return reclaim.may_be_lost and (grant or not holder) and last <= reclaim.fence
 end
 local function conflicting_shape(keys, value)
 local shape = value and string.match(value, '^#(%S+ %d+) %d+$')
@@ -545,12 +610,13 @@ end
 /** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: '20ab39395b186543e223ae7a3a3ab3bbb1cdefd9',
+  sha1: '62d95a27b7f83af84ec547d1a76f1ac30af26cf9',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
 local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
 local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
+local entry = parse_entry(table.concat(record, ' '))
 if replid_changed(ARGV[16]) then return { 'history' } end
 if now > tonumber(ARGV[8]) then return { 'late', now_us } end
 local keys = keys_at(1, 7)
@@ -565,7 +631,6 @@ redis.call('HDEL', keys.leases, identity)
 redis.call('ZREM', keys.holders, identity)
 end
 local function try_acquire()
-local entry = parse_entry(table.concat(record, ' '))
 if paused_until > 0 or lock.head then return nil end
 if lock.taken + entry.permits > entry.capacity then return nil end
 local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
@@ -574,15 +639,6 @@ if not fence then return nil, failure end
 add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
 return fence
 end
-local function restore_lost_lease()
-local entry = parse_entry(table.concat(record, ' '))
-local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
-local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, lost_fence)
-if not fence then return nil, failure end
-dequeue(keys, identity)
-add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
-return fence, ttl
-end
 local function acquire()
 local lease = find_lease(lock, identity)
 if lease and lease.expires_at > now then
@@ -590,8 +646,8 @@ local remaining = extend(lock, identity, lease, ttl, fence_ttl, 0)
 admit(lock, fence_ttl)
 return lease.fence, remaining
 end
+if reclaim then return reclaim_permits(lock, identity, entry, ttl, fence_ttl), ttl end
 if lease then move_cooldown_aside() end
-if lost_fence > 0 then return restore_lost_lease() end
 local has_position = ARGV[10] ~= '' or redis.call('ZSCORE', keys.queue, identity)
 if not has_position then
 admit(lock, fence_ttl)
@@ -616,24 +672,30 @@ local holder = redis.call('ZRANGE', keys.holders, 0, 0)[1] or ''
 local holder_lease = holder ~= '' and find_lease(lock, holder)
 if holder_lease and holder_lease.expires_at <= now then holder = '~' .. holder end
 local holder_info = holder_lease and holder_lease.owner_info or ''
-if not wait then return { 'absent', now_us, holder, 1, holder_info } end
+local pause = pause_ms(lock.taken + entry.permits <= entry.capacity)
+if not wait then return { 'absent', now_us, holder, 1, holder_info, pause } end
 local ahead, ticket = rank(keys, identity)
 local poll_ms = (ahead or 0) == 0 and next_poll_ms(lock) or IDLE_POLL_MS
-return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info }
+return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info, pause }
 `,
 }
 
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: '91ea6d377f4d25ca1a4c7c5a88da501194b57a87',
+  sha1: '24311d16277acac71ccdbedaa40f19a0341b748d',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
 local now_text = time[1] .. string.sub('00000' .. time[2], -6)
 local min_text = ARGV[8] or ''
 local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
-if is_free and not ARGV[9] and #min_text <= #now_text then
+local is_plain = not ARGV[9]
+if ARGV[10] and ARGV[9] == '0' then
+local info = redis.pcall('INFO', 'replication')
+is_plain = type(info) == 'string' and string.find(info, 'master_replid:' .. ARGV[10], 1, true)
+end
+if is_free and is_plain and #min_text <= #now_text then
 local fence = now_text
 if #min_text == #fence and min_text > fence then fence = min_text end
 local granted_at = string.sub(now_text, 1, -4)
@@ -648,7 +710,7 @@ end
 redis.call('SET', KEYS[2], last, 'PX', ARGV[5])
 end
 local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
-if grant_ttl and not is_free and not ARGV[9] then
+if grant_ttl and not is_free and is_plain then
 local holder, holder_info =
 string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
 local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
@@ -691,7 +753,7 @@ if not fence then return key_ttl end
 redis.call('SET', KEYS[1], identity, 'PX', key_ttl)
 return { 'held', fence, ttl, now_us }
 end
-if is_free and paused_until == 0 then return grant_to_caller() end
+if is_free and paused_until == 0 and not reclaim then return grant_to_caller() end
 local keys = keys_at(1, 5)
 local holder, grant = read_lock(keys)
 if type(holder) == 'table' then return { 'occupied', redis.call('TYPE', keys.lock).ok } end
@@ -704,14 +766,15 @@ grant = read_grant(keys.fence)
 end
 return { 'held', grant.fence, extend(keys, fence_ttl, grant, ttl, delay, min_hold), now_us }
 end
-if lost_fence > 0 and is_latest_grant(keys, holder, grant) then
+if reclaim then
 dequeue(keys, identity)
-local reply = grant_to_caller()
-if reply.err then return reply end
-local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-redis.call('SET', keys.fence, string.format('%.0f', lost_fence) .. suffix, 'KEEPTTL')
-reply[2] = lost_fence
-return reply
+if not is_latest_grant(keys, holder, grant) then return { 'absent', now_us } end
+local record = string.format('%.0f %s %.0f %.0f ', reclaim.fence, identity, reclaim.granted_at,
+min_hold > 0 and now + ttl or 0)
+local key_ttl = lock_ttl(ttl, delay, reclaim.granted_at + min_hold - now)
+redis.call('SET', keys.fence, record .. ARGV[6], 'PX', fence_ttl)
+redis.call('SET', keys.lock, identity, 'PX', key_ttl)
+return { 'held', reclaim.fence, ttl, now_us }
 end
 local conflict = not grant and conflicting_shape(keys, holder)
 if conflict then return { 'shape', conflict } end
@@ -732,11 +795,23 @@ end
 if not wait then dequeue(keys, identity) end
 local ours = grant and 1 or 0
 local holder_info = grant and grant.owner_info or ''
-if not wait then return { 'absent', now_us, holder or '', ours, holder_info } end
+local pause = pause_ms(not holder)
+if not wait then return { 'absent', now_us, holder or '', ours, holder_info, pause } end
 local ahead, own_ticket = rank(keys, identity)
 local poll_ms = (ahead or 0) == 0 and next_poll_ms(keys, grant) or IDLE_POLL_MS
 return { 'waiting', ahead or 0, poll_ms, now_us, own_ticket or '0',
-holder or '', ours, holder_info }
+holder or '', ours, holder_info, pause }
+`,
+}
+
+/** Checks that scripts can read the IDs by which handshake.lua detects data loss. */
+export const detectsLoss: Script = {
+  name: 'detects-loss',
+  sha1: '8e6da6c015a17ffe9d8a3160dcda9107c9c319ae',
+  keys: [],
+  args: [],
+  source: `${replicationLua}local server = read_replication() and redis.pcall('INFO', 'server')
+return type(server) == 'string' and string.find(server, 'run_id:%x') and 1 or 0
 `,
 }
 
@@ -813,37 +888,46 @@ return '0'
 /** Detects whether the server may have lost valid leases, and if so starts a recovery pause. */
 export const handshake: Script = {
   name: 'handshake',
-  sha1: '842cb81caf388cb6deaabec3e4fb422265a83453',
+  sha1: 'e72880d5fd4d756e67d6e6c6581577f9a09ddc66',
   keys: ['record'],
-  args: ['known_replid', 'known_run_id', 'known_ttl_ms', 'remaining_ms', 'ttl_ms', 'demoted_replid', 'demoted_offset', 'record_ttl_ms'],
+  args: ['known_replid', 'known_run_id', 'known_ttl_ms', 'remaining_ms', 'ttl_ms', 'demoted_replid', 'demoted_offset', 'period_ms', 'blind_pause_ms', 'max_pause_ms', 'end_pause'],
   source: `${nowLua}${replicationLua}local known_replid, known_run_id, known_ttl, remaining =
 ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
-local ttl, record_ttl = tonumber(ARGV[5]), tonumber(ARGV[8])
-local replid, previous_replid, promotion_offset = read_replication()
+local ttl, period = tonumber(ARGV[5]), tonumber(ARGV[8])
+local blind_pause, max_pause = tonumber(ARGV[9]), tonumber(ARGV[10])
+local replid, previous_replid, promotion_offset, replication = read_replication()
 local server = replid and redis.pcall('INFO', 'server')
 local run_id = type(server) == 'string' and string.match(server, 'run_id:(%x+)')
-if not run_id then return { now_us, '', '', 0, ttl, ttl } end
+if not run_id then return { now_us, '', '', 0, 0, 0, 0, 0, 0 } end
+local RECORD_TTL = 3024000000
 local FIELDS = {
 'history', 'run', 'until', 'before', 'before_until', 'whole', 'life', 'life_before', 'turn',
+'seen', 'blind', 'blind_before', 'ended',
 }
 local record = {}
 for i, value in ipairs(redis.call('HMGET', KEYS[1], unpack(FIELDS))) do
 record[FIELDS[i]] = value or nil
 end
-local function number(field) return tonumber(record[field] or 0) end
-if not record.history then record.life = known_ttl end
+local function number(field) return tonumber(record[field] or 0) or 0 end
+local recorded_ttl = math.max(number('life'), number('life_before'))
+local is_informed = recorded_ttl > 0 and now < number('turn') + period + recorded_ttl
+if not is_informed then record.life, record.life_before = remaining > 0 and known_ttl or 0, 0 end
 local max_ttl = math.max(ttl, number('life'), number('life_before'))
 local paused_until = math.min(number('until'), now + math.max(max_ttl, remaining))
 local function is_continuous(other_replid, other_run_id)
 return other_replid == replid or other_run_id == run_id and not previous_replid
 end
-local last_replid, last_run_id = record.history or known_replid, record.run or known_run_id
-if last_replid ~= '' and not is_continuous(last_replid, last_run_id) then
-record.before, record.before_until, record.whole =
-last_replid, record.history and paused_until or 0, ''
-paused_until = now + max_ttl
+local uptime = string.match(server, 'uptime_in_seconds:(%d+)') or 0
+local started_at = math.min(now, (time[1] - uptime + 1) * 1000)
+local lost_at = (previous_replid or number('seen') > started_at) and now or started_at
+local blind = record.seen and math.min(number('blind'), now) or started_at
+if not record.history or not is_continuous(record.history, record.run) then
+record.before, record.whole = record.history or known_replid, ''
+record.before_until, record.blind_before = paused_until, blind
+paused_until = math.max(paused_until, lost_at + max_ttl)
+if not is_informed then blind = lost_at end
 end
-if remaining > 0 and known_replid ~= record.whole
+if remaining > 0 and known_replid ~= record.whole and record.ended ~= replid
 and not is_continuous(known_replid, known_run_id)
 then
 paused_until = math.max(paused_until, now + remaining)
@@ -854,15 +938,20 @@ if demoted_replid ~= '' and demoted_replid == record.before and demoted_replid =
 and tonumber(ARGV[7]) <= promotion_offset
 then
 paused_until, record.before, record.whole = number('before_until'), '', demoted_replid
+blind = number('blind_before')
 end
+if ARGV[11] == '1' then paused_until, blind, record.before, record.ended = 0, 0, '', replid end
+if now >= blind + max_pause then blind = 0 end
+paused_until = math.max(paused_until, blind + blind_pause)
 local rotate_at = number('turn')
 if now >= rotate_at then
 record.life_before, record.life, rotate_at = number('life'), 0, math.huge
 end
 record.life = math.max(number('life'), ttl)
 max_ttl = math.max(record.life, number('life_before'))
-record_ttl = record_ttl + max_ttl
-record.turn = math.min(rotate_at, now + record_ttl)
+period = period + max_ttl
+record.turn = math.min(rotate_at, now + period)
+record.seen, record.blind = now, blind
 record.history, record.run, record['until'] = replid, run_id, paused_until
 local values = {}
 for _, field in ipairs(FIELDS) do
@@ -870,19 +959,20 @@ local value = record[field] or ''
 values[#values + 1] = field
 values[#values + 1] = type(value) == 'number' and string.format('%.0f', value) or value
 end
-local reply = redis.pcall('HSET', KEYS[1], unpack(values))
-if type(reply) == 'table' and reply.err and not string.find(reply.err, 'OOM', 1, true) then
-return reply
-end
+local record_ttl = string.format('%.0f', max_ttl > max_pause and period or RECORD_TTL)
 redis.call('PEXPIRE', KEYS[1], record_ttl)
-return { now_us, replid, run_id, paused_until > now and paused_until or 0, record.life, max_ttl }
+redis.call('HSET', KEYS[1], unpack(values))
+redis.call('PEXPIRE', KEYS[1], record_ttl)
+local _, replicas = string.gsub(replication, 'state=online,offset=', '')
+return { now_us, replid, run_id, paused_until > now and paused_until or 0, record.life, max_ttl,
+blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 `,
 }
 
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: '4d87015c188db30cfe67f52405fa27f789ab2a30',
+  sha1: '867b201dae347237b4718830c1568f4de255043f',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
@@ -994,10 +1084,10 @@ return failures
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: '84bef1c313c4c5864643ab7cfefae104fc0f9094',
+  sha1: '7b5ac47bf823720caf6dbb63bdca81aedbb310a7',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
-  args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
+  args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
 local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local force = ARGV[4] == '1'
 local keys = keys_at(1, 7)
@@ -1040,11 +1130,15 @@ else
 remove_holders(lock, { identity })
 end
 end
-found = found or lost_fence > 0
+if ARGV[7] and not lease then
+local permits, capacity = tonumber(ARGV[8]), tonumber(string.match(ARGV[5], '%d+$'))
+found = resolve_lost_lease(lock, identity, permits == capacity) or found
+end
 if force then
 local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
 or identity ~= '' and clear_own_cooldowns(lock)
 found = found or cleared
+if ARGV[7] and (lease or cleared) then revoke_fence(keys.fence) end
 end
 admit(lock, fence_ttl)
 save_lock(lock)
@@ -1056,18 +1150,21 @@ return { found and 1 or 0, now_us }
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: '2bc7d311388690f4e20aff550dbbe3a9c17788dc',
+  sha1: 'c0ce54cca902b3ce6ce8f5cd9fae5b8e34223f51',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
 local dead_channel
-if holder == identity and not ARGV[4] then
+local is_plain = not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0'
+if holder == identity and is_plain then
 if redis.call('EXISTS', KEYS[3]) == 0 then
 redis.call('DEL', KEYS[1])
 return 1
 end
 local function fast_handoff()
+local info = ARGV[7] and redis.call('INFO', 'replication')
+if info and not string.find(info, 'master_replid:' .. ARGV[7], 1, true) then return nil end
 local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
 local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
 '^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
@@ -1124,13 +1221,8 @@ wake_head(keys)
 return { 1, now_us }
 end
 local function release_and_advance()
-if force and paused_until > 0 then
-local suffix = string.match(redis.call('GET', keys.fence) or '', '^%d+( .*)$')
-if suffix then
-redis.call('SET', keys.fence, string.format('%.0f', now_us) .. suffix, 'KEEPTTL')
-end
-end
 redis.call('DEL', keys.lock)
+if force and ARGV[7] then revoke_fence(keys.fence) end
 advance(keys, fence_ttl, nil, nil, dead_channel)
 return { 1, now_us }
 end
@@ -1149,7 +1241,7 @@ if force then
 local value, grant = read_lock(keys)
 local in_cooldown = grant and value == '~' .. grant.identity
 local fence = tonumber(ARGV[6] or 0)
-local matches_fence = identity == '' and (fence == 0 or fence == grant.fence)
+local matches_fence = in_cooldown and identity == '' and (fence == 0 or fence == grant.fence)
 if in_cooldown and (matches_fence or identity == grant.identity) then
 dequeue(keys, identity)
 return release_and_advance()
@@ -1158,7 +1250,7 @@ holder = value
 end
 sweep(keys)
 local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
-local found = dequeue(keys, identity) or lost_fence > 0 and is_latest_grant(keys, read_lock(keys))
+local found = dequeue(keys, identity) or reclaim and is_latest_grant(keys, read_lock(keys))
 if not holder then
 advance(keys, fence_ttl)
 elseif head == identity then
@@ -1171,7 +1263,7 @@ return { found and 1 or 0, now_us }
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: '35d9e5daa63ac095e323b9bb4a2ae212f3edd9ec',
+  sha1: '944c06c33f64a93fef1a8a83a23fa439c880b0d7',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
   args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
@@ -1194,7 +1286,9 @@ admit(lock, fence_ttl)
 end
 local ahead, ticket = rank(keys, identity)
 if not ahead then return { 'absent' } end
-return { 'waiting', ahead, ahead == 0 and next_poll_ms(lock) or IDLE_POLL_MS, ticket }
+local entry = paused_until > 0 and parse_entry(redis.call('HGET', keys.entries, identity))
+local pause = pause_ms(entry and lock.taken + entry.permits <= entry.capacity)
+return { 'waiting', ahead, ahead == 0 and next_poll_ms(lock) or IDLE_POLL_MS, ticket, pause }
 end
 local function renew(base, keys)
 local identity, ttl, wait_ttl = ARGV[base], tonumber(ARGV[base + 1]), tonumber(ARGV[base + 2])
@@ -1215,7 +1309,7 @@ return renew_all(7, 5, renew)
 /** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: '694cf7314c940986e899c509971508d89d45b66f',
+  sha1: '71f25d1fc4fbb0a582bfdf459588e81136683233',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
   args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
@@ -1257,7 +1351,7 @@ if ahead == 0 then
 local _, current_grant = read_lock(keys)
 poll_ms = next_poll_ms(keys, current_grant)
 end
-return { 'waiting', ahead, poll_ms, ticket }
+return { 'waiting', ahead, poll_ms, ticket, pause_ms(not holder) }
 end
 ${renewAllLua}if replid_changed(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
 return renew_all(5, 6, renew)

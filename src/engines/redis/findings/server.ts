@@ -26,7 +26,6 @@ export function serverFindings(
     checkMemory(info),
     checkConnections(info),
     checkSaving(info),
-    waitsAfterFailover ? checkReplicationId(info) : undefined,
     checkReplicas(info, requiredReplicas, waitsAfterFailover),
     checkSplitBrain(info, topology, requiredReplicas),
     checkClusterClient(info, topology),
@@ -115,15 +114,13 @@ function checkSaving(info: Info): Finding | undefined {
 }
 
 /** Data loss cannot be detected without a replication ID. */
-function checkReplicationId(info: Info): Finding | undefined {
-  if (info.has('master_replid')) return undefined
-  return {
-    code: 'no-history',
-    severity: 'danger',
-    seen: "afterFailover is 'wait', and the server does not tell its history (INFO replication).",
-    endangers: 'After a failover locks are granted at once: two holders at once.',
-    advice: 'Give the user the right +info, or use replicas.min, and check fences.',
-  }
+export const NO_REPLICATION_ID: Finding = {
+  code: 'no-history',
+  severity: 'danger',
+  seen: "afterFailover is 'wait', but scripts cannot read the server's replication ID with INFO.",
+  endangers: 'The option has no effect: after a failover or restart, a lock can have two holders.',
+  advice:
+    'Add +info to the ACL. If the service disallows INFO in scripts, set replicas.min and check fencing tokens.',
 }
 
 function checkReplicas(

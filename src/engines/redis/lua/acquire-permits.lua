@@ -5,11 +5,12 @@
 -- `recovery` is optional: see includes/recovery.lua.
 -- Returns the replies of acquire.lua, or:
 --   again, now us    (more leases have expired than one call may remove)
--- @include permits
+-- @include reclaim-permits
 
 local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
 local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
 local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
+local entry = parse_entry(table.concat(record, ' '))
 
 if replid_changed(ARGV[16]) then return { 'history' } end
 
@@ -33,7 +34,6 @@ end
 -- Acquires if the permits are free and the queue is empty. Returns the fencing token or nil, and an
 -- error reply on OOM.
 local function try_acquire()
-  local entry = parse_entry(table.concat(record, ' '))
   if paused_until > 0 or lock.head then return nil end
   if lock.taken + entry.permits > entry.capacity then return nil end
   local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
@@ -41,18 +41,6 @@ local function try_acquire()
   if not fence then return nil, failure end
   add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
   return fence
-end
-
--- Ignores the capacity: after data loss, the recorded holders may have released already, and no new
--- holder is admitted until they expire.
-local function restore_lost_lease()
-  local entry = parse_entry(table.concat(record, ' '))
-  local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
-  local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, lost_fence)
-  if not fence then return nil, failure end
-  dequeue(keys, identity)
-  add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
-  return fence, ttl
 end
 
 -- Returns the fencing token and the time left if granted, or nil and an error reply on failure.
@@ -64,8 +52,8 @@ local function acquire()
     admit(lock, fence_ttl)
     return lease.fence, remaining
   end
+  if reclaim then return reclaim_permits(lock, identity, entry, ttl, fence_ttl), ttl end
   if lease then move_cooldown_aside() end
-  if lost_fence > 0 then return restore_lost_lease() end
   -- An entry that has a ticket or is already queued may be ahead of other waiters.
   local has_position = ARGV[10] ~= '' or redis.call('ZSCORE', keys.queue, identity)
   if not has_position then
@@ -96,7 +84,8 @@ local holder_lease = holder ~= '' and find_lease(lock, holder)
 -- The prefix ~ reports a cooldown.
 if holder_lease and holder_lease.expires_at <= now then holder = '~' .. holder end
 local holder_info = holder_lease and holder_lease.owner_info or ''
-if not wait then return { 'absent', now_us, holder, 1, holder_info } end
+local pause = pause_ms(lock.taken + entry.permits <= entry.capacity)
+if not wait then return { 'absent', now_us, holder, 1, holder_info, pause } end
 local ahead, ticket = rank(keys, identity)
 local poll_ms = (ahead or 0) == 0 and next_poll_ms(lock) or IDLE_POLL_MS
-return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info }
+return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info, pause }

@@ -11,12 +11,13 @@
 -- Returns one of:
 --   fence                    (held for the full TTL; the token is also the time in us)
 --   held, fence, ms left, now us
---   waiting, ahead, poll ms, now us, ticket, holder, ours, owner info
---   absent, now us, holder, ours, owner info    (not granted, and the caller does not wait)
+--   waiting, ahead, poll ms, now us, ticket, holder, ours, owner info, pause ms
+--   absent, now us, holder, ours, owner info, pause ms    (not granted, and not queued)
 --   late, now us             (the request arrived after not_after_ms)
 --   shape, kind and capacity (the name is used by another kind of lock)
 --   occupied, key type       (the lock key is not a string)
 --   history                  (the replication ID changed since the handshake)
+-- `pause ms` is present only if a recovery pause prevents the grant.
 -- @include now
 
 -- The caller has timed out and would never release this grant.
@@ -30,7 +31,13 @@ local now_text = time[1] .. string.sub('00000' .. time[2], -6)
 -- A composite engine proposes a token so that all its nodes issue the same one.
 local min_text = ARGV[8] or ''
 local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
-if is_free and not ARGV[9] and #min_text <= #now_text then
+local is_plain = not ARGV[9]
+if ARGV[10] and ARGV[9] == '0' then
+  -- Matches only if `recovery` is this server's replication ID, without a pause or a reclaim.
+  local info = redis.pcall('INFO', 'replication')
+  is_plain = type(info) == 'string' and string.find(info, 'master_replid:' .. ARGV[10], 1, true)
+end
+if is_free and is_plain and #min_text <= #now_text then
   local fence = now_text
   if #min_text == #fence and min_text > fence then fence = min_text end
   local granted_at = string.sub(now_text, 1, -4)
@@ -49,7 +56,7 @@ end
 
 -- Fast path for a new waiter behind a lease without a cooldown: inlined `enqueue` and `keep_alive`.
 local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
-if grant_ttl and not is_free and not ARGV[9] then
+if grant_ttl and not is_free and is_plain then
   local holder, holder_info =
     string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
   local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
@@ -102,7 +109,7 @@ local function grant_to_caller()
   return { 'held', fence, ttl, now_us }
 end
 
-if is_free and paused_until == 0 then return grant_to_caller() end
+if is_free and paused_until == 0 and not reclaim then return grant_to_caller() end
 
 local keys = keys_at(1, 5)
 local holder, grant = read_lock(keys)
@@ -120,15 +127,16 @@ if holder == identity then
   return { 'held', grant.fence, extend(keys, fence_ttl, grant, ttl, delay, min_hold), now_us }
 end
 
-if lost_fence > 0 and is_latest_grant(keys, holder, grant) then
+if reclaim then
   dequeue(keys, identity)
-  local reply = grant_to_caller()
-  if reply.err then return reply end
+  if not is_latest_grant(keys, holder, grant) then return { 'absent', now_us } end
   -- Keep the original token, so that a newer lease that was also lost can still replace this one.
-  local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-  redis.call('SET', keys.fence, string.format('%.0f', lost_fence) .. suffix, 'KEEPTTL')
-  reply[2] = lost_fence
-  return reply
+  local record = string.format('%.0f %s %.0f %.0f ', reclaim.fence, identity, reclaim.granted_at,
+    min_hold > 0 and now + ttl or 0)
+  local key_ttl = lock_ttl(ttl, delay, reclaim.granted_at + min_hold - now)
+  redis.call('SET', keys.fence, record .. ARGV[6], 'PX', fence_ttl)
+  redis.call('SET', keys.lock, identity, 'PX', key_ttl)
+  return { 'held', reclaim.fence, ttl, now_us }
 end
 
 local conflict = not grant and conflicting_shape(keys, holder)
@@ -158,8 +166,9 @@ if not wait then dequeue(keys, identity) end
 
 local ours = grant and 1 or 0
 local holder_info = grant and grant.owner_info or ''
-if not wait then return { 'absent', now_us, holder or '', ours, holder_info } end
+local pause = pause_ms(not holder)
+if not wait then return { 'absent', now_us, holder or '', ours, holder_info, pause } end
 local ahead, own_ticket = rank(keys, identity)
 local poll_ms = (ahead or 0) == 0 and next_poll_ms(keys, grant) or IDLE_POLL_MS
 return { 'waiting', ahead or 0, poll_ms, now_us, own_ticket or '0',
-  holder or '', ours, holder_info }
+  holder or '', ours, holder_info, pause }

@@ -1,11 +1,11 @@
 -- Releases permits or leaves the queue, and grants to the next waiters.
 -- KEYS: lock, fence, queue, alive, entries, holders, leases
--- ARGV: identity, min_hold_ms, fence_ttl_ms, force, shape, fence, recovery
+-- ARGV: identity, min_hold_ms, fence_ttl_ms, force, shape, fence, recovery, permits
 -- With force, an empty identity ends cooldowns: all if `fence` is 0, or else the one with that
 -- token.
--- `recovery` is optional: see includes/recovery.lua.
+-- `recovery` and `permits` are optional: see includes/recovery.lua.
 -- Returns found (1 or 0) and now us, or `history` if the replication ID changed.
--- @include permits
+-- @include reclaim-permits
 
 if replid_changed(ARGV[7]) then return { 'history' } end
 
@@ -59,12 +59,16 @@ if lease and lease.expires_at > now then
     remove_holders(lock, { identity })
   end
 end
--- Nothing is granted during the recovery pause, so a lost lease was valid until now.
-found = found or lost_fence > 0
+if ARGV[7] and not lease then
+  -- A lost lease was valid until now if it could be reclaimed.
+  local permits, capacity = tonumber(ARGV[8]), tonumber(string.match(ARGV[5], '%d+$'))
+  found = resolve_lost_lease(lock, identity, permits == capacity) or found
+end
 if force then
   local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
     or identity ~= '' and clear_own_cooldowns(lock)
   found = found or cleared
+  if ARGV[7] and (lease or cleared) then revoke_fence(keys.fence) end
 end
 admit(lock, fence_ttl)
 save_lock(lock)

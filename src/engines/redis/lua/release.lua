@@ -5,7 +5,7 @@
 -- `recovery` is optional: see includes/recovery.lua.
 --
 -- Without force, cooldown and recovery, only two arguments are sent. A process that has waiters of
--- its own adds its channel as the third, and then gets their grant in the reply.
+-- its own sends its channel as the third, and then gets their grant in the reply.
 --
 -- Returns one of:
 --   1                                (released, and the queue is empty)
@@ -17,7 +17,8 @@ local holder = redis.pcall('GET', KEYS[1])
 -- Set if the fast path finds no subscriber, so that `advance` does not probe again.
 local dead_channel
 
-if holder == identity and not ARGV[4] then
+local is_plain = not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0'
+if holder == identity and is_plain then
   -- Fast path without waiters. It skips TIME, which would double its cost.
   if redis.call('EXISTS', KEYS[3]) == 0 then
     redis.call('DEL', KEYS[1])
@@ -27,6 +28,9 @@ if holder == identity and not ARGV[4] then
   -- belongs in the reply. Returns nil to fall back, having at most used up a fencing token.
   -- test/engines/redis/handoff.test.ts and test/engines/model/redis.test.ts compare the two paths.
   local function fast_handoff()
+    -- Matches only if `recovery` is this server's replication ID, without a pause.
+    local info = ARGV[7] and redis.call('INFO', 'replication')
+    if info and not string.find(info, 'master_replid:' .. ARGV[7], 1, true) then return nil end
     local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
     -- Matches only waiters without a lock delay or minimum hold.
     local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
@@ -101,14 +105,8 @@ local function start_cooldown(cooldown_ms)
 end
 
 local function release_and_advance()
-  if force and paused_until > 0 then
-    -- Raise the token so that the evicted holder cannot restore its lease as a lost one.
-    local suffix = string.match(redis.call('GET', keys.fence) or '', '^%d+( .*)$')
-    if suffix then
-      redis.call('SET', keys.fence, string.format('%.0f', now_us) .. suffix, 'KEEPTTL')
-    end
-  end
   redis.call('DEL', keys.lock)
+  if force and ARGV[7] then revoke_fence(keys.fence) end
   advance(keys, fence_ttl, nil, nil, dead_channel)
   return { 1, now_us }
 end
@@ -130,7 +128,7 @@ if force then
   local value, grant = read_lock(keys)
   local in_cooldown = grant and value == '~' .. grant.identity
   local fence = tonumber(ARGV[6] or 0)
-  local matches_fence = identity == '' and (fence == 0 or fence == grant.fence)
+  local matches_fence = in_cooldown and identity == '' and (fence == 0 or fence == grant.fence)
   if in_cooldown and (matches_fence or identity == grant.identity) then
     -- The identity may have queued again, and must not be granted the lock that it releases.
     dequeue(keys, identity)
@@ -143,8 +141,8 @@ sweep(keys)
 -- Dequeue even if there is no queue: the write fails on a replica, which must not report "not
 -- found" from stale data.
 local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
--- Nothing is granted during the recovery pause, so a lost lease was valid until now.
-local found = dequeue(keys, identity) or lost_fence > 0 and is_latest_grant(keys, read_lock(keys))
+-- A lost lease was valid until now if nothing has been granted since.
+local found = dequeue(keys, identity) or reclaim and is_latest_grant(keys, read_lock(keys))
 if not holder then
   advance(keys, fence_ttl)
 elseif head == identity then

@@ -27,7 +27,9 @@ local function renew_entry(lock, identity, ttl, wait_ttl, fence)
   end
   local ahead, ticket = rank(keys, identity)
   if not ahead then return { 'absent' } end
-  return { 'waiting', ahead, ahead == 0 and next_poll_ms(lock) or IDLE_POLL_MS, ticket }
+  local entry = paused_until > 0 and parse_entry(redis.call('HGET', keys.entries, identity))
+  local pause = pause_ms(entry and lock.taken + entry.permits <= entry.capacity)
+  return { 'waiting', ahead, ahead == 0 and next_poll_ms(lock) or IDLE_POLL_MS, ticket, pause }
 end
 
 local function renew(base, keys)

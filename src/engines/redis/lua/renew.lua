@@ -4,7 +4,7 @@
 -- An optional `recovery` argument comes last: see includes/recovery.lua.
 -- Returns `history` if the replication ID changed. Otherwise returns now us, then for each entry:
 --   held, fence, ms left
---   waiting, ahead, poll ms, ticket
+--   waiting, ahead, poll ms, ticket, pause ms (only if a recovery pause prevents the grant)
 --   absent
 --   unknown, error message
 -- @include mutex
@@ -54,7 +54,7 @@ local function renew(base, keys)
     local _, current_grant = read_lock(keys)
     poll_ms = next_poll_ms(keys, current_grant)
   end
-  return { 'waiting', ahead, poll_ms, ticket }
+  return { 'waiting', ahead, poll_ms, ticket, pause_ms(not holder) }
 end
 
 -- @include renew-all

@@ -48,8 +48,8 @@ export interface Routing {
    * redirection, this is not the server that the command was first sent to.
    */
   readonly onServer?: (server: string) => void
-  /** Rebuilds the arguments after a redirection to `server`. */
-  readonly argsFor?: (server: string) => readonly (string | number)[]
+  /** Rebuilds the arguments after a redirection to `server`, by ASK if `asking`. */
+  readonly argsFor?: (server: string, asking: boolean) => readonly (string | number)[]
 }
 
 /** Receives the events of a subscription. The callbacks must not throw. */

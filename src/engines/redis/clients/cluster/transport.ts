@@ -170,7 +170,7 @@ export class ClusterTransport extends TransportEvents implements Transport {
         // MOVED can mean that the node was demoted.
         if (!asking) void this.#nodes.get(node)?.reportDemotion()
         node = this.#follow(redirection)
-        const rebuilt = options.argsFor?.(node)
+        const rebuilt = options.argsFor?.(node, asking)
         if (rebuilt !== undefined) prefixed = withPrefix(this.keyPrefix, name, rebuilt, options.key)
       }
     }

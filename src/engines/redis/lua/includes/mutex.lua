@@ -73,7 +73,8 @@ end
 -- Whether the server knows no grant newer than the lost lease. If so, any holder that it still has
 -- on record is stale.
 local function is_latest_grant(keys, holder, grant)
-  return (grant or not holder) and read_grant(keys.fence).fence <= lost_fence
+  local last = tonumber(string.match(redis.call('GET', keys.fence) or '', '^%d+')) or 0
+  return reclaim.may_be_lost and (grant or not holder) and last <= reclaim.fence
 end
 
 -- The shape of the holders or of the first waiter, if it is not a mutex.

@@ -134,15 +134,16 @@ local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
   return first
 end
 
-local function add_holders(lock, granted)
+local function add_holders(lock, granted, granted_at)
+  granted_at = granted_at or now
   local scores, fields = {}, {}
   for _, waiter in ipairs(granted) do
     local entry = waiter.entry
-    scores[#scores + 1] = now + lock_ttl(waiter.ttl, entry.delay, entry.min_hold)
+    scores[#scores + 1] = now + lock_ttl(waiter.ttl, entry.delay, granted_at + entry.min_hold - now)
     scores[#scores + 1] = waiter.identity
     fields[#fields + 1] = waiter.identity
     fields[#fields + 1] = format_lease({
-      permits = entry.permits, fence = waiter.fence, granted_at = now,
+      permits = entry.permits, fence = waiter.fence, granted_at = granted_at,
       expires_at = now + waiter.ttl, delay = entry.delay, min_hold = entry.min_hold,
       owner_info = entry.owner_info,
     })

@@ -1,25 +1,39 @@
--- Reads the optional `recovery` argument, which carries the result of the caller's handshake.
--- Format: "<replication ID> <paused until, in ms, or 0>", then optionally the fencing token of a
--- lease that the server may have lost and that the caller is restoring or releasing.
+-- Reads the optional `recovery` argument: a handshake result, valid for one replication ID only.
+-- Format: "<replication ID>[ <paused until, in ms, or 0>[ <token> <ms held> <may be lost>]]".
+-- The last three describe a lease that the caller is reclaiming or releasing. It may be lost (1) if
+-- it was last confirmed under another replication ID. The ID * matches any server.
 -- @include replication
 
 -- While nonzero, nothing is granted, because lost leases may still be valid. Only a new handshake
 -- ends the pause, even if this time has passed.
 local paused_until = 0
-local lost_fence = 0
+local reclaim
 
 -- Sets the two variables above, and returns whether the replication ID differs from the caller's.
 -- If it does, the script must change nothing, and the caller repeats the handshake.
 local function replid_changed(recovery)
   if not recovery then return false end
-  local replid, until_ms, fence = string.match(recovery, '^(%S+) (%d+) ?(%d*)$')
-  paused_until = tonumber(until_ms)
-  -- After the pause, the lock may have been granted to another caller.
-  if now < paused_until then lost_fence = tonumber(fence) or 0 end
-  return replid ~= read_replication()
+  local replid, until_ms, fence, held_ms, lost =
+    string.match(recovery, '^(%S+) ?(%d*) ?(%d*) ?(%d*) ?(%d?)$')
+  paused_until = tonumber(until_ms) or 0
+  if fence ~= '' then
+    reclaim = { fence = tonumber(fence), granted_at = now - held_ms, may_be_lost = lost == '1' }
+  end
+  return replid ~= '*' and replid ~= read_replication()
 end
 
 -- Postpones a poll delay to the end of the recovery pause.
 local function after_pause(ms)
   return paused_until > 0 and math.max(ms, paused_until - now + 1) or ms
+end
+
+-- Time left of the pause if it keeps out an entry that otherwise fits, or nil.
+local function pause_ms(fits)
+  return fits and paused_until > 0 and math.max(1, paused_until - now) or nil
+end
+
+-- Raises the last fencing token, so that a lease removed by force cannot be reclaimed as lost.
+local function revoke_fence(key)
+  local fence, suffix = string.match(redis.call('GET', key) or '', '^(%d+)(.*)$')
+  if fence then redis.pcall('SET', key, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL') end
 end

@@ -1,0 +1,408 @@
+import type { Clock, Timer } from '../../../core/contract/clock.ts'
+import type { Recovery } from '../../../core/contract/engine.ts'
+import { backoffMs } from '../../../core/timing/backoff.ts'
+import { warn } from '../../../system/warnings.ts'
+import type { ServerClocks } from '../../shared/server-clock.ts'
+import type { Reply, Transport } from '../clients/base/transport.ts'
+import { transientError } from '../errors.ts'
+import { NO_REPLICATION_ID } from '../findings/server.ts'
+import { recoveryKey } from '../keys.ts'
+import type { RedisSettings } from '../options.ts'
+import { asText } from '../replies.ts'
+import type { Requests } from '../requests.ts'
+import { handshake } from '../scripts.generated.ts'
+import type { HeldLease } from './held-leases.ts'
+import { lowestSlotOfShard } from './shards.ts'
+import { MAX_PAUSE_MS, RECLAIM_WINDOW_MS } from './spans.ts'
+
+/** The recovery record keeps a lease's span for at least this long, on top of the span itself. */
+const PERIOD_MS = 300_000
+/** After this long, the next call refreshes the record in the background. */
+const REFRESH_MS = PERIOD_MS / 3
+/** After this long, the next call waits for the refresh, because the record may drop a span. */
+const STALE_MS = (PERIOD_MS * 2) / 3
+/** Backoff range for polling paused and disconnected servers. */
+const MIN_POLL_MS = 25
+const MAX_POLL_MS = 1000
+
+/** The result of a handshake. */
+export interface ServerState {
+  readonly server: string
+  /** The server's lowest slot in this client's slot map. */
+  readonly slot: number | undefined
+  /** Key of the recovery record. */
+  readonly key: string
+  /** Empty if the server does not report it. Data loss cannot be detected then. */
+  readonly replicationId: string
+  readonly runId: string
+  readonly completedAt: number
+  /** End of the recovery pause on the server's clock, or 0. */
+  readonly pausedUntilMs: number
+  /** The longest span that a holder may rely on without another handshake. */
+  readonly ttlMs: number
+  /** The longest TTL that a valid lease may have, including TTLs announced in the last period. */
+  readonly maxTtlMs: number
+  /** The server's time at the handshake. */
+  readonly nowMs: number
+  /** When the server lost leases whose spans it does not know, or 0. */
+  readonly blindSinceMs: number
+  /** The replication offset that covers every earlier write. */
+  readonly offset: number
+  /** The number of online replicas. */
+  readonly replicas: number
+}
+
+interface HandshakeListener {
+  /** A recovery pause ended, which may be earlier than waiters expect. */
+  resumed(): void
+  /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
+  connected(): void
+}
+
+/** The final replication offset of a primary that has become a replica. */
+interface Demotion {
+  readonly replicationId: string
+  readonly offset: number
+}
+
+/**
+ * Implements `afterFailover: 'wait'`. A promoted or restarted server may lack recent writes, so a
+ * handshake checks each server before first use and after every disconnect. If leases may have been
+ * lost, a recovery pause blocks grants until they have all expired.
+ */
+export class Handshakes {
+  readonly #transport: Transport
+  readonly #requests: Requests
+  readonly #clocks: ServerClocks
+  readonly #clock: Clock
+  readonly #settings: RedisSettings
+  readonly #listener: HandshakeListener
+  readonly #states = new Map<string, ServerState>()
+  readonly #pending = new Map<string, Promise<ServerState>>()
+  /** By record key. Survives disconnects, so that it can be sent to the server's successor. */
+  readonly #lastKnown = new Map<string, ServerState & { readonly lastReplyAt: number }>()
+  /** Record keys of servers that disconnected while their leases may still be valid. */
+  readonly #disconnected = new Set<string>()
+  #demotion: Demotion | undefined
+  /** By record key: the longest span granted since the last handshake. */
+  readonly #grantedMs = new Map<string, number>()
+  /** By slot. Cached, because a key for a given slot is found by brute force. */
+  readonly #recordKeys = new Map<number | undefined, string>()
+  #timer: Timer | undefined
+  #closed = false
+
+  constructor(
+    transport: Transport,
+    requests: Requests,
+    clocks: ServerClocks,
+    settings: RedisSettings,
+    listener: HandshakeListener,
+  ) {
+    this.#transport = transport
+    this.#requests = requests
+    this.#clocks = clocks
+    this.#clock = settings.clock
+    this.#settings = settings
+    this.#listener = listener
+  }
+
+  stateOf(server: string): ServerState | undefined {
+    return this.#states.get(server)
+  }
+
+  /** Returns a promise only if a handshake must precede a request for a lease of `spanMs`. */
+  ensure(
+    server: string,
+    spanMs: number,
+    operation: string,
+    lock?: string,
+  ): Promise<unknown> | undefined {
+    const state = this.#states.get(server)
+    if (state === undefined) return this.perform(server, operation, lock)
+    const ageMs = this.#clock.now() - state.completedAt
+    const isPaused = pauseEndFor(state, spanMs) > 0
+    if (ageMs < (isPaused ? MIN_POLL_MS : REFRESH_MS)) return undefined
+    const pending = this.perform(server, operation, lock)
+    if (isPaused || ageMs >= STALE_MS) return pending
+    // A later call reports the failure if it persists.
+    pending.catch(() => {})
+    return undefined
+  }
+
+  /** Makes the next handshake record a span. Only grants count, so a refusal extends no pause. */
+  noteGrant({ key }: ServerState, spanMs: number): void {
+    if (spanMs > (this.#grantedMs.get(key) ?? 0)) this.#grantedMs.set(key, spanMs)
+  }
+
+  /** The argument for lua/includes/recovery.lua, or `undefined` if the server cannot check it. */
+  recoveryArgument(
+    state: ServerState | undefined,
+    spanMs: number,
+    lease?: HeldLease,
+  ): string | undefined {
+    if (state === undefined) return '-'
+    const { replicationId } = state
+    if (replicationId === '' && lease === undefined) return undefined
+    const untilMs = pauseEndFor(state, spanMs)
+    if (lease === undefined) return untilMs === 0 ? replicationId : `${replicationId} ${untilMs}`
+    const heldMs = Math.floor(this.#clock.now() - lease.grantedAt)
+    const mayBeLost = lease.replicationId === replicationId ? 0 : 1
+    return `${replicationId || '*'} ${untilMs} ${lease.fence} ${heldMs} ${mayBeLost}`
+  }
+
+  /** Reads the server's pause, as it applies to leases with the default TTL. */
+  async recovery(server: string, operation: string, lock?: string): Promise<Recovery | undefined> {
+    const state = await this.performNext(server, operation, lock)
+    const remainingMs = pauseEndFor(state, this.#settings.defaultTtlMs) - state.nowMs
+    return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
+  }
+
+  /** Ends the server's pause, and resolves to whether there was one. */
+  async endRecovery(server: string): Promise<boolean> {
+    const before = await this.performNext(server, 'endRecovery')
+    await this.#perform(before.server, 'endRecovery', undefined, 0, true)
+    return pauseEndFor(before, MAX_PAUSE_MS) > 0
+  }
+
+  /** Whether any process with `afterFailover: 'wait'` uses the server. */
+  async hasRecord(server: string, operation: string): Promise<boolean> {
+    const key = await this.#findRecordKey(server, operation, undefined, 0)
+    const count = await this.#requests.send(operation, undefined, (transport, timeoutMs) =>
+      transport.command('exists', [key], { timeoutMs, key }),
+    )
+    return count === 1
+  }
+
+  /** Like `perform`, but never joins a handshake that started before this call. */
+  async performNext(server: string, operation: string, lock?: string): Promise<ServerState> {
+    await this.#pending.get(server)
+    return await this.perform(server, operation, lock)
+  }
+
+  /**
+   * Performs a handshake, or joins the one in flight. Rejects with `EngineError` if the server does
+   * not respond. `minTimeoutMs` extends the command timeout.
+   */
+  perform(
+    server: string,
+    operation: string,
+    lock?: string,
+    minTimeoutMs = 0,
+  ): Promise<ServerState> {
+    const existing = this.#pending.get(server)
+    if (existing !== undefined) return existing
+    const pending = this.#perform(server, operation, lock, minTimeoutMs).finally(() => {
+      if (this.#pending.get(server) === pending) this.#pending.delete(server)
+    })
+    this.#pending.set(server, pending)
+    return pending
+  }
+
+  /**
+   * Handles a disconnect, after which another server may take over. If leases may still be valid,
+   * schedules a handshake right away: other clients could acquire before the next renewal.
+   */
+  forget(server: string): void {
+    const state = this.#states.get(server)
+    this.#pending.delete(server)
+    if (state === undefined) return
+    this.#states.delete(server)
+    const lastReplyAt = Math.max(this.#clocks.of(server).sampledAt, state.completedAt)
+    this.#lastKnown.set(state.key, { ...state, lastReplyAt })
+    if (lastReplyAt + state.maxTtlMs < this.#clock.now()) return
+    this.#disconnected.add(state.key)
+    this.#schedulePoll()
+  }
+
+  /** A record is stored in its server's lowest slot, which may have changed. */
+  onSlotsMoved(): void {
+    for (const [server, { slot }] of this.#states) {
+      if (slot !== this.#transport.firstSlotOf(server)) this.forget(server)
+    }
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#timer?.cancel()
+  }
+
+  /**
+   * Asks a Cluster node for its shard's slots. The client's own map will not do: after a failover
+   * it is corrected one slot at a time, and would lead to a record that no other process uses.
+   */
+  async #findRecordKey(
+    server: string,
+    operation: string,
+    lock: string | undefined,
+    minTimeoutMs: number,
+  ): Promise<string> {
+    let slot = this.#transport.firstSlotOf(server)
+    if (slot !== undefined) {
+      const reply = await this.#requests.send(operation, lock, (transport, timeoutMs) =>
+        transport.command('cluster', ['slots'], {
+          server,
+          timeoutMs: Math.max(timeoutMs, minTimeoutMs),
+        }),
+      )
+      slot = lowestSlotOfShard(reply, slot)
+    }
+    if (slot === undefined && this.#transport.topology === 'cluster') {
+      throw transientError(operation, lock, 'none', 'the Cluster node no longer serves the slot')
+    }
+    const key =
+      this.#recordKeys.get(slot) ??
+      recoveryKey(this.#settings.prefix, this.#transport.keyPrefix, slot)
+    this.#recordKeys.set(slot, key)
+    return key
+  }
+
+  async #perform(
+    requested: string,
+    operation: string,
+    lock: string | undefined,
+    minTimeoutMs: number,
+    endsPause = false,
+  ): Promise<ServerState> {
+    const server = await this.#requests.send(
+      operation,
+      lock,
+      async (transport, commandTimeoutMs) => {
+        const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
+        if (requested !== '' || transport.topology !== 'cluster') return requested
+        const [first = ''] = await transport.servers({ timeoutMs })
+        return lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
+      },
+    )
+    const key =
+      this.#states.get(server)?.key ??
+      (await this.#findRecordKey(server, operation, lock, minTimeoutMs))
+    const ttlMs = this.#grantedMs.get(key) ?? 0
+    this.#grantedMs.delete(key)
+    let responder = server
+    const sentAt = this.#clock.now()
+    const reply = await this.#requests.send(operation, lock, (transport, commandTimeoutMs) => {
+      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
+      const args = [handshake.source, 1, key, ...this.#scriptArguments(server, key, ttlMs)]
+      args.push(PERIOD_MS, RECLAIM_WINDOW_MS, MAX_PAUSE_MS, endsPause ? 1 : 0)
+      const onReply = (name: string) => {
+        responder = name
+      }
+      return transport.command('eval', args, { timeoutMs, key, server, onServer: onReply })
+    })
+    const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl, blindSince, offset, replicas] =
+      reply as readonly Reply[]
+    this.#clocks.of(responder).record(sentAt, Number(nowUs))
+    const previous = this.#states.get(responder)
+    const state = {
+      server: responder,
+      slot: this.#transport.firstSlotOf(responder),
+      key,
+      replicationId: asText(replicationId),
+      runId: asText(runId),
+      completedAt: this.#clock.now(),
+      pausedUntilMs: Number(pausedUntil),
+      ttlMs: Number(ttl),
+      maxTtlMs: Number(maxTtl),
+      nowMs: Math.floor(Number(nowUs) / 1000),
+      blindSinceMs: Number(blindSince),
+      offset: Number(offset),
+      replicas: Number(replicas),
+    }
+    this.#states.set(responder, state)
+    if (responder !== server) this.#states.delete(server)
+    this.#disconnected.delete(key)
+    this.#lastKnown.set(key, { ...state, lastReplyAt: state.completedAt })
+    this.#reportChange(previous, state)
+    return state
+  }
+
+  #reportChange(previous: ServerState | undefined, state: ServerState): void {
+    if (!this.#settings.waitsAfterFailover) return
+    if (state.replicationId === '') warn(NO_REPLICATION_ID)
+    const { pausedUntilMs = 0, blindSinceMs = 0, replicationId } = previous ?? {}
+    if (state.pausedUntilMs > 0 && pausedUntilMs === 0) this.#schedulePoll()
+    if (state.pausedUntilMs < pausedUntilMs || state.blindSinceMs < blindSinceMs)
+      this.#listener.resumed()
+    if (state.replicationId !== replicationId) this.#listener.connected()
+  }
+
+  /** The leading ARGV for lua/handshake.lua. */
+  #scriptArguments(server: string, key: string, ttlMs: number): readonly (string | number)[] {
+    const { replicationId: demotedId = '', offset = 0 } = this.#demotion ?? {}
+    const previous = this.#lastKnown.get(key)
+    const now = this.#clock.now()
+    // Ignore state so old that the server's record would have dropped its spans too.
+    if (previous === undefined || now - previous.completedAt > PERIOD_MS + previous.maxTtlMs) {
+      return ['', '', 0, 0, ttlMs, demotedId, offset]
+    }
+    const lastReplyAt = this.#states.has(server)
+      ? this.#clocks.of(server).sampledAt
+      : previous.lastReplyAt
+    const remainingMs = Math.ceil(Math.max(0, lastReplyAt + previous.maxTtlMs - now))
+    const { replicationId, runId, maxTtlMs: knownTtlMs } = previous
+    return [replicationId, runId, knownTtlMs, remainingMs, ttlMs, demotedId, offset]
+  }
+
+  /**
+   * Records the final offset of a demoted primary. `info` arrived on the connection used for the
+   * handshake, so the server has not restarted and the offset covers every write.
+   */
+  onDemoted(server: string, info: string): void {
+    const replicationId = this.#states.get(server)?.replicationId
+    const field = (name: string) => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]
+    if (replicationId === undefined || replicationId === '' || field('role') !== 'slave') return
+    if (field('master_replid') === replicationId) {
+      this.#demotion = { replicationId, offset: Number(field('master_repl_offset')) }
+    } else if (field('master_replid2') === replicationId) {
+      // It already replicates from the new primary.
+      this.#demotion = { replicationId, offset: Number(field('second_repl_offset')) - 1 }
+    } else return
+    this.#poll()
+  }
+
+  /** A pause can end early if another process proves that nothing was lost. */
+  #schedulePoll(retries = 0): void {
+    if (this.#closed) return
+    this.#timer?.cancel()
+    const delayMs = backoffMs(retries, MIN_POLL_MS, MAX_POLL_MS)
+    this.#timer = this.#clock.setTimer(() => {
+      this.#poll()
+      const needsPoll = this.#pausedServers.length + this.#disconnected.size > 0
+      if (needsPoll) this.#schedulePoll(retries + 1)
+    }, delayMs)
+  }
+
+  #poll(): void {
+    // Errors are not reported here: callers get them from their own requests.
+    for (const server of this.#pausedServers) this.perform(server, 'connect').catch(() => {})
+    for (const key of this.#disconnected) {
+      this.perform(this.#transport.serverOf(key), 'connect').then(
+        () => this.#disconnected.delete(key),
+        () => this.#dropIfExpired(key),
+      )
+    }
+  }
+
+  /** Stops polling an unreachable server once all its leases have expired. */
+  #dropIfExpired(key: string): void {
+    const previous = this.#lastKnown.get(key)
+    const hasExpired =
+      previous === undefined || previous.lastReplyAt + previous.maxTtlMs < this.#clock.now()
+    if (hasExpired) this.#disconnected.delete(key)
+  }
+
+  get #pausedServers(): readonly string[] {
+    return [...this.#states.values()]
+      .filter((state) => state.pausedUntilMs > 0)
+      .map(({ server }) => server)
+  }
+}
+
+/**
+ * The end of the pause for a request of `spanMs`, or 0. If the server cannot tell which leases it
+ * lost, each request assumes one like its own. That delays no other caller.
+ */
+export function pauseEndFor(state: ServerState, spanMs: number): number {
+  const untilMs = Math.max(state.pausedUntilMs, state.blindSinceMs + Math.min(spanMs, MAX_PAUSE_MS))
+  return untilMs > state.nowMs ? untilMs : 0
+}

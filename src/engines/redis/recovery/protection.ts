@@ -1,0 +1,208 @@
+import type { Clock, Timer } from '../../../core/contract/clock.ts'
+import type { EntryStatus, Held, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
+import { EngineError, ReplicaError, ShapeError } from '../../../core/contract/errors.ts'
+import { POLL } from '../../shared/mailboxes.ts'
+import { transientError } from '../errors.ts'
+import type { Requests } from '../requests.ts'
+import type { Handshakes, ServerState } from './handshakes.ts'
+import { type HeldLease, HeldLeases } from './held-leases.ts'
+import { awaitReplication, REPLICATION_TIMEOUT_MS } from './replication.ts'
+import { isLong, mustSurvive, pauseFor, RECLAIM_WINDOW_MS } from './spans.ts'
+
+/** A server that lost power closes no connection, so only a request reveals the failover. */
+const HEARTBEAT_MS = RECLAIM_WINDOW_MS / 5
+
+/** The engine operations that reclaiming needs. */
+interface LeaseOperations {
+  serverOf(name: string): string
+  reclaim(entry: QueueEntry, lease: HeldLease): Promise<EntryStatus>
+  release(entry: QueueEntry, force: boolean, lease?: HeldLease): Promise<boolean>
+}
+
+/** Makes this engine's leases outlast data loss: records them first, and reclaims them after. */
+export class LeaseProtection {
+  readonly #handshakes: Handshakes
+  readonly #requests: Requests
+  readonly #clock: Clock
+  readonly #engine: LeaseOperations
+  readonly #leases: HeldLeases
+  readonly #restoring = new Set<HeldLease>()
+  /** Leases that share a handshake also share the wait for replicas. */
+  readonly #replications = new WeakMap<ServerState, Map<number, Promise<number>>>()
+  #heartbeat: Timer | undefined
+  #closed = false
+
+  constructor(handshakes: Handshakes, requests: Requests, clock: Clock, engine: LeaseOperations) {
+    this.#handshakes = handshakes
+    this.#requests = requests
+    this.#clock = clock
+    this.#engine = engine
+    this.#leases = new HeldLeases(clock)
+  }
+
+  leaseOf(entry: QueueEntry): HeldLease | undefined {
+    return this.#leases.get(entry)
+  }
+
+  /**
+   * Registers a grant or renewal that a script made under the handshake `state`. If this returns a
+   * promise, the holder must not rely on the lease until it resolves.
+   */
+  protect(
+    operation: string,
+    entry: QueueEntry,
+    held: Held,
+    state: ServerState | undefined,
+  ): Promise<void> | undefined {
+    if (!state?.replicationId) return undefined
+    this.#leases.track(entry, held, state.replicationId)
+    this.#handshakes.noteGrant(state, pauseFor(entry))
+    if (isCovered(entry, state)) return undefined
+    if (mustSurvive(entry)) this.#scheduleHeartbeat()
+    return this.#record(operation, entry, state)
+  }
+
+  /** Accepts a pushed grant if the pause covers it. Otherwise the waiter's poll records it. */
+  acceptPushed(entry: QueueEntry, held: Held): EntryStatus {
+    const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
+    if (state?.replicationId === '') return held
+    if (state === undefined || state.pausedUntilMs > 0 || !isCovered(entry, state)) return POLL
+    void this.protect('acquire', entry, held, state)
+    return held
+  }
+
+  /** Protects a renewed lease, or reclaims a missing one. `lease` was read before the request. */
+  async afterRenewal(
+    entry: QueueEntry,
+    status: EntryStatus | Unknown,
+    lease: HeldLease | undefined,
+    state: ServerState | undefined,
+  ): Promise<EntryStatus | Unknown> {
+    if (status.state === 'unknown' || (lease && lease.state !== 'held')) return status
+    try {
+      if (status.state === 'held') await this.protect('renew', entry, status, state)
+      else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
+      return status
+    } catch (error) {
+      if (error instanceof EngineError) return { state: 'unknown', error }
+      throw error
+    }
+  }
+
+  /** Releases, and keeps protecting what remains of a minimum hold. */
+  async release(entry: QueueEntry, force: boolean): Promise<boolean> {
+    const lease = this.#leases.get(entry)
+    if (lease?.state === 'cooldown' && !force) return await this.#engine.release(entry, force)
+    if (lease !== undefined) lease.state = 'releasing'
+    if (lease?.reclaiming !== undefined) await lease.reclaiming
+    const found = await this.#engine.release(entry, force, lease)
+    if (lease !== undefined && found && !force && entry.minHoldMs > 0) {
+      lease.state = 'cooldown'
+      lease.deadline = lease.grantedAt + entry.minHoldMs
+      await this.#restore(lease)
+    } else this.#leases.delete(entry)
+    return found
+  }
+
+  /** Reclaims long leases and minimum holds whose server has a new replication ID. */
+  restoreAll(): void {
+    for (const lease of this.#leases.watched()) void this.#restore(lease)
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#heartbeat?.cancel()
+  }
+
+  async #record(operation: string, entry: QueueEntry, granted: ServerState): Promise<void> {
+    const { name: lock } = entry
+    try {
+      const state = await this.#handshakes.performNext(granted.server, operation, lock)
+      if (state.replicationId !== granted.replicationId || state.ttlMs < pauseFor(entry)) {
+        const problem = 'the primary changed before the lease was recorded'
+        throw transientError(operation, lock, 'unknown', problem)
+      }
+      const { replicas: min } = state
+      if (min === 0) return
+      const timeoutMs = isLong(entry) ? REPLICATION_TIMEOUT_MS : 0
+      const confirmed = await this.#replicate(operation, state, timeoutMs)
+      if (confirmed >= min || !isLong(entry)) return
+      const details = { engine: 'redis', operation, min, confirmed, timeoutMs, lock }
+      throw new ReplicaError({ ...details, outcome: 'unknown' })
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.outcome !== 'none') throw error
+      // The lease exists even if this request had no effect, so the caller has to release it.
+      throw transientError(operation, lock, 'unknown', error.message)
+    }
+  }
+
+  #replicate(operation: string, state: ServerState, withinMs: number): Promise<number> {
+    const waits = this.#replications.get(state) ?? new Map<number, Promise<number>>()
+    const wait =
+      waits.get(withinMs) ??
+      this.#requests.send(operation, undefined, (transport, timeoutMs) =>
+        awaitReplication(transport, state, { clock: this.#clock, timeoutMs, withinMs }),
+      )
+    this.#replications.set(state, waits.set(withinMs, wait))
+    return wait
+  }
+
+  async #reclaim(entry: QueueEntry, lease: HeldLease): Promise<Held | undefined> {
+    if (this.#leases.get(entry) !== lease) return undefined
+    const reclaiming = this.#engine.reclaim(entry, lease)
+    lease.reclaiming = Promise.allSettled([lease.reclaiming, reclaiming])
+    try {
+      const status = await reclaiming
+      if (status.state === 'held') return status
+    } catch (error) {
+      if (!(error instanceof ShapeError)) throw error
+    }
+    this.#leases.delete(entry)
+    return undefined
+  }
+
+  /** Reclaims a lease for the time that it has left. */
+  async #restore(lease: HeldLease): Promise<void> {
+    const { entry, replicationId, state } = lease
+    const current = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))?.replicationId
+    if (!current || current === replicationId) return
+    if (state === 'releasing' || this.#restoring.has(lease)) return
+    this.#restoring.add(lease)
+    try {
+      // A lease that expires at once leaves only its minimum hold.
+      const rest =
+        state === 'cooldown'
+          ? { ttlMs: 1, lockDelayMs: 0 }
+          : { ttlMs: Math.max(1, Math.ceil(lease.deadline - this.#clock.now())) }
+      const held = await this.#reclaim({ ...entry, ...rest }, lease)
+      // The server may have kept the lease and lost only its release.
+      if (held !== undefined && state === 'cooldown') await this.#engine.release(entry, false)
+    } catch {
+      // The next heartbeat retries, and the holder's own renewals report a lasting failure.
+    } finally {
+      this.#restoring.delete(lease)
+    }
+  }
+
+  #scheduleHeartbeat(): void {
+    if (this.#closed) return
+    this.#heartbeat ??= this.#clock.setTimer(() => {
+      this.#heartbeat = undefined
+      const servers = new Set<string>()
+      for (const { entry } of this.#leases.watched()) {
+        const server = this.#engine.serverOf(entry.name)
+        const state = this.#handshakes.stateOf(server)
+        if (state !== undefined) this.#handshakes.noteGrant(state, pauseFor(entry))
+        servers.add(server)
+      }
+      for (const server of servers) this.#handshakes.perform(server, 'renew').catch(() => {})
+      this.restoreAll()
+      if (servers.size > 0) this.#scheduleHeartbeat()
+    }, HEARTBEAT_MS)
+  }
+}
+
+/** Whether the pause that the server has on record is all the protection that the lease needs. */
+function isCovered(entry: QueueEntry, state: ServerState): boolean {
+  return pauseFor(entry) <= state.ttlMs && !mustSurvive(entry)
+}
