@@ -41,6 +41,7 @@ const EXTENDED = [
   'test/engines/postgres/{busy-pool,crash,full-disk,late}.test.ts',
   'test/engines/quorum/{busy-process,failures}.test.ts',
   'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
+  'test/engines/redis/recovery/**',
   'test/engines/sqlite/{disk-full,loss,storm}.test.ts',
   // Documentation and tooling
   'test/{bench,cli/demo,docs,examples,runner,support}/**',

@@ -2,12 +2,14 @@
 import { engineContract } from 'holdfast/testing'
 import { afterAll, beforeAll, describe, it } from 'vitest'
 import { type RunningServer, startServer } from '../../support/servers.ts'
+import { endFirstPause } from '../redis/recovery/support.ts'
 import { redisWorld } from './redis-world.ts'
 
 describe('the redis engine that waits after a failover', () => {
   let server: RunningServer
   beforeAll(async () => {
     server = await startServer()
+    await endFirstPause(server.url)
   })
   afterAll(() => server.stop())
   // Most of the time is waiting for leases to end.

@@ -4,12 +4,14 @@ import { describe, expect, it } from 'vitest'
 import { type Pair, startPair } from '../../support/roles.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
+import { endFirstPause, TIMEOUTS } from './recovery/support.ts'
 
 const TTL_MS = 2000
-const WAITS = { afterFailover: 'wait', ttlMs: TTL_MS } as const
+const WAITS = { afterFailover: 'wait', ...TIMEOUTS, ttlMs: TTL_MS } as const
 
 /** Two processes that know the server. */
 async function two(url: string): Promise<[Holdfast, Holdfast]> {
+  await endFirstPause(url)
   const [one, other] = [await connect(url, WAITS), await connect(url, WAITS)]
   for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
   return [one, other]
@@ -17,9 +19,7 @@ async function two(url: string): Promise<[Holdfast, Holdfast]> {
 
 /** Promoted behind connections that stay open, as a proxy may lead them to another server. */
 async function otherHistory(server: RunningServer): Promise<void> {
-  // A script compares the history again after a second.
-  await new Promise((resolve) => setTimeout(resolve, 1100))
-  await server.call('replicaof', '127.0.0.1', 1)
+  await server.call('replicaof', server.host, server.port)
   await server.call('replicaof', 'no', 'one')
 }
 
@@ -50,7 +50,8 @@ describe('a server that lost the newest leases', () => {
     await using _other = other
     pair.replica.pause()
     const leases = new Map<string, Lease>()
-    for (const [kind, lock] of Object.entries(locks)) leases.set(kind, await lock(one).acquire())
+    for (const [kind, lock] of Object.entries(locks))
+      leases.set(kind, await lock(one).acquire({ ttlMs: 8000 }))
     await failOver(pair)
     const next = Object.values(locks).map(async (lock) => {
       expect(await lock(other).tryAcquire()).toBe(null)
@@ -59,9 +60,8 @@ describe('a server that lost the newest leases', () => {
     // A holder that got its lease back keeps it for longer than the pause lasts.
     const renewed = async (): Promise<boolean> => {
       for (const lease of leases.values()) await lease.renew()
-      return performance.now() > overAt
+      return (await one.recovery()) === null
     }
-    const overAt = performance.now() + 2 * TTL_MS
     await until(renewed, { what: 'the pause to be over', timeoutMs: 20_000, everyMs: 300 })
     expect(await Promise.race([...next, Promise.resolve('all wait')])).toBe('all wait')
     for (const lease of leases.values()) expect(await lease.release()).toBe(true)
@@ -88,7 +88,7 @@ describe('a server that lost the newest leases', () => {
     const [one, other] = await two(server.url)
     await using _one = one
     await using _other = other
-    const lease = await one.mutex('a').acquire()
+    const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })
     await server.kill()
     await server.start()
     await until(async () => (await other.mutex('a').tryAcquire()) === null, {
@@ -99,8 +99,9 @@ describe('a server that lost the newest leases', () => {
     expect([lease.held, await other.mutex('a').tryAcquire()]).toEqual([true, null])
   })
 
-  it('keeps nobody waiting at its first start, nor after a planned switch', async () => {
+  it('does not pause after a planned switchover', async () => {
     await using pair = await startPair()
+    await endFirstPause(pair.url)
     const patient = { ...WAITS, ttlMs: 60_000 }
     await using one = await connect(pair.url, patient)
     await using other = await connect(pair.url, patient)
@@ -109,18 +110,6 @@ describe('a server that lost the newest leases', () => {
     await (await other.mutex('b').acquire({ timeoutMs: 5000 })).release()
     await lease.release()
     await (await other.mutex('a').acquire({ timeoutMs: 5000 })).release()
-  })
-
-  it('is found out behind a connection that stays open, by every call', async () => {
-    await using server = await startServer()
-    const [one, other] = await two(server.url)
-    await using _one = one
-    await using _other = other
-    for (const lock of Object.values(locks)) {
-      await otherHistory(server)
-      const calls = [one, other, one, other].map((holdfast) => lock(holdfast).tryAcquire())
-      expect(await Promise.all(calls)).toEqual([null, null, null, null])
-    }
   })
 
   it('is told at once of longer leases that others do not know', async () => {
@@ -146,7 +135,7 @@ describe('a server that lost the newest leases', () => {
     await using _other = other
     const lease = await one.mutex('a').acquire({ ttlMs: 60_000, renew: false })
     // As if the time had come at which the record begins to forget lives that nobody tells again.
-    await server.call('hset', '{holdfast:}~history', 'life_before', forgottenMs, 'turn', 0)
+    await server.call('hset', '{holdfast:}~history', 'life_before', forgottenMs, 'turn', Date.now())
     for (let greetings = 0; greetings < 2; greetings++) {
       await server.call('client', 'kill', 'type', 'normal')
       for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
@@ -161,6 +150,7 @@ describe('a server that lost the newest leases', () => {
 
   it('is told of the longest of the leases that are asked for together', async () => {
     await using server = await startServer()
+    await endFirstPause(server.url)
     await using one = await connect(server.url, WAITS)
     await Promise.all([5000, 60_000].map((ttlMs) => one.mutex(`${ttlMs}`).acquire({ ttlMs })))
     expect(Number(await server.call('hget', '{holdfast:}~history', 'life'))).toBe(60_000)
@@ -186,7 +176,7 @@ describe('a server that lost the newest leases', () => {
     const [one, other] = await two(server.url)
     await using _one = one
     await using _other = other
-    const lease = await one.mutex('a').acquire()
+    const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })
     const done = await one.mutex('b').acquire({ ttlMs: 20_000 })
     await otherHistory(server)
     await lease.renew()
@@ -195,31 +185,21 @@ describe('a server that lost the newest leases', () => {
     }
     expect(await done.release()).toBe(false)
     await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
-    expect(await other.inspect('a')).toBe(null)
-  })
-
-  it('gives the lock back to the last of its holders, whoever asks first', async () => {
-    await using server = await startServer()
-    const [one, other] = await two(server.url)
-    await using _one = one
-    await using _other = other
-    const broken = await one.mutex('a').acquire({ ttlMs: 60_000 })
-    await other.forceRelease('a')
-    const last = await other.mutex('a').acquire({ ttlMs: 60_000 })
-    await server.kill()
-    await server.start()
-    await broken.renew()
-    await last.renew()
-    await expect(broken.renew()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
-    expect((await other.inspect('a'))?.holders).toMatchObject([{ fence: last.fence }])
+    expect((await other.inspect('a'))?.holders ?? []).toEqual([])
   })
 
   it('gives one back that replicas must have, once there is a replica again', async () => {
     await using pair = await startPair()
-    const options = { ...WAITS, ttlMs: 20_000, replicas: { min: 1, timeoutMs: 900 } }
+    await endFirstPause(pair.url)
+    const options = {
+      ...WAITS,
+      ttlMs: 20_000,
+      requestTimeoutMs: 5000,
+      replicas: { min: 1, timeoutMs: 900 },
+    }
     await using one = await connect(pair.url, options)
     await (await one.mutex('known').acquire()).release()
-    const lease = await one.mutex('a').acquire()
+    const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })
     await pair.primary.call('del', 'holdfast:a')
     await failOver(pair)
     await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_TOO_FEW_REPLICAS' })

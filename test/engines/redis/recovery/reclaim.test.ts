@@ -1,0 +1,137 @@
+// @module-tag redis
+import { connect, oncePer } from 'holdfast'
+import { describe, expect, it } from 'vitest'
+import { startProxy } from '../../../support/proxy.ts'
+import { startPair } from '../../../support/roles.ts'
+import { startServer } from '../../../support/servers.ts'
+import { until } from '../../../support/until.ts'
+import {
+  cutReplication,
+  endFirstPause,
+  granted,
+  HOUR_MS,
+  KINDS,
+  protectedClient,
+  TIMEOUTS,
+} from './support.ts'
+
+const MINUTE = { ttlMs: 60_000, renew: false }
+const LOST = { code: 'HOLDFAST_LEASE_LOST' }
+
+describe.each(KINDS)('a lost %s', (_, tryLock) => {
+  it('is not reclaimed beside a newer holder that lacks the option', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holder = await protectedClient(server.url)
+    const first = await granted(tryLock(holder, 'a', MINUTE))
+    await server.restart({ keepData: false })
+    await using rival = await connect(server.url, TIMEOUTS)
+    const second = await granted(tryLock(rival, 'a', MINUTE))
+    await expect(first.renew()).rejects.toMatchObject(LOST)
+    await second.renew()
+  })
+
+  it('goes to its latest holder, even if an earlier one reclaims it first', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using one = await protectedClient(server.url)
+    await using other = await protectedClient(server.url)
+    const evicted = await granted(tryLock(one, 'a', MINUTE))
+    await other.forceRelease('a')
+    const latest = await granted(tryLock(other, 'a', MINUTE))
+    await server.restart({ keepData: false })
+    await evicted.renew()
+    await latest.renew()
+    await expect(evicted.renew()).rejects.toMatchObject(LOST)
+    expect((await other.inspect('a'))?.holders).toMatchObject([{ fence: latest.fence }])
+  })
+
+  it('is not granted to a newcomer after an empty restart while its holder is silent', async () => {
+    await using server = await startServer()
+    await using proxy = await startProxy({ targetPort: server.port })
+    await endFirstPause(server.url)
+    await using holder = await protectedClient(proxy.url)
+    const lease = await granted(tryLock(holder, 'a', MINUTE))
+    // To the server, this is the same as a blocked event loop.
+    await proxy.refuse()
+    await server.restart({ keepData: false })
+    await using newcomer = await protectedClient(server.url, { ttlMs: 60_000 })
+    expect(await tryLock(newcomer, 'a')).toBe(null)
+    expect((await newcomer.recovery())?.remainingMs).toBeGreaterThan(10_000)
+    await proxy.accept()
+    await lease.renew()
+  })
+})
+
+describe('reclaiming', () => {
+  it('keeps the live holders of a semaphore whose snapshot lists a released one', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holdfast = await protectedClient(server.url)
+    const semaphore = holdfast.semaphore('a', { capacity: 2 })
+    const [live, released] = [await semaphore.acquire(MINUTE), await semaphore.acquire(MINUTE)]
+    await server.call('save')
+    await released.release()
+    const lost = await semaphore.acquire(MINUTE)
+    await server.kill()
+    await server.start()
+    for (const lease of [live, lost, live, lost]) await lease.renew()
+    await holdfast.endRecovery()
+    expect(await semaphore.tryAcquire()).toBe(null)
+    expect([await live.release(), await lost.release()]).toEqual([true, true])
+  })
+
+  it('restores extensions, handoffs and minimum holds without waiting for a renewal', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holdfast = await protectedClient(server.url)
+    await (await holdfast.mutex('extended').acquire(MINUTE)).renew({ ttlMs: HOUR_MS })
+    await holdfast.mutex('released').run(() => {}, { ttlMs: HOUR_MS })
+    await oncePer(holdfast.mutex('tick'), HOUR_MS, () => {})
+    const first = await holdfast.mutex('handoff').acquire()
+    const next = holdfast.mutex('handoff').acquire({ ttlMs: HOUR_MS, renew: false })
+    await until(async () => (await holdfast.inspect('handoff'))?.waiting, { what: 'a waiter' })
+    await first.release()
+    await next
+    await server.restart({ keepData: false })
+    for (const name of ['extended', 'handoff', 'tick']) {
+      const isBack = async () => Number(await server.call('pttl', `holdfast:${name}`)) > 600_000
+      await until(isBack, { what: `"${name}" to be reclaimed`, timeoutMs: 20_000 })
+      expect((await holdfast.inspect(name))?.recovery).toBeUndefined()
+    }
+    expect(await server.call('exists', 'holdfast:released')).toBe(0)
+  })
+
+  it('restores a long lease whose primary stopped without closing connections', async () => {
+    await using pair = await startPair()
+    const { primary, replica } = pair
+    await endFirstPause(pair.url)
+    await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 3000 })
+    await cutReplication(primary, replica)
+    await holdfast.mutex('a').acquire({ ttlMs: HOUR_MS })
+    primary.pause()
+    await replica.call('replicaof', 'no', 'one')
+    pair.lead(replica)
+    await until(() => replica.call('exists', 'holdfast:a'), {
+      what: 'a reclaim',
+      timeoutMs: 25_000,
+      everyMs: 100,
+    })
+  })
+})
+
+describe('a long lease', () => {
+  it.each(['+wait', '-wait'])('is granted only once it is replicated (%s)', async (rule) => {
+    await using pair = await startPair()
+    await pair.primary.call('acl', 'setuser', 'default', rule)
+    await endFirstPause(pair.url)
+    await using holdfast = await protectedClient(pair.url)
+    await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: HOUR_MS }), { what: 'a grant' })
+    expect(await pair.replica.call('exists', 'holdfast:a')).toBe(1)
+    pair.replica.pause()
+    await expect(holdfast.mutex('b').acquire({ minHoldMs: HOUR_MS })).rejects.toMatchObject({
+      code: 'HOLDFAST_TOO_FEW_REPLICAS',
+    })
+    await granted(holdfast.mutex('b').tryAcquire())
+  })
+})
