@@ -28,14 +28,14 @@ import { slotOfKey } from './clients/base/slots.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { transientError } from './errors.ts'
+import { Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import { listLocks } from './inspection.ts'
 import { createKeyCache, type LockKeys } from './keys.ts'
+import { LeaseProtection } from './lease-protection.ts'
 import { registerNodeList } from './node-lists.ts'
 import { deliver, GrantChannels } from './notifications.ts'
 import type { RedisSettings } from './options.ts'
-import { Handshakes, pauseEndFor, type ServerState } from './recovery/handshakes.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
-import { LeaseProtection } from './recovery/protection.ts'
 import { isLong, spanOf } from './recovery/spans.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
@@ -370,8 +370,8 @@ export class RedisEngine implements Engine {
   }
 
   /**
-   * Entries can share a renewal request if they use the same script, hash slot and pause. Long leases
-   * wait for replicas, which must not delay short ones.
+   * Entries can share a renewal request if they use the same script, hash slot and pause. Long
+   * leases wait for replicas, which must not delay short ones.
    */
   #groupOf(entry: QueueEntry): string {
     const { name, shape } = entry

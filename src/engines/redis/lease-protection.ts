@@ -1,13 +1,13 @@
-import type { Clock, Timer } from '../../../core/contract/clock.ts'
-import type { EntryStatus, Held, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
-import { EngineError, ReplicaError, ShapeError } from '../../../core/contract/errors.ts'
-import { POLL } from '../../shared/mailboxes.ts'
-import { transientError } from '../errors.ts'
-import type { Requests } from '../requests.ts'
-import type { Handshakes, ServerState } from './handshakes.ts'
-import { type HeldLease, HeldLeases } from './held-leases.ts'
-import { awaitReplication, REPLICATION_TIMEOUT_MS } from './replication.ts'
-import { isLong, mustSurvive, pauseFor, RECLAIM_WINDOW_MS } from './spans.ts'
+import type { Clock, Timer } from '../../core/contract/clock.ts'
+import type { EntryStatus, Held, QueueEntry, Unknown } from '../../core/contract/engine.ts'
+import { EngineError, ReplicaError, ShapeError } from '../../core/contract/errors.ts'
+import { POLL } from '../shared/mailboxes.ts'
+import { transientError } from './errors.ts'
+import type { Handshakes, ServerState } from './handshake.ts'
+import { type HeldLease, HeldLeases } from './recovery/held-leases.ts'
+import { awaitReplication, REPLICATION_TIMEOUT_MS } from './recovery/replication.ts'
+import { isLong, mustSurvive, pauseFor, RECLAIM_WINDOW_MS } from './recovery/spans.ts'
+import type { Requests } from './requests.ts'
 
 /** A server that lost power closes no connection, so only a request reveals the failover. */
 const HEARTBEAT_MS = RECLAIM_WINDOW_MS / 5
