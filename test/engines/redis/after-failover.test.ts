@@ -2,9 +2,9 @@
 import { connect, type Holdfast, type Lease } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { type Pair, startPair } from '../../support/roles.ts'
-import { type RunningServer, startServer } from '../../support/servers.ts'
+import { startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { endFirstPause, TIMEOUTS } from './recovery/support.ts'
+import { endFirstPause, promote, TIMEOUTS } from './recovery/support.ts'
 
 const TTL_MS = 2000
 const WAITS = { afterFailover: 'wait', ...TIMEOUTS, ttlMs: TTL_MS } as const
@@ -15,12 +15,6 @@ async function two(url: string): Promise<[Holdfast, Holdfast]> {
   const [one, other] = [await connect(url, WAITS), await connect(url, WAITS)]
   for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
   return [one, other]
-}
-
-/** Promoted behind connections that stay open, as a proxy may lead them to another server. */
-async function otherHistory(server: RunningServer): Promise<void> {
-  await server.call('replicaof', server.host, server.port)
-  await server.call('replicaof', 'no', 'one')
 }
 
 /** The replica takes over without what was written since it was stopped. */
@@ -178,7 +172,7 @@ describe('a server that lost the newest leases', () => {
     await using _other = other
     const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })
     const done = await one.mutex('b').acquire({ ttlMs: 20_000 })
-    await otherHistory(server)
+    await promote(server)
     await lease.renew()
     for (const name of ['a', 'b']) {
       expect((await other.forceRelease(name)).broken).toHaveLength(1)

@@ -6,17 +6,19 @@ import { describe, expect, it, vi } from 'vitest'
 import * as keys from '../../../../src/engines/redis/keys.ts'
 import { startCluster } from '../../../support/cluster.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
-import { type RunningServer, startServer } from '../../../support/servers.ts'
+import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
-import { endFirstPause, granted, HOUR_MS, KINDS, protectedClient, TIMEOUTS } from './support.ts'
+import {
+  endFirstPause,
+  granted,
+  HOUR_MS,
+  KINDS,
+  promote,
+  protectedClient,
+  TIMEOUTS,
+} from './support.ts'
 
 const RECORD = '{holdfast:}~history'
-
-/** Connections stay open, as behind a proxy that switches servers. */
-async function promote(server: RunningServer): Promise<void> {
-  await server.call('replicaof', server.host, server.port)
-  await server.call('replicaof', 'no', 'one')
-}
 
 describe('the recovery pause', () => {
   it.each(KINDS)('applies to the first %s requested after a promotion', async (_, tryLock) => {

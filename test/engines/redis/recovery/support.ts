@@ -6,6 +6,7 @@ import {
   type LeaseOptions,
 } from 'holdfast'
 import { connectRedis } from 'holdfast/redis'
+import { connect as connectRaw } from '../../../support/raw-redis.ts'
 import type { RunningServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 
@@ -76,4 +77,20 @@ export async function cutReplication(
   await until(async () => (await offsetOf(replica)) >= offset, { what: 'replication', everyMs: 50 })
   await replica.call('config', 'set', 'masterauth', 'wrong')
   await primary.call('client', 'kill', 'type', 'replica')
+}
+
+/**
+ * Promotes a server behind open connections, like a proxy that switches servers. It is atomic,
+ * because a client that saw the demotion would prove that nothing was lost and end the pause.
+ */
+export async function promote({ host, port }: RunningServer): Promise<void> {
+  const connection = await connectRaw(port)
+  try {
+    await connection.call('multi')
+    await connection.call('replicaof', host, port)
+    await connection.call('replicaof', 'no', 'one')
+    await connection.call('exec')
+  } finally {
+    connection.close()
+  }
 }
