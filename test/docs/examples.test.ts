@@ -54,6 +54,7 @@ const examples: Example[] = pages.flatMap((page) =>
 
 /** Blocks that are not run here, by page and language, and what sees to them instead. */
 const otherwise: Readonly<Record<string, string>> = {
+  'docs/internals/redis.md sh': 'test/engines/redis/recovery/campaign.test.ts',
   'ARCHITECTURE.md ': 'a picture of the folders',
   'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
