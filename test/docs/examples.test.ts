@@ -54,6 +54,8 @@ const examples: Example[] = pages.flatMap((page) =>
 
 /** Blocks that are not run here, by page and language, and what sees to them instead. */
 const otherwise: Readonly<Record<string, string>> = {
+  'docs/internals/redis.md sh': 'test/engines/redis/recovery/campaign.test.ts',
+  'docs/internals/postgres.md sh': 'the campaign in test/engines/postgres/recovery',
   'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
   'README.zh-CN.md python': 'run by recipes.test.ts',

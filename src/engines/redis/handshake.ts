@@ -1,30 +1,35 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
+import type { Recovery } from '../../core/contract/engine.ts'
 import { backoffMs } from '../../core/timing/backoff.ts'
+import { warn } from '../../system/warnings.ts'
 import type { ServerClocks } from '../shared/server-clock.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
+import { transientError } from './errors.ts'
+import { NO_REPLICATION_ID } from './findings/server.ts'
 import { recoveryKey } from './keys.ts'
 import type { RedisSettings } from './options.ts'
+import type { HeldLease } from './recovery/held-leases.ts'
+import { lowestSlotOfShard } from './recovery/shards.ts'
+import { MAX_PAUSE_MS, RECLAIM_WINDOW_MS } from './recovery/spans.ts'
 import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { handshake } from './scripts.generated.ts'
 
-/** TTL of the server's recovery record, on top of the longest lease TTL. */
-const RECORD_TTL_MS = 300_000
+/** The recovery record keeps a lease's span for at least this long, on top of the span itself. */
+const PERIOD_MS = 300_000
 /** After this long, the next call refreshes the record in the background. */
-const REFRESH_MS = RECORD_TTL_MS / 3
-/** After this long, the next call waits for the refresh, because the record may expire soon. */
-const STALE_MS = (RECORD_TTL_MS * 2) / 3
-/**
- * How often scripts verify the replication ID on an open connection. Only a proxy can switch
- * servers without closing it.
- */
-const VERIFY_INTERVAL_MS = 1000
+const REFRESH_MS = PERIOD_MS / 3
+/** After this long, the next call waits for the refresh, because the record may drop a span. */
+const STALE_MS = (PERIOD_MS * 2) / 3
 /** Backoff range for polling paused and disconnected servers. */
 const MIN_POLL_MS = 25
 const MAX_POLL_MS = 1000
 
 /** The result of a handshake. */
-interface ServerState {
+export interface ServerState {
+  readonly server: string
+  /** The server's lowest slot in this client's slot map. */
+  readonly slot: number | undefined
   /** Key of the recovery record. */
   readonly key: string
   /** Empty if the server does not report it. Data loss cannot be detected then. */
@@ -33,12 +38,25 @@ interface ServerState {
   readonly completedAt: number
   /** End of the recovery pause on the server's clock, or 0. */
   readonly pausedUntilMs: number
-  /** The longest lease that may be requested without another handshake. */
+  /** The longest span that a holder may rely on without another handshake. */
   readonly ttlMs: number
   /** The longest TTL that a valid lease may have, including TTLs announced in the last period. */
   readonly maxTtlMs: number
-  /** When the last request that verified the replication ID was sent. */
-  verifiedAt: number
+  /** The server's time at the handshake. */
+  readonly nowMs: number
+  /** When the server lost leases whose spans it does not know, or 0. */
+  readonly blindSinceMs: number
+  /** The replication offset that covers every earlier write. */
+  readonly offset: number
+  /** The number of online replicas. */
+  readonly replicas: number
+}
+
+interface HandshakeListener {
+  /** A recovery pause ended, which may be earlier than waiters expect. */
+  resumed(): void
+  /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
+  connected(): void
 }
 
 /** The final replication offset of a primary that has become a replica. */
@@ -58,17 +76,18 @@ export class Handshakes {
   readonly #clocks: ServerClocks
   readonly #clock: Clock
   readonly #settings: RedisSettings
-  /** Called when a recovery pause ends, which may be earlier than waiters expect. */
-  readonly #onResume: () => void
+  readonly #listener: HandshakeListener
   readonly #states = new Map<string, ServerState>()
-  readonly #pending = new Map<string, Promise<void>>()
+  readonly #pending = new Map<string, Promise<ServerState>>()
   /** By record key. Survives disconnects, so that it can be sent to the server's successor. */
   readonly #lastKnown = new Map<string, ServerState & { readonly lastReplyAt: number }>()
-  /** Servers that disconnected while their leases may still be valid. */
+  /** Record keys of servers that disconnected while their leases may still be valid. */
   readonly #disconnected = new Set<string>()
   #demotion: Demotion | undefined
-  /** The longest TTL requested since the last handshake. */
-  #requestedTtlMs: number
+  /** By record key: the longest span granted since the last handshake. */
+  readonly #grantedMs = new Map<string, number>()
+  /** By slot. Cached, because a key for a given slot is found by brute force. */
+  readonly #recordKeys = new Map<number | undefined, string>()
   #timer: Timer | undefined
   #closed = false
 
@@ -77,84 +96,99 @@ export class Handshakes {
     requests: Requests,
     clocks: ServerClocks,
     settings: RedisSettings,
-    onResume: () => void,
+    listener: HandshakeListener,
   ) {
     this.#transport = transport
     this.#requests = requests
     this.#clocks = clocks
     this.#clock = settings.clock
     this.#settings = settings
-    this.#requestedTtlMs = settings.defaultTtlMs
-    this.#onResume = onResume
-    transport.onDemotion((server, info) => this.#onDemoted(server, info))
+    this.#listener = listener
   }
 
-  /** Returns a promise only if a handshake must complete before a lease of `ttlMs` is requested. */
+  stateOf(server: string): ServerState | undefined {
+    return this.#states.get(server)
+  }
+
+  /** Returns a promise only if a handshake must precede a request for a lease of `spanMs`. */
   ensure(
     server: string,
-    ttlMs: number,
+    spanMs: number,
     operation: string,
     lock?: string,
-  ): Promise<void> | undefined {
-    if (ttlMs > this.#requestedTtlMs) this.#requestedTtlMs = ttlMs
+  ): Promise<unknown> | undefined {
     const state = this.#states.get(server)
-    const announce = () => this.#announceTtl(ttlMs, server, operation, lock)
-    if (state === undefined || ttlMs > state.ttlMs) return announce()
+    if (state === undefined) return this.perform(server, operation, lock)
     const ageMs = this.#clock.now() - state.completedAt
-    if (state.pausedUntilMs > 0) return ageMs >= MIN_POLL_MS ? announce() : undefined
-    if (ageMs < REFRESH_MS) return undefined
-    const pending = announce()
-    if (ageMs >= STALE_MS) return pending
+    const isPaused = pauseEndFor(state, spanMs) > 0
+    if (ageMs < (isPaused ? MIN_POLL_MS : REFRESH_MS)) return undefined
+    const pending = this.perform(server, operation, lock)
+    if (isPaused || ageMs >= STALE_MS) return pending
     // A later call reports the failure if it persists.
     pending.catch(() => {})
     return undefined
   }
 
-  /** Loops because a handshake already in flight may have announced a shorter TTL. */
-  async #announceTtl(ttlMs: number, ...args: Parameters<Handshakes['perform']>): Promise<void> {
-    const [server] = args
-    const announcedTtlMs = () => this.#states.get(server)?.ttlMs ?? Number.POSITIVE_INFINITY
-    do {
-      // A handshake with another server may have reset it.
-      this.#requestedTtlMs = Math.max(this.#requestedTtlMs, ttlMs)
-      await this.perform(...args)
-    } while (announcedTtlMs() < ttlMs)
+  /** Makes the next handshake record a span. Only grants count, so a refusal extends no pause. */
+  noteGrant({ key }: ServerState, spanMs: number): void {
+    if (spanMs > (this.#grantedMs.get(key) ?? 0)) this.#grantedMs.set(key, spanMs)
   }
 
-  /** The argument for lua/includes/recovery.lua, or `undefined` if the script need not check. */
-  recoveryArgument(server: string, now: number): string | undefined {
-    // A node without slots is importing from a live node, so nothing was lost.
-    if (
-      this.#transport.topology === 'cluster' &&
-      this.#transport.firstSlotOf(server) === undefined
-    ) {
-      return undefined
-    }
-    const state = this.#states.get(server)
-    if (state === undefined) return '- 0'
-    if (state.replicationId === '') return undefined
-    const isVerified =
-      state.pausedUntilMs === 0 &&
-      !this.#transport.reconnectsSilently &&
-      now - state.verifiedAt < VERIFY_INTERVAL_MS
-    return isVerified ? undefined : `${state.replicationId} ${state.pausedUntilMs}`
+  /** The argument for lua/includes/recovery.lua, or `undefined` if the server cannot check it. */
+  recoveryArgument(
+    state: ServerState | undefined,
+    spanMs: number,
+    lease?: HeldLease,
+  ): string | undefined {
+    if (state === undefined) return '-'
+    const { replicationId } = state
+    if (replicationId === '' && lease === undefined) return undefined
+    const untilMs = pauseEndFor(state, spanMs)
+    if (lease === undefined) return untilMs === 0 ? replicationId : `${replicationId} ${untilMs}`
+    const heldMs = Math.floor(this.#clock.now() - lease.grantedAt)
+    const mayBeLost = lease.replicationId === replicationId ? 0 : 1
+    return `${replicationId || '*'} ${untilMs} ${lease.fence} ${heldMs} ${mayBeLost}`
   }
 
-  /** Records that a script sent at `sentAt` found the expected replication ID. */
-  markVerified(server: string, sentAt: number): void {
-    const state = this.#states.get(server)
-    if (state !== undefined) state.verifiedAt = Math.max(state.verifiedAt, sentAt)
+  /** Reads the server's pause, as it applies to leases with the default TTL. */
+  async recovery(server: string, operation: string, lock?: string): Promise<Recovery | undefined> {
+    const state = await this.performNext(server, operation, lock)
+    const remainingMs = pauseEndFor(state, this.#settings.defaultTtlMs) - state.nowMs
+    return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
   }
 
-  isPaused(server: string): boolean {
-    return (this.#states.get(server)?.pausedUntilMs ?? 0) > 0
+  /** Ends the server's pause, and resolves to whether there was one. */
+  async endRecovery(server: string): Promise<boolean> {
+    const before = await this.performNext(server, 'endRecovery')
+    await this.#perform(before.server, 'endRecovery', undefined, 0, true)
+    return pauseEndFor(before, MAX_PAUSE_MS) > 0
+  }
+
+  /** Whether any process with `afterFailover: 'wait'` uses the server. */
+  async hasRecord(server: string, operation: string): Promise<boolean> {
+    const key = await this.#findRecordKey(server, operation, undefined, 0)
+    const count = await this.#requests.send(operation, undefined, (transport, timeoutMs) =>
+      transport.command('exists', [key], { timeoutMs, key }),
+    )
+    return count === 1
+  }
+
+  /** Like `perform`, but never joins a handshake that started before this call. */
+  async performNext(server: string, operation: string, lock?: string): Promise<ServerState> {
+    await this.#pending.get(server)
+    return await this.perform(server, operation, lock)
   }
 
   /**
    * Performs a handshake, or joins the one in flight. Rejects with `EngineError` if the server does
    * not respond. `minTimeoutMs` extends the command timeout.
    */
-  perform(server: string, operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {
+  perform(
+    server: string,
+    operation: string,
+    lock?: string,
+    minTimeoutMs = 0,
+  ): Promise<ServerState> {
     const existing = this.#pending.get(server)
     if (existing !== undefined) return existing
     const pending = this.#perform(server, operation, lock, minTimeoutMs).finally(() => {
@@ -174,16 +208,16 @@ export class Handshakes {
     if (state === undefined) return
     this.#states.delete(server)
     const lastReplyAt = Math.max(this.#clocks.of(server).sampledAt, state.completedAt)
-    this.#lastKnown.set(this.#recordKey(server), { ...state, lastReplyAt })
+    this.#lastKnown.set(state.key, { ...state, lastReplyAt })
     if (lastReplyAt + state.maxTtlMs < this.#clock.now()) return
-    this.#disconnected.add(server)
+    this.#disconnected.add(state.key)
     this.#schedulePoll()
   }
 
   /** A record is stored in its server's lowest slot, which may have changed. */
   onSlotsMoved(): void {
-    for (const [server, { key }] of this.#states) {
-      if (key !== this.#recordKey(server)) this.forget(server)
+    for (const [server, { slot }] of this.#states) {
+      if (slot !== this.#transport.firstSlotOf(server)) this.forget(server)
     }
   }
 
@@ -192,12 +226,34 @@ export class Handshakes {
     this.#timer?.cancel()
   }
 
-  #recordKey(server: string): string {
-    return recoveryKey(
-      this.#settings.prefix,
-      this.#transport.keyPrefix,
-      this.#transport.firstSlotOf(server),
-    )
+  /**
+   * Asks a Cluster node for its shard's slots. The client's own map will not do: after a failover
+   * it is corrected one slot at a time, and would lead to a record that no other process uses.
+   */
+  async #findRecordKey(
+    server: string,
+    operation: string,
+    lock: string | undefined,
+    minTimeoutMs: number,
+  ): Promise<string> {
+    let slot = this.#transport.firstSlotOf(server)
+    if (slot !== undefined) {
+      const reply = await this.#requests.send(operation, lock, (transport, timeoutMs) =>
+        transport.command('cluster', ['slots'], {
+          server,
+          timeoutMs: Math.max(timeoutMs, minTimeoutMs),
+        }),
+      )
+      slot = lowestSlotOfShard(reply, slot)
+    }
+    if (slot === undefined && this.#transport.topology === 'cluster') {
+      throw transientError(operation, lock, 'none', 'the Cluster node no longer serves the slot')
+    }
+    const key =
+      this.#recordKeys.get(slot) ??
+      recoveryKey(this.#settings.prefix, this.#transport.keyPrefix, slot)
+    this.#recordKeys.set(slot, key)
+    return key
   }
 
   async #perform(
@@ -205,7 +261,8 @@ export class Handshakes {
     operation: string,
     lock: string | undefined,
     minTimeoutMs: number,
-  ): Promise<void> {
+    endsPause = false,
+  ): Promise<ServerState> {
     const server = await this.#requests.send(
       operation,
       lock,
@@ -216,23 +273,29 @@ export class Handshakes {
         return lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
       },
     )
-    const key = this.#recordKey(server)
-    const ttlMs = this.#requestedTtlMs
-    this.#requestedTtlMs = this.#settings.defaultTtlMs
+    const key =
+      this.#states.get(server)?.key ??
+      (await this.#findRecordKey(server, operation, lock, minTimeoutMs))
+    const ttlMs = this.#grantedMs.get(key) ?? 0
+    this.#grantedMs.delete(key)
     let responder = server
     const sentAt = this.#clock.now()
     const reply = await this.#requests.send(operation, lock, (transport, commandTimeoutMs) => {
       const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
       const args = [handshake.source, 1, key, ...this.#scriptArguments(server, key, ttlMs)]
+      args.push(PERIOD_MS, RECLAIM_WINDOW_MS, MAX_PAUSE_MS, endsPause ? 1 : 0)
       const onReply = (name: string) => {
         responder = name
       }
       return transport.command('eval', args, { timeoutMs, key, server, onServer: onReply })
     })
-    const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl] = reply as readonly Reply[]
+    const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl, blindSince, offset, replicas] =
+      reply as readonly Reply[]
     this.#clocks.of(responder).record(sentAt, Number(nowUs))
-    const wasPaused = this.isPaused(responder)
+    const previous = this.#states.get(responder)
     const state = {
+      server: responder,
+      slot: this.#transport.firstSlotOf(responder),
       key,
       replicationId: asText(replicationId),
       runId: asText(runId),
@@ -240,38 +303,51 @@ export class Handshakes {
       pausedUntilMs: Number(pausedUntil),
       ttlMs: Number(ttl),
       maxTtlMs: Number(maxTtl),
-      verifiedAt: sentAt,
+      nowMs: Math.floor(Number(nowUs) / 1000),
+      blindSinceMs: Number(blindSince),
+      offset: Number(offset),
+      replicas: Number(replicas),
     }
     this.#states.set(responder, state)
-    for (const name of [requested, server, responder]) this.#disconnected.delete(name)
+    if (responder !== server) this.#states.delete(server)
+    this.#disconnected.delete(key)
     this.#lastKnown.set(key, { ...state, lastReplyAt: state.completedAt })
-    if (state.pausedUntilMs > 0) {
-      if (!wasPaused) this.#schedulePoll()
-    } else if (wasPaused) this.#onResume()
+    this.#reportChange(previous, state)
+    return state
   }
 
-  /** ARGV for lua/handshake.lua. */
+  #reportChange(previous: ServerState | undefined, state: ServerState): void {
+    if (!this.#settings.waitsAfterFailover) return
+    if (state.replicationId === '') warn(NO_REPLICATION_ID)
+    const { pausedUntilMs = 0, blindSinceMs = 0, replicationId } = previous ?? {}
+    if (state.pausedUntilMs > 0 && pausedUntilMs === 0) this.#schedulePoll()
+    if (state.pausedUntilMs < pausedUntilMs || state.blindSinceMs < blindSinceMs)
+      this.#listener.resumed()
+    if (state.replicationId !== replicationId) this.#listener.connected()
+  }
+
+  /** The leading ARGV for lua/handshake.lua. */
   #scriptArguments(server: string, key: string, ttlMs: number): readonly (string | number)[] {
     const { replicationId: demotedId = '', offset = 0 } = this.#demotion ?? {}
     const previous = this.#lastKnown.get(key)
     const now = this.#clock.now()
-    // Ignore state so old that the server's record would have expired too.
-    if (previous === undefined || now - previous.completedAt > RECORD_TTL_MS + previous.maxTtlMs) {
-      return ['', '', 0, 0, ttlMs, demotedId, offset, RECORD_TTL_MS]
+    // Ignore state so old that the server's record would have dropped its spans too.
+    if (previous === undefined || now - previous.completedAt > PERIOD_MS + previous.maxTtlMs) {
+      return ['', '', 0, 0, ttlMs, demotedId, offset]
     }
     const lastReplyAt = this.#states.has(server)
       ? this.#clocks.of(server).sampledAt
       : previous.lastReplyAt
     const remainingMs = Math.ceil(Math.max(0, lastReplyAt + previous.maxTtlMs - now))
     const { replicationId, runId, maxTtlMs: knownTtlMs } = previous
-    return [replicationId, runId, knownTtlMs, remainingMs, ttlMs, demotedId, offset, RECORD_TTL_MS]
+    return [replicationId, runId, knownTtlMs, remainingMs, ttlMs, demotedId, offset]
   }
 
   /**
    * Records the final offset of a demoted primary. `info` arrived on the connection used for the
    * handshake, so the server has not restarted and the offset covers every write.
    */
-  #onDemoted(server: string, info: string): void {
+  onDemoted(server: string, info: string): void {
     const replicationId = this.#states.get(server)?.replicationId
     const field = (name: string) => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]
     if (replicationId === undefined || replicationId === '' || field('role') !== 'slave') return
@@ -298,20 +374,35 @@ export class Handshakes {
 
   #poll(): void {
     // Errors are not reported here: callers get them from their own requests.
-    for (const server of [...this.#pausedServers, ...this.#disconnected]) {
-      this.perform(server, 'connect').catch(() => this.#dropIfExpired(server))
+    for (const server of this.#pausedServers) this.perform(server, 'connect').catch(() => {})
+    for (const key of this.#disconnected) {
+      this.perform(this.#transport.serverOf(key), 'connect').then(
+        () => this.#disconnected.delete(key),
+        () => this.#dropIfExpired(key),
+      )
     }
   }
 
   /** Stops polling an unreachable server once all its leases have expired. */
-  #dropIfExpired(server: string): void {
-    const previous = this.#lastKnown.get(this.#recordKey(server))
+  #dropIfExpired(key: string): void {
+    const previous = this.#lastKnown.get(key)
     const hasExpired =
       previous === undefined || previous.lastReplyAt + previous.maxTtlMs < this.#clock.now()
-    if (hasExpired) this.#disconnected.delete(server)
+    if (hasExpired) this.#disconnected.delete(key)
   }
 
   get #pausedServers(): readonly string[] {
-    return [...this.#states.keys()].filter((server) => this.isPaused(server))
+    return [...this.#states.values()]
+      .filter((state) => state.pausedUntilMs > 0)
+      .map(({ server }) => server)
   }
+}
+
+/**
+ * The end of the pause for a request of `spanMs`, or 0. If the server cannot tell which leases it
+ * lost, each request assumes one like its own. That delays no other caller.
+ */
+export function pauseEndFor(state: ServerState, spanMs: number): number {
+  const untilMs = Math.max(state.pausedUntilMs, state.blindSinceMs + Math.min(spanMs, MAX_PAUSE_MS))
+  return untilMs > state.nowMs ? untilMs : 0
 }
