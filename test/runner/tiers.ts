@@ -34,7 +34,7 @@ const EXTENDED = [
   'test/engines/redis/topologies/**',
   'test/engines/contract/{redis,postgres}-*',
   'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
-  'test/cli/{replicas,switch}.test.ts',
+  'test/cli/{recovery,replicas,switch}.test.ts',
   // Fault injection
   'test/guarantees/chaos/**',
   'test/cli/{loss,outages}.test.ts',
