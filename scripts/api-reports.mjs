@@ -10,10 +10,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { requireFrom } from './packages.mjs'
 
-const { Extractor, ExtractorConfig } = await requireFrom(
-  'docs/reference',
-  '@microsoft/api-extractor',
-)
+const { Extractor, ExtractorConfig } = await requireFrom('docs/site', '@microsoft/api-extractor')
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const kept = join(root, 'docs/api')

@@ -79,8 +79,8 @@ describe('--json', () => {
     expect(objects(version.out)).toEqual([{ version: expect.stringMatching(/^\d+\.\d+\.\d+/) }])
   })
 
-  it('has the fields that docs/cli.md tells, and no others', async () => {
-    const page = readFileSync(new URL('../../docs/cli.md', import.meta.url), 'utf8')
+  it('has the fields that docs/reference/cli.md tells, and no others', async () => {
+    const page = readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8')
     const row = (name: string): string =>
       page.split('\n').find((line) => line.startsWith('| ') && line.includes(`\`${name}\``)) ?? ''
     const tells = (text: string, fields: object) => {

@@ -90,8 +90,8 @@ describe('the exit codes', () => {
   })
 })
 
-describe('docs/cli.md', () => {
-  const page = readFileSync(`${root}docs/cli.md`, 'utf8')
+describe('docs/reference/cli.md', () => {
+  const page = readFileSync(`${root}docs/reference/cli.md`, 'utf8')
 
   it('has the table of exit codes, and no other code', () => {
     const [table = ''] =

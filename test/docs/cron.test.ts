@@ -21,12 +21,12 @@ afterAll(async () => {
 
 /** The lines of the page, without the blanks that align them there. */
 function crontab(): string {
-  const page = readFileSync(join(root, 'docs/cli.md'), 'utf8')
+  const page = readFileSync(join(root, 'docs/reference/cli.md'), 'utf8')
   const block = /```crontab\n([\s\S]*?)```/.exec(page)?.[1] ?? ''
   return block.replaceAll(/ {2,}/g, ' ')
 }
 
-it('the crontab of the man page is that of docs/cli.md', () => {
+it('the crontab of the man page is that of docs/reference/cli.md', () => {
   const page = readFileSync(join(root, 'dist/holdfast.1'), 'utf8')
   expect(page.replaceAll('\\-', '-').replaceAll('\\e', '\\')).toContain(crontab())
 })
@@ -47,7 +47,7 @@ cp "$DESK/crontab" /var/spool/cron/crontabs/root
 chmod 600 /var/spool/cron/crontabs/root
 exec "$CRON" -f`
 
-it('a real cron runs the lines of docs/cli.md, one machine at a time and without a mail', {
+it('a real cron runs the lines of docs/reference/cli.md, one machine at a time and without a mail', {
   tags: ['root', 'cron'],
 }, async () => {
   for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(desk.file(folder))

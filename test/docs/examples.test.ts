@@ -61,23 +61,25 @@ const otherwise: Readonly<Record<string, string>> = {
   'README.zh-CN.md python': 'run by recipes.test.ts',
   'CONTRIBUTING.md sh': 'the scripts of package.json; the test below knows their names',
   'bench/README.md sh': 'the scripts of package.json; the test below knows their names',
-  'docs/acl.md acl': 'loaded into servers by test/engines/redis and test/engines/redis/topologies',
-  'docs/cli.md sh': 'needs programs of the reader; test/cli tries every option',
-  'docs/cli.md crontab': 'run by a real cron in cron.test.ts',
-  'docs/fencing.md ': 'what a run of an example prints',
-  'docs/fencing.md js': 'parts of examples/fencing, compared and run by test/examples',
-  'docs/frameworks.md js': 'part of examples/nestjs, run by test/examples',
-  'docs/frameworks.md yaml': 'written by test/adoption, with the key that pnpm asks for',
-  'docs/migrating.md js': 'code of the other libraries, before the change',
-  'docs/migrating.md sh': 'run by recipes.test.ts',
-  'docs/migrating.md python': 'run by recipes.test.ts',
-  'docs/migrating.md go': 'needs Go, which no test obtains',
-  'docs/postgres.md js': 'only shows an option, which test/engines/contract uses',
-  'docs/postgres.md sh': 'run by test/cli',
-  'docs/postgres.md sql': 'run by test/engines/postgres',
-  'docs/quorum.md js': 'only shows an address; test/engines/quorum connects to such',
-  'docs/sqlite.md sh': 'makes a folder for all users of the machine, which takes root',
-  'docs/telemetry.md ': 'what test/engines/redis/command-log.test.ts expects',
+  'docs/engines/redis-permissions.md acl':
+    'loaded into servers by test/engines/redis and test/engines/redis/topologies',
+  'docs/reference/cli.md sh': 'needs programs of the reader; test/cli tries every option',
+  'docs/reference/cli.md crontab': 'run by a real cron in cron.test.ts',
+  'docs/guides/fencing-tokens.md ': 'what a run of an example prints',
+  'docs/guides/fencing-tokens.md js':
+    'parts of examples/fencing, compared and run by test/examples',
+  'docs/guides/frameworks.md js': 'part of examples/nestjs, run by test/examples',
+  'docs/guides/frameworks.md yaml': 'written by test/adoption, with the key that pnpm asks for',
+  'docs/guides/migrating.md js': 'code of the other libraries, before the change',
+  'docs/guides/migrating.md sh': 'run by recipes.test.ts',
+  'docs/guides/migrating.md python': 'run by recipes.test.ts',
+  'docs/guides/migrating.md go': 'needs Go, which no test obtains',
+  'docs/engines/postgres.md js': 'only shows an option, which test/engines/contract uses',
+  'docs/engines/postgres.md sh': 'run by test/cli',
+  'docs/engines/postgres.md sql': 'run by test/engines/postgres',
+  'docs/engines/quorum.md js': 'only shows an address; test/engines/quorum connects to such',
+  'docs/engines/sqlite.md sh': 'makes a folder for all users of the machine, which takes root',
+  'docs/reference/telemetry.md ': 'what test/engines/redis/command-log.test.ts expects',
   'test/guarantees/chaos/RECORD.md sh': 'how to repeat a run that takes hours',
 }
 
@@ -188,18 +190,18 @@ describe('examples in the documents', () => {
   })
 })
 
-describe('docs/errors.md', () => {
+describe('docs/reference/errors.md', () => {
   it('has one heading for each code, and no other', () => {
     const errors = readFileSync(join(root, 'src/core/contract/errors.ts'), 'utf8')
     const codes = new Set([...errors.matchAll(/'(HOLDFAST_[A-Z_]+)'/g)].map(([, code]) => code))
-    const page = readFileSync(join(root, 'docs/errors.md'), 'utf8')
+    const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
     const headings = [...page.matchAll(/^## (\S+)$/gm)].map(([, code]) => code)
     expect(new Set(headings)).toEqual(codes)
     expect(headings).toHaveLength(codes.size)
   })
 })
 
-describe('docs/diagnose.md', () => {
+describe('docs/reference/diagnose.md', () => {
   it('has one heading for each code of a finding, and no other', () => {
     const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter(
       (file) => /(diagnosis[a-z-]*|node-lists|findings\/[a-z-]+)\.ts$/.test(file),
@@ -209,7 +211,7 @@ describe('docs/diagnose.md', () => {
       const given = /(?:code: |new TrialFailure\(\s*)'([a-z-]+)'/g
       return [...source.matchAll(given)].map(([, code]) => code)
     })
-    const page = readFileSync(join(root, 'docs/diagnose.md'), 'utf8')
+    const page = readFileSync(join(root, 'docs/reference/diagnose.md'), 'utf8')
     const headings = [...page.matchAll(/^## (\S+)$/gm)].map(([, code]) => code)
     expect(new Set(headings)).toEqual(new Set(codes))
     expect(headings).toHaveLength(new Set(headings).size)

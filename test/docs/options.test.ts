@@ -51,7 +51,7 @@ it('takes undefined for every option that may be left out', () => {
 
 /** Each section of the page with the rows of its table, by what they begin with. */
 const told = new Map(
-  read('docs/options.md')
+  read('docs/reference/options.md')
     .split(/^## /m)
     .slice(1)
     .map((section) => {

@@ -14,8 +14,8 @@ const LATER = 'try again later'
 
 /** Programs that stay on the recipe, and what they say when they have the lock and when not. */
 const programs = [
-  { page: 'docs/migrating.md', language: 'sh', mine: MINE, later: LATER },
-  { page: 'docs/migrating.md', language: 'python', mine: MINE, later: LATER },
+  { page: 'docs/guides/migrating.md', language: 'sh', mine: MINE, later: LATER },
+  { page: 'docs/guides/migrating.md', language: 'python', mine: MINE, later: LATER },
   { page: 'README.zh-CN.md', language: 'python', mine: '轮到我了', later: '别人正在做' },
 ] as const
 

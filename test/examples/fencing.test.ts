@@ -120,9 +120,9 @@ describe('examples/fencing/s3-store.mjs', () => {
   })
 })
 
-describe('docs/fencing.md', () => {
+describe('docs/guides/fencing-tokens.md', () => {
   it('shows what the examples do', async () => {
-    const page = await readFile(join(root, 'docs/fencing.md'), 'utf8')
+    const page = await readFile(join(root, 'docs/guides/fencing-tokens.md'), 'utf8')
     const blocks = [...page.matchAll(/```js\n\/\/ (\S+)\n([\s\S]*?)```/g)]
     expect(blocks.length).toBeGreaterThan(2)
     for (const [, file = '', code = ''] of blocks) {

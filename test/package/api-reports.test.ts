@@ -16,6 +16,6 @@ it('declares what the reviewed reports say', () => {
 })
 
 it('builds its reference, with a comment on everything public', () => {
-  run('npm', ['run', 'build'], join(root, 'docs/reference'))
-  expect(existsSync(join(root, 'docs/reference/site/index.html'))).toBe(true)
+  run('npm', ['run', 'build'], join(root, 'docs/site'))
+  expect(existsSync(join(root, 'docs/site/dist/index.html'))).toBe(true)
 })

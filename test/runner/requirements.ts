@@ -87,7 +87,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   ecosystem: packages('test/ecosystem'),
   'older-drivers': packages('test/ecosystem/older-drivers'),
   'bench-tools': packages('bench'),
-  'doc-tools': packages('docs/reference'),
+  'doc-tools': packages('docs/site'),
   linux: {
     prepare: () => demand(process.platform === 'linux', 'needs /proc and util-linux'),
     remedy: 'run the tests on Linux',

@@ -16,7 +16,7 @@ export const EXIT = {
   signal: 128,
 } as const
 
-/** Shown in `holdfast --help`, the man page and docs/cli.md. */
+/** Shown in `holdfast --help`, the man page and docs/reference/cli.md. */
 export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] = [
   ['0', 'Done. With run and elect: the command ended with 0.'],
   [

@@ -13,7 +13,7 @@ export interface LockOptions {
   readonly steal?: boolean | undefined
 }
 
-/** A granted lock. `fence` and `signal` are not in the specification: see docs/web-locks.md. */
+/** A granted lock. `fence` and `signal` are not in the specification: see docs/reference/web-locks.md. */
 export interface Lock {
   readonly name: string
   readonly mode: LockMode

@@ -136,7 +136,7 @@ export class NodeListCheck {
         'the same time, and fences are drawn apart.',
       advice:
         'Give every process the same nodes. To change the list, stop all processes that have the ' +
-        'old one before the first starts with the new one (docs/quorum.md).',
+        'old one before the first starts with the new one (docs/engines/quorum.md).',
     }
   }
 }

@@ -103,7 +103,7 @@ const CUTS: readonly [Fault, Fault, Fault] = [
 ]
 const LOSSES: Fault = { kind: 'data loss', everyMs: [3_000, 9_000], forMs: [100, 2_000] }
 
-/** Away for longer than any lease lasts, as docs/quorum.md asks. */
+/** Away for longer than any lease lasts, as docs/engines/quorum.md asks. */
 const LONG_LOSSES: Fault = { kind: 'data loss', everyMs: [6_000, 12_000], forMs: [5_500, 8_000] }
 
 const base = { weather: ROUGH, drift: 0.004, forMs: 40_000, workload: BUSY } as const

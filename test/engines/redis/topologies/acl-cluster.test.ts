@@ -8,7 +8,10 @@ import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { GlideClusterClient } from '../../../support/glide.ts'
 import { until } from '../../../support/until.ts'
 
-const page = readFileSync(new URL('../../../../docs/acl.md', import.meta.url), 'utf8')
+const page = readFileSync(
+  new URL('../../../../docs/engines/redis-permissions.md', import.meta.url),
+  'utf8',
+)
 const rules = (/```acl\n([^`]+)```/.exec(page)?.[1] ?? '').split(/\s+/).filter(Boolean)
 const row = (first: string): string =>
   new RegExp(`^\\| ${first} +\\|(.*)\\|$`, 'm').exec(page)?.[1]?.replaceAll('\\|', '|') ?? ''
@@ -133,10 +136,13 @@ describe('a user of a Cluster with few rights', () => {
     ],
   ]
 
-  it.each(ways)('can do everything with those of docs/acl.md through %s', async (way, open) => {
-    await exercise(open, await newUser(way === GLIDE ? [...all, ...forGlide] : all))
-    expect(await refused(cluster, way === GLIDE ? GLIDES_OWN : CLIENTS_OWN)).toEqual([])
-  })
+  it.each(ways)(
+    'can do everything with those of docs/engines/redis-permissions.md through %s',
+    async (way, open) => {
+      await exercise(open, await newUser(way === GLIDE ? [...all, ...forGlide] : all))
+      expect(await refused(cluster, way === GLIDE ? GLIDES_OWN : CLIENTS_OWN)).toEqual([])
+    },
+  )
 
   it('reads rights from the page', () => {
     expect(added).toContain('+cluster|slots')

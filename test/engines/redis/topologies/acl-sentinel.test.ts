@@ -10,7 +10,10 @@ import { type RunningSentinel, startSentinel } from '../../../support/sentinel.t
 import { type RunningServer, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 
-const page = readFileSync(new URL('../../../../docs/acl.md', import.meta.url), 'utf8')
+const page = readFileSync(
+  new URL('../../../../docs/engines/redis-permissions.md', import.meta.url),
+  'utf8',
+)
 const rules = (/```acl\n([^`]+)```/.exec(page)?.[1] ?? '').split(/\s+/).filter(Boolean)
 
 /** What the table says for a row: rights at the servers, and at the Sentinels. */
@@ -121,15 +124,18 @@ describe('a user with few rights', () => {
     ['GLIDE', 'GLIDE', throughGlide],
   ] as const
 
-  it.each(ways)('can do everything with those of docs/acl.md for %s: %s', async (row, _, open) => {
-    const { own, sentinels } = rightsFor(row)
-    expect(own.length).toBeGreaterThan(0)
-    await allow(own, sentinels)
-    await using a = await open()
-    await using b = await open()
-    await handOver(a, b)
-    expect(await refused(everyone())).toEqual([])
-  })
+  it.each(ways)(
+    'can do everything with those of docs/engines/redis-permissions.md for %s: %s',
+    async (row, _, open) => {
+      const { own, sentinels } = rightsFor(row)
+      expect(own.length).toBeGreaterThan(0)
+      await allow(own, sentinels)
+      await using a = await open()
+      await using b = await open()
+      await handOver(a, b)
+      expect(await refused(everyone())).toEqual([])
+    },
+  )
 
   const each = ways
     .filter(([, title]) => title !== 'node-redis 5')

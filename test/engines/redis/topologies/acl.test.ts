@@ -9,14 +9,17 @@ import { type RunningServer, startServer } from '../../../support/servers.ts'
 import { describeOnce, describeServers } from '../../../support/servers-under-test.ts'
 import { until } from '../../../support/until.ts'
 
-const page = readFileSync(new URL('../../../../docs/acl.md', import.meta.url), 'utf8')
+const page = readFileSync(
+  new URL('../../../../docs/engines/redis-permissions.md', import.meta.url),
+  'utf8',
+)
 const rules = (/```acl\n([^`]+)```/.exec(page)?.[1] ?? '').split(/\s+/).filter(Boolean)
 const rights = rules.filter((rule) => /^[~&+]/.test(rule))
 
 /** Without these a waiter is served all the same, by its own looks. */
 const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping']
 
-describeOnce('docs/acl.md', () => {
+describeOnce('docs/engines/redis-permissions.md', () => {
   it('allows every command of the scripts, and no other', () => {
     const sources = Object.values(scripts).map(({ source }) => source)
     const called = sources.flatMap((source) =>
@@ -158,7 +161,7 @@ describeServers('a user with few rights', (name) => {
     }
   }
 
-  it('can do everything with those of docs/acl.md', async () => {
+  it('can do everything with those of docs/engines/redis-permissions.md', async () => {
     // Also what a server does not have cached yet.
     await server.call('script', 'flush')
     expect(await failures(rules)).toEqual([])
