@@ -8,6 +8,7 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Records,
   Recovery,
   ReleaseOptions,
   Unknown,
@@ -16,7 +17,8 @@ import { EngineError, type Outcome } from '../core/contract/errors.ts'
 
 /**
  * The operations that a fault can affect. `push` is the notification of a waiter. `inspect`
- * includes `Engine.recovery`, and `release` includes `Engine.endRecovery`.
+ * includes `Engine.recovery` and `Records.read`, `release` includes `Engine.endRecovery`, `renew`
+ * includes `Records.write`, and `list` includes `Records.list`.
  */
 export type Operation = 'acquire' | 'push' | 'renew' | 'release' | 'inspect' | 'list'
 
@@ -85,6 +87,7 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
 class FaultyEngine implements Engine {
   readonly name: string
   readonly guarantees: Guarantees
+  declare readonly records?: Records
   declare readonly recovery?: () => Promise<Recovery | null>
   declare readonly endRecovery?: () => Promise<boolean>
   readonly #engine: Engine
@@ -103,6 +106,14 @@ class FaultyEngine implements Engine {
     if (recovery) this.recovery = () => this.#inject('inspect', recovery)
     const endRecovery = engine.endRecovery?.bind(engine)
     if (endRecovery) this.endRecovery = () => this.#inject('release', endRecovery)
+    const { records } = engine
+    if (records === undefined) return
+    this.records = {
+      read: (kind, name) => this.#inject('inspect', () => records.read(kind, name), name),
+      write: (entry, record) =>
+        this.#inject('renew', () => records.write(entry, record), entry.name),
+      list: (kind, query) => this.#inject('list', () => records.list(kind, query)),
+    }
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {

@@ -234,6 +234,47 @@ export interface NodeRegistration {
   }[]
 }
 
+/** `result` is a result of `once`, and `job` is a job's history. A name can have one of each. */
+export type RecordKind = 'result' | 'job'
+
+/** The reply to `Records.read`. */
+export interface RecordSnapshot {
+  /** The stored text, or `null` if there is none or it has expired. */
+  readonly value: string | null
+  /** The engine's wall-clock time, in whole milliseconds since the Unix epoch. */
+  readonly nowMs: number
+}
+
+/** A new value for a record. */
+export interface RecordWrite {
+  readonly kind: RecordKind
+  /** JSON text of at most 2 MiB in UTF-8. It must not appear in errors, logs or `inspect`. */
+  readonly value: string
+  /** The retention time from this write: an integer from 1 ms to 100 years. */
+  readonly keepMs: number
+  /** A positive integer that increases with each write of one identity. A retry repeats it. */
+  readonly sequence: number
+}
+
+/**
+ * Small values that are stored under a lock's name and outlive its leases. They are as durable as
+ * the engine allows. A record does not make its lock appear in `Engine.inspect` or `Engine.list`.
+ */
+export interface Records {
+  /** Reads a record in one round trip, without a lease, and even during a recovery pause. */
+  read(kind: RecordKind, name: string): Promise<RecordSnapshot>
+  /**
+   * Replaces the record of `entry.name`, atomically with a check that `entry` holds that name as a
+   * mutex. Resolves to `false` if it does not. The lease is not renewed.
+   *
+   * If the record was written by the same identity with this `sequence` or a larger one, the call
+   * changes nothing and resolves to `true`, even if the lease has ended since.
+   */
+  write(entry: QueueEntry, record: RecordWrite): Promise<boolean>
+  /** Returns one page of the names that have a record of this kind. */
+  list(kind: RecordKind, query: ListQuery): Promise<LockPage>
+}
+
 /**
  * The storage backend for locks: one weighted queue per lock name.
  *
@@ -254,6 +295,8 @@ export interface Engine {
   /** Short name for messages, such as `redis` or `memory`. */
   readonly name: string
   readonly guarantees: Guarantees
+  /** Needed by `once` and `schedule`, which otherwise fail with `UnsupportedError`. */
+  readonly records?: Records | undefined
   /** Grants or queues the entry. With `wait: false`, the status is `held` or `absent`. */
   acquire(claim: Claim): Promise<EntryStatus>
   /**

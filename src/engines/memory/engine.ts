@@ -10,6 +10,7 @@ import type {
   NodeList,
   NodeRegistration,
   QueueEntry,
+  Records,
   ReleaseOptions,
 } from '../../core/contract/engine.ts'
 import { closedError, ShapeError } from '../../core/contract/errors.ts'
@@ -17,6 +18,7 @@ import { ProcessRef } from '../../system/process-ref.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import type { QueueStatus } from '../shared/queue-status.ts'
 import type { QueueNotification } from './queue.ts'
+import { memoryRecords } from './records.ts'
 import { MemoryStore, type QueueListener } from './store.ts'
 
 /** Options for `memory()`. */
@@ -39,6 +41,7 @@ const GUARANTEES: Guarantees = {
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
   readonly guarantees: Guarantees = GUARANTEES
+  readonly records: Records
   readonly #store: MemoryStore
   /** Core uses this clock too, because the store may come from another copy of the package. */
   readonly clock: Clock
@@ -52,6 +55,7 @@ export class MemoryEngine implements Engine {
     this.#onClose = onClose
     this.#store = options.store ?? new MemoryStore(options.clock ? { clock: options.clock } : {})
     this.clock = options.clock ?? this.#store.clock
+    this.records = memoryRecords(this.#store, (name) => this.#assertOpen(name))
     this.#listener = { closed: false, tell: (notification) => this.#receive(notification) }
   }
 

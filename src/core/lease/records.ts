@@ -1,0 +1,42 @@
+import type { RecordKind, RecordSnapshot, Records, RecordWrite } from '../contract/engine.ts'
+import { UnsupportedError } from '../contract/errors.ts'
+import type { Lease } from './lease.ts'
+import type { Runtime } from './runtime.ts'
+
+/** The longest retention time: 100 years. */
+export const MAX_KEEP_MS = 3_155_760_000_000
+
+/** Not per lease, because leases that are passed by handover share an identity. */
+let lastSequence = 0
+
+/** Returns the engine's records, or throws `UnsupportedError`. */
+export function recordsOf({ engine }: Runtime, lock?: string): Records {
+  if (engine.records !== undefined) return engine.records
+  throw new UnsupportedError(
+    `The ${engine.name} engine cannot store results or job history. ` +
+      'Use the Redis, PostgreSQL, SQLite or memory engine.',
+    lock,
+  )
+}
+
+/** `Records.read`, with retries for up to `requestTimeoutMs`. */
+export async function readRecord(
+  runtime: Runtime,
+  kind: RecordKind,
+  name: string,
+): Promise<RecordSnapshot> {
+  runtime.assertOpen(name)
+  const records = recordsOf(runtime, name)
+  return await runtime.withRetry(() => records.read(kind, name))
+}
+
+/** `Records.write` under the lease of a mutex, with retries for up to `requestTimeoutMs`. */
+export async function writeRecord(
+  runtime: Runtime,
+  lease: Lease,
+  record: Omit<RecordWrite, 'sequence'>,
+): Promise<boolean> {
+  const records = recordsOf(runtime, lease.name)
+  const write = { ...record, sequence: ++lastSequence }
+  return await runtime.withRetry(() => records.write(lease.keepAlive.entry, write))
+}
