@@ -24,6 +24,7 @@ export {
   UnsupportedError,
 } from './core/contract/errors.ts'
 export type { Expectations, Finding, Severity } from './core/contract/finding.ts'
+export type { StorageLocation } from './core/contract/location.ts'
 export type { OwnerInfo } from './core/contract/owner-info.ts'
 export type { Holdfast } from './core/holdfast.ts'
 export type { AllLease } from './core/lease/all-lease.ts'

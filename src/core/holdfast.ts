@@ -14,6 +14,7 @@ import { endRecovery, readRecovery } from './admin/recovery.ts'
 import { sleep } from './contract/clock.ts'
 import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
+import type { StorageLocation } from './contract/location.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
 import { AllLocks, type AllMember } from './locks/all.ts'
@@ -88,6 +89,12 @@ export class Holdfast implements AsyncDisposable {
   /** The engine that stores the locks. */
   get engine(): Engine {
     return this.#runtime.engine
+  }
+
+  /** The engine, address, key prefix and namespace of the locks, without credentials. */
+  get location(): StorageLocation {
+    const { name, storageLocation } = this.#runtime.engine
+    return { engine: name, ...storageLocation }
   }
 
   /**

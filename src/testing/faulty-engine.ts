@@ -85,6 +85,7 @@ export function faultyEngine(engine: Engine, options: FaultOptions): Engine {
 }
 
 class FaultyEngine implements Engine {
+  readonly storageLocation: Engine['storageLocation']
   readonly name: string
   readonly guarantees: Guarantees
   declare readonly records?: Records
@@ -96,6 +97,7 @@ class FaultyEngine implements Engine {
   readonly #plan: FaultPlan
 
   constructor(engine: Engine, { random, clock, plan }: FaultOptions) {
+    this.storageLocation = engine.storageLocation
     this.name = `faulty ${engine.name}`
     this.guarantees = engine.guarantees
     this.#engine = engine

@@ -1,5 +1,6 @@
 import type { EngineError } from './errors.ts'
 import type { Expectations, Finding } from './finding.ts'
+import type { StorageLocation } from './location.ts'
 
 /** The kind of a lock. Engines store it with the lock, along with the capacity. */
 export type Kind = 'mutex' | 'semaphore' | 'read-write' | 'election'
@@ -297,6 +298,8 @@ export interface Engine {
   readonly guarantees: Guarantees
   /** Needed by `once` and `schedule`, which otherwise fail with `UnsupportedError`. */
   readonly records?: Records | undefined
+  /** Where the locks are stored, for display. It must not contain credentials. */
+  readonly storageLocation?: Omit<StorageLocation, 'engine'> | undefined
   /** Grants or queues the entry. With `wait: false`, the status is `held` or `absent`. */
   acquire(claim: Claim): Promise<EntryStatus>
   /**

@@ -42,6 +42,8 @@ import { RequestLimiter } from './request-limiter.ts'
 export { traffic } from './executor.ts'
 
 export interface PostgresSettings extends ExecutorSettings {
+  /** The server's URL without credentials, if known. */
+  readonly address?: string
   /** Without a listener, waiters poll. */
   readonly listener: Listener | undefined
   /** Closes the pool, if the engine owns it. */
@@ -68,6 +70,7 @@ const MAX_CLOCK_SAMPLE_AGE_MS = 60_000
 /** Stores locks in PostgreSQL. Every call is one statement in its own transaction. */
 export class PostgresEngine implements Engine {
   readonly name = 'postgres'
+  readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees = GUARANTEES
   readonly #settings: PostgresSettings
   readonly #executor: Executor
@@ -85,6 +88,7 @@ export class PostgresEngine implements Engine {
 
   constructor(settings: PostgresSettings) {
     const { clock, listener } = settings
+    this.storageLocation = settings.address === undefined ? {} : { address: settings.address }
     this.#settings = settings
     this.#executor = new Executor(settings)
     this.#notifications = new Notifications(this.#mailboxes, this.#executor, clock, listener)

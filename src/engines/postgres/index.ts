@@ -27,6 +27,7 @@ import {
   invokeOnSharedPool,
 } from './invocation.ts'
 import { Listener, sharedListener } from './listener.ts'
+import { addressOf } from './url.ts'
 
 export { guard } from './guard.ts'
 export { postgresSchema } from './schema.ts'
@@ -161,6 +162,7 @@ function createEngineForUrl(url: string, options: PostgresOptions): PostgresEngi
     isMultiStatement: true,
     listener: connector && new Listener(connector, clock),
     closePool,
+    address: addressOf(url),
   })
 }
 

@@ -53,6 +53,7 @@ const SUPPORTED_KINDS: readonly Kind[] = ['mutex', 'election']
 /** A composite engine: an entry holds a lock if it holds it on a majority of the nodes. */
 export class QuorumEngine implements Engine {
   readonly name = 'quorum'
+  readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees
   readonly #context: QuorumContext
   readonly #records: EntryRecords
@@ -76,6 +77,10 @@ export class QuorumEngine implements Engine {
       withoutKinds:
         'A majority of independent nodes bounds no count of holders but one: with more permits ' +
         'than one, each majority admits its own and together they are too many.',
+    }
+    this.storageLocation = {
+      ...engines[0]?.storageLocation,
+      address: nodes.map(({ engine, name }) => engine.storageLocation?.address ?? name).join(','),
     }
     const majority = majorityOf(nodes.length)
     const cleaner = new Cleaner(clock, random)

@@ -73,6 +73,7 @@ interface CheckedCall extends ScriptCall {
  */
 export class RedisEngine implements Engine {
   readonly name = 'redis'
+  readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees = {
     fence: true,
     fifo: true,
@@ -98,6 +99,10 @@ export class RedisEngine implements Engine {
 
   constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
     this.#transport = transport
+    this.storageLocation = {
+      ...(settings.url && { address: settings.url }),
+      prefix: transport.keyPrefix + settings.prefix,
+    }
     this.#settings = settings
     this.#keys = createKeyCache(settings.prefix, transport.keyPrefix)
     this.#requests = new Requests(transport, settings.commandTimeoutMs, replicas)

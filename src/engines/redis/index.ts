@@ -2,7 +2,7 @@ import type { Engine } from '../../core/contract/engine.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import type { AccessOptions, Address } from './clients/base/transport.ts'
-import { maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
+import { addressOf, maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { type TlsOptions, transportFromUrl } from './clients/from-url.ts'
 import { SharedTransport } from './clients/shared-transport.ts'
@@ -161,5 +161,9 @@ export async function openRedis(
   if (tls !== undefined) warnUnknownOptions(tls, TLS_OPTIONS, warn)
   const writes =
     replicas && new ReplicaWrites(await transportFromUrl(parsed, transportOptions, tls), replicas)
-  return new RedisEngine(await transportFromUrl(parsed, transportOptions, tls), settings, writes)
+  return new RedisEngine(
+    await transportFromUrl(parsed, transportOptions, tls),
+    { ...settings, url: addressOf(url, options.database) },
+    writes,
+  )
 }

@@ -56,6 +56,8 @@ export interface RedisOptions extends AccessOptions {
 /** The engine's options, validated and with defaults applied. */
 export interface RedisSettings {
   readonly clock: Clock
+  /** The server's URL without credentials, if known. */
+  readonly url?: string
   readonly prefix: string
   readonly commandTimeoutMs: number
   readonly fenceTtlMs: number

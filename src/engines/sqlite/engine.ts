@@ -41,6 +41,7 @@ const UNWATCHED_POLL_MS = 20
 /** Stores locks in a file shared by the processes of one machine. Each call is atomic. */
 export class SqliteEngine implements Engine {
   readonly name = 'sqlite'
+  readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees = GUARANTEES
   /** The runtime adopts this clock, so that both agree on deadlines. */
   readonly clock: Clock
@@ -56,6 +57,7 @@ export class SqliteEngine implements Engine {
   #closed = false
 
   constructor(settings: SqliteSettings) {
+    this.storageLocation = { address: settings.path }
     this.#settings = settings
     this.clock = settings.clock
     this.#database = new Database({

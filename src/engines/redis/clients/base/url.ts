@@ -93,8 +93,17 @@ export function maskUrl(text: string): string {
   } catch {
     return `${schemeOf(text) || 'unknown'}://…`
   }
-  const scheme = schemeOf(text)
   const user = url.username === undefined && url.password === undefined ? '' : '***@'
+  return formatUrl(schemeOf(text), user, url)
+}
+
+/** The servers and database of a valid URL, without credentials. */
+export function addressOf(text: string, database: number | undefined): string {
+  const url = parseRedisUrl(text)
+  return formatUrl(schemeOf(text), '', { ...url, db: database ?? url.db })
+}
+
+function formatUrl(scheme: string, user: string, url: ParsedRedisUrl): string {
   if (url.path !== undefined) {
     return `${scheme}://${user}${url.path}${url.db === 0 ? '' : `?db=${url.db}`}`
   }
