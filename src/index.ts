@@ -27,6 +27,8 @@ export type { Expectations, Finding, Severity } from './core/contract/finding.ts
 export type { StorageLocation } from './core/contract/location.ts'
 export type { OwnerInfo } from './core/contract/owner-info.ts'
 export type { Holdfast } from './core/holdfast.ts'
+export type { JobOutcome, JobRun, JobTiming, SkippedTicks } from './core/jobs/history.ts'
+export type { JobReport, JobsOptions } from './core/jobs/reports.ts'
 export type { AllLease } from './core/lease/all-lease.ts'
 export type { HoldfastEvents, Listener } from './core/lease/events.ts'
 export type { Lease, LeaseState } from './core/lease/lease.ts'

@@ -15,6 +15,7 @@ import { sleep } from './contract/clock.ts'
 import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { StorageLocation } from './contract/location.ts'
+import { forgetJob, type JobReport, type JobsOptions, listJobs } from './jobs/reports.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
 import { AllLocks, type AllMember } from './locks/all.ts'
@@ -203,6 +204,27 @@ export class Holdfast implements AsyncDisposable {
   names(options: NamesOptions = {}): AsyncIterableIterator<string> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.list)
     return names(this.#runtime, options)
+  }
+
+  /**
+   * Returns the last runs of each job of `schedule`, `oncePer` and `--once-per`, sorted by name.
+   * Rejects with `UnsupportedError` if the engine cannot store job history.
+   * @example
+   * ```ts
+   * const unhealthy = (await holdfast.jobs()).filter((job) => job.failed || job.overdue)
+   * ```
+   */
+  jobs(options: JobsOptions = {}): Promise<JobReport[]> {
+    return listJobs(this.#runtime, options)
+  }
+
+  /**
+   * Deletes the history of a retired job, so that it is not reported as overdue, and resolves to
+   * whether there was one. Rejects with `AcquireTimeoutError` if the job's mutex is unavailable.
+   */
+  async forgetJob(name: string): Promise<boolean> {
+    const options = { timeoutMs: 0, minHoldMs: 0 }
+    return await this.mutex(name).run((lease) => forgetJob(this.#runtime, lease), options)
   }
 
   /**

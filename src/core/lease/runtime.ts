@@ -61,8 +61,8 @@ export class Runtime {
   #activeLeases = 0
   #isClosed = false
   #onIdle: (() => void) | undefined
-  readonly #host: string
-  readonly #pid: number
+  readonly host: string
+  readonly pid: number
   readonly #defaultOwnerInfo: string
   readonly #background = new Set<Promise<void>>()
   readonly #retries = new RetryQueue()
@@ -87,8 +87,8 @@ export class Runtime {
       this.reentry,
     )
     this.gate = new StartGate(options.clock, this.scheduler)
-    this.#host = options.host
-    this.#pid = options.pid
+    this.host = options.host
+    this.pid = options.pid
     this.#defaultOwnerInfo = serializeOwnerInfo({ host: options.host, pid: options.pid })
     this.#removeLossListener = options.engine.onLoss?.((cause) =>
       this.reentry.runOutside(() => this.#loseAll(cause)),
@@ -191,8 +191,8 @@ export class Runtime {
   #ownerInfo(label: string | undefined, note: string | undefined): string {
     if (label === undefined && note === undefined) return this.#defaultOwnerInfo
     return serializeOwnerInfo({
-      host: this.#host,
-      pid: this.#pid,
+      host: this.host,
+      pid: this.pid,
       ...(label === undefined ? {} : { label }),
       ...(note === undefined ? {} : { note }),
     })
