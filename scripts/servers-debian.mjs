@@ -10,7 +10,7 @@ import { promisify } from 'node:util'
  * @property {string} program
  * @property {string} [alternative] another installed program that serves as well
  * @property {string[]} sources
- * @property {(major: number) => boolean} accepts
+ * @property {(major: number, minor: number) => boolean} accepts
  */
 /** @typedef {import('./servers-debian.d.mts').Archive} Archive */
 /** @typedef {{ name: string, version: string, sha256: string, depends: string[] }} Package */

@@ -1,5 +1,5 @@
 /** Makes an unpacked program runnable from wherever its folder is. */
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ARCHITECTURE } from './servers-debian.mjs'
@@ -109,10 +109,12 @@ function serverScript(folder, program) {
   const root = join(folder, 'root')
   const loader = loaderIn(root)
   const path = LIBRARIES.map((library) => `$here/${library}`).join(':')
+  // The loader has this option since glibc 2.33.
+  const argv0 = readFileSync(join(root, loader)).includes('--argv0') ? ` --argv0 ${program}` : ''
   return [
     '#!/bin/sh',
     'here=${0%/*}/../root',
-    `exec "$here/${loader}" --argv0 ${program} \\`,
+    `exec "$here/${loader}"${argv0} \\`,
     '  ${HOLDFAST_SERVER_PRELOAD:+--preload "$HOLDFAST_SERVER_PRELOAD"} \\',
     `  --library-path "${path}" "$here/usr/${folderOf(program)}/${program}" "$@"`,
     '',
@@ -121,5 +123,5 @@ function serverScript(folder, program) {
 
 /** @param {string} program */
 function folderOf(program) {
-  return program === 'pgbouncer' ? 'sbin' : 'bin'
+  return ['pgbouncer', 'nutcracker'].includes(program) ? 'sbin' : 'bin'
 }

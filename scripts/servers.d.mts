@@ -1,11 +1,23 @@
 /** The real servers that can be obtained for tests and demos; `redis` is any supported one. */
-export type ServerName = 'redis' | 'redis-7.0' | 'redis-8' | 'valkey-8' | 'valkey-9'
+export type ServerName =
+  | 'redis'
+  | 'redis-6.0'
+  | 'redis-6.2'
+  | 'redis-7.0'
+  | 'redis-8'
+  | 'valkey-8'
+  | 'valkey-9'
 
 /** PostgreSQL, the nearest or the newest: `bin` is `postgres`, other programs lie beside it. */
 export type PostgresName = 'postgresql' | 'postgresql-18'
 
 /** A server, or a Python that has Debian's redis library (`bin` is then that Python). */
-export type ObtainableName = ServerName | PostgresName | 'python3-redis' | 'pgbouncer'
+export type ObtainableName =
+  | ServerName
+  | PostgresName
+  | 'python3-redis'
+  | 'pgbouncer'
+  | 'nutcracker'
 
 export interface ServerBinary {
   name: ObtainableName

@@ -28,12 +28,22 @@ const run = promisify(execFile)
  * @type {Record<import('./servers.mjs').ObtainableName, import('./servers-debian.mjs').Wanted>}
  */
 const CATALOGUE = {
-  // Any supported Redis or Valkey.
+  // The default for tests, some of which configure the server with commands of Redis 7.
   redis: {
     program: 'redis-server',
     alternative: 'valkey-server',
     sources: ['host', 'bookworm', 'conda:redis-server'],
     accepts: (major) => major >= 7,
+  },
+  'redis-6.0': {
+    program: 'redis-server',
+    sources: ['bullseye', 'host'],
+    accepts: (major, minor) => major === 6 && minor === 0,
+  },
+  'redis-6.2': {
+    program: 'redis-server',
+    sources: ['conda:redis-server=6.2'],
+    accepts: (major, minor) => major === 6 && minor === 2,
   },
   'redis-7.0': {
     program: 'redis-server',
@@ -76,6 +86,12 @@ const CATALOGUE = {
     program: 'pgbouncer',
     sources: ['host', 'trixie'],
     accepts: (major) => major >= 1,
+  },
+  // twemproxy
+  nutcracker: {
+    program: 'nutcracker',
+    sources: ['host', 'bookworm'],
+    accepts: () => true,
   },
 }
 
@@ -153,9 +169,18 @@ async function cached(name) {
 async function installed(name, wanted) {
   for (const bin of installedPrograms([wanted.program, wanted.alternative].filter(Boolean))) {
     const version = await versionOf(bin)
-    if (version && wanted.accepts(Number.parseInt(version, 10))) return { name, version, bin }
+    if (version && isAccepted(wanted, version)) return { name, version, bin }
   }
   return undefined
+}
+
+/**
+ * @param {import('./servers-debian.mjs').Wanted} wanted
+ * @param {string} version with or without a Debian epoch
+ */
+function isAccepted(wanted, version) {
+  const [, major, minor] = /^(?:\d+:)?(\d+)\.?(\d*)/.exec(version) ?? []
+  return wanted.accepts(Number(major), Number(minor))
 }
 
 /** @param {string[]} programs */
@@ -164,7 +189,7 @@ function installedPrograms(programs) {
   const chosen = isRedis ? process.env['HOLDFAST_REDIS_SERVER'] : undefined
   const folders = (process.env['PATH'] ?? '').split(delimiter).filter(Boolean)
   if (programs.includes('postgres')) folders.push(...postgresFolders())
-  if (programs.includes('pgbouncer')) folders.push('/usr/sbin')
+  folders.push('/usr/sbin')
   const onPath = programs.flatMap((program) => folders.map((folder) => join(folder, program)))
   return [...(chosen ? [resolve(chosen)] : []), ...onPath].filter((bin) => existsSync(bin))
 }
@@ -183,8 +208,10 @@ async function versionOf(bin) {
   const python = bin.endsWith('python3')
   const args = python ? ['-c', 'import redis; print("v=" + redis.__version__)'] : ['--version']
   try {
-    const { stdout } = await run(bin, args, { timeout: 10_000 })
-    return /(?:\bv=|PostgreSQL\) |PgBouncer )(\d+\.\d+(?:\.\d+)?)/.exec(stdout)?.[1]
+    const { stdout, stderr } = await run(bin, args, { timeout: 10_000 })
+    return /(?:\bv=|PostgreSQL\) |PgBouncer |nutcracker-)(\d+\.\d+(?:\.\d+)?)/.exec(
+      stdout + stderr,
+    )?.[1]
   } catch {
     return undefined
   }
@@ -204,8 +231,9 @@ async function unpack(name, wanted, suite) {
     name === 'python3-redis',
   )
   const main = packages[0]
-  const major = Number.parseInt((main?.version ?? '').replace(/^\d+:/, ''), 10)
-  if (!main || !wanted.accepts(major)) throw new Error(`has only ${main?.version ?? 'nothing'}`)
+  if (!main || !isAccepted(wanted, main.version)) {
+    throw new Error(`has only ${main?.version ?? 'nothing'}`)
+  }
 
   const build = join(await scratch(), `${name}-${randomUUID()}`)
   const debs = join(build, 'debs')

@@ -60,6 +60,8 @@ function demand(condition: boolean, problem: string): void {
 
 export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   redis: server('redis', install('redis-server', 'redis')),
+  'redis-6.0': server('redis-6.0', 'set HOLDFAST_REDIS_SERVER to a redis-server 6.0'),
+  'redis-6.2': server('redis-6.2', conda('redis-server=6.2')),
   'redis-7.0': server('redis-7.0', conda('redis-server=7')),
   'redis-8': server('redis-8', conda('redis-server=8')),
   'valkey-8': server('valkey-8', conda('valkey-server=8')),
@@ -67,6 +69,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
   postgresql: server('postgresql', install('postgresql')),
   'postgresql-18': server('postgresql-18', conda('postgresql=18')),
   pgbouncer: server('pgbouncer', install('pgbouncer')),
+  nutcracker: server('nutcracker', install('nutcracker')),
   'python3-redis': server('python3-redis', 'python3 -m pip install redis'),
   prometheus: {
     prepare: async () => void (await obtainPrometheus()),

@@ -117,7 +117,7 @@ function find(patterns: string[]): string[] {
 }
 
 function parse(list: string): ServerName[] {
-  const known: ServerName[] = ['redis', ...serverNames]
+  const known: ServerName[] = ['redis', 'redis-6.0', 'redis-6.2', ...serverNames]
   return list.split(',').map((name) => {
     const server = known.find((one) => one === name.trim())
     if (server) return server

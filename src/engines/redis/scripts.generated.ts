@@ -20,8 +20,14 @@ local _, holder_fence_ttl = stored_ttls(owner_info)
 fence_ttl = tonumber(holder_fence_ttl or fence_ttl)
 if key_ttl > fence_ttl then fence_ttl = key_ttl end
 local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, expires_at, delay) .. owner_info
-local last =
-redis.pcall('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl, 'GET')
+local record, last = string.format('%.0f', fence) .. grant, nil
+if redis.REDIS_VERSION_NUM then
+last = redis.pcall('SET', key, record, 'PX', fence_ttl, 'GET')
+else
+last = redis.pcall('GET', key)
+local reply = type(last) == 'table' and last or redis.pcall('SET', key, record, 'PX', fence_ttl)
+if reply.err then return nil, reply end
+end
 if not last then return fence, key_ttl end
 if last.err then return nil, last end
 last = tonumber(string.match(last, '^%d+')) or 0
@@ -146,7 +152,11 @@ redis.call('HSET', keys.entries, identity, record)
 end
 local function keep_alive(keys, identity, wait_ttl)
 redis.call('PEXPIRE', keys.queue, QUEUE_TTL)
+if redis.REDIS_VERSION_NUM then
 redis.call('ZADD', keys.alive, 'GT', now + wait_ttl, identity)
+elseif now + wait_ttl > tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) then
+redis.call('ZADD', keys.alive, now + wait_ttl, identity)
+end
 redis.call('PEXPIRE', keys.alive, QUEUE_TTL)
 redis.call('PEXPIRE', keys.entries, QUEUE_TTL)
 end
@@ -376,7 +386,12 @@ if min_ttl < math.huge then wake_head_if_late(keys, min_ttl, caller) end
 return caller_fence
 end
 local function extend_key(key, ms)
+if redis.REDIS_VERSION_NUM then
 return redis.call('PEXPIRE', key, ms, 'GT') == 0 and redis.call('PTTL', key) == -1
+end
+local remaining = redis.call('PTTL', key)
+if remaining ~= -1 then redis.call('PEXPIRE', key, math.max(ms, remaining)) end
+return remaining == -1
 end
 local function extend(lock, identity, lease, ttl, fence_ttl, fence)
 local keys = lock.keys
@@ -610,7 +625,7 @@ end
 /** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: '62d95a27b7f83af84ec547d1a76f1ac30af26cf9',
+  sha1: '528b40cc1f42c388a8dc22aa1c0d8326cb89cf03',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
@@ -683,7 +698,7 @@ return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holde
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: '24311d16277acac71ccdbedaa40f19a0341b748d',
+  sha1: 'e63319a8a595268afc3a9854bd27f1b1aa550608',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
@@ -700,7 +715,13 @@ local fence = now_text
 if #min_text == #fence and min_text > fence then fence = min_text end
 local granted_at = string.sub(now_text, 1, -4)
 local record = fence .. ' ' .. ARGV[1] .. ' ' .. granted_at .. ' 0 ' .. ARGV[6]
-local last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
+local last
+if redis.REDIS_VERSION_NUM then
+last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
+else
+last = redis.call('GET', KEYS[2])
+redis.call('SET', KEYS[2], record, 'PX', ARGV[5])
+end
 if last and last.err then return last end
 if not last or string.find(last, ' ', 1, true) == #fence + 1 and last < fence then
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[4])
@@ -972,7 +993,7 @@ blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: '867b201dae347237b4718830c1568f4de255043f',
+  sha1: '17e2dadc282ec9a708753bf51c257ee8b4cba050',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
@@ -1084,7 +1105,7 @@ return failures
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: '7b5ac47bf823720caf6dbb63bdca81aedbb310a7',
+  sha1: '0f747775066179f9fdcccb2ee4ea14d47f92e36d',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
@@ -1150,7 +1171,7 @@ return { found and 1 or 0, now_us }
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: 'c0ce54cca902b3ce6ce8f5cd9fae5b8e34223f51',
+  sha1: 'eb1b706b18d0cf61eaa3aad450e8ce2080417a6b',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `local identity = ARGV[1]
@@ -1189,7 +1210,13 @@ end
 local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
 local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
 if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
-local last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
+local last
+if redis.REDIS_VERSION_NUM then
+last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
+else
+last = redis.call('GET', KEYS[2])
+redis.call('SET', KEYS[2], fence .. grant, 'PX', fence_ttl)
+end
 if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
 if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
 return nil
@@ -1263,7 +1290,7 @@ return { found and 1 or 0, now_us }
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: '944c06c33f64a93fef1a8a83a23fa439c880b0d7',
+  sha1: 'b9efcb303cb3a8b6a2b991bc5f1dfb6c8cd7f7ea',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
   args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
@@ -1309,7 +1336,7 @@ return renew_all(7, 5, renew)
 /** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: '71f25d1fc4fbb0a582bfdf459588e81136683233',
+  sha1: 'ae92163e00343c7d0a805cf99803c494e69ea647',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
   args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])

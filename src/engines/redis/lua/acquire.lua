@@ -43,7 +43,13 @@ if is_free and is_plain and #min_text <= #now_text then
   local granted_at = string.sub(now_text, 1, -4)
   local record = fence .. ' ' .. ARGV[1] .. ' ' .. granted_at .. ' 0 ' .. ARGV[6]
   -- As the first write, this fails on OOM before anything changes.
-  local last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
+  local last
+  if redis.REDIS_VERSION_NUM then
+    last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
+  else
+    last = redis.call('GET', KEYS[2])
+    redis.call('SET', KEYS[2], record, 'PX', ARGV[5])
+  end
   if last and last.err then return last end
   if not last or string.find(last, ' ', 1, true) == #fence + 1 and last < fence then
     redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[4])

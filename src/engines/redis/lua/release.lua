@@ -60,7 +60,13 @@ if holder == identity and is_plain then
     local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
     if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
     -- As the first write, this fails on OOM before anything changes.
-    local last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
+    local last
+    if redis.REDIS_VERSION_NUM then
+      last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
+    else
+      last = redis.call('GET', KEYS[2])
+      redis.call('SET', KEYS[2], fence .. grant, 'PX', fence_ttl)
+    end
     if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
       -- The clock went backwards or the token was raised. Undo, and use the general path.
       if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end

@@ -21,8 +21,15 @@ local function issue_fence(key, identity, ttl, delay, min_hold, owner_info, fenc
   fence_ttl = tonumber(holder_fence_ttl or fence_ttl)
   if key_ttl > fence_ttl then fence_ttl = key_ttl end
   local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, expires_at, delay) .. owner_info
-  local last =
-    redis.pcall('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl, 'GET')
+  local record, last = string.format('%.0f', fence) .. grant, nil
+  -- Defined since Redis 7.0. Redis 6.0 has no SET GET.
+  if redis.REDIS_VERSION_NUM then
+    last = redis.pcall('SET', key, record, 'PX', fence_ttl, 'GET')
+  else
+    last = redis.pcall('GET', key)
+    local reply = type(last) == 'table' and last or redis.pcall('SET', key, record, 'PX', fence_ttl)
+    if reply.err then return nil, reply end
+  end
   if not last then return fence, key_ttl end
   if last.err then return nil, last end
   last = tonumber(string.match(last, '^%d+')) or 0

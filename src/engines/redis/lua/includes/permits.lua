@@ -258,7 +258,13 @@ end
 -- Raises a key's TTL to at least `ms`. Returns true if that failed because the key has no TTL
 -- (PERSIST, or a copy without TTLs).
 local function extend_key(key, ms)
-  return redis.call('PEXPIRE', key, ms, 'GT') == 0 and redis.call('PTTL', key) == -1
+  if redis.REDIS_VERSION_NUM then
+    return redis.call('PEXPIRE', key, ms, 'GT') == 0 and redis.call('PTTL', key) == -1
+  end
+  -- Redis 6 has no PEXPIRE GT. Write even if the TTL is long enough, as `extend` expects.
+  local remaining = redis.call('PTTL', key)
+  if remaining ~= -1 then redis.call('PEXPIRE', key, math.max(ms, remaining)) end
+  return remaining == -1
 end
 
 -- Extends a lease and raises its fencing token; neither ever decreases. Returns the time left.

@@ -119,7 +119,12 @@ end
 local function keep_alive(keys, identity, wait_ttl)
   -- Start with a write that needs no memory: after one write, a script is exempt from OOM errors.
   redis.call('PEXPIRE', keys.queue, QUEUE_TTL)
-  redis.call('ZADD', keys.alive, 'GT', now + wait_ttl, identity)
+  if redis.REDIS_VERSION_NUM then
+    redis.call('ZADD', keys.alive, 'GT', now + wait_ttl, identity)
+  elseif now + wait_ttl > tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) then
+    -- Redis 6.0 has no ZADD GT.
+    redis.call('ZADD', keys.alive, now + wait_ttl, identity)
+  end
   redis.call('PEXPIRE', keys.alive, QUEUE_TTL)
   redis.call('PEXPIRE', keys.entries, QUEUE_TTL)
 end
