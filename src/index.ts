@@ -1,12 +1,15 @@
 export { connect, createHoldfast } from './connect/connect.ts'
 export type { ConnectOptions, HoldfastOptions } from './connect/options.ts'
-export type {
-  BreakReport,
-  HolderReport,
-  LockReport,
-  WaiterReport,
-} from './core/admin/inspection.ts'
+export type { ContendedLock, RootBlocker, WaitEdge } from './core/admin/blockers.ts'
+export type { BreakReport } from './core/admin/inspection.ts'
+export type { StatusReport } from './core/admin/status.ts'
 export type { Clock, Random, Timer } from './core/contract/clock.ts'
+export type {
+  Deadlock,
+  DeadlockParticipant,
+  HeldLease,
+  WaitInfo,
+} from './core/contract/deadlock.ts'
 export type * from './core/contract/engine.ts'
 export {
   AcquireTimeoutError,
@@ -26,6 +29,7 @@ export {
 export type { Expectations, Finding, Severity } from './core/contract/finding.ts'
 export type { StorageLocation } from './core/contract/location.ts'
 export type { OwnerInfo } from './core/contract/owner-info.ts'
+export type { HolderReport, LockReport, WaiterReport } from './core/contract/report.ts'
 export type { Holdfast } from './core/holdfast.ts'
 export type { JobOutcome, JobRun, JobTiming, SkippedTicks } from './core/jobs/history.ts'
 export type { JobReport, JobsOptions } from './core/jobs/reports.ts'
@@ -56,5 +60,6 @@ export type {
   RenewOptions,
   RunOptions,
   SemaphoreOptions,
+  StatusOptions,
 } from './core/options/options.ts'
 export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'

@@ -6,15 +6,17 @@ import {
   endLockRecovery,
   forceRelease,
   inspect,
-  type LockReport,
   list,
   names,
 } from './admin/inspection.ts'
 import { endRecovery, readRecovery } from './admin/recovery.ts'
+import { readDeadlocks, readStatus, type StatusReport } from './admin/status.ts'
 import { sleep } from './contract/clock.ts'
+import type { Deadlock } from './contract/deadlock.ts'
 import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { StorageLocation } from './contract/location.ts'
+import type { LockReport } from './contract/report.ts'
 import { forgetJob, type JobReport, type JobsOptions, listJobs } from './jobs/reports.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
@@ -37,6 +39,7 @@ import {
   type NamesOptions,
   parseHandover,
   type SemaphoreOptions,
+  type StatusOptions,
 } from './options/options.ts'
 import {
   checkFunction,
@@ -225,6 +228,29 @@ export class Holdfast implements AsyncDisposable {
   async forgetJob(name: string): Promise<boolean> {
     const options = { timeoutMs: 0, minHoldMs: 0 }
     return await this.mutex(name).run((lease) => forgetJob(this.#runtime, lease), options)
+  }
+
+  /**
+   * Finds wait-for cycles across all processes, and confirms each with a second read. A task counts
+   * as holding the locks of its enclosing `run` calls, and those that a pending `all` has acquired.
+   * It scans all locks. Rejects with `EngineError` if the engine is unreachable.
+   * @example
+   * ```ts
+   * for (const { locks, processes } of await holdfast.deadlocks()) console.log(locks, processes)
+   * ```
+   */
+  async deadlocks(options: StatusOptions = {}): Promise<Deadlock[]> {
+    this.#runtime.warnUnknownOptions(options, OPTIONS.status)
+    return await readDeadlocks(this.#runtime, options)
+  }
+
+  /**
+   * Returns the data of `holdfast status`: all locks, what blocks their waiters, deadlocks, jobs and
+   * the recovery state. The locks are not read atomically. Rejects like `deadlocks`.
+   */
+  async status(options: StatusOptions = {}): Promise<StatusReport> {
+    this.#runtime.warnUnknownOptions(options, OPTIONS.status)
+    return await readStatus(this.#runtime, this.location, options)
   }
 
   /**

@@ -1,6 +1,6 @@
-import type { LockReport } from '../../core/admin/inspection.ts'
 import { ALL } from '../../core/contract/engine.ts'
 import type { OwnerInfo } from '../../core/contract/owner-info.ts'
+import type { LockReport } from '../../core/contract/report.ts'
 import type { Holdfast } from '../../core/holdfast.ts'
 import { fromLockName } from './names.ts'
 import type { LockInfo, LockManagerSnapshot } from './types.ts'

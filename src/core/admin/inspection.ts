@@ -1,12 +1,5 @@
-import type {
-  HolderState,
-  LockPage,
-  LockState,
-  QueueEntry,
-  Recovery,
-  WaiterState,
-} from '../contract/engine.ts'
-import { type OwnerInfo, parseOwnerInfo } from '../contract/owner-info.ts'
+import type { LockPage, QueueEntry, Recovery } from '../contract/engine.ts'
+import { type HolderReport, type LockReport, toReport } from '../contract/report.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import {
   type ForceReleaseOptions,
@@ -24,24 +17,6 @@ import {
 /** A cursor may hold a lock name encoded at twice its size, plus a prefix for each quorum. */
 const MAX_CURSOR_BYTES = 4 * MAX_NAME_BYTES
 
-/** A holder with its parsed owner info. */
-export interface HolderReport extends Omit<HolderState, 'about'> {
-  readonly about: OwnerInfo
-}
-
-/** A waiter with its parsed owner info. */
-export interface WaiterReport extends Omit<WaiterState, 'about'> {
-  readonly about: OwnerInfo
-}
-
-/** A snapshot of a lock. */
-export interface LockReport extends Omit<LockState, 'holders' | 'waiters'> {
-  /** An empty identity marks permits without a holder, as in a minimum hold or lock delay. */
-  readonly holders: readonly HolderReport[]
-  /** The first 100 waiters, in queue order. */
-  readonly waiters: readonly WaiterReport[]
-}
-
 /** The result of `holdfast.forceRelease`. */
 export interface BreakReport {
   readonly name: string
@@ -56,16 +31,7 @@ export interface BreakReport {
 export async function inspect(runtime: Runtime, name: string): Promise<LockReport | null> {
   runtime.assertOpen(name)
   const state = await runtime.withRetry(() => runtime.engine.inspect(name))
-  if (state === null) return null
-  const withOwnerInfo = <T extends { about: string }>(entry: T) => ({
-    ...entry,
-    about: parseOwnerInfo(entry.about),
-  })
-  return {
-    ...state,
-    holders: state.holders.map(withOwnerInfo),
-    waiters: state.waiters.map(withOwnerInfo),
-  }
+  return state && toReport(state)
 }
 
 export async function list(runtime: Runtime, options: ListOptions): Promise<LockPage> {

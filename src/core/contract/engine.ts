@@ -165,6 +165,19 @@ export interface WaiterState {
   readonly identity: string
   readonly permits: number
   readonly about: string
+  /** Milliseconds since it joined the queue, by the engine's clock. Absent if unknown. */
+  readonly waitedMs?: number
+  /** The capacity that it requested, if that differs from the lock's. */
+  readonly capacity?: number
+}
+
+/** Options of `Engine.inspect`. */
+export interface InspectOptions {
+  /**
+   * How many waiters to list instead of 100. If an engine ignores it, deadlocks that involve later
+   * waiters are not detected.
+   */
+  readonly maxWaiters?: number
 }
 
 /** A snapshot of a lock. */
@@ -324,7 +337,7 @@ export interface Engine {
    */
   release(entry: QueueEntry, options?: ReleaseOptions): Promise<boolean>
   /** Returns a snapshot of the lock, or `null` if it has no holders or waiters. */
-  inspect(name: string): Promise<LockState | null>
+  inspect(name: string, options?: InspectOptions): Promise<LockState | null>
   /** Returns one page of the names of locks that have holders or waiters. */
   list(query: ListQuery): Promise<LockPage>
   /**

@@ -8,6 +8,8 @@ export interface OwnerInfo {
   readonly label?: string
   /** The `note` option of `campaign`. */
   readonly note?: string
+  /** The `file:line:column` of the call, if `recordCallSite` is set. */
+  readonly callSite?: string
 }
 
 export function serializeOwnerInfo(about: OwnerInfo): string {
@@ -19,12 +21,13 @@ export function parseOwnerInfo(text: string): OwnerInfo {
   try {
     const value: unknown = JSON.parse(text)
     if (typeof value !== 'object' || value === null) return {}
-    const { host, pid, label, note } = value as Record<string, unknown>
+    const { host, pid, label, note, callSite } = value as Record<string, unknown>
     return {
       ...(typeof host === 'string' ? { host } : {}),
       ...(typeof pid === 'number' ? { pid } : {}),
       ...(typeof label === 'string' ? { label } : {}),
       ...(typeof note === 'string' ? { note } : {}),
+      ...(typeof callSite === 'string' ? { callSite } : {}),
     }
   } catch {
     // Written by another program or an older version. An unknown owner is not an error.

@@ -13,6 +13,7 @@ import type {
   RenewOptions,
   RunOptions,
   SemaphoreOptions,
+  StatusOptions,
 } from './options.ts'
 import { suggestOption } from './suggestions.ts'
 
@@ -70,6 +71,7 @@ type CallName =
   | 'semaphore'
   | 'list'
   | 'forceRelease'
+  | 'status'
   | 'close'
   | 'release'
   | 'inspect'
@@ -114,6 +116,7 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
     lock: true,
     permits: true,
   }),
+  status: optionNames<StatusOptions>('status and deadlocks', { prefix: true, signal: true }),
   close: optionNames<CloseOptions>('close', { finishMs: true }),
   release: optionNames<object>('release', {}),
   inspect: optionNames<object>('inspect', {}),

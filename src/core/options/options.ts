@@ -132,6 +132,14 @@ export interface ListOptions extends NamesOptions {
   readonly cursor?: string | undefined
 }
 
+/** Options of `holdfast.status` and `holdfast.deadlocks`. */
+export interface StatusOptions {
+  /** Reads only locks with this prefix, and those that their waiters hold. Default: all locks. */
+  readonly prefix?: string | undefined
+  /** Stops before the next request to the engine; the call rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined
+}
+
 /** Options of `holdfast.forceRelease`. */
 export interface ForceReleaseOptions {
   /**

@@ -1,0 +1,101 @@
+import type { Deadlock } from '../contract/deadlock.ts'
+import type { HolderReport, LockReport } from '../contract/report.ts'
+import { buildWaits, stuckWaits, type Wait } from '../deadlock/wait-graph.ts'
+import { groupBy, traverse } from '../util/graph.ts'
+
+/** A holder of `lock` whose task is itself waiting for the lock `waitsFor`. */
+export interface WaitEdge {
+  readonly lock: string
+  /** The identity of the holder of `lock`. */
+  readonly holder: string
+  readonly waitsFor: string
+  /** The identity of the task's entry in the queue of `waitsFor`. */
+  readonly waiter: string
+}
+
+/**
+ * What a chain of waits ends at, and on which lock: a deadlock, a recovery pause, or else the oldest
+ * holder that is not waiting itself.
+ */
+export type RootBlocker =
+  | { readonly type: 'holder'; readonly lock: string; readonly holder: HolderReport }
+  | { readonly type: 'deadlock' | 'recovery'; readonly lock: string }
+
+/** A lock that has waiters. */
+export interface ContendedLock {
+  readonly name: string
+  readonly waiting: number
+  /** `null` if the engine does not report waiting times. */
+  readonly longestWaitMs: number | null
+  /** `null` if the lock was changing hands while it was read. */
+  readonly rootBlocker: RootBlocker | null
+}
+
+export function longestWaitMs({ waiters }: LockReport): number | null {
+  const longest = waiters.reduce((max, { waitedMs = -1 }) => Math.max(max, waitedMs), -1)
+  return longest < 0 ? null : longest
+}
+
+/** Works out who blocks whom. The longest wait comes first. */
+export function findBlockers(
+  locks: readonly LockReport[],
+  deadlocks: readonly Deadlock[],
+  fifo: boolean,
+): { edges: WaitEdge[]; contended: ContendedLock[] } {
+  const waits = buildWaits(locks, fifo)
+  const queued = locks.filter(({ waiting }) => waiting > 0)
+  const roots = new Map<string, RootBlocker>()
+  const seen = new Set<string>()
+  const blame = (root: RootBlocker, dependents: Map<string, string[]>): void => {
+    for (const name of traverse(root.lock, dependents, seen)) roots.set(name, root)
+  }
+
+  // A semaphore with one deadlocked holder may still make progress through the others.
+  const stuck = stuckWaits(waits)
+  const stuckLocks = new Set(stuck.map(({ lock }) => lock))
+  const stuckBehind = dependentsOf(stuck, stuckLocks)
+  for (const lock of deadlocks.flatMap((deadlock) => deadlock.locks)) {
+    blame({ type: 'deadlock', lock }, stuckBehind)
+  }
+  const behind = dependentsOf(waits, new Set(queued))
+  for (const { name, recovery } of queued) {
+    if (recovery) blame({ type: 'recovery', lock: name }, behind)
+  }
+  const blocked = new Set(waits.flatMap(({ holds }) => holds.map(({ holder }) => holder)))
+  const running = queued
+    .flatMap(({ name, holders }) => holders.map((holder) => ({ lock: name, holder })))
+    .filter(({ holder }) => !blocked.has(holder))
+    .sort((a, b) => b.holder.heldMs - a.holder.heldMs)
+  for (const root of running) blame({ type: 'holder', ...root }, behind)
+
+  const contended = queued.map((lock) => ({
+    name: lock.name,
+    waiting: lock.waiting,
+    longestWaitMs: longestWaitMs(lock),
+    rootBlocker: roots.get(lock.name) ?? null,
+  }))
+  contended.sort(
+    (a, b) => Number(b.longestWaitMs) - Number(a.longestWaitMs) || b.waiting - a.waiting,
+  )
+  return { edges: waits.flatMap(edgesOf), contended }
+}
+
+/** Maps each lock to those of `among` that its waiters hold. */
+function dependentsOf(
+  waits: readonly Wait[],
+  among: ReadonlySet<LockReport>,
+): Map<string, string[]> {
+  const held = ({ holds }: Wait): string[] =>
+    holds.filter(({ lock }) => among.has(lock)).map(({ lock }) => lock.name)
+  const queues = groupBy(waits, ({ lock }) => [lock.name])
+  return new Map([...queues].map(([name, queue]) => [name, queue.flatMap(held)]))
+}
+
+function edgesOf(wait: Wait): WaitEdge[] {
+  return wait.holds.map(({ lock, holder }) => ({
+    lock: lock.name,
+    holder: holder.identity,
+    waitsFor: wait.lock.name,
+    waiter: wait.waiter.identity,
+  }))
+}

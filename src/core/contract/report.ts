@@ -1,0 +1,33 @@
+import { parseWaitInfo, type WaitInfo } from './deadlock.ts'
+import type { HolderState, LockState, WaiterState } from './engine.ts'
+import { type OwnerInfo, parseOwnerInfo } from './owner-info.ts'
+
+/** A holder with its parsed owner info. */
+export interface HolderReport extends Omit<HolderState, 'about'> {
+  readonly about: OwnerInfo
+}
+
+/** A waiter with its parsed owner info. */
+export interface WaiterReport extends Omit<WaiterState, 'about'>, WaitInfo {
+  readonly about: OwnerInfo
+}
+
+/** A snapshot of a lock. */
+export interface LockReport extends Omit<LockState, 'holders' | 'waiters'> {
+  /** An empty identity marks permits without a holder, as in a minimum hold or lock delay. */
+  readonly holders: readonly HolderReport[]
+  /** The first 100 waiters, in queue order. `status` lists all of them. */
+  readonly waiters: readonly WaiterReport[]
+}
+
+export function toReport(state: LockState): LockReport {
+  return {
+    ...state,
+    holders: state.holders.map((holder) => ({ ...holder, about: parseOwnerInfo(holder.about) })),
+    waiters: state.waiters.map((waiter) => ({
+      ...waiter,
+      ...parseWaitInfo(waiter.about),
+      about: parseOwnerInfo(waiter.about),
+    })),
+  }
+}
