@@ -9,6 +9,7 @@ import { deadWaiters, handoff } from './contract/handoff.ts'
 import { idempotency, retriedPermits } from './contract/idempotency.ts'
 import { inspection, listing, semaphoreHolders } from './contract/inspection.ts'
 import { fairReaders, order, weights } from './contract/order.ts'
+import { records } from './contract/records.ts'
 import { shape } from './contract/shape.ts'
 import { EXCLUSIVE_LOCKS, SHORT_MS } from './contract/steps.ts'
 import {
@@ -31,6 +32,8 @@ export interface ContractOptions extends TestRunner {
    * instead of being reported as skipped, and one more test checks that the engine declares these.
    */
   readonly guarantees?: Guarantees
+  /** Set this if the engine has `records`, to add their tests. */
+  readonly records?: boolean
 }
 
 /**
@@ -63,6 +66,7 @@ export function engineContract(options: ContractOptions): void {
     },
     property(title, needs, body) {
       if (declared !== undefined && missingGuarantee(needs, declared) !== undefined) return
+      if (needs.records && options.records !== true) return
       const test = async (context: TestContext): Promise<void> => {
         let env: ContractEnvironment
         const attempt = async ({ scale, openWindow }: Timing): Promise<void> => {
@@ -107,6 +111,7 @@ export function engineContract(options: ContractOptions): void {
       listing,
       shape,
       capacities,
+      records,
     ]) {
       group(suite)
     }

@@ -9,6 +9,7 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Records,
   Recovery,
   ReleaseOptions,
   StatusListener,
@@ -36,6 +37,7 @@ import {
   FIELD_SEPARATOR,
   splitReplies,
 } from './protocol.ts'
+import { PostgresRecords } from './records.ts'
 import { endRecovery, readRecovery } from './recovery.ts'
 import { RequestLimiter } from './request-limiter.ts'
 
@@ -72,6 +74,7 @@ export class PostgresEngine implements Engine {
   readonly name = 'postgres'
   readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees = GUARANTEES
+  readonly records: Records
   readonly #settings: PostgresSettings
   readonly #executor: Executor
   readonly #notifications: Notifications
@@ -93,6 +96,7 @@ export class PostgresEngine implements Engine {
     this.#executor = new Executor(settings)
     this.#notifications = new Notifications(this.#mailboxes, this.#executor, clock, listener)
     this.#serverClock = new ServerClock(clock)
+    this.records = new PostgresRecords(this.#executor, (...request) => this.#limit(...request))
   }
 
   /** Installs the schema if needed. Rejects with `EngineError` if the server is unreachable. */
@@ -341,9 +345,9 @@ export class PostgresEngine implements Engine {
     await Promise.all([this.#notifications.close(), this.#settings.closePool?.()])
   }
 
-  #limit<T>(task: PostgresTask, call: () => Promise<T>): Promise<T> {
+  #limit<T>(task: PostgresTask, call: () => Promise<T>, isUrgent = false): Promise<T> {
     return this.#limiter.send(call, {
-      isRelease: task.operation === 'release',
+      isRelease: isUrgent || task.operation === 'release',
       unsentError: () =>
         this.#closed
           ? closedError(task.lock)

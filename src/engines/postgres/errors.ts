@@ -229,3 +229,12 @@ export function shortMessage(thrown: unknown): string {
   const message = fullMessage.replace(/^SELECT .* FOR UPDATE - /s, '')
   return (message.split('\n').findLast((line) => line.trim() !== '') ?? message).trim()
 }
+
+/** Copies a client's error without the statement and parameters that ORMs attach or quote. */
+export function withoutStatement(thrown: unknown): Error {
+  let error = rootCause(thrown) as ClientError
+  for (let depth = 0; depth < MAX_CAUSE_DEPTH && error.cause instanceof Error; depth++) {
+    error = error.cause
+  }
+  return Object.assign(new Error(shortMessage(error)), { code: sqlState(thrown) || error.code })
+}

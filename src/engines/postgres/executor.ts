@@ -45,6 +45,9 @@ type FunctionName =
   | 'heard'
   | 'time'
   | 'recovery'
+  | 'read_record'
+  | 'write_record'
+  | 'list_records'
 
 /** How many statements this process has sent, for `holdfast bench`. */
 export const traffic: { commands: number } = { commands: 0 }

@@ -111,6 +111,18 @@ CREATE TABLE IF NOT EXISTS holdfast.long_lease (
 IF to_regclass('holdfast.long_lease_expiry') IS NULL THEN
   CREATE INDEX long_lease_expiry ON holdfast.long_lease (greatest(ends_us, hold_until_us));
 END IF;
+CREATE TABLE IF NOT EXISTS holdfast.record (
+  kind text COLLATE "C" NOT NULL,
+  name text COLLATE "C" NOT NULL,
+  identity text COLLATE "C" NOT NULL,
+  sequence bigint NOT NULL,
+  expires_us bigint NOT NULL,
+  value text NOT NULL,
+  PRIMARY KEY (kind, name)
+);
+IF to_regclass('holdfast.record_expiry') IS NULL THEN
+  CREATE INDEX record_expiry ON holdfast.record (expires_us);
+END IF;
 `
 
 export const FUNCTIONS: string = `
@@ -421,6 +433,7 @@ BEGIN
   DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
     WHERE greatest(ends_us, hold_until_us) < s.used_until_us - 60000000
     FOR UPDATE SKIP LOCKED));
+  PERFORM holdfast.sweep_records_1(least(now_us, s.used_until_us - 60000000));
   IF names IS NULL THEN RETURN; END IF;
   names := ARRAY(SELECT name FROM holdfast.lock k WHERE name = ANY (names) AND used_us < cutoff_us
     AND (taken = 0 OR greatest(ends_us + delay_us, granted_us + min_hold_us) < cutoff_us
@@ -583,6 +596,22 @@ BEGIN
     OR EXISTS (SELECT 1 FROM holdfast.epoch e JOIN holdfast.meta m
       USING (id, used_until_us, longest_us) WHERE id = 1);
 END $intact$;
+
+CREATE OR REPLACE FUNCTION holdfast.list_records_1(call text) RETURNS text
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $list$
+DECLARE
+  args text[] := string_to_array(call, E'\\001;');
+  now_us bigint := holdfast.now_1();
+BEGIN
+  RETURN (SELECT concat_ws(E'\\001;',
+      CASE WHEN count(*) < args[4]::int THEN '' ELSE max(name) END,
+      string_agg(name, E'\\001;') FILTER (WHERE expires_us > now_us))
+    FROM (SELECT name, expires_us FROM holdfast.record
+      WHERE kind = args[1] AND name > args[3] AND name >= args[2]
+      ORDER BY name LIMIT args[4]::int) page
+    WHERE starts_with(name, args[2]));
+END $list$;
 
 CREATE OR REPLACE FUNCTION holdfast.list_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -773,6 +802,19 @@ BEGIN
 EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
   RETURN NULL;
 END $promoted$;
+
+CREATE OR REPLACE FUNCTION holdfast.read_record_1(call text) RETURNS text
+LANGUAGE plpgsql
+SET enable_seqscan = off SET jit = off AS $read$
+DECLARE
+  args text[] := string_to_array(call, E'\\001;');
+  now_us bigint;
+BEGIN
+  PERFORM holdfast.verify_1();
+  now_us := holdfast.now_1();
+  RETURN concat_ws(E'\\001;', now_us, (SELECT CASE WHEN expires_us > now_us THEN value END
+    FROM holdfast.record WHERE kind = args[1] AND name = args[2]));
+END $read$;
 
 CREATE OR REPLACE FUNCTION holdfast.rebuild_1() RETURNS void
 LANGUAGE plpgsql
@@ -1209,6 +1251,13 @@ BEGIN
     pause_us, pause_scope);
 END $spot$;
 
+CREATE OR REPLACE FUNCTION holdfast.sweep_records_1(cutoff_us bigint) RETURNS void
+LANGUAGE plpgsql AS $sweep$
+BEGIN
+  DELETE FROM holdfast.record WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.record
+    WHERE expires_us < cutoff_us ORDER BY expires_us LIMIT 100 FOR UPDATE SKIP LOCKED));
+END $sweep$;
+
 CREATE OR REPLACE FUNCTION holdfast.sweep_1(INOUT l holdfast.lock, t bigint)
 LANGUAGE plpgsql AS $sweep$
 DECLARE
@@ -1306,8 +1355,8 @@ BEGIN
   SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
   IF FOUND THEN RETURN s; END IF;
   IF (SELECT count(*) FROM pg_class c JOIN pg_index i ON i.indrelid = c.oid
-      WHERE c.relnamespace = to_regnamespace('holdfast') AND c.relname IN ('meta', 'epoch', 'lock', 'holder', 'waiter', 'state', 'origin', 'long_lease')
-        AND i.indisunique) < 9 THEN
+      WHERE c.relnamespace = to_regnamespace('holdfast') AND c.relname IN ('meta', 'epoch', 'lock', 'holder', 'waiter', 'state', 'origin', 'long_lease', 'record')
+        AND i.indisunique) < 10 THEN
     RAISE EXCEPTION 'the schema holdfast lacks a primary key'
       USING ERRCODE = 'lock_not_available', HINT = 'Wait for the restore to finish.';
   END IF;
@@ -1349,6 +1398,34 @@ BEGIN
       pg_relation_filepath('holdfast.state'), here.id, '');
   RETURN holdfast.save_meta_1(m);
 END $verify$;
+
+CREATE OR REPLACE FUNCTION holdfast.write_record_1(call text) RETURNS text
+LANGUAGE plpgsql
+SET enable_seqscan = off SET jit = off AS $write$
+DECLARE
+  args text[] := string_to_array(call, E'\\001;');
+  l holdfast.lock;
+  now_us bigint;
+BEGIN
+  PERFORM holdfast.verify_1();
+  SELECT * INTO l FROM holdfast.lock WHERE name = args[2] FOR UPDATE;
+  now_us := holdfast.now_1();
+  IF (SELECT identity = args[3] AND sequence >= args[4]::bigint AND expires_us > now_us
+      FROM holdfast.record WHERE kind = args[1] AND name = args[2]) THEN
+    RETURN '1';
+  END IF;
+  IF (l.kind = 'mutex' AND l.holder = args[3] AND l.taken = 1 AND NOT l.rest
+      AND l.ends_us > now_us) IS NOT TRUE THEN
+    RETURN '0';
+  END IF;
+  PERFORM set_config('synchronous_commit', 'on', true)
+    WHERE current_setting('synchronous_commit') IN ('off', 'local');
+  DELETE FROM holdfast.record WHERE kind = args[1] AND name = args[2];
+  INSERT INTO holdfast.record (kind, name, identity, sequence, expires_us, value)
+    VALUES (args[1], args[2], args[3], args[4]::bigint, now_us + args[5]::bigint * 1000, args[6]);
+  PERFORM holdfast.sweep_records_1(now_us);
+  RETURN '1';
+END $write$;
 `
 
 export const UPGRADE: string = `
@@ -1365,7 +1442,7 @@ BEGIN
         coalesce(model.relacl, acldefault('r', model.relowner)) AS acl
       FROM pg_class c JOIN pg_class model USING (relnamespace)
       WHERE model.oid = to_regclass('holdfast.lock')
-        AND c.relname IN ('state', 'origin', 'long_lease')
+        AND c.relname IN ('state', 'origin', 'long_lease', 'record')
     UNION ALL SELECT 'FUNCTION ' || p.oid::regprocedure, model.proowner,
         p.proowner <> model.proowner, coalesce(model.proacl, acldefault('f', model.proowner))
       FROM pg_proc p JOIN pg_proc model USING (pronamespace)

@@ -9,6 +9,7 @@ import type {
   NodeList,
   NodeRegistration,
   QueueEntry,
+  Records,
   Recovery,
   ReleaseOptions,
   Shape,
@@ -35,6 +36,7 @@ import { LeaseProtection } from './lease-protection.ts'
 import { registerNodeList } from './node-lists.ts'
 import { deliver, GrantChannels } from './notifications.ts'
 import type { RedisSettings } from './options.ts'
+import { RedisRecords } from './records.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
 import { isLong, spanOf } from './recovery/spans.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
@@ -81,6 +83,7 @@ export class RedisEngine implements Engine {
     shared: true,
     kinds: ['mutex', 'semaphore', 'read-write', 'election'],
   }
+  readonly records: Records
   readonly #transport: Transport
   readonly #requests: Requests
   readonly #replicas: ReplicaPolicy
@@ -125,6 +128,14 @@ export class RedisEngine implements Engine {
         release: (entry, force, lease) => this.#release(entry, force, lease),
       })
     }
+    this.records = new RedisRecords({
+      engine: this,
+      requests: this.#requests,
+      replicas: this.#replicas,
+      protection: this.#protection,
+      prefix: settings.prefix,
+      clientPrefix: transport.keyPrefix,
+    })
     for (const source of [transport, replicas]) {
       source?.onDisconnect((server) => {
         this.#handshakes.forget(server)

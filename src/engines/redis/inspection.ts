@@ -11,25 +11,34 @@ export async function listLocks(
   settings: { prefix: string; timeoutMs: number },
   query: ListQuery,
 ): Promise<LockPage> {
-  const { timeoutMs } = settings
-  const servers = [...(await transport.servers({ timeoutMs }))].sort()
-  const start = parseCursor(query.cursor, servers)
-  if (!start) return { names: [] }
-  const { server, scan } = start
   // The client's prefix is not applied to SCAN patterns or stripped from the results.
   const keyPrefix = transport.keyPrefix + settings.prefix
   const pattern = `${escapeGlob(keyPrefix + query.prefix)}*`
-  const args = [scan, 'match', pattern, 'count', query.limit, 'type', 'string']
+  const filter = { pattern, type: 'string', timeoutMs: settings.timeoutMs }
+  const { keys, ...next } = await scanKeys(transport, filter, query)
+  // Fence keys also match if the prefix is empty or a hash tag.
+  const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(transport.keyPrefix.length)))
+  return { names: locks.map((key) => key.slice(keyPrefix.length)), ...next }
+}
+
+/** Returns one page of the keys of a type that match a pattern, including the client's prefix. */
+export async function scanKeys(
+  transport: Transport,
+  { pattern, type, timeoutMs }: { pattern: string; type: string; timeoutMs: number },
+  query: Omit<ListQuery, 'prefix'>,
+): Promise<{ keys: readonly string[]; cursor?: string }> {
+  const servers = [...(await transport.servers({ timeoutMs }))].sort()
+  const start = parseCursor(query.cursor, servers)
+  if (!start) return { keys: [] }
+  const { server, scan } = start
+  const args = [scan, 'match', pattern, 'count', query.limit, 'type', type]
   const [next, keys] = (await transport.command('scan', args, { timeoutMs, server })) as [
     Reply,
     string[],
   ]
-  // Fence keys also match if the prefix is empty or a hash tag.
-  const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(transport.keyPrefix.length)))
-  const names = locks.map((key) => key.slice(keyPrefix.length))
-  if (String(next) !== '0') return { names, cursor: formatCursor(String(next), server) }
+  if (String(next) !== '0') return { keys, cursor: formatCursor(String(next), server) }
   const nextServer = servers.find((name) => name > server)
-  return nextServer === undefined ? { names } : { names, cursor: formatCursor('0', nextServer) }
+  return nextServer === undefined ? { keys } : { keys, cursor: formatCursor('0', nextServer) }
 }
 
 /** The SCAN cursor, followed on a Cluster by the server. */
@@ -51,6 +60,6 @@ function parseCursor(
   return nextServer === undefined ? undefined : { server: nextServer, scan: '0' }
 }
 
-function escapeGlob(text: string): string {
+export function escapeGlob(text: string): string {
   return text.replace(/[\\*?[\]^-]/g, '\\$&')
 }

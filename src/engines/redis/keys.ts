@@ -1,3 +1,4 @@
+import type { RecordKind } from '../../core/contract/engine.ts'
 import { bucketOf } from '../shared/bucket.ts'
 import { crc16, hashTag, SLOT_COUNT, slotOf, tagOfSlot } from './clients/base/slots.ts'
 
@@ -85,6 +86,11 @@ export function createKeyCache(prefix: string, clientPrefix: string): (name: str
 export function fenceMarkerKey(key: string, clientPrefix: string): string {
   const tag = tagFor(clientPrefix, key)
   return `{${tag}}~written${tag === clientPrefix + key ? '' : `:${key}`}`
+}
+
+/** The key of a lock's record. It always ends in the lock key, so one pattern finds a prefix. */
+export function recordKey(kind: RecordKind, lock: string, clientPrefix: string): string {
+  return `{${tagFor(clientPrefix, lock)}}~${kind}:${lock}`
 }
 
 /** Whether a key has the form of Holdfast's auxiliary keys, as opposed to a lock key. */

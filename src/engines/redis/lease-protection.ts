@@ -104,6 +104,23 @@ export class LeaseProtection {
     return found
   }
 
+  /**
+   * Waits for the online replicas to receive a write made under `replicationId`. A slow replica
+   * only delays the call, since failing it would not undo the write.
+   */
+  async replicateWrite(
+    operation: string,
+    lock: string,
+    server: string,
+    replicationId: string,
+  ): Promise<void> {
+    const state = await this.#handshakes.performNext(server, operation, lock)
+    if (state.replicationId !== replicationId) {
+      throw transientError(operation, lock, 'unknown', 'the primary changed after the write')
+    }
+    if (state.replicas > 0) await this.#replicate(operation, state, REPLICATION_TIMEOUT_MS)
+  }
+
   /** Reclaims long leases and minimum holds whose server has a new replication ID. */
   restoreAll(): void {
     for (const lease of this.#leases.watched()) void this.#restore(lease)

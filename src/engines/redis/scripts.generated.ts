@@ -1102,6 +1102,18 @@ return failures
 `,
 }
 
+/** Reads a record and the server's time. */
+export const readRecord: Script = {
+  name: 'read-record',
+  sha1: 'd9918fa967eb017d611a855c05f4ad3fdf3033f0',
+  keys: ['record'],
+  args: [],
+  source: `${nowLua}local probe = redis.pcall('HDEL', KEYS[1], '')
+if type(probe) == 'table' and string.find(probe.err, 'READONLY', 1, true) then return probe end
+return { now, redis.call('HGET', KEYS[1], 'value') or nil }
+`,
+}
+
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
@@ -1382,5 +1394,26 @@ return { 'waiting', ahead, poll_ms, ticket, pause_ms(not holder) }
 end
 ${renewAllLua}if replid_changed(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
 return renew_all(5, 6, renew)
+`,
+}
+
+/** Replaces a record if the caller holds the mutex. */
+export const writeRecord: Script = {
+  name: 'write-record',
+  sha1: '1e3506f1574840b76a92bcbf7ddaee26841921be',
+  keys: ['lock', 'fence', 'record'],
+  args: ['identity', 'sequence', 'keep_ms', 'report_replid', 'value'],
+  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local record, identity, sequence = KEYS[3], ARGV[1], ARGV[2]
+redis.call('HDEL', record, '')
+local stored = redis.call('HMGET', record, 'identity', 'sequence')
+if stored[1] == identity and tonumber(stored[2]) >= tonumber(sequence) then
+redis.call('HSET', record, 'identity', identity)
+elseif read_lock({ lock = KEYS[1], fence = KEYS[2] }) == identity then
+redis.call('HSET', record, 'identity', identity, 'sequence', sequence, 'value', ARGV[5])
+redis.call('PEXPIRE', record, ARGV[3])
+else
+return { 'absent' }
+end
+return { 'held', ARGV[4] == '1' and read_replication() or '' }
 `,
 }

@@ -9,6 +9,7 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
+  Records,
   ReleaseOptions,
   Unknown,
 } from '../../core/contract/engine.ts'
@@ -24,6 +25,7 @@ import { toEngineError } from './driver/errors.ts'
 import { tryFastAcquire, tryFastRelease } from './queue/fast-path.ts'
 import { listLocks } from './queue/list.ts'
 import { Queue } from './queue/queue.ts'
+import { sqliteRecords } from './records.ts'
 import type { Notification, Transaction } from './storage/transaction.ts'
 
 const GUARANTEES: Guarantees = {
@@ -45,6 +47,7 @@ export class SqliteEngine implements Engine {
   readonly guarantees: Guarantees = GUARANTEES
   /** The runtime adopts this clock, so that both agree on deadlines. */
   readonly clock: Clock
+  readonly records: Records
   readonly #database: Database
   readonly #settings: SqliteSettings
   readonly #mailboxes = new Mailboxes((waits) => {
@@ -67,6 +70,7 @@ export class SqliteEngine implements Engine {
       onReopened: () => this.#mailboxes.reset(),
       onLoss: (cause) => this.#handleLoss(cause),
     })
+    this.records = sqliteRecords(this.#database)
   }
 
   /** Rejects with `EngineError` if the file cannot be used. */

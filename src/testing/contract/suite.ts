@@ -42,6 +42,7 @@ export interface Requirements {
   readonly push?: true
   readonly fence?: true
   readonly loseReply?: true
+  readonly records?: true
 }
 
 /** Declares properties and groups of them. */

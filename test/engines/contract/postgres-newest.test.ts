@@ -15,5 +15,5 @@ describe('PostgreSQL 18', { tags: ['postgresql-18'] }, () => {
     await server[Symbol.asyncDispose]()
   })
 
-  engineContract({ describe, it, name: 'postgres', start: () => worlds.start() })
+  engineContract({ records: true, describe, it, name: 'postgres', start: () => worlds.start() })
 })

@@ -33,7 +33,7 @@ describe('PostgreSQL behind PgBouncer in transaction mode', {
       })
       afterAll(() => worlds.end())
 
-      engineContract({ describe, it, name: 'postgres', start: () => worlds.start() })
+      engineContract({ records: true, describe, it, name: 'postgres', start: () => worlds.start() })
     })
   }
 })

@@ -17,6 +17,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
 
   // Most of each is waiting.
   engineContract({
+    records: true,
     describe,
     it: it.concurrent,
     name: 'postgres',

@@ -12,6 +12,7 @@ describe('the redis engine on a Cluster', () => {
   afterAll(() => cluster.stop())
   // Most of the time is waiting for leases to end.
   engineContract({
+    records: true,
     describe,
     it: it.concurrent,
     name: 'redis (Cluster)',

@@ -14,6 +14,7 @@ describe('the redis engine that waits after a failover', () => {
   afterAll(() => server.stop())
   // Most of the time is waiting for leases to end.
   engineContract({
+    records: true,
     describe,
     it: it.concurrent,
     name: "redis (afterFailover: 'wait')",

@@ -14,6 +14,7 @@ describeServers('the redis engine', (name) => {
     await server.stop()
   })
   engineContract({
+    records: true,
     describe,
     it: it.concurrent,
     name: `redis (${name})`,

@@ -2,4 +2,4 @@ import { engineContract } from 'holdfast/testing'
 import { describe, it } from 'vitest'
 import { sqliteWorld } from './sqlite-world.ts'
 
-engineContract({ describe, it: it.concurrent, name: 'sqlite', start: sqliteWorld })
+engineContract({ records: true, describe, it: it.concurrent, name: 'sqlite', start: sqliteWorld })

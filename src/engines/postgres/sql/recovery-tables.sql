@@ -55,3 +55,5 @@ CREATE TABLE IF NOT EXISTS holdfast.long_lease (
 IF to_regclass('holdfast.long_lease_expiry') IS NULL THEN
   CREATE INDEX long_lease_expiry ON holdfast.long_lease (greatest(ends_us, hold_until_us));
 END IF;
+
+\ir record-table.sql

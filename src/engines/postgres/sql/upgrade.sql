@@ -16,7 +16,7 @@ BEGIN
         coalesce(model.relacl, acldefault('r', model.relowner)) AS acl
       FROM pg_class c JOIN pg_class model USING (relnamespace)
       WHERE model.oid = to_regclass('holdfast.lock')
-        AND c.relname IN ('state', 'origin', 'long_lease')
+        AND c.relname IN ('state', 'origin', 'long_lease', 'record')
     UNION ALL SELECT 'FUNCTION ' || p.oid::regprocedure, model.proowner,
         p.proowner <> model.proowner, coalesce(model.proacl, acldefault('f', model.proowner))
       FROM pg_proc p JOIN pg_proc model USING (pronamespace)

@@ -42,14 +42,14 @@ export class DatabaseFile {
   /**
    * Begins a transaction, opening the file first if necessary. Returns a `Loss` instead if the file
    * was lost. Throws `SQLITE_BUSY` while another process is writing; with `checkIfBusy`, it checks
-   * for a loss first.
+   * for a loss first. With `isDurable`, the commit waits for the disk.
    */
-  begin(checkIfBusy: boolean): Loss | undefined {
+  begin(checkIfBusy: boolean, isDurable: boolean): Loss | undefined {
     const { session } = this
-    if (session === undefined) return this.checkForLoss() ?? this.#open()
+    if (session === undefined) return this.checkForLoss() ?? this.#open(isDurable)
     let busyError: Error | undefined
     try {
-      begin(session)
+      begin(session, isDurable)
     } catch (error) {
       // The check costs a system call, so a busy caller asks for it only once it is backing off.
       if (!isBusy(error) || !checkIfBusy) throw error
@@ -130,7 +130,7 @@ export class DatabaseFile {
   /**
    * Opens a session and begins a transaction, unless the database turns out to be a different one.
    */
-  #open(): Loss | undefined {
+  #open(isDurable: boolean): Loss | undefined {
     const registration = this.#registration
     const session = openSession({
       ...this.#options,
@@ -147,14 +147,15 @@ export class DatabaseFile {
     this.#lostWakeFile = undefined
     this.#registration = { fileId, wakeFile }
     if (!session.isSameDatabase) return 'was replaced'
-    begin(session)
+    begin(session, isDurable)
     if (!isFirst) this.#options.onReopened()
     return undefined
   }
 }
 
 /** Skips the stack trace: almost every failure is `SQLITE_BUSY`, which is simply retried. */
-function begin({ sql }: Session): void {
+function begin({ sql, records }: Session, isDurable: boolean): void {
+  records.setDurable(isDurable)
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
   try {

@@ -42,6 +42,9 @@ const MAX_BACKOFF_MS = 4
 /** Freeing space may take several attempts: the WAL restarts only while it has no readers. */
 const MAX_RECLAIM_ATTEMPTS = 5
 
+/** The operation whose commit waits for the disk. */
+export const WRITE_RECORD = 'write record'
+
 const noop = (): void => undefined
 
 /** A queued call. Its result types are erased so that different calls can share a batch. */
@@ -238,7 +241,8 @@ export class Database {
     let transaction: Transaction
     let callbacks: (() => void)[]
     try {
-      const loss = this.#file.begin(this.#attempts > IMMEDIATE_RETRIES)
+      const isDurable = batch.some((job) => job.operation === WRITE_RECORD)
+      const loss = this.#file.begin(this.#attempts > IMMEDIATE_RETRIES, isDurable)
       if (loss !== undefined) return this.#handleLoss(loss)
       stage = 'work'
       transaction = this.#file.transaction()
@@ -264,6 +268,7 @@ export class Database {
     if (!this.#file.wasJustChecked) return false
     let callback: (() => void) | undefined
     try {
+      session.records.setDurable(false)
       callback = job.fastPath(this.#file.transaction())
     } catch (error) {
       this.#handleFailure([job], error, 'commit')
@@ -345,7 +350,8 @@ export class Database {
     if (reserve === undefined || this.#reclaimAttempts >= maxAttempts) return false
     this.#reclaimAttempts += 1
     this.#unbatchedJobs = Math.max(this.#unbatchedJobs, batch.length)
-    const busyError = reserve.reclaim()
+    const pages = error instanceof ReserveExhaustedError ? error.pages : undefined
+    const busyError = pages === undefined ? reserve.reclaim() : reserve.makeRoom(pages)
     if (busyError !== undefined && error instanceof ReserveExhaustedError) {
       // Contention, as when several processes start on a new file, does not mean a full disk.
       this.#reclaimAttempts -= 1

@@ -10,6 +10,7 @@ import { isNewBoot, resetAfterBoot } from '../storage/boot.ts'
 import { Meta, otherMachineError } from '../storage/meta.ts'
 import { repairOverflow } from '../storage/overflow.ts'
 import { Peers, toPeer } from '../storage/peers.ts'
+import { RecordTable } from '../storage/record-table.ts'
 import { MIGRATIONS, migrate } from '../storage/schema.ts'
 import { SpaceReserve } from '../storage/space-reserve.ts'
 import { HOT_STATEMENTS, prepareAll, STATEMENTS } from '../storage/statements.ts'
@@ -101,6 +102,7 @@ export function openSession(options: SessionOptions): Session {
       uncontended: new Map(),
       livenessCheckedUs: new Map(),
       meta: new Meta(sql, machine, migrations.length, options.path),
+      records: new RecordTable(connection),
       peers: new Peers(self, (id) => sql.processById.get(id)),
       fenceTtlMs: options.fenceTtlMs,
       random: options.random,

@@ -105,12 +105,15 @@ export function leavesFileIntact(error: unknown): boolean {
   return resultCode(error) === CODE.readonly || isFull(error)
 }
 
-/** An acquire would use the pages that are reserved for renewals and releases. */
+/** An acquire or record would use the pages that are reserved for renewals and releases. */
 export class ReserveExhaustedError extends Error {
   readonly errcode: number = CODE.full
+  /** The free pages that a record needs. */
+  readonly pages: number | undefined
 
-  constructor() {
-    super('no room is left for more locks')
+  constructor(pages?: number) {
+    super(`no room is left for ${pages === undefined ? 'more locks' : 'the record'}`)
+    this.pages = pages
   }
 }
 

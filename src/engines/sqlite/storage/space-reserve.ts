@@ -17,6 +17,15 @@ export const RESERVED_PAGES = 16
 const MIN_GROWTH_PAGES = 24
 const MAX_GROWTH_PAGES = 2048
 
+/** The payload of an overflow page, and an allowance for a record's name and index entries. */
+const PAYLOAD_BYTES = 1020
+const RECORD_OVERHEAD_PAGES = 16
+
+/** The free pages needed to store a record of this size and still leave enough for locks. */
+export function freePagesNeeded(bytes: number): number {
+  return Math.ceil(bytes / PAYLOAD_BYTES) + RECORD_OVERHEAD_PAGES + MIN_FREE_PAGES
+}
+
 /**
  * Preallocates disk space so that existing leases keep working on a full disk. A commit needs space
  * in the WAL, the WAL is reused only after a complete checkpoint, and a checkpoint needs space for
@@ -37,29 +46,50 @@ export class SpaceReserve {
    */
   replenish(): unknown {
     try {
-      const pageBytes = Number(pragma(this.#connection, 'page_size'))
-      const pages = Number(pragma(this.#connection, 'page_count'))
-      const free = Number(pragma(this.#connection, 'freelist_count'))
-      if (free < MIN_FREE_PAGES) {
-        const wanted = Math.min(MAX_GROWTH_PAGES, Math.max(TARGET_FREE_PAGES, Math.ceil(pages / 4)))
-        // Probe first: pages that fit in the WAL but not in the file would block every checkpoint.
-        const growth = [wanted, MIN_GROWTH_PAGES].find((count) =>
-          this.#canGrow(pages * pageBytes, (free + 2 * count) * pageBytes),
-        )
-        if (growth !== undefined) {
-          this.#allocate((free + growth) * pageBytes)
-          this.#checkpoint()
-        }
-      } else if ((statIfExists(`${this.#path}-wal`)?.size ?? 0) < WAL_PAGES * pageBytes) {
-        this.#allocate(WAL_PAGES * pageBytes)
-      }
-      // Finish another process's interrupted growth.
-      if ((statIfExists(this.#path)?.size ?? 0) < pages * pageBytes) this.#checkpoint()
+      this.#grow(MIN_FREE_PAGES)
       return undefined
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'EEXIST') return new ReserveBusyError()
-      return isBusy(error) ? error : undefined
+      return asBusy(error)
     }
+  }
+
+  /**
+   * Grows the freelist to `pages` for a record. Returns a busy error if the write should be
+   * retried, even after success: another process may use the pages first, on a disk with room.
+   */
+  makeRoom(pages: number): unknown {
+    try {
+      this.#checkpoint()
+      // The first write also creates the table.
+      return this.#grow(pages + RECORD_OVERHEAD_PAGES) ? new ReserveBusyError() : undefined
+    } catch (error) {
+      return asBusy(error)
+    }
+  }
+
+  /** Returns false if fewer than `minPages` are free and the disk has no room for more. */
+  #grow(minPages: number): boolean {
+    let hasRoom = true
+    const pageBytes = Number(pragma(this.#connection, 'page_size'))
+    const pages = Number(pragma(this.#connection, 'page_count'))
+    const free = Number(pragma(this.#connection, 'freelist_count'))
+    if (free < minPages) {
+      const wanted = Math.min(MAX_GROWTH_PAGES, Math.max(TARGET_FREE_PAGES, Math.ceil(pages / 4)))
+      // Probe first: pages that fit in the WAL but not in the file would block every checkpoint.
+      const growth = [wanted, MIN_GROWTH_PAGES]
+        .map((count) => count + minPages - MIN_FREE_PAGES)
+        .find((count) => this.#canGrow(pages * pageBytes, (free + 2 * count) * pageBytes))
+      if (growth !== undefined) {
+        this.#allocate((free + growth) * pageBytes)
+        this.#checkpoint()
+      }
+      hasRoom = growth !== undefined
+    } else if ((statIfExists(`${this.#path}-wal`)?.size ?? 0) < WAL_PAGES * pageBytes) {
+      this.#allocate(WAL_PAGES * pageBytes)
+    }
+    // Finish another process's interrupted growth.
+    if ((statIfExists(this.#path)?.size ?? 0) < pages * pageBytes) this.#checkpoint()
+    return hasRoom
   }
 
   /** Frees space after a failed write. Returns the result of `replenish`. */
@@ -113,4 +143,9 @@ export class SpaceReserve {
       this.#connection.exec('DELETE FROM rest WHERE lock = 0')
     }
   }
+}
+
+function asBusy(error: unknown): unknown {
+  if ((error as NodeJS.ErrnoException).code === 'EEXIST') return new ReserveBusyError()
+  return isBusy(error) ? error : undefined
 }

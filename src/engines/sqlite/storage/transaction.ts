@@ -2,6 +2,7 @@ import type { WakeFiles } from '../disk/notifications.ts'
 import type { Meta } from './meta.ts'
 import type { Peers } from './peers.ts'
 import { pruneLocks } from './prune.ts'
+import type { RecordTable } from './record-table.ts'
 import type { Statements } from './statements.ts'
 
 /** Reports that a waiter was granted the lock or, if `grant` is null, removed from the queue. */
@@ -25,6 +26,7 @@ export interface SessionContext {
   /** The same for locks last seen empty, which are candidates for the fast path. */
   readonly uncontended: Map<string, number>
   readonly meta: Meta
+  readonly records: RecordTable
   readonly peers: Peers
   readonly wakeFiles: WakeFiles
   /** When each lock was last checked for dead holders, by lock ID. */
@@ -86,6 +88,10 @@ export class Transaction {
   /** The era that `nowUs` is valid in, or -1 if unknown; see `Meta`. */
   get era(): number {
     return this.#context.meta.era ?? -1
+  }
+
+  get records(): RecordTable {
+    return this.#context.records
   }
 
   get wallMs(): number {

@@ -32,6 +32,7 @@ BEGIN
   DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
     WHERE greatest(ends_us, hold_until_us) < s.used_until_us - :RECORD_RETENTION_US
     FOR UPDATE SKIP LOCKED));
+  PERFORM holdfast.sweep_records_1(least(now_us, s.used_until_us - :RECORD_RETENTION_US));
   IF names IS NULL THEN RETURN; END IF;
   names := ARRAY(SELECT name FROM holdfast.lock k WHERE name = ANY (names) AND used_us < cutoff_us
     AND (taken = 0 OR greatest(ends_us + delay_us, granted_us + min_hold_us) < cutoff_us

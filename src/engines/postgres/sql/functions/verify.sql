@@ -2,8 +2,9 @@
 -- Call it before locking any lock row.
 
 \set FENCE_MARGIN 60000000
-\set KEYED_TABLES ('meta', 'epoch', 'lock', 'holder', 'waiter', 'state', 'origin', 'long_lease')
-\set UNIQUE_KEYS 9
+\set VERSION_1_TABLES 'meta', 'epoch', 'lock', 'holder', 'waiter'
+\set KEYED_TABLES (:VERSION_1_TABLES, 'state', 'origin', 'long_lease', 'record')
+\set UNIQUE_KEYS 10
 
 CREATE OR REPLACE FUNCTION holdfast.verify_1() RETURNS holdfast.state
 LANGUAGE plpgsql

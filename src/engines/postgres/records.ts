@@ -1,0 +1,99 @@
+import type {
+  ListQuery,
+  LockPage,
+  QueueEntry,
+  RecordKind,
+  RecordSnapshot,
+  Records,
+  RecordWrite,
+} from '../../core/contract/engine.ts'
+import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
+import { columnValue, onPrimary } from './clients/query.ts'
+import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
+import type { Executor } from './executor.ts'
+import {
+  ADVISORY_CLASS,
+  escapeText,
+  FIELD_SEPARATOR,
+  joinFields,
+  unescapeText,
+} from './protocol.ts'
+
+const SCHEMA_STATE = onPrimary(`SELECT CASE
+  WHEN pg_catalog.to_regprocedure('holdfast.read_record_1(text)') IS NOT NULL THEN 'current'
+  WHEN pg_catalog.pg_try_advisory_xact_lock_shared(${ADVISORY_CLASS}, 0) THEN 'outdated'
+  ELSE 'upgrading' END AS state`)
+
+/** Sends a call through the engine's `RequestLimiter`. */
+type Limit = (task: PostgresTask, call: () => Promise<string>, isUrgent: boolean) => Promise<string>
+
+/** Stores records in a logged table, which needs schema version 3. */
+export class PostgresRecords implements Records {
+  readonly #executor: Executor
+  readonly #limit: Limit
+  /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
+  #schemaCheck: Promise<void> | undefined
+
+  constructor(executor: Executor, limit: Limit) {
+    this.#executor = executor
+    this.#limit = limit
+  }
+
+  async read(kind: RecordKind, name: string): Promise<RecordSnapshot> {
+    const task = { operation: 'read record', lock: name }
+    const [nowUs, value = null] = await this.#call(task, 'read_record', [kind, name])
+    return { value, nowMs: Math.floor(Number(nowUs) / 1000) }
+  }
+
+  async write({ name, identity }: QueueEntry, record: RecordWrite): Promise<boolean> {
+    const task = { operation: 'write record', lock: name }
+    const fields = [record.kind, name, identity, record.sequence, record.keepMs, record.value]
+    try {
+      return (await this.#call(task, 'write_record', fields))[0] === '1'
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.cause === undefined) throw error
+      throw toEngineError(task, withoutStatement(error.cause))
+    }
+  }
+
+  async list(kind: RecordKind, { prefix, cursor = '', limit }: ListQuery): Promise<LockPage> {
+    const task = { operation: 'list', lock: undefined }
+    const [next, ...names] = await this.#call(task, 'list_records', [kind, prefix, cursor, limit])
+    return next ? { names, cursor: next } : { names }
+  }
+
+  async #call(
+    task: PostgresTask,
+    name: 'read_record' | 'write_record' | 'list_records',
+    fields: readonly (string | number)[],
+  ): Promise<string[]> {
+    this.#schemaCheck ??= this.#checkSchema().catch((error: unknown) => {
+      this.#schemaCheck = undefined
+      throw error
+    })
+    await this.#schemaCheck
+    const request = joinFields(fields.map((field) => escapeText(String(field))))
+    const send = () => this.#executor.call(task, name, request)
+    const reply = await this.#limit(task, send, name === 'write_record')
+    return reply.split(FIELD_SEPARATOR).map(unescapeText)
+  }
+
+  /** Calling a missing function would start an installation, even if the schema must not change. */
+  async #checkSchema(): Promise<void> {
+    const executor = this.#executor
+    const task = { operation: 'connect', lock: undefined }
+    const mayUpgrade = (await executor.call(task, 'time', '')).split(' ').includes('older')
+    if (mayUpgrade) await executor.upgradeSchema(task)
+    const readState = async () =>
+      columnValue((await executor.query(task, SCHEMA_STATE))[0], 'state')
+    let state = await readState()
+    // An upgrade may have committed between the statement's two conditions.
+    if (state === 'outdated') state = await readState()
+    if (state === 'upgrading') throw transientError(task, 'none', 'the schema is being upgraded')
+    if (state === 'current') return
+    throw new UnsupportedError(
+      'The installed PostgreSQL schema is too old to store results or job history. ' +
+        'Upgrade it as its owner with: npx holdfast postgres schema | psql',
+    )
+  }
+}

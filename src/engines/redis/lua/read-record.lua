@@ -1,0 +1,10 @@
+-- Reads a record and the server's time.
+-- KEYS: record
+-- ARGV:
+-- Returns now ms, followed by the value if there is one.
+-- @include now
+
+-- A replica may have a stale record. This write changes nothing, but fails there.
+local probe = redis.pcall('HDEL', KEYS[1], '')
+if type(probe) == 'table' and string.find(probe.err, 'READONLY', 1, true) then return probe end
+return { now, redis.call('HGET', KEYS[1], 'value') or nil }

@@ -1,0 +1,61 @@
+import type {
+  ListQuery,
+  LockPage,
+  QueueEntry,
+  RecordKind,
+  RecordSnapshot,
+  Records,
+  RecordWrite,
+} from '../../core/contract/engine.ts'
+import { type Database, WRITE_RECORD } from './connection/database.ts'
+import { ReserveExhaustedError } from './driver/errors.ts'
+import { LockRow } from './queue/lock-row.ts'
+import { decode, encode } from './storage/schema.ts'
+import { freePagesNeeded } from './storage/space-reserve.ts'
+import type { Transaction } from './storage/transaction.ts'
+
+/** Records expire by the wall clock, because machine time restarts at each boot. */
+export function sqliteRecords(database: Database): Records {
+  const run = <T>(operation: string, lock: string | undefined, work: (tx: Transaction) => T) =>
+    database.run(operation, lock, work, (result) => result)
+  return {
+    read: (kind, name) => run('read record', name, (tx) => read(tx, kind, name)),
+    write: (entry, record) => run(WRITE_RECORD, entry.name, (tx) => write(tx, entry, record)),
+    list: (kind, query) => run('list', undefined, (tx) => list(tx, kind, query)),
+  }
+}
+
+function read({ records, wallMs }: Transaction, kind: RecordKind, name: string): RecordSnapshot {
+  const row = records.exists ? records.statement('read').get(kind, encode(name), wallMs) : undefined
+  return { value: (row?.['value'] as string | undefined) ?? null, nowMs: wallMs }
+}
+
+function write(tx: Transaction, { name, identity }: QueueEntry, record: RecordWrite): boolean {
+  const { records, wallMs, sql } = tx
+  const { exists } = records
+  const version = [record.kind, encode(name), identity, record.sequence]
+  if (exists && records.statement('isWritten').get(...version, wallMs) !== undefined) return true
+  const lock = LockRow.find(tx, name)
+  const holder = lock?.kind === 'mutex' ? lock.holders.find(identity) : undefined
+  if (holder === undefined || holder.expiresUs <= tx.nowUs) return false
+
+  if (!exists) records.create()
+  records.statement('sweep').run(wallMs)
+  const pages = freePagesNeeded(Buffer.byteLength(record.value))
+  if ((sql.freePages.get()?.[0] as number) < pages) throw new ReserveExhaustedError(pages)
+  records.statement('write').run(...version, wallMs + record.keepMs, record.value)
+  return true
+}
+
+function list({ records, wallMs }: Transaction, kind: RecordKind, query: ListQuery): LockPage {
+  if (!records.exists) return { names: [] }
+  const prefix = encode(query.prefix)
+  const rows = records
+    .statement('page')
+    .all(kind, query.cursor ?? '', prefix, query.limit)
+    .filter((row) => (row['name'] as string).startsWith(prefix))
+  const names = rows
+    .filter((row) => (row['expires_ms'] as number) > wallMs)
+    .map((row) => decode(row['name'] as string))
+  return rows.length < query.limit ? { names } : { names, cursor: rows.at(-1)?.['name'] as string }
+}
