@@ -45,6 +45,7 @@ export type { Mutex } from './core/locks/mutex.ts'
 export { type OncePerOutcome, oncePer } from './core/locks/once-per.ts'
 export type { ReadWriteLock } from './core/locks/read-write-lock.ts'
 export type { Semaphore } from './core/locks/semaphore.ts'
+export type { TryRunOutcome } from './core/locks/try-run.ts'
 export type {
   AcquireOptions,
   CampaignOptions,
@@ -61,5 +62,6 @@ export type {
   RunOptions,
   SemaphoreOptions,
   StatusOptions,
+  TryOptions,
 } from './core/options/options.ts'
 export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'

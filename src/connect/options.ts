@@ -3,8 +3,13 @@ import type { Clock, Random } from '../core/contract/clock.ts'
 import type { Engine } from '../core/contract/engine.ts'
 import type { RuntimeOptions } from '../core/lease/runtime.ts'
 import { LEASE_OPTION_NAMES, type OptionNames, optionNames } from '../core/options/option-names.ts'
-import { DEFAULT_LEASE, type LeaseOptions, leaseSettings, MAX_MS } from '../core/options/options.ts'
-import { checkInteger, checkObject } from '../core/options/validation.ts'
+import {
+  DEFAULT_LEASE,
+  type LeaseOptions,
+  leaseSettings,
+  optionalDuration,
+} from '../core/options/options.ts'
+import { checkObject } from '../core/options/validation.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
@@ -72,10 +77,11 @@ export const CONNECT_OPTIONS: OptionNames = optionNames<ConnectOptions>('connect
 
 export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
-  const { requestTimeoutMs = 5000, random = systemRandom } = options
-  checkInteger('requestTimeoutMs', requestTimeoutMs, 1, MAX_MS)
-  const { closeTimeoutMs = Math.min(2000, requestTimeoutMs) } = options
-  checkInteger('closeTimeoutMs', closeTimeoutMs, 1, MAX_MS)
+  const { random = systemRandom } = options
+  const requestTimeoutMs = optionalDuration('requestTimeoutMs', options.requestTimeoutMs, 1) ?? 5000
+  const closeTimeoutMs =
+    optionalDuration('closeTimeoutMs', options.closeTimeoutMs, 1) ??
+    Math.min(2000, requestTimeoutMs)
   const defaults = leaseSettings(options, DEFAULT_LEASE)
   return {
     random,

@@ -43,10 +43,10 @@ import {
 } from './options/options.ts'
 import {
   checkFunction,
-  checkInteger,
   checkName,
   checkObject,
   formatValue,
+  parseDuration,
 } from './options/validation.ts'
 import { onAbort } from './util/abort.ts'
 
@@ -156,10 +156,11 @@ export class Holdfast implements AsyncDisposable {
   /**
    * Combines locks of this Holdfast, given in any order, into one that is acquired all or nothing
    * and without deadlock. Use `{ lock, permits }` for several permits of a semaphore. `options`
-   * override those of the locks. Throws `RangeError` if a name occurs twice.
+   * override those of the locks. A string names a mutex. A lock that is listed twice is acquired
+   * once, with the larger permit count. An empty list is granted immediately.
    * @example
    * ```ts
-   * await holdfast.all([holdfast.mutex('alice'), holdfast.mutex('bob')]).run(() => transfer())
+   * await holdfast.all(['alice', 'bob']).run(() => transfer())
    * ```
    */
   all(locks: readonly AllMember[], options?: LeaseOptions): AllLocks {
@@ -340,7 +341,7 @@ export class Holdfast implements AsyncDisposable {
     // 0; otherwise Jest would wait for it to call `done`.
     const finishMs = (options as CloseOptions | null)?.finishMs
     this.#runtime.warnUnknownOptions(options, OPTIONS.close)
-    if (finishMs !== undefined) this.#limitDrain(finishMs)
+    if (finishMs !== undefined) this.#limitDrain(parseDuration('finishMs', finishMs, 0, MAX_MS))
     this.#closing ??= this.#close()
     return this.#closing
   }
@@ -361,7 +362,6 @@ export class Holdfast implements AsyncDisposable {
 
   /** Sets a deadline for running work. If called repeatedly, the earliest deadline wins. */
   #limitDrain(finishMs: number): void {
-    checkInteger('finishMs', finishMs, 0, MAX_MS)
     const runtime = this.#runtime
     if (runtime.closed) return
     runtime.draining = true

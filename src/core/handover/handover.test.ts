@@ -381,7 +381,7 @@ describe('a handover', () => {
     const mutex = (handover: unknown) => () => holdfast.mutex('m', { handover } as never)
     expect(mutex('yes')).toThrow('handover must be an object, got "yes".')
     expect(mutex({ passes: 0 })).toThrow('handover.passes must be a whole number from 1 to 1000')
-    expect(mutex({ withinMs: 0.5 })).toThrow('handover.withinMs must be a whole number from 1')
+    expect(mutex({ withinMs: 0 })).toThrow('handover.withinMs must be a whole number from 1')
     expect(mutex(false)).not.toThrow()
   })
 })

@@ -8,7 +8,13 @@ import {
 } from '../contract/errors.ts'
 import type { Finding } from '../contract/finding.ts'
 import { OPTIONS } from '../options/option-names.ts'
-import { DEFAULT_LEASE, leaseSettings, type RenewOptions } from '../options/options.ts'
+import {
+  DEFAULT_LEASE,
+  leaseSettings,
+  MIN_TTL_MS,
+  optionalDuration,
+  type RenewOptions,
+} from '../options/options.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { blockedTotal, significantBlockMs } from '../timing/timeout.ts'
 import { liveController } from '../util/live-signal.ts'
@@ -236,7 +242,7 @@ export class KeepAlive implements Participant {
     // Not an error: `renew` has always accepted any argument, and may be passed as a callback.
     if (typeof options === 'number') runtime.warn(BARE_DURATION)
     runtime.warnUnknownOptions(options, OPTIONS.renew)
-    const ttlMs = options?.ttlMs
+    const ttlMs = optionalDuration('ttlMs', options?.ttlMs, MIN_TTL_MS)
     if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
     runtime.assertOpen(name)
     this.assertHeld(0)

@@ -4,7 +4,7 @@ import type { Kind, Shape } from '../contract/engine.ts'
 import type { LeaseLostError } from '../contract/errors.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import { MAX_MS, type RenewOptions } from '../options/options.ts'
-import { checkInteger } from '../options/validation.ts'
+import { parseDuration } from '../options/validation.ts'
 import type { Grant } from './grant.ts'
 import { type HoldPolicy, KeepAlive } from './keep-alive.ts'
 import type { Runtime } from './runtime.ts'
@@ -76,8 +76,7 @@ export class Lease implements AsyncDisposable {
    * just before a write, with the time that the write may take.
    */
   assertHeld(minMs = 0): void {
-    checkInteger('minMs', minMs, 0, MAX_MS)
-    this.#keepAlive.assertHeld(minMs)
+    this.#keepAlive.assertHeld(parseDuration('minMs', minMs, 0, MAX_MS))
   }
 
   /**

@@ -12,6 +12,27 @@ function several({ process }: Rig, plan: Parameters<Rig['process']>[0] = {}) {
 }
 
 describe('all', () => {
+  it('accepts names, and acquires duplicates once with the most permits', async () => {
+    const { holdfast, pool, read, write } = several(rig())
+    const long = holdfast.mutex('a', { ttlMs: 60_000 })
+    const members = ['b', 'a', long, 'a', read, write, { lock: pool, permits: 2 }, pool]
+    const { names, leases } = await holdfast.all(members).acquire()
+    expect(names).toEqual(['a', 'b', 'config', 'pool'])
+    expect(leases.map(({ permits }) => permits)).toEqual([1, 1, 2 ** 31 - 1, 2])
+    expect(leases[0]?.remainingMs).toBeGreaterThan(50_000)
+  })
+
+  it('grants an empty list, and keeps enclosing locks reentrant', async () => {
+    const { holdfast, a } = several(rig())
+    const none = holdfast.all([])
+    const inner = () => a.run(() => 7, { reentrant: true, timeoutMs: 0 })
+    expect(await a.run(() => none.run(inner))).toBe(7)
+    expect(await (await none.acquire()).release()).toBe(true)
+    await expect(none.run(inner, { signal: AbortSignal.abort('stop') })).rejects.toBe('stop')
+    await holdfast.close()
+    await expect(none.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+
   it('takes any mix of locks under one lease, with a fence for each', async () => {
     const world = rig()
     const { holdfast, a, b, pool, read } = several(world)
@@ -381,30 +402,20 @@ describe('the lease of all', () => {
 })
 
 describe('what all refuses', () => {
-  it('is one lock twice', () => {
-    const { holdfast, a, b, pool, read, write } = several(rig())
-    for (const [locks, name] of [
-      [[a, b, a], 'a'],
-      [[a, holdfast.mutex('a')], 'a'],
-      [[read, write], 'config'],
-      [[pool, { lock: pool, permits: 2 }], 'pool'],
-      [[a, holdfast.all([b, a])], 'a'],
-    ] as const) {
-      expect(() => holdfast.all(locks)).toThrow(
-        `locks must name each lock once, got "${name}" twice.`,
-      )
-    }
+  it('is one name for two kinds of lock', () => {
+    const { holdfast, pool } = several(rig())
+    expect(() => holdfast.all(['pool', pool])).toThrow('"pool" as both mutex and semaphore')
   })
 
   it('is what is no lock, or one of another Holdfast', () => {
     const world = rig()
     const { holdfast, a, pool } = several(world)
     const other = several(world)
-    const one = 'locks[0] must be a mutex, a semaphore,'
-    for (const member of [7, null, 'a', {}, { lock: a }, holdfast.election('e')]) {
+    const one = 'locks[0] must be a name, a mutex,'
+    for (const member of [7, null, {}, { lock: a }, holdfast.election('e')]) {
       expect(() => holdfast.all([member as never])).toThrow(one)
     }
-    expect(() => holdfast.all([])).toThrow('locks must hold at least one lock')
+    expect(() => holdfast.all([''])).toThrow('name must not be empty')
     expect(() => holdfast.all(a as never)).toThrow('locks must be an array')
     expect(() => holdfast.all([{ lock: pool, permits: 4 }])).toThrow(
       'the capacity of semaphore "pool" (3), got 4',

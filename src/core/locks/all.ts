@@ -8,19 +8,24 @@ import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   type LeaseOptions,
+  type LeaseSettings,
   leaseSettings,
   parseReentrant,
   parseSignal,
   parseThroughOutages,
   parseTimeout,
+  type TryOptions,
 } from '../options/options.ts'
-import { checkFunction, formatValue } from '../options/validation.ts'
+import { checkFunction, checkName, formatValue } from '../options/validation.ts'
 import { acquireAll, type Unavailable } from './acquire-all.ts'
 import { Lock, type LockRequest } from './lock.ts'
+import { Mutex } from './mutex.ts'
 import { Semaphore } from './semaphore.ts'
+import { type TryRunOutcome, tryRun } from './try-run.ts'
 
-/** What `holdfast.all` accepts: a lock, a semaphore with a permit count, or a nested `all`. */
+/** For `holdfast.all`: a mutex name, a lock, a semaphore with a permit count, or a nested `all`. */
 export type AllMember =
+  | string
   | Lock
   | Semaphore
   | { readonly lock: Semaphore; readonly permits: number }
@@ -39,16 +44,10 @@ export class AllLocks {
     if (!Array.isArray(members)) {
       throw new TypeError(`locks must be an array, got ${formatValue(members)}.`)
     }
-    const requests = members.flatMap((member, index) => requestsOf(runtime, member, index))
-    if (requests.length === 0) throw new RangeError('locks must hold at least one lock.')
-    requests.sort((a, b) => (a.name < b.name ? -1 : 1))
-    for (const [index, { name }] of requests.entries()) {
-      if (requests[index + 1]?.name !== name) continue
-      throw new RangeError(
-        `locks must name each lock once, got ${quote(name)} twice. For several permits of a ` +
-          'semaphore write { lock, permits }; a write lock includes the read lock.',
-      )
-    }
+    const requests = mergeDuplicates(
+      members.flatMap((member, index) => requestsOf(runtime, member, index)),
+      runtime.defaults,
+    )
     runtime.warnUnknownOptions(options, OPTIONS.lock)
     this.#runtime = runtime
     this.#requests = applyOptions(requests, options)
@@ -71,7 +70,7 @@ export class AllLocks {
   }
 
   /** Resolves to a lease, or to `null` if any of the locks is not available immediately. */
-  async tryAcquire(options?: LeaseOptions): Promise<AllLease | null> {
+  async tryAcquire(options?: TryOptions): Promise<AllLease | null> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.tryAcquire)
     return await this.#start(options, 0, (result) => (result instanceof AllLease ? result : null))
   }
@@ -89,8 +88,17 @@ export class AllLocks {
     const timeoutMs = parseTimeout(options)
     return await this.#start(options, timeoutMs, (result) => {
       const lease = requireLease(result, timeoutMs)
+      if (lease.leases.length === 0) return work(lease)
       return runAndRelease(this.#runtime, lease, lease.leases, work)
     })
+  }
+
+  /** Like `run`, but skips `work` if any of the locks is unavailable. See `Lock.tryRun`. */
+  tryRun<T>(
+    work: (lease: AllLease) => T | PromiseLike<T>,
+    options?: AcquireOptions,
+  ): Promise<TryRunOutcome<T>> {
+    return tryRun(this, work, options)
   }
 
   /** @internal */
@@ -109,6 +117,7 @@ export class AllLocks {
     const runtime = this.#runtime
     const signal = parseSignal(options)
     const requests = applyOptions(this.#requests, options)
+    if (requests.length === 0) runtime.assertOpen()
     const throughOutages = parseThroughOutages(options)
     const limits = { timeoutMs, until: runtime.clock.now() + timeoutMs, signal, throughOutages }
     return acquireAndStart(runtime, {
@@ -121,6 +130,26 @@ export class AllLocks {
   }
 }
 
+/** Keeps the largest request for each name, with the first options given, in name order. */
+function mergeDuplicates(requests: readonly LockRequest[], defaults: LeaseSettings): LockRequest[] {
+  const byName = new Map<string, LockRequest>()
+  for (const request of requests) {
+    const earlier = byName.get(request.name) ?? request
+    if (earlier.shape.kind !== request.shape.kind) {
+      throw new RangeError(
+        `locks lists ${quote(request.name)} as both ${earlier.shape.kind} and ` +
+          `${request.shape.kind}. Use a separate name for each kind of lock.`,
+      )
+    }
+    const { settings } = earlier.settings === defaults ? request : earlier
+    byName.set(request.name, {
+      ...(request.permits > earlier.permits ? request : earlier),
+      settings,
+    })
+  }
+  return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
 function applyOptions(requests: readonly LockRequest[], options?: LeaseOptions): LockRequest[] {
   return requests.map((lock) => ({ ...lock, settings: leaseSettings(options, lock.settings) }))
 }
@@ -131,6 +160,10 @@ function requireLease(result: AllLease | Unavailable, timeoutMs: number): AllLea
 }
 
 function requestsOf(runtime: Runtime, member: unknown, index: number): readonly LockRequest[] {
+  if (typeof member === 'string') {
+    checkName(member)
+    return [new Mutex(runtime, member, runtime.defaults).request(runtime, undefined)]
+  }
   if (member instanceof AllLocks) return member.requests(runtime)
   if (member instanceof Lock) return [member.request(runtime, undefined)]
   const { lock } = (member ?? {}) as { lock?: unknown }
@@ -139,7 +172,7 @@ function requestsOf(runtime: Runtime, member: unknown, index: number): readonly 
     return [lock.request(runtime, member)]
   }
   throw new TypeError(
-    `locks[${index}] must be a mutex, a semaphore, { lock, permits } of a semaphore, the read or ` +
+    `locks[${index}] must be a name, a mutex, a semaphore, { lock, permits } of a semaphore, the read or ` +
       `write lock of a read-write lock, or all(), got ${formatValue(member)}.`,
   )
 }

@@ -11,13 +11,13 @@ import {
   type CampaignOptions,
   type LeaseSettings,
   leaseSettings,
-  MAX_MS,
   type ObserveOptions,
+  optionalDuration,
   parseSignal,
   parseThroughOutages,
   parseTimeout,
 } from '../options/options.ts'
-import { checkInteger, checkObject, checkString } from '../options/validation.ts'
+import { checkObject, checkString } from '../options/validation.ts'
 import { Leadership } from './leadership.ts'
 import { observe } from './observation.ts'
 
@@ -108,9 +108,8 @@ export class Election {
   observe(options: ObserveOptions = {}): AsyncIterableIterator<Leader | null> {
     checkObject('options', options)
     this.#runtime.warnUnknownOptions(options, OPTIONS.observe)
-    const { intervalMs = 1000 } = options
     const signal = parseSignal(options)
-    checkInteger('intervalMs', intervalMs, 20, MAX_MS)
+    const intervalMs = optionalDuration('intervalMs', options.intervalMs, 20) ?? 1000
     this.#runtime.assertOpen(this.name)
     return observe(this.#runtime, { name: this.name, poll: () => this.#poll(), intervalMs, signal })
   }

@@ -11,7 +11,6 @@ import { OPTIONS, type OptionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   type HandoverLimits,
-  type LeaseOptions,
   type LeaseSettings,
   leaseSettings,
   parseReentrant,
@@ -19,8 +18,10 @@ import {
   parseThroughOutages,
   parseTimeout,
   type RunOptions,
+  type TryOptions,
 } from '../options/options.ts'
 import { checkFunction } from '../options/validation.ts'
+import { type TryRunOutcome, tryRun } from './try-run.ts'
 
 /** The input for a new queue entry. */
 export interface LockRequest {
@@ -88,7 +89,7 @@ export class Lock<Extra = unknown> {
    * if (lease !== null) await refreshCache()
    * ```
    */
-  tryAcquire(options?: LeaseOptions & Extra): Promise<Lease | null> {
+  tryAcquire(options?: TryOptions & Extra): Promise<Lease | null> {
     const names = this.#isSemaphore ? OPTIONS.tryPermits : OPTIONS.tryAcquire
     return this.#start(options, names, (result) => (result instanceof Lease ? result : null), 0)
   }
@@ -131,6 +132,22 @@ export class Lock<Extra = unknown> {
       const lease = this.#requireLease(result)
       return runAndRelease(runtime, lease, [lease], work)
     })
+  }
+
+  /**
+   * Like `run`, but skips `work` if the lock is not granted within `timeoutMs`, which defaults to
+   * 0. An unreachable engine is an error, not a skip: pass `signal` to fail fast.
+   * @example
+   * ```ts
+   * const outcome = await mutex.tryRun(() => cleanUp(), { signal: AbortSignal.timeout(200) })
+   * if (!outcome.ran) console.log('skipped:', outcome.reason)
+   * ```
+   */
+  tryRun<T>(
+    work: (lease: Lease) => T | PromiseLike<T>,
+    options?: RunOptions & Extra,
+  ): Promise<TryRunOutcome<T>> {
+    return tryRun(this as Lock, work, options)
   }
 
   /** @internal Describes this lock as a request. Throws if it belongs to another Holdfast. */

@@ -4,7 +4,7 @@ import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
 import { type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
-import { checkFunction, checkInteger, checkObject, formatValue } from '../options/validation.ts'
+import { checkFunction, checkObject, formatValue, parseDuration } from '../options/validation.ts'
 import { untilAborted } from '../util/abort.ts'
 import { DelayedTick } from './delayed-tick.ts'
 import { Lock } from './lock.ts'
@@ -42,7 +42,7 @@ export async function oncePer<T>(
       `mutex must be a mutex, as of holdfast.mutex(name), got ${formatValue(mutex)}.`,
     )
   }
-  checkInteger('periodMs', periodMs, 2, MAX_MS)
+  periodMs = parseDuration('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
   const runtime = mutex instanceof Lock ? mutex.runtime : undefined

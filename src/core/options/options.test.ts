@@ -25,7 +25,7 @@ describe('lease settings', () => {
 
   it.each([
     [{ ttlMs: 19 }, RangeError, 'ttlMs must be a whole number from 20 to 2147483647, got 19.'],
-    [{ ttlMs: 20.5 }, RangeError, 'ttlMs must be a whole number from 20 to 2147483647, got 20.5.'],
+    [{ ttlMs: 1.5 }, RangeError, 'ttlMs must be a whole number from 20 to 2147483647, got 1.5.'],
     [{ ttlMs: '20' }, TypeError, 'ttlMs must be a number, got "20".'],
     [{ ttlMs: null }, TypeError, 'ttlMs must be a number, got null.'],
     [{ minHoldMs: -1 }, RangeError, 'minHoldMs must be a whole number from 0 to'],
@@ -129,4 +129,15 @@ describe('a wrong value in a message', () => {
   ])('is short, and its type is plain', (value, shown) => {
     expect(formatValue(value)).toBe(shown)
   })
+})
+
+it('rounds fractional durations up', () => {
+  const options = { ttlMs: 16.1 * 1000, minHoldMs: 0.1, maxHoldMs: 0.5, lockDelayMs: 2.5 }
+  expect(leaseSettings(options, DEFAULT_LEASE)).toMatchObject({
+    ttlMs: 16_101,
+    minHoldMs: 1,
+    maxHoldMs: 1,
+    lockDelayMs: 3,
+  })
+  expect(() => leaseSettings({ minHoldMs: -0.5 }, DEFAULT_LEASE)).toThrow(RangeError)
 })

@@ -4,6 +4,7 @@ import {
   checkObject,
   checkOptionalBoolean,
   formatValue,
+  parseDuration,
 } from './validation.ts'
 
 /** The longest duration that platform timers and all engines support: about 24.8 days. */
@@ -53,6 +54,12 @@ export interface MutexOptions extends LeaseOptions {
 export interface HandoverLimits {
   readonly passes: number
   readonly withinMs: number
+}
+
+/** Options of `lock.tryAcquire`. */
+export interface TryOptions extends LeaseOptions {
+  /** Rejects the call with the signal's reason, for example if the engine is slow to reply. */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `lock.acquire`. */
@@ -174,6 +181,11 @@ export const DEFAULT_LEASE: LeaseSettings = {
   label: undefined,
 }
 
+/** Like `parseDuration`, for an option of at most `MAX_MS` that may be omitted. */
+export function optionalDuration(option: string, value: unknown, min: number): number | undefined {
+  return value === undefined ? undefined : parseDuration(option, value, min, MAX_MS)
+}
+
 /** Validates `options` and merges them over `defaults`. */
 export function leaseSettings(
   options: LeaseOptions | undefined,
@@ -182,18 +194,14 @@ export function leaseSettings(
   if (options === undefined) return defaults
   checkObject('options', options)
   const { ttlMs, renew, minHoldMs, maxHoldMs, lockDelayMs, label } = options
-  if (ttlMs !== undefined) checkInteger('ttlMs', ttlMs, MIN_TTL_MS, MAX_MS)
-  if (minHoldMs !== undefined) checkInteger('minHoldMs', minHoldMs, 0, MAX_MS)
-  if (maxHoldMs !== undefined) checkInteger('maxHoldMs', maxHoldMs, 1, MAX_MS)
-  if (lockDelayMs !== undefined) checkInteger('lockDelayMs', lockDelayMs, 0, MAX_MS)
   checkOptionalBoolean('renew', renew)
   if (label !== undefined) checkLabel(label)
   const settings = {
-    ttlMs: ttlMs ?? defaults.ttlMs,
+    ttlMs: optionalDuration('ttlMs', ttlMs, MIN_TTL_MS) ?? defaults.ttlMs,
     renew: renew ?? defaults.renew,
-    minHoldMs: minHoldMs ?? defaults.minHoldMs,
-    maxHoldMs: maxHoldMs ?? defaults.maxHoldMs,
-    lockDelayMs: lockDelayMs ?? defaults.lockDelayMs,
+    minHoldMs: optionalDuration('minHoldMs', minHoldMs, 0) ?? defaults.minHoldMs,
+    maxHoldMs: optionalDuration('maxHoldMs', maxHoldMs, 1) ?? defaults.maxHoldMs,
+    lockDelayMs: optionalDuration('lockDelayMs', lockDelayMs, 0) ?? defaults.lockDelayMs,
     label: label ?? defaults.label,
   }
   // Engines store the sum as a single TTL.
@@ -210,8 +218,7 @@ export function parseHandover(options: MutexOptions | undefined): HandoverLimits
   if (handover !== true) checkObject('handover', handover)
   const { passes = 200, withinMs = 100 } = handover as HandoverOptions
   checkInteger('handover.passes', passes, 1, 1000)
-  checkInteger('handover.withinMs', withinMs, 1, MAX_MS)
-  return { passes, withinMs }
+  return { passes, withinMs: parseDuration('handover.withinMs', withinMs, 1, MAX_MS) }
 }
 
 export function parseTimeout(options: AcquireOptions | undefined): number {

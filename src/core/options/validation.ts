@@ -45,6 +45,14 @@ export function checkInteger(
   }
 }
 
+/** Rounds up to whole milliseconds, because computed durations are often fractional. */
+export function parseDuration(option: string, value: unknown, min: number, max: number): number {
+  const roundedMs = typeof value === 'number' && value >= 0 ? Math.ceil(value) : Number.NaN
+  // The error quotes the value as it was given.
+  if (!(roundedMs >= min && roundedMs <= max)) checkInteger(option, value, min, max)
+  return roundedMs
+}
+
 export function checkOptionalBoolean(option: string, value: unknown): void {
   if (value === undefined || typeof value === 'boolean') return
   throw new TypeError(`${option} must be true or false, got ${formatValue(value)}.`)

@@ -2,8 +2,8 @@ import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { MAX_MS } from '../../core/options/options.ts'
-import { checkInteger, checkObject, formatValue } from '../../core/options/validation.ts'
+import { optionalDuration } from '../../core/options/options.ts'
+import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
 import { runOutsideContext } from '../../system/context.ts'
 import { warn } from '../../system/warnings.ts'
@@ -182,8 +182,8 @@ function checkUrl(label: string, url: unknown): asserts url is string {
 
 function readOptions(options: PostgresOptions) {
   checkObject('options', options)
-  const { direct, commandTimeoutMs = 1000, clock = systemClock } = options
-  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
+  const { direct, clock = systemClock } = options
+  const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
   if (direct !== undefined && direct !== false) {
     if (typeof direct !== 'string') {
       throw new TypeError(`direct must be a URL or false, got ${formatValue(direct)}.`)

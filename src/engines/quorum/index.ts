@@ -2,8 +2,8 @@ import type { Clock, Random } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { MAX_MS } from '../../core/options/options.ts'
-import { checkInteger, checkObject, formatValue } from '../../core/options/validation.ts'
+import { optionalDuration } from '../../core/options/options.ts'
+import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -79,8 +79,8 @@ export async function connectQuorum(
 
 function createEngine(engines: readonly Engine[], options: QuorumOptions): QuorumEngine {
   checkObject('options', options)
-  const { nodeTimeoutMs = 1000, names, clock = systemClock, random = systemRandom } = options
-  checkInteger('nodeTimeoutMs', nodeTimeoutMs, 1, MAX_MS)
+  const { names, clock = systemClock, random = systemRandom } = options
+  const nodeTimeoutMs = optionalDuration('nodeTimeoutMs', options.nodeTimeoutMs, 1) ?? 1000
   checkEngines(engines)
   const settings = { clock, random, nodeTimeoutMs, warn: options.warn ?? warn }
   const engine = new QuorumEngine(engines, names ?? defaultNames(engines), settings)

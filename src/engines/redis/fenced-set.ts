@@ -1,6 +1,6 @@
 import { StaleFenceError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { MAX_MS } from '../../core/options/options.ts'
+import { optionalDuration } from '../../core/options/options.ts'
 import { checkInteger, checkObject, formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { RedisClient } from './clients/detect.ts'
@@ -51,9 +51,9 @@ export async function fencedSet(
   }
   checkObject('write', write)
   warnUnknownOptions(write, OPTION_NAMES, warn)
-  const { fence, expireMs } = write
+  const { fence } = write
   checkInteger('fence', fence, 1, Number.MAX_SAFE_INTEGER)
-  if (expireMs !== undefined) checkInteger('expireMs', expireMs, 1, MAX_MS)
+  const expireMs = optionalDuration('expireMs', write.expireMs, 1)
   const markerTtlMs = expireMs === undefined ? 0 : Math.max(expireMs, MIN_MARKER_TTL_MS)
   const reply = await evaluator.evaluate(
     script.source,

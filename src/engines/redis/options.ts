@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/contract/clock.ts'
-import { MAX_MS } from '../../core/options/options.ts'
+import { MAX_MS, optionalDuration } from '../../core/options/options.ts'
 import {
   checkInteger,
   checkObject,
@@ -77,18 +77,17 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
   checkObject('options', options)
   const {
     prefix = 'holdfast:',
-    commandTimeoutMs = 1000,
-    connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS,
-    fenceTtlMs = 86_400_000,
+
     replicas,
     afterFailover = 'grant',
     ttlMs: defaultTtlMs = 0,
     clock = systemClock,
   } = options
   checkString('prefix', prefix)
-  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
-  checkInteger('connectTimeoutMs', connectTimeoutMs, 1, MAX_MS)
-  checkInteger('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
+  const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
+  const connectTimeoutMs =
+    optionalDuration('connectTimeoutMs', options.connectTimeoutMs, 1) ?? DEFAULT_CONNECT_TIMEOUT_MS
+  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? 86_400_000
   if (afterFailover !== 'wait' && afterFailover !== 'grant') {
     throw new TypeError(
       `afterFailover must be 'wait' or 'grant', got ${formatValue(afterFailover)}`,
@@ -104,7 +103,7 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
       commandTimeoutMs,
       fenceTtlMs,
       waitsAfterFailover,
-      defaultTtlMs,
+      defaultTtlMs: Math.ceil(defaultTtlMs),
       channel,
     },
     replicas:

@@ -2,8 +2,8 @@ import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { MAX_MS } from '../../core/options/options.ts'
-import { checkInteger, checkObject } from '../../core/options/validation.ts'
+import { optionalDuration } from '../../core/options/options.ts'
+import { checkObject } from '../../core/options/validation.ts'
 import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
@@ -100,9 +100,9 @@ export async function connectSqlite(
 
 function createEngine(options: SqliteOptions, defaultClock: Clock): SqliteEngine {
   checkObject('options', options)
-  const { commandTimeoutMs = 1000, fenceTtlMs = 86_400_000, clock = defaultClock } = options
-  checkInteger('commandTimeoutMs', commandTimeoutMs, 1, MAX_MS)
-  checkInteger('fenceTtlMs', fenceTtlMs, 1000, MAX_MS)
+  const { clock = defaultClock } = options
+  const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
+  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? 86_400_000
   return new SqliteEngine({
     binding: loadBinding(),
     path: resolvePath(options.path ?? ''),

@@ -1,5 +1,5 @@
 import { optionNames, warnUnknownOptions } from '../../../core/options/option-names.ts'
-import { checkInteger, checkObject } from '../../../core/options/validation.ts'
+import { checkInteger, checkObject, parseDuration } from '../../../core/options/validation.ts'
 import { warn } from '../../../system/warnings.ts'
 
 /** Requires replicas to confirm a grant before it is reported. */
@@ -32,6 +32,5 @@ export function resolveReplicaOptions(
   const { min, timeoutMs = Math.min(DEFAULT_TIMEOUT_MS, commandTimeoutMs - 1) } = options
   checkInteger('replicas.min', min, 1, MAX_REPLICAS)
   // A write queued behind a WAIT must still be sent before its command timeout.
-  checkInteger('replicas.timeoutMs', timeoutMs, 1, commandTimeoutMs - 1)
-  return { min, timeoutMs }
+  return { min, timeoutMs: parseDuration('replicas.timeoutMs', timeoutMs, 1, commandTimeoutMs - 1) }
 }

@@ -1,0 +1,78 @@
+import { expect, it, vi } from 'vitest'
+import { RecoveringServer } from '../../../test/support/recovering-server.ts'
+import { rig, watch } from '../../../test/support/rig.ts'
+import { AcquireTimeoutError } from '../contract/errors.ts'
+import { tryRun } from './try-run.ts'
+
+it('runs if the lock is free and skips if it is held, on every kind of lock', async () => {
+  const { holdfast } = rig().process()
+  for (const lock of [
+    holdfast.mutex('m', { handover: true }),
+    holdfast.semaphore('s', { capacity: 1 }),
+    holdfast.readWriteLock('rw').write,
+    holdfast.all(['a', 'b']),
+  ]) {
+    const skipped = vi.fn()
+    expect(await lock.tryRun(() => lock.tryRun(skipped))).toMatchObject({
+      ran: true,
+      value: { ran: false, reason: 'held', occupant: { ours: true } },
+    })
+    expect(skipped).not.toHaveBeenCalled()
+    expect(await lock.tryRun(() => 1)).toEqual({ ran: true, value: 1 })
+  }
+})
+
+it('takes the options of run', async () => {
+  const { clock, process } = rig()
+  const pool = process().holdfast.semaphore('pool', { capacity: 2 })
+  const nested = () => pool.tryRun(({ permits }) => permits, { reentrant: true })
+  expect((await pool.tryRun(nested, { permits: 2 })).value?.value).toBe(2)
+  await pool.acquire({ permits: 2, ttlMs: 100, renew: false })
+  const calls = [50, 200].map((timeoutMs) => watch(pool.tryRun(() => 1, { timeoutMs })))
+  await clock.advance(200)
+  expect(calls.map(({ value }) => value?.ran)).toEqual([false, true])
+})
+
+it('rejects for a timeout inside the work and for a lost lease', async () => {
+  const { holdfast } = rig().process()
+  const mutex = holdfast.mutex('m')
+  await expect(mutex.tryRun(() => mutex.acquire({ timeoutMs: 0 }))).rejects.toThrow(
+    AcquireTimeoutError,
+  )
+  await expect(mutex.tryRun(() => holdfast.forceRelease('m'))).rejects.toMatchObject({
+    completed: true,
+  })
+})
+
+it('reports a recovery pause', async () => {
+  const { clock, process } = rig()
+  const server = new RecoveringServer(clock)
+  server.pause(5000)
+  const { holdfast } = process({ engine: server.engine() })
+  expect(await holdfast.mutex('m').tryRun(() => 1)).toMatchObject({
+    reason: 'recovering',
+    recovery: { remainingMs: 5000 },
+  })
+})
+
+it('rejects during an outage, as soon as the signal aborts', async () => {
+  const { clock, process } = rig()
+  const mutex = process({ plan: [{ loseRequest: 1 }] }).holdfast.mutex('m')
+  const stop = new AbortController()
+  const { signal } = stop
+  const bounded = [watch(mutex.tryRun(() => 1, { signal })), watch(mutex.tryAcquire({ signal }))]
+  const unbounded = watch(mutex.tryRun(() => 1))
+  stop.abort('stop')
+  await clock.advance(0)
+  expect(bounded.map(({ error }) => error)).toEqual(['stop', 'stop'])
+  await clock.advance(7000)
+  expect(unbounded.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+})
+
+it('does not report a blocked event loop as a held lock', async () => {
+  const timingOut = (blockedMs: number) => ({
+    run: () => Promise.reject(new AcquireTimeoutError('m', 100, { blockedMs })),
+  })
+  await expect(tryRun(timingOut(90), () => 1)).rejects.toMatchObject({ blockedMs: 90 })
+  expect(await tryRun(timingOut(0), () => 1)).toEqual({ ran: false, reason: 'held' })
+})
