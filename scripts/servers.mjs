@@ -291,7 +291,8 @@ async function rootPackages(name, wanted, apt) {
   if (name === 'postgresql') {
     // The metapackage's version names the major version that this release ships.
     const [meta] = await apt.closure([name], false)
-    return [`postgresql-${Number.parseInt(meta?.version ?? '', 10)}`]
+    const major = Number.parseInt(meta?.version ?? '', 10)
+    return [`postgresql-${major}`, `postgresql-client-${major}`]
   }
   if (!wanted.program.endsWith('-server')) return [name]
   return [wanted.program, wanted.program.replace('-server', '-tools')]

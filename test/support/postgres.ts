@@ -21,7 +21,7 @@ export interface RunningPostgres extends AsyncDisposable {
   readonly pid: number
   /** The folder of its data. */
   readonly data: string
-  /** The folder of its programs. A downloaded server has no client programs, such as `pg_dump`. */
+  /** The folder of its programs. For `postgresql`, they include `pg_dump` and `pg_restore`. */
   readonly programs: string
   /** Ends it as a crash does, or in order: what was in memory is lost, or written down. */
   stop(how: 'crash' | 'in order'): Promise<void>
