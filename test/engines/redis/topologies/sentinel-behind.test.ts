@@ -1,9 +1,11 @@
 // @module-tag redis
 import { connect, type Holdfast } from 'holdfast'
 import { createSentinel } from 'redis'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { createSentinel as createSentinel5 } from 'redis5'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type RunningServer, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
+import { TIMEOUTS } from '../recovery/support.ts'
 
 interface Watched {
   server: RunningServer
@@ -55,7 +57,7 @@ describe('Sentinels that disagree', () => {
 
   async function open(...asked: readonly RunningServer[]): Promise<Holdfast> {
     const hosts = asked.map(({ host, port }) => `${host}:${port}`).join(',')
-    const one = await connect(`redis+sentinel://${hosts}/main`)
+    const one = await connect(`redis+sentinel://${hosts}/main`, TIMEOUTS)
     opened.push(one)
     return one
   }
@@ -63,6 +65,7 @@ describe('Sentinels that disagree', () => {
   it('let nobody in at the old primary, in whatever order they are listed', async () => {
     const a = await open(behind, ahead)
     const b = await open(ahead, behind)
+    for (const holdfast of [a, b]) await expectNewPrimary(holdfast, 'listed')
     const lease = await a.mutex('job').acquire()
     expect(await now.call('get', 'holdfast:job')).toBe(lease.identity)
     expect(await b.mutex('job').tryAcquire()).toBeNull()
@@ -70,7 +73,7 @@ describe('Sentinels that disagree', () => {
 
   async function openNodeRedis(...asked: readonly RunningServer[]): Promise<Holdfast> {
     const sentinelRootNodes = asked.map(({ host, port }) => ({ host, port }))
-    const holdfast = await connect(createSentinel({ name: 'main', sentinelRootNodes }))
+    const holdfast = await connect(createSentinel({ name: 'main', sentinelRootNodes }), TIMEOUTS)
     opened.push(holdfast)
     return holdfast
   }
@@ -98,6 +101,21 @@ describe('Sentinels that disagree', () => {
     expect(await holdfast.inspect('before')).not.toBeNull()
     await denied.call('acl', 'setuser', 'default', '+sentinel')
     await expectNewPrimary(holdfast, 'moved')
+  })
+
+  it('cannot be compared through node-redis 5, which causes a warning', async () => {
+    using warning = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    const expected = [
+      expect.stringContaining('node-redis 6.0.0'),
+      { type: 'HoldfastWarning', code: 'sentinel-client' },
+    ]
+    await openNodeRedis(ahead)
+    expect(warning.mock.calls).not.toContainEqual(expected)
+    const sentinelRootNodes = [{ host: ahead.host, port: ahead.port }]
+    const client = await createSentinel5({ name: 'main', sentinelRootNodes }).connect()
+    onTestFinished(() => client.destroy())
+    opened.push(await connect(client, TIMEOUTS))
+    expect(warning.mock.calls).toContainEqual(expected)
   })
 
   it('may mean one server by its name and by its address', async () => {

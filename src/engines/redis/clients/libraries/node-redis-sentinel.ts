@@ -1,6 +1,15 @@
+import type { Finding } from '../../../../core/contract/finding.ts'
 import type { Address } from '../base/transport.ts'
 import type { ConnectionListener } from '../protocol/connection.ts'
 import { NotSent } from '../protocol/failure.ts'
+
+export const UNCHECKED_SENTINELS: Finding = {
+  code: 'sentinel-client',
+  severity: 'danger',
+  seen: 'This node-redis client does not expose its Sentinels, so Holdfast cannot compare them.',
+  endangers: 'If it follows a Sentinel that missed a failover, a lock can have two holders.',
+  advice: 'Upgrade to node-redis 6.0.0 or later, or connect with a redis+sentinel:// URL.',
+}
 
 interface TopologyChange {
   readonly type: string

@@ -1,3 +1,4 @@
+import { warn } from '../../../../system/warnings.ts'
 import { formatAddress, parseAddress } from '../base/address.ts'
 import type { Address, Transport, TransportOptions } from '../base/transport.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
@@ -12,6 +13,7 @@ import {
   readSentinelOptions,
   type SentinelClient,
   SentinelClientProvider,
+  UNCHECKED_SENTINELS,
   watchPrimary,
 } from './node-redis-sentinel.ts'
 
@@ -145,6 +147,7 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
   const userClient = client as unknown as SentinelClient<Client>
   const provider = new SentinelClientProvider(userClient)
   const settings = readSentinelOptions(userClient) as SentinelOptions | undefined
+  if (settings === undefined) warn(UNCHECKED_SENTINELS)
   const monitor = settings && createSentinelMonitor(settings, provider, options)
   const loadTemplate = memoize(async () => {
     const sentinel = await provider.open()
