@@ -122,7 +122,7 @@ export class RedisEngine implements Engine {
     })
     if (settings.waitsAfterFailover) {
       transport.onDemotion((server, info) => this.#handshakes.onDemoted(server, info))
-      this.#protection = new LeaseProtection(this.#handshakes, this.#requests, settings.clock, {
+      this.#protection = new LeaseProtection(this.#handshakes, this.#requests, settings, {
         serverOf: (name) => this.#serverOf(name),
         reclaim: (entry, lease) => this.#acquire({ ...entry, wait: false }, lease),
         release: (entry, force, lease) => this.#release(entry, force, lease),

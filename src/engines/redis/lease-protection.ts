@@ -4,8 +4,9 @@ import { EngineError, ReplicaError, ShapeError } from '../../core/contract/error
 import { POLL } from '../shared/mailboxes.ts'
 import { transientError } from './errors.ts'
 import type { Handshakes, ServerState } from './handshake.ts'
+import type { RedisSettings } from './options.ts'
 import { type HeldLease, HeldLeases } from './recovery/held-leases.ts'
-import { awaitReplication, REPLICATION_TIMEOUT_MS } from './recovery/replication.ts'
+import { awaitReplication, MIN_REPLICATION_TIMEOUT_MS } from './recovery/replication.ts'
 import { isLong, mustSurvive, pauseFor, RECLAIM_WINDOW_MS } from './recovery/spans.ts'
 import type { Requests } from './requests.ts'
 
@@ -24,6 +25,7 @@ export class LeaseProtection {
   readonly #handshakes: Handshakes
   readonly #requests: Requests
   readonly #clock: Clock
+  readonly #replicationTimeoutMs: number
   readonly #engine: LeaseOperations
   readonly #leases: HeldLeases
   readonly #restoring = new Set<HeldLease>()
@@ -32,10 +34,16 @@ export class LeaseProtection {
   #heartbeat: Timer | undefined
   #closed = false
 
-  constructor(handshakes: Handshakes, requests: Requests, clock: Clock, engine: LeaseOperations) {
+  constructor(
+    handshakes: Handshakes,
+    requests: Requests,
+    { clock, commandTimeoutMs }: RedisSettings,
+    engine: LeaseOperations,
+  ) {
     this.#handshakes = handshakes
     this.#requests = requests
     this.#clock = clock
+    this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
     this.#engine = engine
     this.#leases = new HeldLeases(clock)
   }
@@ -118,7 +126,7 @@ export class LeaseProtection {
     if (state.replicationId !== replicationId) {
       throw transientError(operation, lock, 'unknown', 'the primary changed after the write')
     }
-    if (state.replicas > 0) await this.#replicate(operation, state, REPLICATION_TIMEOUT_MS)
+    if (state.replicas > 0) await this.#replicate(operation, state, MIN_REPLICATION_TIMEOUT_MS)
   }
 
   /** Reclaims long leases and minimum holds whose server has a new replication ID. */
@@ -141,7 +149,7 @@ export class LeaseProtection {
       }
       const { replicas: min } = state
       if (min === 0) return
-      const timeoutMs = isLong(entry) ? REPLICATION_TIMEOUT_MS : 0
+      const timeoutMs = isLong(entry) ? this.#replicationTimeoutMs : 0
       const confirmed = await this.#replicate(operation, state, timeoutMs)
       if (confirmed >= min || !isLong(entry)) return
       const details = { engine: 'redis', operation, min, confirmed, timeoutMs, lock }

@@ -67,10 +67,6 @@ end
 local function pause_ms(fits)
 return fits and paused_until > 0 and math.max(1, paused_until - now) or nil
 end
-local function revoke_fence(key)
-local fence, suffix = string.match(redis.call('GET', key) or '', '^(%d+)(.*)$')
-if fence then redis.pcall('SET', key, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL') end
-end
 `
 
 const queueLua = `local QUEUE_TTL = 60000
@@ -270,10 +266,17 @@ lock.has_more_expired = #expired == MAX_SWEEP
 sweep(keys)
 return lock
 end
+local function read_fence(lock)
+local last, revoked = string.match(redis.call('GET', lock.keys.fence) or '', '^(%d*)([!:%d]*)')
+if revoked ~= '' then
+revoked = string.gsub(revoked, '!%d+:(%d+)', function(ms) return tonumber(ms) <= now and '' end)
+end
+return tonumber(last) or 0, revoked
+end
 local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
-local last = string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')
-local first = math.max((last or 0) + 1, now_us, min_fence or 0)
-local record = string.format('%.0f', first + count - 1)
+local last, revoked = read_fence(lock)
+local first = math.max(last + 1, now_us, min_fence or 0)
+local record = string.format('%.0f', first + count - 1) .. revoked
 local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_ttl, key_ttl))
 if reply.err then return nil, reply end
 return first
@@ -407,8 +410,8 @@ redis.call('PEXPIRE', keys.fence, math.max(fence_ttl, remaining))
 end
 if fence > lease.fence then
 lease.fence = fence
-local last = tonumber(string.match(redis.call('GET', keys.fence) or '0', '^%d+'))
-local record = string.format('%.0f', math.max(last, fence))
+local last, revoked = read_fence(lock)
+local record = string.format('%.0f', math.max(last, fence)) .. revoked
 redis.call('SET', keys.fence, record, 'PX', math.max(fence_ttl, remaining))
 end
 redis.call('ZADD', keys.holders, free_at, identity)
@@ -423,16 +426,15 @@ end
 `
 
 const reclaimPermitsLua = `local SUSPENDED = '~suspended:'
-local function last_fence(lock)
-return tonumber(string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')) or 0
-end
 local function resolve_lost_lease(lock, identity, is_exclusive)
 if find_lease(lock, SUSPENDED .. identity) then
 remove_holders(lock, { SUSPENDED .. identity })
 return not is_exclusive
 end
 if not reclaim or not reclaim.may_be_lost then return false end
-return last_fence(lock) <= reclaim.fence or paused_until > 0 and not is_exclusive
+local last, revoked = read_fence(lock)
+if string.find(revoked, string.format('!%.0f:', reclaim.fence), 1, true) then return false end
+return last <= reclaim.fence or paused_until > 0 and not is_exclusive
 end
 local function suspend(lock, identity, lease)
 local keys, name = lock.keys, SUSPENDED .. identity
@@ -467,7 +469,8 @@ local is_allowed = resolve_lost_lease(lock, identity, entry.permits == entry.cap
 if not is_allowed or not make_room(lock, entry) then return nil end
 remove_holders(lock, { identity })
 local key_ttl = math.max(fence_ttl, lock_ttl(ttl, entry.delay, entry.min_hold))
-local last = string.format('%.0f', math.max(last_fence(lock), reclaim.fence))
+local last, revoked = read_fence(lock)
+last = string.format('%.0f', math.max(last, reclaim.fence)) .. revoked
 redis.call('SET', keys.fence, last, 'PX', math.max(key_ttl, redis.call('PTTL', keys.fence)))
 add_holders(lock, { { identity = identity, entry = entry, fence = reclaim.fence, ttl = ttl } },
 reclaim.granted_at)
@@ -625,7 +628,7 @@ end
 /** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: '528b40cc1f42c388a8dc22aa1c0d8326cb89cf03',
+  sha1: 'f9be51dc952eb36d814e62edb2f68d8aaf39a855',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
@@ -698,7 +701,7 @@ return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holde
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: 'e63319a8a595268afc3a9854bd27f1b1aa550608',
+  sha1: 'eedf0c345139affba397c5072e9fc9013604f835',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
@@ -909,7 +912,7 @@ return '0'
 /** Detects whether the server may have lost valid leases, and if so starts a recovery pause. */
 export const handshake: Script = {
   name: 'handshake',
-  sha1: 'e72880d5fd4d756e67d6e6c6581577f9a09ddc66',
+  sha1: '87bfdb9f1492aabacf827d312e1094f55ffa7178',
   keys: ['record'],
   args: ['known_replid', 'known_run_id', 'known_ttl_ms', 'remaining_ms', 'ttl_ms', 'demoted_replid', 'demoted_offset', 'period_ms', 'blind_pause_ms', 'max_pause_ms', 'end_pause'],
   source: `${nowLua}${replicationLua}local known_replid, known_run_id, known_ttl, remaining =
@@ -938,11 +941,18 @@ local paused_until = math.min(number('until'), now + math.max(max_ttl, remaining
 local function is_continuous(other_replid, other_run_id)
 return other_replid == replid or other_run_id == run_id and not previous_replid
 end
+local function may_be_promoted()
+if not previous_replid then return false end
+local stats = redis.pcall('INFO', 'stats', 'commandstats', 'cluster')
+local function has(pattern) return type(stats) == 'string' and string.find(stats, pattern) end
+return has('cmdstat_replicaof') or has('cmdstat_slaveof')
+or not (has('total_net_repl_input_bytes:0%s') and has('cluster_enabled:0'))
+end
 local uptime = string.match(server, 'uptime_in_seconds:(%d+)') or 0
 local started_at = math.min(now, (time[1] - uptime + 1) * 1000)
-local lost_at = (previous_replid or number('seen') > started_at) and now or started_at
 local blind = record.seen and math.min(number('blind'), now) or started_at
 if not record.history or not is_continuous(record.history, record.run) then
+local lost_at = (number('seen') > started_at or may_be_promoted()) and now or started_at
 record.before, record.whole = record.history or known_replid, ''
 record.before_until, record.blind_before = paused_until, blind
 paused_until = math.max(paused_until, lost_at + max_ttl)
@@ -993,7 +1003,7 @@ blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: '17e2dadc282ec9a708753bf51c257ee8b4cba050',
+  sha1: '5e8199ba3f7859c1c4ada1ff7c8ddf0a7fdae287',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
@@ -1117,17 +1127,29 @@ return { now, redis.call('HGET', KEYS[1], 'value') or nil }
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: '0f747775066179f9fdcccb2ee4ea14d47f92e36d',
+  sha1: 'a0a11d591b122c12014852f16c8b9f790bc38644',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
 local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local force = ARGV[4] == '1'
 local keys = keys_at(1, 7)
+local REVOCATION_MARGIN_MS = 60000
+local MAX_REVOKED_BYTES = 3100
+local function revoke(lock, name)
+local last, revoked = read_fence(lock)
+local until_ms = (redis.call('ZSCORE', keys.holders, name) or now) + REVOCATION_MARGIN_MS
+local lease = find_lease(lock, name)
+remove_holders(lock, { name })
+if last == 0 or not lease then return end
+revoked = revoked .. string.format('!%.0f:%.0f', lease.fence, until_ms)
+revoked = string.match(string.sub(revoked, -MAX_REVOKED_BYTES), '!.*')
+redis.pcall('SET', keys.fence, string.format('%.0f', last + 1) .. revoked, 'KEEPTTL')
+end
 local function clear_own_cooldowns(lock)
 local name, cleared = find_lease(lock, identity) and identity or '~' .. identity, false
 while redis.call('HEXISTS', keys.leases, name) == 1 do
-remove_holders(lock, { name })
+revoke(lock, name)
 name, cleared = '~' .. name, true
 end
 return cleared
@@ -1138,7 +1160,7 @@ for _, name in ipairs(redis.call('ZRANGE', keys.holders, 0, -1)) do
 local lease = find_lease(lock, name)
 local in_cooldown = lease.expires_at <= now or string.sub(name, 1, 1) == '~'
 if in_cooldown and (fence == 0 or fence == lease.fence) then
-remove_holders(lock, { name })
+revoke(lock, name)
 cleared = true
 end
 end
@@ -1159,6 +1181,8 @@ lease.expires_at = 0
 redis.call('ZADD', keys.holders, now + cooldown_ms, identity)
 redis.call('HSET', keys.leases, identity, format_lease(lease))
 lock.changed = true
+elseif force then
+revoke(lock, identity)
 else
 remove_holders(lock, { identity })
 end
@@ -1171,7 +1195,6 @@ if force then
 local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
 or identity ~= '' and clear_own_cooldowns(lock)
 found = found or cleared
-if ARGV[7] and (lease or cleared) then revoke_fence(keys.fence) end
 end
 admit(lock, fence_ttl)
 save_lock(lock)
@@ -1183,7 +1206,7 @@ return { found and 1 or 0, now_us }
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: 'eb1b706b18d0cf61eaa3aad450e8ce2080417a6b',
+  sha1: '86d7e3c0c32a6863bdc4fc612698944a75a56e47',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `local identity = ARGV[1]
@@ -1259,9 +1282,14 @@ redis.pcall('SET', keys.lock, '~' .. identity, 'PX', cooldown_ms)
 wake_head(keys)
 return { 1, now_us }
 end
+local function revoke_fence()
+local fence, suffix = string.match(redis.call('GET', keys.fence) or '', '^(%d+)(.*)$')
+if not fence then return end
+redis.pcall('SET', keys.fence, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL')
+end
 local function release_and_advance()
 redis.call('DEL', keys.lock)
-if force and ARGV[7] then revoke_fence(keys.fence) end
+if force then revoke_fence() end
 advance(keys, fence_ttl, nil, nil, dead_channel)
 return { 1, now_us }
 end
@@ -1302,7 +1330,7 @@ return { found and 1 or 0, now_us }
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: 'b9efcb303cb3a8b6a2b991bc5f1dfb6c8cd7f7ea',
+  sha1: '6b7ba9244761f9d79a960f2513903506ea22f7ac',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
   args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
@@ -1348,7 +1376,7 @@ return renew_all(7, 5, renew)
 /** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: 'ae92163e00343c7d0a805cf99803c494e69ea647',
+  sha1: 'a398ddf911a5d93ee5b221a4ad7739458372feb7',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
   args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
@@ -1400,7 +1428,7 @@ return renew_all(5, 6, renew)
 /** Replaces a record if the caller holds the mutex. */
 export const writeRecord: Script = {
   name: 'write-record',
-  sha1: '1e3506f1574840b76a92bcbf7ddaee26841921be',
+  sha1: 'c9696e322f4f9a198783b1c1d3880151849de4bc',
   keys: ['lock', 'fence', 'record'],
   args: ['identity', 'sequence', 'keep_ms', 'report_replid', 'value'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local record, identity, sequence = KEYS[3], ARGV[1], ARGV[2]

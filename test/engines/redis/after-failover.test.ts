@@ -73,7 +73,7 @@ describe('a server that lost the newest leases', () => {
     pair.replica.pause()
     const lease = await one.mutex('a').acquire({ renew: false })
     await failOver(pair)
-    const next = await other.mutex('a').acquire({ timeoutMs: 30_000 })
+    const next = await other.mutex('a').acquire({ timeoutMs: 30_000, ttlMs: 10_000 })
     expect([lease.held, next.held]).toEqual([false, true])
   })
 
@@ -99,11 +99,11 @@ describe('a server that lost the newest leases', () => {
     const patient = { ...WAITS, ttlMs: 60_000 }
     await using one = await connect(pair.url, patient)
     await using other = await connect(pair.url, patient)
-    const lease = await one.mutex('a').acquire({ timeoutMs: 5000 })
+    const lease = await one.mutex('a').acquire({ timeoutMs: 30_000 })
     await pair.switchRoles({ by: 'FAILOVER' })
-    await (await other.mutex('b').acquire({ timeoutMs: 5000 })).release()
+    await (await other.mutex('b').acquire({ timeoutMs: 30_000 })).release()
     await lease.release()
-    await (await other.mutex('a').acquire({ timeoutMs: 5000 })).release()
+    await (await other.mutex('a').acquire({ timeoutMs: 30_000 })).release()
   })
 
   it('is told at once of longer leases that others do not know', async () => {
@@ -187,13 +187,12 @@ describe('a server that lost the newest leases', () => {
     await endFirstPause(pair.url)
     const options = {
       ...WAITS,
-      ttlMs: 20_000,
+      ttlMs: 60_000,
       requestTimeoutMs: 5000,
       replicas: { min: 1, timeoutMs: 900 },
     }
     await using one = await connect(pair.url, options)
-    await (await one.mutex('known').acquire()).release()
-    const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })
+    const lease = await until(() => one.mutex('a').acquire(), { what: 'a confirmed grant' })
     await pair.primary.call('del', 'holdfast:a')
     await failOver(pair)
     await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_TOO_FEW_REPLICAS' })

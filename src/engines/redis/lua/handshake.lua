@@ -62,15 +62,26 @@ local function is_continuous(other_replid, other_run_id)
   return other_replid == replid or other_run_id == run_id and not previous_replid
 end
 
--- The latest time at which a lost lease can have been granted. The uptime is in whole seconds.
--- Redis does not report the time of a promotion, so that counts from the first handshake after it.
+-- A restart from a snapshot also restores a previous ID. Since Redis 7.0, the statistics show if the
+-- server has neither replicated nor changed its role. A Cluster node can do that without a command.
+local function may_be_promoted()
+  if not previous_replid then return false end
+  local stats = redis.pcall('INFO', 'stats', 'commandstats', 'cluster')
+  local function has(pattern) return type(stats) == 'string' and string.find(stats, pattern) end
+  return has('cmdstat_replicaof') or has('cmdstat_slaveof')
+    or not (has('total_net_repl_input_bytes:0%s') and has('cluster_enabled:0'))
+end
+
+-- The uptime is in whole seconds.
 local uptime = string.match(server, 'uptime_in_seconds:(%d+)') or 0
 local started_at = math.min(now, (time[1] - uptime + 1) * 1000)
-local lost_at = (previous_replid or number('seen') > started_at) and now or started_at
 
 -- A first start looks exactly like a restart that lost everything.
 local blind = record.seen and math.min(number('blind'), now) or started_at
 if not record.history or not is_continuous(record.history, record.run) then
+  -- The latest time at which a lost lease can have been granted. Redis does not report the time of
+  -- a promotion, so that counts from the first handshake after it.
+  local lost_at = (number('seen') > started_at or may_be_promoted()) and now or started_at
   record.before, record.whole = record.history or known_replid, ''
   record.before_until, record.blind_before = paused_until, blind
   paused_until = math.max(paused_until, lost_at + max_ttl)

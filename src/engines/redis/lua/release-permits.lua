@@ -13,11 +13,29 @@ local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[
 local force = ARGV[4] == '1'
 local keys = keys_at(1, 7)
 
+-- Covers renewals that the server has lost.
+local REVOCATION_MARGIN_MS = 60000
+-- 100 revocations. Every grant rewrites the list, so it must stay short.
+local MAX_REVOKED_BYTES = 3100
+
+-- Removes a holder or cooldown by force, so that it cannot be reclaimed as lost. Earlier versions
+-- ignore the list, but notice the raised token.
+local function revoke(lock, name)
+  local last, revoked = read_fence(lock)
+  local until_ms = (redis.call('ZSCORE', keys.holders, name) or now) + REVOCATION_MARGIN_MS
+  local lease = find_lease(lock, name)
+  remove_holders(lock, { name })
+  if last == 0 or not lease then return end
+  revoked = revoked .. string.format('!%.0f:%.0f', lease.fence, until_ms)
+  revoked = string.match(string.sub(revoked, -MAX_REVOKED_BYTES), '!.*')
+  redis.pcall('SET', keys.fence, string.format('%.0f', last + 1) .. revoked, 'KEEPTTL')
+end
+
 -- Returns whether there were any.
 local function clear_own_cooldowns(lock)
   local name, cleared = find_lease(lock, identity) and identity or '~' .. identity, false
   while redis.call('HEXISTS', keys.leases, name) == 1 do
-    remove_holders(lock, { name })
+    revoke(lock, name)
     name, cleared = '~' .. name, true
   end
   return cleared
@@ -30,7 +48,7 @@ local function clear_all_cooldowns(lock, fence)
     local lease = find_lease(lock, name)
     local in_cooldown = lease.expires_at <= now or string.sub(name, 1, 1) == '~'
     if in_cooldown and (fence == 0 or fence == lease.fence) then
-      remove_holders(lock, { name })
+      revoke(lock, name)
       cleared = true
     end
   end
@@ -55,6 +73,8 @@ if lease and lease.expires_at > now then
     redis.call('ZADD', keys.holders, now + cooldown_ms, identity)
     redis.call('HSET', keys.leases, identity, format_lease(lease))
     lock.changed = true
+  elseif force then
+    revoke(lock, identity)
   else
     remove_holders(lock, { identity })
   end
@@ -68,7 +88,6 @@ if force then
   local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
     or identity ~= '' and clear_own_cooldowns(lock)
   found = found or cleared
-  if ARGV[7] and (lease or cleared) then revoke_fence(keys.fence) end
 end
 admit(lock, fence_ttl)
 save_lock(lock)

@@ -110,9 +110,16 @@ local function start_cooldown(cooldown_ms)
   return { 1, now_us }
 end
 
+-- Raises the last fencing token, so that a lease removed by force cannot be reclaimed as lost.
+local function revoke_fence()
+  local fence, suffix = string.match(redis.call('GET', keys.fence) or '', '^(%d+)(.*)$')
+  if not fence then return end
+  redis.pcall('SET', keys.fence, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL')
+end
+
 local function release_and_advance()
   redis.call('DEL', keys.lock)
-  if force and ARGV[7] then revoke_fence(keys.fence) end
+  if force then revoke_fence() end
   advance(keys, fence_ttl, nil, nil, dead_channel)
   return { 1, now_us }
 end

@@ -14,7 +14,7 @@ interface Position {
 const WAIT_MS = 25
 
 /** Without WAIT, replicas acknowledge once per second. */
-export const REPLICATION_TIMEOUT_MS = 2000
+export const MIN_REPLICATION_TIMEOUT_MS = 2000
 
 /**
  * Resolves to the number of replicas that have every write up to the given position, once

@@ -3,10 +3,11 @@ import { connect, createHoldfast } from 'holdfast'
 import { connectRedis, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { describe, expect, it, vi } from 'vitest'
+import { ClientEngine } from '../../../../src/compat/shared/client-engine.ts'
 import * as keys from '../../../../src/engines/redis/keys.ts'
 import { startCluster } from '../../../support/cluster.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
-import { startServer } from '../../../support/servers.ts'
+import { type RunningServer, startReplica, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import {
   endFirstPause,
@@ -19,6 +20,11 @@ import {
 } from './support.ts'
 
 const RECORD = '{holdfast:}~history'
+
+async function untilThreeSecondsUp(server: RunningServer): Promise<void> {
+  const uptime = async () => Number(/uptime_in_seconds:(\d+)/.exec(await server.cli('info'))?.[1])
+  await until(async () => (await uptime()) >= 3, { what: 'three seconds of uptime', everyMs: 100 })
+}
 
 describe('the recovery pause', () => {
   it.each(KINDS)('applies to the first %s requested after a promotion', async (_, tryLock) => {
@@ -61,21 +67,43 @@ describe('the recovery pause', () => {
     expect((await holdfast.recovery())?.remainingMs ?? 0).toBeLessThanOrEqual(10_000)
   })
 
-  it('counts from the restart', async () => {
+  it.each([false, true])('counts from the restart (with a replica: %s)', async (hasReplica) => {
     await using server = await startServer()
+    // With a replica, the snapshot restores a previous replication ID, as a promotion does.
+    await using _replica = hasReplica ? await startReplica(server) : undefined
     await endFirstPause(server.url)
     {
       await using holdfast = await protectedClient(server.url)
       await holdfast.mutex('a').run(() => {}, { ttlMs: 60_000 })
     }
     await server.restart({ keepData: true })
-    const uptime = async () => Number(/uptime_in_seconds:(\d+)/.exec(await server.cli('info'))?.[1])
-    await until(async () => (await uptime()) >= 3, {
-      what: 'three seconds of uptime',
-      everyMs: 100,
-    })
+    await untilThreeSecondsUp(server)
     await using holdfast = await protectedClient(server.url)
     expect((await holdfast.recovery())?.remainingMs).toBeLessThan(59_500)
+  })
+
+  it('does not count from the start of a replica that never reached its primary', async () => {
+    await using server = await startServer()
+    await untilThreeSecondsUp(server)
+    const beforeMs = Date.now()
+    await promote(server)
+    await using _holdfast = await protectedClient(server.url)
+    const endMs = Number(await server.call('hget', RECORD, 'until'))
+    expect(endMs).toBeGreaterThanOrEqual(beforeMs + 10_000)
+  })
+
+  it('is reported and ended through the engine of the compatibility layers', async () => {
+    await using server = await startServer()
+    const engine = new ClientEngine(new Redis(server.url, { lazyConnect: true }), () => {})
+    await using compat = createHoldfast({ engine, requestTimeoutMs: 30_000 })
+    expect([await compat.recovery(), await compat.endRecovery()]).toEqual([null, false])
+    await using holdfast = await protectedClient(server.url, { prefix: '', ttlMs: 60_000 })
+    await holdfast.endRecovery()
+    await holdfast.mutex('a').run(() => {})
+    await promote(server)
+    expect(await compat.recovery()).toMatchObject({ scope: 'server' })
+    await compat.endRecovery()
+    expect(await holdfast.recovery()).toBeNull()
   })
 
   it('covers a long TTL in the record of an earlier version', async () => {

@@ -11,6 +11,7 @@ import {
   granted,
   HOUR_MS,
   KINDS,
+  promote,
   protectedClient,
   TIMEOUTS,
 } from './support.ts'
@@ -46,6 +47,18 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
     expect((await other.inspect('a'))?.holders).toMatchObject([{ fence: latest.fence }])
   })
 
+  it.each(['before', 'after'])('stays force-released %s a promotion', async (moment) => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holder = await protectedClient(server.url)
+    await using operator = await connect(server.url, TIMEOUTS)
+    const lease = await granted(tryLock(holder, 'a', MINUTE))
+    if (moment === 'after') await promote(server)
+    expect((await operator.forceRelease('a')).broken).toHaveLength(1)
+    if (moment === 'before') await promote(server)
+    await expect(lease.renew()).rejects.toMatchObject(LOST)
+  })
+
   it('is not granted to a newcomer after an empty restart while its holder is silent', async () => {
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
@@ -79,6 +92,23 @@ describe('reclaiming', () => {
     await holdfast.endRecovery()
     expect(await semaphore.tryAcquire()).toBe(null)
     expect([await live.release(), await lost.release()]).toEqual([true, true])
+  })
+
+  it('refuses a force-released permit after other grants and reclaims', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holdfast = await protectedClient(server.url)
+    await using operator = await connect(server.url, TIMEOUTS)
+    const semaphore = holdfast.semaphore('a', { capacity: 5 })
+    const evicted = [await semaphore.acquire(MINUTE), await semaphore.acquire(MINUTE)]
+    await operator.forceRelease('a')
+    await semaphore.acquire(MINUTE)
+    await server.call('save')
+    const lost = await semaphore.acquire(MINUTE)
+    await server.kill()
+    await server.start()
+    await lost.renew()
+    for (const lease of evicted) await expect(lease.renew()).rejects.toMatchObject(LOST)
   })
 
   it('restores extensions, handoffs and minimum holds without waiting for a renewal', async () => {
@@ -127,7 +157,7 @@ describe('a long lease', () => {
     const isOnline = async () => (await pair.primary.cli('info')).includes('state=online')
     await until(isOnline, { what: 'the initial synchronization' })
     await endFirstPause(pair.url)
-    await using holdfast = await protectedClient(pair.url)
+    await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
     await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: HOUR_MS }), { what: 'a grant' })
     expect(await pair.replica.call('exists', 'holdfast:a')).toBe(1)
     pair.replica.pause()

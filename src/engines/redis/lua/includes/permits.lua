@@ -2,7 +2,7 @@
 --   lock     string: "#<kind> <capacity> <permits taken>". It expires with the last permit, and
 --            deleting it frees them all. Each entry is admitted by its own capacity; the smallest
 --            is stored here because earlier versions apply it to every entry;
---   fence    string: the last fencing token;
+--   fence    string: the last fencing token, and revoked ones: see read_fence;
 --   holders  sorted set: identities, scored by when their permits are freed unless renewed, in ms;
 --   leases   hash: identity -> "<permits> <token> <granted at> <expires at> <lock delay> <min hold>
 --            <owner info>". A semaphore's owner info starts with {"of":<capacity>, unless an
@@ -123,12 +123,22 @@ local function load_lock(keys, shape, is_joining)
   return lock
 end
 
+-- Returns the last fencing token, and the list that follows it in the fence key: "!<token>:<until>"
+-- for each force-released lease that its holder may still try to reclaim.
+local function read_fence(lock)
+  local last, revoked = string.match(redis.call('GET', lock.keys.fence) or '', '^(%d*)([!:%d]*)')
+  if revoked ~= '' then
+    revoked = string.gsub(revoked, '!%d+:(%d+)', function(ms) return tonumber(ms) <= now and '' end)
+  end
+  return tonumber(last) or 0, revoked
+end
+
 -- Reserves `count` consecutive fencing tokens of at least `min_fence`. Returns the first, or nil
 -- and an error reply. As the first write of a grant, it fails on OOM before anything changes.
 local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
-  local last = string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')
-  local first = math.max((last or 0) + 1, now_us, min_fence or 0)
-  local record = string.format('%.0f', first + count - 1)
+  local last, revoked = read_fence(lock)
+  local first = math.max(last + 1, now_us, min_fence or 0)
+  local record = string.format('%.0f', first + count - 1) .. revoked
   local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_ttl, key_ttl))
   if reply.err then return nil, reply end
   return first
@@ -284,8 +294,8 @@ local function extend(lock, identity, lease, ttl, fence_ttl, fence)
   end
   if fence > lease.fence then
     lease.fence = fence
-    local last = tonumber(string.match(redis.call('GET', keys.fence) or '0', '^%d+'))
-    local record = string.format('%.0f', math.max(last, fence))
+    local last, revoked = read_fence(lock)
+    local record = string.format('%.0f', math.max(last, fence)) .. revoked
     redis.call('SET', keys.fence, record, 'PX', math.max(fence_ttl, remaining))
   end
   redis.call('ZADD', keys.holders, free_at, identity)

@@ -5,10 +5,6 @@
 
 local SUSPENDED = '~suspended:'
 
-local function last_fence(lock)
-  return tonumber(string.match(redis.call('GET', lock.keys.fence) or '', '^%d+')) or 0
-end
-
 -- Removes the identity's suspended lease, if any. Returns whether its lease was lost or suspended,
 -- and not superseded since. During the pause, a greater token may be from a lease that shared the
 -- lock with it.
@@ -18,7 +14,9 @@ local function resolve_lost_lease(lock, identity, is_exclusive)
     return not is_exclusive
   end
   if not reclaim or not reclaim.may_be_lost then return false end
-  return last_fence(lock) <= reclaim.fence or paused_until > 0 and not is_exclusive
+  local last, revoked = read_fence(lock)
+  if string.find(revoked, string.format('!%.0f:', reclaim.fence), 1, true) then return false end
+  return last <= reclaim.fence or paused_until > 0 and not is_exclusive
 end
 
 local function suspend(lock, identity, lease)
@@ -61,7 +59,8 @@ local function reclaim_permits(lock, identity, entry, ttl, fence_ttl)
   -- The server may have this lease as expired, if only its renewals were lost.
   remove_holders(lock, { identity })
   local key_ttl = math.max(fence_ttl, lock_ttl(ttl, entry.delay, entry.min_hold))
-  local last = string.format('%.0f', math.max(last_fence(lock), reclaim.fence))
+  local last, revoked = read_fence(lock)
+  last = string.format('%.0f', math.max(last, reclaim.fence)) .. revoked
   redis.call('SET', keys.fence, last, 'PX', math.max(key_ttl, redis.call('PTTL', keys.fence)))
   add_holders(lock, { { identity = identity, entry = entry, fence = reclaim.fence, ttl = ttl } },
     reclaim.granted_at)

@@ -31,9 +31,3 @@ end
 local function pause_ms(fits)
   return fits and paused_until > 0 and math.max(1, paused_until - now) or nil
 end
-
--- Raises the last fencing token, so that a lease removed by force cannot be reclaimed as lost.
-local function revoke_fence(key)
-  local fence, suffix = string.match(redis.call('GET', key) or '', '^(%d+)(.*)$')
-  if fence then redis.pcall('SET', key, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL') end
-end
