@@ -93,7 +93,8 @@ CREATE TABLE IF NOT EXISTS holdfast.origin (
   started timestamptz NOT NULL,
   timeline int NOT NULL,
   port text NOT NULL,
-  address text NOT NULL
+  address text NOT NULL,
+  files_changed timestamptz
 );
 CREATE TABLE IF NOT EXISTS holdfast.long_lease (
   lock text COLLATE "C" NOT NULL,
@@ -188,11 +189,9 @@ DECLARE
   caller ALIAS FOR asking;
   caller_ttl_us ALIAS FOR asking_ttl;
   w holdfast.waiter;
+  spare bigint;
   first_free_us bigint := 9007199254740991;
 BEGIN
-  IF l.fence = 0 THEN
-    IF (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN RETURN; END IF;
-  END IF;
   WHILE l.waiting > 0 LOOP
     SELECT * INTO w FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
       ORDER BY ticket, joined LIMIT 1;
@@ -200,7 +199,8 @@ BEGIN
       l.waiting := 0;
       EXIT;
     END IF;
-    IF w.permits > w.capacity - l.taken THEN
+    spare := w.capacity - l.taken - w.permits;
+    IF spare < 0 OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) AND (holdfast.pause_1(l, spare, now_us)).remaining_us > 0 THEN
       IF w.identity <> caller
         AND first_free_us - now_us < (w.ends_us - now_us) / 3 THEN
         PERFORM holdfast.tell_1(w);
@@ -265,12 +265,12 @@ BEGIN
   END IF;
   now_us := holdfast.now_1();
   IF now_us > args[16]::bigint THEN RETURN concat_ws(E'\\001;', 'late', now_us); END IF;
-  IF l.fence = 0 THEN
+  IF (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
     IF l.taken > 0 OR EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = args[1]) OR EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = args[1]) OR l.waiting = 0 AND EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = args[1]) THEN
-      DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = args[5];
+      DELETE FROM holdfast.long_lease r WHERE lock = l.name AND identity = args[5] AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0);
       l.quiet_us := 0;
     END IF;
-    is_paused := (holdfast.pause_1(l.name, now_us)).remaining_us IS NOT NULL;
+    is_paused := true;
     is_settled := l.waiting = 0;
   END IF;
   IF now_us >= l.quiet_us THEN
@@ -278,12 +278,14 @@ BEGIN
     is_settled := false;
   END IF;
   IF l.kind <> args[2] THEN
-    IF l.taken > 0 OR l.waiting > 0 THEN
+    IF l.taken > 0 OR l.waiting > 0
+      OR l.fence > 0 AND (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       l := holdfast.admit_1(l, now_us, '', 0);
       PERFORM holdfast.save_1(l, now_us);
       RETURN concat_ws(E'\\001;', 'shape', now_us, l.kind, holdfast.capacity_1(l));
     END IF;
     l.kind := args[2];
+    l.ends_us := 0;
   END IF;
   IF l.taken > 0 THEN
     IF l.kind IN ('mutex', 'election') THEN
@@ -316,6 +318,10 @@ BEGIN
     w.about := args[11];
     w.ticket := coalesce(restored_ticket, greatest(l.ticket + 1, now_us));
     l.ticket := greatest(l.ticket, w.ticket);
+    IF is_paused THEN
+      SELECT remaining_us IS NOT NULL INTO is_paused
+        FROM holdfast.pause_1(l, w.capacity - l.taken - w.permits, now_us);
+    END IF;
     IF l.waiting = 0 AND w.permits <= w.capacity - l.taken AND NOT is_paused THEN
       l := holdfast.grant_2(l, w, ttl, now_us);
       IF NOT is_covered OR w.min_hold_us > 0 THEN
@@ -464,7 +470,10 @@ CREATE OR REPLACE FUNCTION holdfast.grant_2(INOUT l holdfast.lock, w holdfast.wa
   now_us bigint)
 LANGUAGE plpgsql AS $grant$
 BEGIN
-  IF l.fence = 0 THEN SELECT fence INTO l.fence FROM holdfast.state WHERE id = 1; END IF;
+  IF l.fence = 0 THEN
+    SELECT fence INTO l.fence FROM holdfast.state WHERE id = 1;
+    SELECT coalesce(max(ends_us), 0) INTO l.ends_us FROM holdfast.long_lease WHERE lock = l.name;
+  END IF;
   l.fence := greatest(l.fence + 1, now_us, w.fence);
   l.taken := l.taken + w.permits;
   l.quiet_us := least(l.quiet_us, now_us + ttl);
@@ -554,14 +563,14 @@ BEGIN
   now_us := holdfast.now_1();
   IF l.name IS NULL THEN
     SELECT a_name, 'mutex', 0, 0, 0 INTO l.name, l.kind, l.fence, l.taken, l.waiting;
-  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR l.fence = 0) THEN
+  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us)) THEN
     l := holdfast.sweep_1(l, now_us);
     IF l.waiting > 0 THEN l := holdfast.admit_1(l, now_us, '', 0); END IF;
     PERFORM holdfast.save_1(l, now_us);
   END IF;
   lock_capacity := holdfast.capacity_1(l);
-  IF l.fence = 0 AND l.taken < lock_capacity THEN
-    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(a_name, now_us);
+  IF (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) AND l.taken < lock_capacity THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l, 0, now_us);
   END IF;
   IF l.taken = 0 AND l.waiting = 0 AND pause_us IS NULL THEN RETURN ''; END IF;
   RETURN json_strip_nulls(json_build_object('kind', l.kind, 'capacity', lock_capacity,
@@ -629,11 +638,13 @@ BEGIN
     ORDER BY name OFFSET 9999 LIMIT 1;
   IF NOT starts_with(last_name, args[1]) THEN last_name := NULL; END IF;
   FOR l IN SELECT * FROM (SELECT * FROM holdfast.lock WHERE name > args[2] AND name >= args[1]
-      ORDER BY name LIMIT 10000) page WHERE taken > 0 OR waiting > 0
+      ORDER BY name LIMIT 10000) page
+      WHERE taken > 0 OR waiting > 0 OR name IN (SELECT lock FROM holdfast.long_lease WHERE ends_us > now_us)
       LIMIT args[3]::int LOOP
     EXIT WHEN NOT starts_with(l.name, args[1]);
     scanned := scanned + 1;
     IF l.quiet_us > now_us
+      OR EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = l.name AND ends_us > now_us)
       OR EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = l.name AND ends_us > now_us)
       OR EXISTS (SELECT 1 FROM (
           SELECT l.holder AS identity, l.rest, l.ends_us, l.granted_us, l.min_hold_us, l.delay_us
@@ -770,6 +781,10 @@ BEGIN
   EXCEPTION WHEN OTHERS THEN
     o.timeline := 0;
   END;
+  BEGIN
+    o.files_changed := (pg_stat_file('PG_VERSION')).change;
+  EXCEPTION WHEN OTHERS THEN
+  END;
   o.id := concat_ws('/', o.id, current_setting('neon.timeline_id', true),
     (SELECT oid FROM pg_database WHERE datname = current_database()),
     to_regclass('holdfast.meta')::oid);
@@ -780,13 +795,29 @@ BEGIN
   RETURN o;
 END $origin$;
 
-CREATE OR REPLACE FUNCTION holdfast.pause_1(a_name text, now_us bigint, OUT remaining_us bigint,
-  OUT scope text)
+CREATE OR REPLACE FUNCTION holdfast.pause_all_1(until_us bigint) RETURNS void
+LANGUAGE plpgsql
+SET enable_seqscan = on AS $pause_all$
+DECLARE
+  now_us bigint := holdfast.now_1();
+BEGIN
+  UPDATE holdfast.lock SET fence = 0, quiet_us = 0
+    WHERE taken = 0 OR kind IN ('mutex', 'election') AND (rest OR ends_us <= now_us);
+  UPDATE holdfast.lock SET ends_us = greatest(ends_us, until_us) WHERE fence > 0;
+END $pause_all$;
+
+CREATE OR REPLACE FUNCTION holdfast.pause_1(l holdfast.lock, spare bigint, now_us bigint,
+  OUT remaining_us bigint, OUT scope text)
 LANGUAGE plpgsql AS $pause$
 BEGIN
   SELECT p.until_us - now_us, p.scope INTO remaining_us, scope
     FROM (SELECT paused_until_us, 'server' FROM holdfast.state WHERE id = 1
-      UNION ALL SELECT ends_us, 'lock' FROM holdfast.long_lease WHERE lock = a_name
+      UNION ALL SELECT ends_us, 'lock'
+        FROM (SELECT r.ends_us, r.kind, sum(r.permits) OVER (ORDER BY r.ends_us DESC) AS permits
+          FROM holdfast.long_lease r
+          WHERE r.lock = l.name AND NOT EXISTS (SELECT 1 FROM holdfast.holder h
+            WHERE h.lock = r.lock AND h.identity = r.identity AND r.kind = l.kind)) lost
+        WHERE lost.permits > spare OR lost.kind <> l.kind
     ) p (until_us, scope)
     WHERE p.until_us > now_us ORDER BY p.until_us DESC LIMIT 1;
 END $pause$;
@@ -847,12 +878,12 @@ BEGIN
     reply := concat_ws(E'\\001;', s.paused_until_us - now_us, 'server');
   ELSE
     SELECT concat_ws(E'\\001;', r.ends_us - now_us, 'lock') INTO reply
-      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND l.fence > 0)
+      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0) AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us))
       ORDER BY r.ends_us DESC LIMIT 1;
     IF NOT FOUND THEN RETURN ''; END IF;
   END IF;
   IF call = 'end' THEN
-    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND l.fence > 0);
+    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0) AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us));
   PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
   SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
   SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid);
@@ -937,11 +968,12 @@ BEGIN
   IF NOT FOUND OR l.kind <> args[2] THEN RETURN '0'; END IF;
   now_us := holdfast.now_1();
   IF now_us >= l.quiet_us THEN l := holdfast.sweep_1(l, now_us); END IF;
-  IF l.fence = 0 THEN
-    recorded := ARRAY(SELECT identity FROM holdfast.long_lease
-      WHERE lock = l.name AND (ends_pause OR identity = args[3]));
+  IF (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
+    recorded := ARRAY(SELECT identity FROM holdfast.long_lease r
+      WHERE lock = l.name AND (ends_pause OR identity = args[3]) AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0));
     had_entry := ends_pause AND cardinality(recorded) > 0;
-    IF ends_pause AND args[6] <> '0' AND (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN
+    IF ends_pause AND args[6] <> '0' AND l.fence = 0
+      AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       had_entry := true;
       SELECT greatest(fence, 1) INTO l.fence FROM holdfast.state WHERE id = 1;
     END IF;
@@ -1074,8 +1106,11 @@ BEGIN
       replies := replies || concat_ws(E'\\001;', 'absent', now_us, 0);
       CONTINUE;
     END IF;
-    IF now_us < l.quiet_us AND l.waiting > 0
-      AND (l.fence > 0 OR (holdfast.pause_1(l.name, now_us)).remaining_us > 0) THEN
+    IF (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) AND now_us < l.quiet_us AND previous.lock IS DISTINCT FROM l.name THEN
+      l := holdfast.admit_1(l, now_us, args[i + 2], args[i + 3]::bigint);
+      PERFORM holdfast.save_1(l, now_us);
+    END IF;
+    IF now_us < l.quiet_us AND l.waiting > 0 THEN
       UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + args[i + 4]::bigint),
         told = false, process = holdfast.heard_1(args[i + 7])::int
         WHERE lock = l.name AND identity = args[i + 2] RETURNING * INTO w;
@@ -1115,7 +1150,7 @@ BEGIN
           WHERE lock = l.name AND identity = args[i + 2] AND NOT rest
           RETURNING fence INTO holder_fence;
         has_entry := FOUND;
-        IF has_entry THEN l.fence := greatest(l.fence, holder_fence); END IF;
+        IF has_entry AND l.fence > 0 THEN l.fence := greatest(l.fence, holder_fence); END IF;
       END IF;
     END IF;
     IF has_entry AND NOT is_covered THEN PERFORM holdfast.cover_2(l, args[i + 2], span_us); END IF;
@@ -1195,7 +1230,7 @@ DECLARE
   h holdfast.holder;
   is_exclusive boolean := l.kind IN ('mutex', 'election');
   check_at_us bigint := l.quiet_us;
-  does_fit boolean := w.permits <= w.capacity - l.taken;
+  spare bigint := w.capacity - l.taken - w.permits;
   is_occupied boolean := l.taken > 0;
   pause_us bigint;
   pause_scope text;
@@ -1233,13 +1268,14 @@ BEGIN
       FROM holdfast.holder WHERE lock = l.name LIMIT 1;
   END IF;
   IF ahead > 0 THEN check_at_us := w.ends_us; END IF;
-  IF l.fence = 0 AND coalesce(w.permits <= w.capacity - l.taken, does_fit) THEN
-    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l.name, now_us);
+  spare := coalesce(w.capacity - l.taken - w.permits, spare);
+  IF (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) AND spare >= 0 THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l, spare, now_us);
     IF pause_us > 0 THEN
       is_occupied := false;
       h.identity := '';
       h.about := '';
-      check_at_us := least(w.ends_us, now_us + pause_us);
+      check_at_us := least(w.ends_us, now_us + pause_us, CASE WHEN l.taken > 0 THEN l.quiet_us END);
     END IF;
   END IF;
   IF w.lock IS NULL THEN
@@ -1351,6 +1387,7 @@ DECLARE
   s holdfast.state;
   m holdfast.meta;
   here holdfast.origin;
+  is_intact boolean;
 BEGIN
   SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
   IF FOUND THEN RETURN s; END IF;
@@ -1367,7 +1404,11 @@ BEGIN
   IF FOUND THEN RETURN s; END IF;
   SELECT * INTO s FROM holdfast.state WHERE id = 1;
   here := holdfast.origin_1();
-  IF NOT holdfast.intact_1(here) THEN
+  is_intact := holdfast.intact_1(here);
+  IF NOT is_intact OR EXISTS (SELECT 1 FROM holdfast.origin o
+    WHERE o.id = here.id AND o.started <> here.started
+      AND (nullif(o.address, '') <> nullif(here.address, '')
+        OR o.files_changed <> here.files_changed)) THEN
     IF m.used_until_us = 0 AND NOT EXISTS (SELECT 1 FROM holdfast.lock WHERE name = '') THEN
       s := NULL;
     END IF;
@@ -1380,7 +1421,11 @@ BEGIN
     m.older_until_us := s.paused_until_us;
     m.used_until_us := least(m.used_until_us, holdfast.now_1());
     m.longest_us := 0;
-    PERFORM holdfast.rebuild_1();
+    IF is_intact THEN
+      PERFORM holdfast.pause_all_1(s.paused_until_us);
+    ELSE
+      PERFORM holdfast.rebuild_1();
+    END IF;
   ELSIF EXISTS (SELECT 1 FROM holdfast.epoch WHERE id = 1) THEN
     SELECT closed_until_us INTO s.paused_until_us FROM holdfast.epoch WHERE id = 1;
     m := holdfast.migrate_1(m, s.paused_until_us);

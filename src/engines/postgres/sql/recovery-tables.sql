@@ -33,7 +33,9 @@ CREATE TABLE IF NOT EXISTS holdfast.origin (
   started timestamptz NOT NULL,
   timeline int NOT NULL,
   port text NOT NULL,
-  address text NOT NULL
+  address text NOT NULL,
+  -- The inode change time of PG_VERSION, which no file copy preserves. NULL without the privilege.
+  files_changed timestamptz
 );
 
 -- Leases and minimum holds that the server-wide pause does not cover.

@@ -52,6 +52,7 @@ CREATE UNLOGGED TABLE holdfast.lock (
   quiet_us bigint NOT NULL DEFAULT :NEVER,
   used_us bigint NOT NULL,
   -- The remaining columns describe the holder of a mutex or election, as in holdfast.holder.
+  -- Other kinds use only ends_us: see MAY_BE_PAUSED.
   holder text COLLATE "C" NOT NULL DEFAULT '',
   rest boolean NOT NULL DEFAULT false,
   ends_us bigint NOT NULL DEFAULT 0,

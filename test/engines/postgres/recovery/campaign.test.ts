@@ -2,8 +2,8 @@
 /*
  * Repeated failovers with every kind of lock, mixed TTLs and new clients in each round.
  *
- * HOLDFAST_FAILOVERS   rounds per topology (default 1)
- * HOLDFAST_RELEASE     folder of a built earlier release, whose clients then take part
+ * HOLDFAST_FAILOVERS     rounds per topology (default 1)
+ * HOLDFAST_RELEASE_DIR   folder of a built earlier release, whose clients then take part
  */
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ import { type RunningPostgres, startPostgres } from '../../../support/postgres.t
 import { catchUp, crash, HOUR_MS, sql } from './helpers.ts'
 
 const ROUNDS = Number(process.env['HOLDFAST_FAILOVERS'] ?? 1)
-const RELEASE = process.env['HOLDFAST_RELEASE']
+const RELEASE = process.env['HOLDFAST_RELEASE_DIR']
 const CLI = fileURLToPath(new URL('../../../../dist/cli/main.js', import.meta.url))
 const TTL_MS = 5000
 const SETTINGS = { ttlMs: TTL_MS, commandTimeoutMs: 8000, requestTimeoutMs: 8000 }

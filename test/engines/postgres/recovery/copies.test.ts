@@ -1,12 +1,19 @@
 // @module-tag postgresql
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { postgresSchema } from 'holdfast/postgres'
 import { describe, expect, it } from 'vitest'
 import type { QueueEntry } from '../../../../src/core/contract/engine.ts'
-import { acquire, queueEntry, renew, tryAcquire } from '../../../../src/testing/contract/steps.ts'
+import {
+  acquire,
+  queueEntry,
+  renew,
+  SEMAPHORE_3,
+  tryAcquire,
+} from '../../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../../support/postgres.ts'
+import { until } from '../../../support/until.ts'
 import { databases } from '../databases.ts'
 import {
   ageUsage,
@@ -55,9 +62,8 @@ describe('recovery on a copy of the database', () => {
     await expectRecognized(url(), held)
   })
 
-  it('recognizes a dump, and writes nothing until its restore is complete', async ({ skip }) => {
+  it('recognizes a dump, and writes nothing until its restore is complete', async () => {
     const { programs } = here.server
-    skip(!existsSync(join(programs, 'pg_dump')), 'pg_dump is not installed')
     const url = (await here.database('dump'))()
     const held = await useLocks(url)
     const input = execFileSync(join(programs, 'pg_dump'), ['-d', url, '-Fc'])
@@ -92,6 +98,49 @@ describe('recovery on a copy of the database', () => {
     })
     await untilTrue(recovered.url, 'NOT pg_is_in_recovery()')
     await expectRecognized(recovered.url, held)
+  })
+
+  it('recognizes a file copy of a cleanly stopped server, restored in place', async () => {
+    await using server = await startPostgres()
+    const { url, data } = server
+    await useLocks(url)
+    // File times have a resolution of one second.
+    const createdMs = statSync(join(data, 'PG_VERSION')).ctimeMs
+    await until(() => Date.now() > createdMs + 1100, { what: 'the next second' })
+    await server.stop('in order')
+    execFileSync('cp', ['-a', data, `${data}.copy`])
+    await server.start()
+    await acquire(openEngine(url), queueEntry('free'))
+    await server.stop('in order')
+    rmSync(data, { recursive: true })
+    renameSync(`${data}.copy`, data)
+    await server.start()
+    expect(await tryAcquire(openEngine(url), queueEntry('free'))).toMatchObject(pausedFor('server'))
+  })
+
+  it('pauses after a clean start at another address, but keeps the leases', {
+    tags: ['linux'],
+  }, async () => {
+    await using server = await startPostgres({ settings: ['listen_addresses=127.0.0.1,127.0.0.2'] })
+    const mutex = queueEntry('mutex')
+    const permit = queueEntry('pool', { shape: SEMAPHORE_3 })
+    const leases = [await useLocks(server.url), mutex, permit]
+    for (const entry of [mutex, permit]) await acquire(openEngine(server.url), entry)
+    await server.stop('in order')
+    await server.start()
+    const url = server.url.replace('127.0.0.1', '127.0.0.2')
+    const engine = openEngine(url)
+    const endUs = await pauseEndUs(url)
+    // The source may have handed the mutex on, so it must not expire during the pause.
+    const expiry = await sql(url, "SELECT ends_us FROM holdfast.lock WHERE name = 'mutex'")
+    expect(Number(expiry)).toBe(endUs)
+    expect(await engine.renew(leases)).toMatchObject(leases.map(() => ({ state: 'held' })))
+    const rivals = [queueEntry('free'), queueEntry('new'), rivalOf(permit)]
+    for (const rival of rivals) {
+      expect(await tryAcquire(engine, rival)).toMatchObject(pausedFor('server'))
+    }
+    await engine.endRecovery?.()
+    for (const rival of rivals) await acquire(engine, rival)
   })
 
   it('recognizes a logical subscriber that has granted locks of its own', async () => {

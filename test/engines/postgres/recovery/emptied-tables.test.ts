@@ -48,6 +48,18 @@ describe('tables that were emptied by hand', () => {
     await acquire(engine, rivalOf(holder))
   })
 
+  it('one mutex row: acts as a forced release, unless the lease is long', async () => {
+    const url = (await database('row'))()
+    const engine = openEngine(url)
+    const [short, long] = [queueEntry('short'), queueEntry('long', { ttlMs: HOUR_MS })]
+    const { fence } = await acquire(engine, short)
+    await acquire(engine, long)
+    await sql(url, "DELETE FROM holdfast.lock WHERE name IN ('short', 'long')")
+    expect((await acquire(engine, rivalOf(short))).fence).toBeGreaterThan(fence)
+    expect(await renew(engine, short)).toMatchObject({ state: 'absent' })
+    expect(await tryAcquire(engine, rivalOf(long))).toMatchObject(pausedFor('lock'))
+  })
+
   it.each(['lock', 'state', 'meta'])('%s: a recovery pause begins', async (table) => {
     const url = (await database(table))()
     const engine = openEngine(url)

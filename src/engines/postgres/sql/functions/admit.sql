@@ -11,11 +11,9 @@ DECLARE
   caller ALIAS FOR asking;
   caller_ttl_us ALIAS FOR asking_ttl;
   w holdfast.waiter;
+  spare bigint;
   first_free_us bigint := :NEVER;
 BEGIN
-  IF l.fence = 0 THEN
-    IF (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN RETURN; END IF;
-  END IF;
   WHILE l.waiting > 0 LOOP
     SELECT * INTO w FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
       ORDER BY ticket, joined LIMIT 1;
@@ -24,7 +22,8 @@ BEGIN
       l.waiting := 0;
       EXIT;
     END IF;
-    IF w.permits > w.capacity - l.taken THEN
+    spare := w.capacity - l.taken - w.permits;
+    IF spare < 0 OR :MAY_BE_PAUSED AND (holdfast.pause_1(l, spare, now_us)).remaining_us > 0 THEN
       -- Wake the first waiter if a lease granted here could expire before its next renewal.
       IF w.identity <> caller
         AND first_free_us - now_us < (w.ends_us - now_us) / :RENEWALS_PER_TTL THEN

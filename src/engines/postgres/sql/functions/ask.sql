@@ -48,14 +48,15 @@ BEGIN
   END IF;
   now_us := holdfast.now_1();
   IF now_us > :not_after_us::bigint THEN RETURN concat_ws(:FIELD_SEPARATOR, 'late', now_us); END IF;
-  IF l.fence = 0 THEN
+  IF :MAY_BE_PAUSED THEN
     -- Entries that outlived the lock's previous row are restored or counted by a sweep.
     IF l.taken > 0 OR :IS_RECORDED OR :HAS_HOLDERS OR l.waiting = 0 AND :HAS_WAITERS THEN
       -- A caller that retries never received its grant, so it need not wait for that lease.
-      DELETE FROM holdfast.long_lease WHERE lock = l.name AND identity = :identity;
+      DELETE FROM holdfast.long_lease r WHERE lock = l.name AND identity = :identity AND :IS_LOST;
       l.quiet_us := 0;
     END IF;
-    is_paused := (holdfast.pause_1(l.name, now_us)).remaining_us IS NOT NULL;
+    -- Checked below, once the free permits are known.
+    is_paused := true;
     is_settled := l.waiting = 0;
   END IF;
   IF now_us >= l.quiet_us THEN
@@ -63,12 +64,14 @@ BEGIN
     is_settled := false;
   END IF;
   IF l.kind <> :kind THEN
-    IF l.taken > 0 OR l.waiting > 0 THEN
+    IF l.taken > 0 OR l.waiting > 0
+      OR l.fence > 0 AND :MAY_BE_PAUSED AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       l := holdfast.admit_1(l, now_us, '', 0);
       PERFORM holdfast.save_1(l, now_us);
       RETURN concat_ws(:FIELD_SEPARATOR, 'shape', now_us, l.kind, holdfast.capacity_1(l));
     END IF;
     l.kind := :kind;
+    l.ends_us := 0;
   END IF;
   -- A retry extends the existing entry, and never shortens it.
   IF l.taken > 0 THEN
@@ -102,6 +105,10 @@ BEGIN
     w.about := :about;
     w.ticket := coalesce(restored_ticket, greatest(l.ticket + 1, now_us));
     l.ticket := greatest(l.ticket, w.ticket);
+    IF is_paused THEN
+      SELECT remaining_us IS NOT NULL INTO is_paused
+        FROM holdfast.pause_1(l, w.capacity - l.taken - w.permits, now_us);
+    END IF;
     IF l.waiting = 0 AND w.permits <= w.capacity - l.taken AND NOT is_paused THEN
       l := holdfast.grant_2(l, w, ttl, now_us);
       IF NOT is_covered OR w.min_hold_us > 0 THEN

@@ -3,7 +3,11 @@ CREATE OR REPLACE FUNCTION holdfast.grant_2(INOUT l holdfast.lock, w holdfast.wa
   now_us bigint)
 LANGUAGE plpgsql AS $grant$
 BEGIN
-  IF l.fence = 0 THEN SELECT fence INTO l.fence FROM holdfast.state WHERE id = 1; END IF;
+  IF l.fence = 0 THEN
+    SELECT fence INTO l.fence FROM holdfast.state WHERE id = 1;
+    -- See MAY_BE_PAUSED.
+    SELECT coalesce(max(ends_us), 0) INTO l.ends_us FROM holdfast.long_lease WHERE lock = l.name;
+  END IF;
   l.fence := greatest(l.fence + 1, now_us, w.fence);
   l.taken := l.taken + w.permits;
   l.quiet_us := least(l.quiet_us, now_us + ttl);

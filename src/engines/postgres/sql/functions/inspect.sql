@@ -23,14 +23,14 @@ BEGIN
   now_us := holdfast.now_1();
   IF l.name IS NULL THEN
     SELECT a_name, 'mutex', 0, 0, 0 INTO l.name, l.kind, l.fence, l.taken, l.waiting;
-  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR l.fence = 0) THEN
+  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR :MAY_BE_PAUSED) THEN
     l := holdfast.sweep_1(l, now_us);
     IF l.waiting > 0 THEN l := holdfast.admit_1(l, now_us, '', 0); END IF;
     PERFORM holdfast.save_1(l, now_us);
   END IF;
   lock_capacity := holdfast.capacity_1(l);
-  IF l.fence = 0 AND l.taken < lock_capacity THEN
-    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(a_name, now_us);
+  IF :MAY_BE_PAUSED AND l.taken < lock_capacity THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l, 0, now_us);
   END IF;
   IF l.taken = 0 AND l.waiting = 0 AND pause_us IS NULL THEN RETURN ''; END IF;
   RETURN json_strip_nulls(json_build_object('kind', l.kind, 'capacity', lock_capacity,

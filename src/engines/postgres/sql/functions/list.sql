@@ -7,6 +7,8 @@
 -- Bounds the work per call: there may be millions of idle names between two in use.
 \set MAX_SCAN 10000
 \set LAST_SCAN_OFFSET 9999
+-- Includes the locks that a lost lease pauses.
+\set LONG_LEASE_NAMES (SELECT lock FROM holdfast.long_lease WHERE ends_us > now_us)
 
 CREATE OR REPLACE FUNCTION holdfast.list_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -24,13 +26,15 @@ BEGIN
     ORDER BY name OFFSET :LAST_SCAN_OFFSET LIMIT 1;
   IF NOT starts_with(last_name, :prefix) THEN last_name := NULL; END IF;
   FOR l IN SELECT * FROM (SELECT * FROM holdfast.lock WHERE name > :cursor AND name >= :prefix
-      ORDER BY name LIMIT :MAX_SCAN) page WHERE taken > 0 OR waiting > 0
+      ORDER BY name LIMIT :MAX_SCAN) page
+      WHERE taken > 0 OR waiting > 0 OR name IN :LONG_LEASE_NAMES
       LIMIT :page_size::int LOOP
     EXIT WHEN NOT starts_with(l.name, :prefix);
     scanned := scanned + 1;
     -- If an entry may have expired, check for a live one. A waiter counts, since the next call
     -- would grant it the lock.
     IF l.quiet_us > now_us
+      OR EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = l.name AND ends_us > now_us)
       OR EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = l.name AND ends_us > now_us)
       OR EXISTS (SELECT 1 FROM (
           SELECT l.holder AS identity, l.rest, l.ends_us, l.granted_us, l.min_hold_us, l.delay_us

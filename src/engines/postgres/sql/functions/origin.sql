@@ -14,6 +14,10 @@ BEGIN
   EXCEPTION WHEN OTHERS THEN
     o.timeline := 0;
   END;
+  BEGIN
+    o.files_changed := (pg_stat_file('PG_VERSION')).change;
+  EXCEPTION WHEN OTHERS THEN
+  END;
   o.id := concat_ws('/', o.id, current_setting('neon.timeline_id', true),
     (SELECT oid FROM pg_database WHERE datname = current_database()),
     to_regclass('holdfast.meta')::oid);

@@ -1,7 +1,8 @@
 -- Replies with the remaining time and scope of the server-wide pause, or else of the longest pause
 -- of any lock, or with ''. The request 'end' also ends them all. Minimum holds remain.
 
-\set IS_LOST NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND l.fence > 0)
+\set IS_OPEN EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT :MAY_BE_PAUSED)
+\set PAUSES_LOCK r.ends_us > now_us AND :IS_LOST AND NOT :IS_OPEN
 
 CREATE OR REPLACE FUNCTION holdfast.recovery_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -16,12 +17,12 @@ BEGIN
     reply := concat_ws(:FIELD_SEPARATOR, s.paused_until_us - now_us, 'server');
   ELSE
     SELECT concat_ws(:FIELD_SEPARATOR, r.ends_us - now_us, 'lock') INTO reply
-      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND :IS_LOST
+      FROM holdfast.long_lease r WHERE :PAUSES_LOCK
       ORDER BY r.ends_us DESC LIMIT 1;
     IF NOT FOUND THEN RETURN ''; END IF;
   END IF;
   IF call = 'end' THEN
-    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE r.ends_us > now_us AND :IS_LOST;
+    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE :PAUSES_LOCK;
 \ir ../includes/lock-meta.sql
     -- Otherwise the next data loss would resume the pause. Leases granted during it stay covered.
     m.older_until_us := least(m.older_until_us,

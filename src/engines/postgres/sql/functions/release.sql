@@ -89,14 +89,15 @@ BEGIN
   IF NOT FOUND OR l.kind <> :kind THEN RETURN '0'; END IF;
   now_us := holdfast.now_1();
   IF now_us >= l.quiet_us THEN l := holdfast.sweep_1(l, now_us); END IF;
-  IF l.fence = 0 THEN
+  IF :MAY_BE_PAUSED THEN
     -- The holder of a lost lease can still release it, which ends the pause that it causes.
-    recorded := ARRAY(SELECT identity FROM holdfast.long_lease
-      WHERE lock = l.name AND (ends_pause OR identity = :identity));
+    recorded := ARRAY(SELECT identity FROM holdfast.long_lease r
+      WHERE lock = l.name AND (ends_pause OR identity = :identity) AND :IS_LOST);
     had_entry := ends_pause AND cardinality(recorded) > 0;
     -- Older clients lack endRecovery, so their forced release also exempts this lock from the
     -- server-wide pause.
-    IF ends_pause AND :fence <> '0' AND (holdfast.pause_1(l.name, now_us)).remaining_us > 0 THEN
+    IF ends_pause AND :fence <> '0' AND l.fence = 0
+      AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       had_entry := true;
       SELECT greatest(fence, 1) INTO l.fence FROM holdfast.state WHERE id = 1;
     END IF;

@@ -58,10 +58,14 @@ BEGIN
       replies := replies || concat_ws(:FIELD_SEPARATOR, 'absent', now_us, 0);
       CONTINUE;
     END IF;
+    -- Nothing announces the end of a pause, so check whether the queue can advance.
+    IF :MAY_BE_PAUSED AND now_us < l.quiet_us AND previous.lock IS DISTINCT FROM l.name THEN
+      l := holdfast.admit_1(l, now_us, :identity, :ttl_us::bigint);
+      PERFORM holdfast.save_1(l, now_us);
+    END IF;
     -- Fast path: a waiter, if nothing has expired. The lock row is not rewritten, and the position
     -- is counted from the previous waiter so that a long queue does not take quadratic time.
-    IF now_us < l.quiet_us AND l.waiting > 0
-      AND (l.fence > 0 OR (holdfast.pause_1(l.name, now_us)).remaining_us > 0) THEN
+    IF now_us < l.quiet_us AND l.waiting > 0 THEN
       UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),
         told = false, process = holdfast.heard_1(:listener_pid)::int
         WHERE lock = l.name AND identity = :identity RETURNING * INTO w;
@@ -101,7 +105,8 @@ BEGIN
           WHERE lock = l.name AND identity = :identity AND NOT rest
           RETURNING fence INTO holder_fence;
         has_entry := FOUND;
-        IF has_entry THEN l.fence := greatest(l.fence, holder_fence); END IF;
+        -- Only a grant may replace the token 0: see MAY_BE_PAUSED.
+        IF has_entry AND l.fence > 0 THEN l.fence := greatest(l.fence, holder_fence); END IF;
       END IF;
     END IF;
     IF has_entry AND NOT is_covered THEN PERFORM holdfast.cover_2(l, :identity, span_us); END IF;

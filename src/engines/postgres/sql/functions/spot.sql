@@ -9,7 +9,7 @@ DECLARE
   h holdfast.holder;
   is_exclusive boolean := l.kind IN :EXCLUSIVE_KINDS;
   check_at_us bigint := l.quiet_us;
-  does_fit boolean := w.permits <= w.capacity - l.taken;
+  spare bigint := w.capacity - l.taken - w.permits;
   is_occupied boolean := l.taken > 0;
   pause_us bigint;
   pause_scope text;
@@ -47,13 +47,14 @@ BEGIN
       FROM holdfast.holder WHERE lock = l.name LIMIT 1;
   END IF;
   IF ahead > 0 THEN check_at_us := w.ends_us; END IF;
-  IF l.fence = 0 AND coalesce(w.permits <= w.capacity - l.taken, does_fit) THEN
-    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l.name, now_us);
+  spare := coalesce(w.capacity - l.taken - w.permits, spare);
+  IF :MAY_BE_PAUSED AND spare >= 0 THEN
+    SELECT * INTO pause_us, pause_scope FROM holdfast.pause_1(l, spare, now_us);
     IF pause_us > 0 THEN
       is_occupied := false;
       h.identity := '';
       h.about := '';
-      check_at_us := least(w.ends_us, now_us + pause_us);
+      check_at_us := least(w.ends_us, now_us + pause_us, CASE WHEN l.taken > 0 THEN l.quiet_us END);
     END IF;
   END IF;
   IF w.lock IS NULL THEN

@@ -13,6 +13,7 @@ DECLARE
   s holdfast.state;
   m holdfast.meta;
   here holdfast.origin;
+  is_intact boolean;
 BEGIN
   -- The lock with the empty name is a marker, which is missing if the table was emptied.
   SELECT st.* INTO s FROM :STATE_TABLES, holdfast.lock k WHERE :IS_VERIFIED AND k.name = '';
@@ -32,7 +33,13 @@ BEGIN
 
   SELECT * INTO s FROM holdfast.state WHERE id = 1;
   here := holdfast.origin_1();
-  IF NOT holdfast.intact_1(here) THEN
+  is_intact := holdfast.intact_1(here);
+  -- Intact tables at another address or in other files were either moved or copied. A move loses
+  -- nothing, so the leases are kept; the source of a copy may have granted more, so grants pause.
+  IF NOT is_intact OR EXISTS (SELECT 1 FROM holdfast.origin o
+    WHERE o.id = here.id AND o.started <> here.started
+      AND (nullif(o.address, '') <> nullif(here.address, '')
+        OR o.files_changed <> here.files_changed)) THEN
     -- Emptying both meta and the locks is a deliberate reset, as between two tests.
     IF m.used_until_us = 0 AND NOT EXISTS (SELECT 1 FROM holdfast.lock WHERE name = '') THEN
       s := NULL;
@@ -50,7 +57,11 @@ BEGIN
     m.older_until_us := s.paused_until_us;
     m.used_until_us := least(m.used_until_us, holdfast.now_1());
     m.longest_us := 0;
-    PERFORM holdfast.rebuild_1();
+    IF is_intact THEN
+      PERFORM holdfast.pause_all_1(s.paused_until_us);
+    ELSE
+      PERFORM holdfast.rebuild_1();
+    END IF;
   ELSIF EXISTS (SELECT 1 FROM holdfast.epoch WHERE id = 1) THEN
     SELECT closed_until_us INTO s.paused_until_us FROM holdfast.epoch WHERE id = 1;
     m := holdfast.migrate_1(m, s.paused_until_us);

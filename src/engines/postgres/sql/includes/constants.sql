@@ -30,3 +30,10 @@
 \set SAME_RUN st.started = pg_postmaster_start_time()
 \set SAME_FILE st.path = pg_relation_filepath(st.tableoid)
 \set IS_VERIFIED st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND :SAME_RUN AND :SAME_FILE
+
+-- Whether a recovery pause can apply to lock `l`. Its fencing token is 0 until its first grant. A
+-- lock with permits can be granted beside lost leases, and keeps their last expiry in ends_us.
+\set MAY_BE_PAUSED (l.fence = 0 OR l.kind NOT IN :EXCLUSIVE_KINDS AND l.ends_us > now_us)
+-- For such a lock: whether the lease of the long_lease row `r` is lost. See restore.sql for joined.
+\set OF_RECORD holder.lock = r.lock AND holder.identity = r.identity
+\set IS_LOST NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE :OF_RECORD AND holder.joined > 0)
