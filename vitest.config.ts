@@ -15,6 +15,7 @@ const alias = [
   { find: /^holdfast\/quorum$/, replacement: source('engines/quorum/index.ts') },
   { find: /^holdfast\/memory$/, replacement: source('engines/memory/index.ts') },
   { find: /^holdfast\/engine$/, replacement: source('engines/shared/index.ts') },
+  { find: /^holdfast\/schedule$/, replacement: source('schedule/index.ts') },
   { find: /^holdfast\/opentelemetry$/, replacement: source('opentelemetry/index.ts') },
   { find: /^holdfast\/web-locks$/, replacement: source('compat/web-locks/index.ts') },
   { find: /^holdfast\/redlock$/, replacement: source('compat/redlock/index.ts') },

@@ -40,6 +40,7 @@ const JUDGES = [
   [/^src\/cli\//, ['src/cli', 'test/cli/words.test.ts']],
   [/^src\/testing\//, ['src/testing', 'test/engines/contract/memory.test.ts']],
   [/^src\/compat\/([\w-]+)\//, ['src/compat', 'test/compat/web-locks/memory.test.ts']],
+  [/^src\/(schedule)\//, ['src/schedule']],
   [/^src\/(opentelemetry)\//, ['src/opentelemetry']],
   [/^src\//, ['src/index.test.ts']],
 ]

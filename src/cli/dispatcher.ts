@@ -17,6 +17,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   list: async () => (await import('./commands/list.ts')).list,
   show: async () => (await import('./commands/show.ts')).show,
   watch: async () => (await import('./commands/watch/index.ts')).watch,
+  jobs: async () => (await import('./commands/jobs.ts')).jobs,
   release: async () => (await import('./commands/release.ts')).release,
   recovery: async () => (await import('./commands/recovery.ts')).recovery,
   doctor: async () => (await import('./commands/doctor.ts')).doctor,
@@ -27,7 +28,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
 }
 
 /** These commands have no reason to continue once stdout is closed. */
-const OUTPUT_ONLY_COMMANDS: readonly unknown[] = ['list', 'show', 'doctor', 'bench']
+const OUTPUT_ONLY_COMMANDS: readonly unknown[] = ['list', 'show', 'jobs', 'doctor', 'bench']
 
 /** Prints library warnings to stderr, each at most once a day. */
 export function logWarnings(args: readonly string[]): void {

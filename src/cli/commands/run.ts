@@ -4,7 +4,8 @@ import { resolveUrl } from '../common/connection.ts'
 import { usageError } from '../common/exit.ts'
 import { acquireLease } from '../run/acquire.ts'
 import { executeWithLock } from '../run/execute.ts'
-import { type LockMode, readConflictCodes, readLockMode, readRunOptions } from '../run/options.ts'
+import { clearFailedRun, warnIfRunFailed } from '../run/failed-run.ts'
+import { type LockMode, type RunOptions, readConflictCodes, readLockMode, readRunOptions } from '../run/options.ts'
 import { runSession } from '../run/session.ts'
 import { RUN } from '../specs/run.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
@@ -21,18 +22,25 @@ export async function run(args: readonly string[], { env }: CommandStreams): Pro
   if (nonblock && options.timeoutMs !== undefined) {
     throw usageError(`--${once ? 'once-per' : 'nonblock'} and --wait exclude each other.`)
   }
+  if (options.retriesFailed && !once) throw usageError('--retry-failed needs --once-per.')
   const timeoutMs = nonblock ? 0 : options.timeoutMs
   const refusedCode = once ? codes.once : nonblock ? codes.conflict : codes.timeout
-  const request = { ...options, timeoutMs, refusedCode }
   const { name, deadline } = options
   const sessionOptions = { command: RUN.name, url, env, lock: name, deadline }
   return await runSession(parsed, sessionOptions, async (session) => {
-    const acquire = () =>
-      acquireLease(session, request, (acquireOptions) =>
-        acquireInMode(session.holdfast, name, mode, acquireOptions),
+    const execute = (attempt: RunOptions) =>
+      executeWithLock(session, attempt, () =>
+        acquireLease(session, { ...attempt, timeoutMs, refusedCode }, (acquireOptions) =>
+          acquireInMode(session.holdfast, name, mode, acquireOptions),
+        ),
       )
-    const outcome = await executeWithLock(session, options, acquire)
-    return outcome?.code ?? refusedCode
+    const outcome = await execute(options)
+    if (outcome !== undefined) return outcome.code
+    if (options.retriesFailed) {
+      const retry = await clearFailedRun(session, options)
+      if (retry !== undefined) return (await execute(retry))?.code ?? refusedCode
+    } else if (once) await warnIfRunFailed(session, name)
+    return refusedCode
   })
 }
 

@@ -22,7 +22,7 @@ export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] =
   [
     '1',
     'run: the lock is taken and --nonblock was given (-E changes it). show: nobody holds it or ' +
-      'waits for it. release and recovery end: you said no. doctor and demo: something is wrong.',
+      'waits for it. release and recovery end: you said no. jobs, doctor and demo: something is wrong.',
   ],
   ['64', 'Wrong usage.'],
   ['65', 'The name is in use by another kind of lock, or by something that is no lock.'],

@@ -1,3 +1,4 @@
+import { RunRecorder } from '../../core/jobs/recorder.ts'
 import type { Lease } from '../../index.ts'
 import { CliError, EXIT, signalExitCode } from '../common/exit.ts'
 import type { Logger } from './logger.ts'
@@ -40,6 +41,10 @@ async function executeAndRelease(
 ): Promise<Outcome | undefined> {
   const { holdfast, logger, signals } = session
   const lock = lease.name
+  const { periodMs, retriesFailed, retryOf } = options
+  const recorder = periodMs > 0 ? RunRecorder.start(holdfast.runtime, lease, periodMs, retryOf) : undefined
+  // A run that is killed can only be retried if its start was recorded.
+  if (retriesFailed) await recorder?.started
   // A signal arrived together with the grant, so do not start the command.
   if (signals.exitCode !== undefined) {
     await lease.discard()
@@ -50,6 +55,7 @@ async function executeAndRelease(
   try {
     result = await supervise(session, lease, options)
   } catch (error) {
+    await recorder?.finish({ outcome: 'failed', error })
     // Nothing ran. Skip the minimum hold, so another machine can run it in this --once-per period.
     await holdfast.forceRelease(lock, { only: [lease.identity] }).catch(() => undefined)
     await lease.release().catch(() => false)
@@ -61,7 +67,13 @@ async function executeAndRelease(
     return undefined
   }
   const { code } = result
-  const wasHeld = await release(lease, logger)
+  const { remainingMs } = lease
+  const validUntil = remainingMs > 0 ? performance.now() + remainingMs : undefined
+  const isRecorded = !result.lost && (await recorder?.finish(
+    code === 0 ? { outcome: 'succeeded' } : { outcome: 'failed', error: `exit code ${code}` }))
+  // Without a record of the failure, a retry needs the lock to be free.
+  if (retriesFailed && code !== 0 && !result.lost && !isRecorded) await lease.discard()
+  const wasHeld = await release(lease, validUntil, logger)
   const quoted = JSON.stringify(lock)
   logger.verbose('ended', `lock ${quoted}: the command ended with ${code}.`, { lock, code })
   if (result.lost) return { code: EXIT.lost, lost: true }
@@ -75,13 +87,11 @@ async function executeAndRelease(
   return { code, lost: result.watchdogFired }
 }
 
-/** Resolves to `false` if the lease turns out to have been lost already. */
-async function release(lease: Lease, logger: Logger): Promise<boolean> {
-  const { remainingMs } = lease
-  const validUntil = performance.now() + remainingMs
+/** Resolves to `false` if the lease turns out to have been lost before `validUntil`. */
+async function release(lease: Lease, validUntil: number | undefined, logger: Logger): Promise<boolean> {
   try {
     // A lease that expired only while its release was delayed still covered the command.
-    return (await lease.release()) || (remainingMs > 0 && performance.now() >= validUntil)
+    return (await lease.release()) || (validUntil !== undefined && performance.now() >= validUntil)
   } catch (error) {
     const problem = (error as Error).message
     const quoted = JSON.stringify(lease.name)

@@ -1,4 +1,5 @@
 import { basename } from 'node:path'
+import type { JobRun } from '../../index.ts'
 import {
   type Arguments,
   MAX_DURATION_MS,
@@ -28,6 +29,9 @@ export interface RunOptions {
   readonly minHoldMs: number
   /** The value of `--once-per`, or 0. */
   readonly periodMs: number
+  readonly retriesFailed: boolean
+  /** The failed run that this one retries. */
+  readonly retryOf?: JobRun
   readonly label: string | undefined
 }
 
@@ -60,6 +64,7 @@ export function readRunOptions(spec: CommandSpec, args: Arguments): RunOptions {
     lockDelayMs,
     minHoldMs: readMs('min-hold', 0, Math.floor(periodMs / 2)),
     periodMs,
+    retriesFailed: args.options['retry-failed'] === true,
     label: stringOption(args, 'label') ?? defaultLabel(command),
   }
 }

@@ -2,6 +2,7 @@ import type { CommandSpec } from '../common/spec.ts'
 import { DEMO } from './demo.ts'
 import { BENCH, DOCTOR } from './diagnostics.ts'
 import { LIST, RECOVERY, RELEASE, SHOW, WATCH } from './locks.ts'
+import { JOBS } from './jobs.ts'
 import { ELECT, RUN } from './run.ts'
 import { COMPLETION, POSTGRES } from './setup.ts'
 
@@ -12,6 +13,7 @@ export const COMMAND_SPECS: readonly CommandSpec[] = [
   LIST,
   SHOW,
   WATCH,
+  JOBS,
   RELEASE,
   RECOVERY,
   DOCTOR,

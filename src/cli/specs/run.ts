@@ -79,9 +79,15 @@ export const RUN: CommandSpec = {
       text:
         'For a job that many machines start once in this time, each by its own cron: one of them ' +
         'runs it, the others leave in silence with 0 (-E changes it). It takes the lock without ' +
-        'waiting and keeps it for half of the time at least, so that clocks may differ. 1d also does ' +
-        'for a job that comes more seldom, such as once a month. During a recovery pause it waits, ' +
+        'waiting and keeps it for half of the time at least, so that clocks may differ. Use 24d ' +
+        'for a monthly job. holdfast jobs lists the runs. During a recovery pause it waits, ' +
         'and then one machine runs the job.',
+    },
+    {
+      name: 'retry-failed',
+      text:
+        'With --once-per: run the command if the run of this period failed or was killed. If that ' +
+        'run seems to be in progress, first wait until its lease is renewed or ends.',
     },
     {
       name: 'min-hold',

@@ -45,6 +45,8 @@ export interface History {
   /** Every tick up to this time has been started or skipped. */
   readonly cursor: number
   readonly nextTick: number | null
+  /** When a run was last found to be interrupted. */
+  readonly interruptedAt?: number
   readonly runs: readonly JobRun[]
   readonly skipped: readonly SkippedTicks[]
 }
@@ -121,6 +123,12 @@ export function startRun(
   startedAt: number,
 ): JobRun {
   return { tick, attempt, host, pid, identity, fence, startedAt, outcome: 'running' }
+}
+
+/** A job that returns after losing its lease may have stopped early, so it has not succeeded. */
+export function resultOf({ signal }: Lease, failure?: { readonly error: unknown }): RunResult {
+  if (signal.aborted) return { outcome: 'interrupted', error: signal.reason }
+  return failure === undefined ? { outcome: 'succeeded' } : { outcome: 'failed', ...failure }
 }
 
 export function endRun(run: JobRun, { outcome, error }: RunResult, durationMs: number): JobRun {

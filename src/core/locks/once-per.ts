@@ -1,10 +1,11 @@
 import type { Recovery } from '../contract/engine.ts'
-import { AcquireTimeoutError } from '../contract/errors.ts'
+import { AcquireTimeoutError, type LeaseLostError } from '../contract/errors.ts'
+import { RunRecorder } from '../jobs/recorder.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
 import { type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
-import { checkFunction, checkObject, formatValue, parseDuration } from '../options/validation.ts'
+import { checkFunction, checkObject, checkOptionalBoolean, formatValue, parseDuration } from '../options/validation.ts'
 import { untilAborted } from '../util/abort.ts'
 import { DelayedTick } from './delayed-tick.ts'
 import { Lock } from './lock.ts'
@@ -17,8 +18,9 @@ export type OncePerOutcome<T> =
   | { readonly ran: false; readonly value?: undefined }
 
 /**
- * Runs `job` on only one machine per period. Call it from a timer or cron on every machine, with
- * the same `periodMs`: the time between ticks, 2 to 2147483647.
+ * Runs `job` on only one machine per period. Call it from the same cron on every machine, with
+ * the same `periodMs`: the time between ticks, 2 to 2147483647. Do not use `setInterval`, whose
+ * ticks depend on when each process started; use `schedule` from `holdfast/schedule` instead.
  *
  * The first caller keeps the mutex for at least `minHoldMs`, half a period by default, so the
  * machines' ticks may be that far apart. Ticks are skipped while the job is running. Rejects like
@@ -35,7 +37,10 @@ export async function oncePer<T>(
   mutex: Mutex,
   periodMs: number,
   job: (lease: Lease) => T | PromiseLike<T>,
-  options: LeaseOptions & { readonly signal?: AbortSignal | undefined } = {},
+  options: LeaseOptions & {
+ readonly signal?: AbortSignal | undefined
+ /** Whether to record the run for `holdfast.jobs()`. Default: `true`. */
+ readonly history?: boolean | undefined } = {},
 ): Promise<OncePerOutcome<T>> {
   if (typeof (mutex as Partial<Mutex> | undefined)?.run !== 'function') {
     throw new TypeError(
@@ -45,18 +50,26 @@ export async function oncePer<T>(
   periodMs = parseDuration('periodMs', periodMs, 2, MAX_MS)
   checkFunction('job', job)
   checkObject('options', options)
+  checkOptionalBoolean('history', options.history)
   const runtime = mutex instanceof Lock ? mutex.runtime : undefined
   runtime?.warnUnknownOptions(options, OPTIONS.oncePer)
   let started = false
+  let success: OncePerOutcome<T> | undefined
   const work = (lease: Lease) => {
     started = true
-    return job(lease)
+    const recorder = runtime && options.history !== false && RunRecorder.start(runtime, lease, periodMs)
+    if (!recorder) return job(lease)
+    return recorder.record(job, (value) => {
+      success = { ran: true, value }
+    })
   }
   const attempt = async (minHoldMs: number): Promise<OncePerOutcome<T> | Recovery> => {
     try {
       const value = await mutex.run(work, asChecked({ ...options, minHoldMs, timeoutMs: 0 }))
       return { ran: true, value }
     } catch (error) {
+      // Expiry or close() while the result was being recorded did not affect the job.
+      if (success && (error as LeaseLostError).reason !== 'refused') return success
       if (started || !(error instanceof AcquireTimeoutError)) throw error
       // A stand-in for a mutex has no clock to wait on, so it reports the pause.
       if (error.recovery !== undefined && runtime === undefined) throw error

@@ -1,0 +1,87 @@
+import { EngineError, oncePer, UnsupportedError } from 'holdfast'
+import { beforeEach, expect, it, vi } from 'vitest'
+import { JobCluster, records } from '../../../test/support/jobs.ts'
+import { watch } from '../../../test/support/rig.ts'
+
+let cluster: JobCluster
+beforeEach(() => {
+  cluster = new JobCluster()
+})
+
+it('records the tick, host, duration and outcome of oncePer', async () => {
+  await cluster.clock.advance(5000)
+  void oncePer(cluster.machine().mutex('job'), 1000, () => cluster.work(300))
+  await cluster.clock.advance(100)
+  expect(await cluster.runs()).toEqual(['5000/1 running'])
+  await cluster.clock.advance(300)
+  const { host, pid } = cluster.observer.runtime
+  expect(await cluster.report()).toMatchObject({
+    schedule: { oncePerMs: 1000 },
+    nextTick: 6000,
+    runs: [{ tick: 5000, host, pid, durationMs: 300, outcome: 'succeeded' }],
+  })
+})
+
+it.each([
+  [new Error('cannot reach postgres://app:s3cret@db/x'), 'cannot reach postgres://…@db/x'],
+  ['x'.repeat(999), 'x'.repeat(200)],
+  [null, 'null'],
+])('stores a short message without credentials (%#)', async (thrown: unknown, error) => {
+  const job = () => Promise.reject(thrown)
+  await expect(oncePer(cluster.machine().mutex('job'), 1000, job)).rejects.toBe(thrown)
+  expect(await cluster.report()).toMatchObject({ failed: true, runs: [{ error }] })
+})
+
+it('runs silently without a history if it is off, unsupported or denied', async () => {
+  const [holdfast, denied] = [cluster.machine(), cluster.machine()]
+  vi.spyOn(records(denied), 'read').mockRejectedValue(new UnsupportedError('Old schema.'))
+  const onError = vi.fn()
+  denied.on('error', onError)
+  const outcomes = await Promise.all([
+    oncePer(holdfast.mutex('a'), 1000, () => 1, { history: false }),
+    oncePer(holdfast.semaphore('b', { capacity: 2 }), 1000, () => 1),
+    oncePer(cluster.machineWithoutRecords().mutex('c'), 1000, () => 1),
+    oncePer(denied.mutex('d'), 1000, () => 1),
+  ])
+  expect(outcomes).toEqual(Array.from({ length: 4 }, () => ({ ran: true, value: 1 })))
+  expect(await holdfast.jobs()).toEqual([])
+  expect(onError).not.toHaveBeenCalled()
+})
+
+it('records a run at its end if the start could not be recorded', async () => {
+  const holdfast = cluster.machine({ plan: [{ operations: ['inspect'], refuse: 1, untilMs: 6000 }] })
+  const onError = vi.fn()
+  holdfast.on('error', onError)
+  void oncePer(holdfast.mutex('job'), 1000, () => cluster.work(7000))
+  await cluster.clock.advance(8000)
+  expect(await cluster.runs()).toEqual(['0/1 succeeded'])
+  expect(onError.mock.calls).toEqual([[{ name: 'job', error: expect.any(EngineError) }]])
+})
+
+it('keeps the result of a job if the Holdfast closes while it is being recorded', async () => {
+  const holdfast = cluster.machine()
+  vi.spyOn(records(holdfast), 'write').mockReturnValue(new Promise(() => {}))
+  const outcome = watch(oncePer(holdfast.mutex('job'), 1000, () => 7))
+  await cluster.clock.advance(10)
+  await holdfast.close()
+  await cluster.clock.advance(5000)
+  expect(outcome.value).toEqual({ ran: true, value: 7 })
+})
+
+it('still reports a forced release that the job did not notice', async () => {
+  const holdfast = cluster.machine()
+  vi.spyOn(records(holdfast), 'write').mockResolvedValue(false)
+  const outcome = oncePer(holdfast.mutex('job'), 1000, () => cluster.observer.forceRelease('job'))
+  await expect(outcome).rejects.toMatchObject({ reason: 'refused', completed: true })
+})
+
+it('shows a run that lost its lease as interrupted, before and after the next run', async () => {
+  const mutex = cluster.machine().mutex('job', { maxHoldMs: 100 })
+  const outcome = watch(oncePer(mutex, 1000, () => cluster.work(200)))
+  await cluster.clock.advance(300)
+  expect(outcome.error).toMatchObject({ reason: 'overdue' })
+  expect(await cluster.runs()).toEqual(['0/1 interrupted'])
+  await cluster.clock.advance(700)
+  await oncePer(mutex, 1000, () => 1)
+  expect(await cluster.runs()).toEqual(['0/1 interrupted', '1000/1 succeeded'])
+})

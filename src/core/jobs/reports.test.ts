@@ -1,0 +1,71 @@
+import { AcquireTimeoutError, oncePer, UnsupportedError } from 'holdfast'
+import { beforeEach, expect, it, vi } from 'vitest'
+import { JobCluster, records } from '../../../test/support/jobs.ts'
+
+const HOUR_MS = 3_600_000
+
+let cluster: JobCluster
+beforeEach(() => {
+  cluster = new JobCluster()
+})
+
+it('lists jobs by name across pages', async () => {
+  const holdfast = cluster.machine()
+  for (const name of ['a:3', 'a:1', 'b', 'a:2']) await oncePer(holdfast.mutex(name), 1000, () => 1)
+  vi.spyOn(records(holdfast), 'list').mockImplementation((kind, query) =>
+    records(cluster.observer).list(kind, { ...query, limit: 2 }),
+  )
+  const jobs = await holdfast.jobs({ prefix: 'a:' })
+  expect(jobs.map(({ name }) => name)).toEqual(['a:1', 'a:2', 'a:3'])
+})
+
+it('reports a job as overdue after its grace period, until the history expires', async () => {
+  const { observer, clock } = cluster
+  await oncePer(observer.mutex('job'), HOUR_MS, () => 1)
+  await clock.advance(1.5 * HOUR_MS)
+  expect(await observer.jobs()).toMatchObject([{ overdue: false }])
+  expect(await observer.jobs({ graceMs: 1000 })).toMatchObject([{ overdue: true }])
+  await clock.advance(1)
+  expect(await observer.jobs()).toMatchObject([{ overdue: true, failed: false }])
+  await clock.advance(23 * HOUR_MS)
+  expect(await observer.jobs()).toEqual([])
+})
+
+it.each([
+  [false, ['0/1 succeeded']],
+  [true, ['0/1 succeeded', '1000/1 running']],
+])('does not take a run that ends during the check as killed (%#)', async (startsNext, runs) => {
+  const start = () => void oncePer(cluster.machine().mutex('job'), 1000, () => cluster.work(100))
+  start()
+  await cluster.clock.advance(0)
+  vi.spyOn(cluster.observer.engine, 'inspect').mockImplementationOnce(async () => {
+    await cluster.clock.advance(1000)
+    if (startsNext) start()
+    return await cluster.clock.advance(0).then(() => null)
+  })
+  expect(await cluster.runs()).toEqual(runs)
+})
+
+it.each(['{', '{}', 'null'])('ignores and replaces the damaged record %s', async (text) => {
+  await cluster.overwrite('job', text)
+  expect(await cluster.observer.jobs()).toEqual([])
+  await oncePer(cluster.observer.mutex('job'), 1000, () => 1)
+  expect(await cluster.runs()).toEqual(['0/1 succeeded'])
+})
+
+it('forgets a job once its mutex is free', async () => {
+  const { observer, clock } = cluster
+  await oncePer(observer.mutex('job'), 1000, () => 1)
+  await expect(observer.forgetJob('job')).rejects.toThrow(AcquireTimeoutError)
+  await clock.advance(500)
+  expect(await observer.forgetJob('job')).toBe(true)
+  expect(await observer.jobs()).toEqual([])
+  expect(await observer.forgetJob('job')).toBe(false)
+})
+
+it('rejects invalid options, an engine without records and a closed Holdfast', async () => {
+  await expect(cluster.observer.jobs({ graceMs: -1 })).rejects.toThrow('graceMs must be')
+  await expect(cluster.machineWithoutRecords().jobs()).rejects.toThrow(UnsupportedError)
+  await cluster.observer.close()
+  await expect(cluster.observer.jobs()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+})

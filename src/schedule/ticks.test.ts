@@ -1,0 +1,39 @@
+import { expect, it } from 'vitest'
+import { cronTicks, intervalTicks, latestTick, type Ticks } from './ticks.ts'
+
+function next(ticks: Ticks, from: string, count: number): string[] {
+  let time = Date.parse(from)
+  return Array.from({ length: count }, () => {
+    time = ticks.after(time)
+    return new Date(time).toISOString().slice(5, 16)
+  })
+}
+
+it.each([
+  ['a skipped time', '30 2 * * *', '2026-03-28', ['03-28T01:30', '03-29T01:00', '03-30T00:30']],
+  ['a repeated time', '30 2 * * *', '2026-10-24', ['10-24T00:30', '10-25T00:30', '10-26T01:30']],
+  ['a skipped time in a list', '30 2,14 * * *', '2026-03-29', ['03-29T01:00', '03-29T12:30']],
+  ['a repeated time in a list', '30 2,14 * * *', '2026-10-25', ['10-25T00:30', '10-25T13:30']],
+  ['each real hour', '30 * * * *', '2026-10-25', ['10-25T00:30', '10-25T01:30', '10-25T02:30']],
+  ['the end of each month', '0 12 L * *', '2028-02-01', ['02-29T11:00', '03-31T10:00']],
+])('has one tick for %s', (_, cron, from, expected) => {
+  expect(next(cronTicks(cron, 'Europe/Berlin'), from, expected.length)).toEqual(expected)
+})
+
+it.each(['2026-03-29', '2026-10-25'])('gives the same ticks from any start on %s', (day) => {
+  const ticks = cronTicks('30 2 * * *', 'Europe/Berlin')
+  const start = Date.parse(day)
+  const today = ticks.after(start)
+  const tomorrow = ticks.after(today)
+  for (let time = start; time < start + 3 * 3_600_000; time += 600_000) {
+    expect(ticks.after(time - 1)).toBe(time <= today ? today : tomorrow)
+    expect(ticks.after(time)).toBe(time < today ? today : tomorrow)
+  }
+})
+
+it('finds the latest of many missed ticks', () => {
+  for (let time = 7; time < 100; time++) {
+    expect(latestTick(intervalTicks(7), 7, time)).toBe(time - (time % 7))
+  }
+  expect(latestTick(cronTicks('* * * * * *', 'UTC'), 1000, 1e12 + 999)).toBe(1e12)
+})

@@ -1,0 +1,59 @@
+import type { Engine, Holdfast, HoldfastOptions, JobReport, Records } from 'holdfast'
+import { MemoryStore, memory } from 'holdfast/memory'
+import { sleep } from '../../src/core/contract/clock.ts'
+import { type FaultPlan, faultyEngine } from '../../src/testing/faulty-engine.ts'
+import { type SimulatedClock, seededRandom } from '../../src/testing/time/simulated-clock.ts'
+import { rig } from './rig.ts'
+
+/** Simulated machines that share a server whose wall clock can be set and whose data can be lost. */
+export class JobCluster {
+  readonly #rig = rig()
+  readonly #random = seededRandom(2)
+  readonly clock: SimulatedClock = this.#rig.clock
+  /** The server's wall clock minus the simulated clock. */
+  offsetMs = 0
+  readonly #store = new MemoryStore({
+    clock: this.clock,
+    nowMicros: () => Math.floor((this.offsetMs + this.clock.now()) * 1000),
+  })
+  readonly observer: Holdfast = this.machine()
+
+  machine({ plan = [], ...options }: HoldfastOptions & { plan?: FaultPlan } = {}): Holdfast {
+    const { clock } = this
+    const faults = { clock, random: this.#random, plan }
+    const engine = faultyEngine(memory({ clock, store: this.#store }), faults)
+    return this.#rig.process({ engine, ...options }).holdfast
+  }
+
+  /** A machine whose engine was written before records existed. */
+  machineWithoutRecords(): Holdfast {
+    const holdfast = this.machine()
+    Object.assign(holdfast.engine, { records: undefined })
+    return holdfast
+  }
+
+  work(ms: number, signal?: AbortSignal): Promise<void> {
+    return sleep(this.clock, ms, signal)
+  }
+
+  async report(): Promise<JobReport> {
+    return (await this.observer.jobs())[0] as JobReport
+  }
+
+  /** The recorded runs as "tick/attempt outcome", oldest first. */
+  async runs(): Promise<string[]> {
+    const { runs } = await this.report()
+    return runs.map(({ tick, attempt, outcome }) => `${tick}/${attempt} ${outcome}`).reverse()
+  }
+
+  /** Replaces a job's record, as a failover to a stale replica would. */
+  async overwrite(name: string, value: string): Promise<void> {
+    const record = { kind: 'job', value, keepMs: 1e9, sequence: 1 } as const
+    const { observer } = this
+    await observer.mutex(name).run((lease) => records(observer).write(lease.keepAlive.entry, record))
+  }
+}
+
+export function records({ engine }: { readonly engine: Engine }): Records {
+  return engine.records as Records
+}
