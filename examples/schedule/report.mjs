@@ -4,34 +4,23 @@
  * the report takes 1000 ms.
  */
 import { setTimeout as work } from 'node:timers/promises'
-import { Cron } from 'croner'
-import { connect, oncePer } from 'holdfast'
+import { connect } from 'holdfast'
+import { schedule } from 'holdfast/schedule'
 
-const [url = 'redis://localhost:6379', pattern = '*/5 * * * * *', reportMs = '100'] =
+const [url = 'redis://localhost:6379', cron = '*/5 * * * * *', reportMs = '100'] =
   process.argv.slice(2)
 
-const holdfast = await connect(url, { label: 'nightly report' })
-const mutex = holdfast.mutex('schedule:report')
+const holdfast = await connect(url)
+const options = { cron, retries: 1, onError: console.error }
 
-const cron = new Cron(pattern, { catch: (error) => console.error(error) })
-const DAY_MS = 86_400_000
-
-cron.schedule(async () => {
-  const tick = cron.currentRun()?.toISOString()
-  // Up to the next tick, which may be nearer or further than the one before: working days, months.
-  const periodMs = Math.min(cron.msToNext() ?? DAY_MS, DAY_MS)
-  const { ran } = await oncePer(mutex, periodMs, async ({ fence }) => {
-    console.log(`${tick} begins here, fence ${fence}`)
-    await work(Number(reportMs))
-    console.log(`${tick} ran here`)
-  })
-  if (!ran) console.log(`${tick} runs elsewhere`)
+schedule(holdfast, 'schedule:report', options, async ({ tick, signal }) => {
+  console.log(`${tick.toISOString()} started`)
+  await work(Number(reportMs), undefined, { signal })
+  console.log(`${tick.toISOString()} finished`)
 })
 
-async function stop() {
-  cron.stop()
-  // A job that runs now may end before another machine can have the mutex.
-  await holdfast.close({ finishMs: 25_000 })
-}
+// Closing stops the schedule. A report in progress may finish first.
+const stop = () => holdfast.close({ finishMs: 25_000 })
 process.once('SIGINT', stop)
 process.once('SIGTERM', stop)
+console.log('scheduled')

@@ -1,0 +1,92 @@
+import { connect, type JobReport, oncePer } from 'holdfast'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+import { Desk, type Run, until } from './support.ts'
+
+let desk: Desk
+beforeEach(() => {
+  desk = new Desk()
+})
+afterEach(() => desk.clear())
+
+const backup = (line: string, ...flags: string[]): Run =>
+  desk.holdfast(['run', '--once-per', '1d', ...flags, 'backup', '-c', line])
+const retry = (line: string): Run => backup(line, '--retry-failed', '--ttl', '5', '--grace', '0.1')
+const started = () => until(() => desk.has('started'), { what: 'the command to start' })
+
+async function retriesUntilSuccess(): Promise<void> {
+  expect((await backup('exit 3').end()).code).toBe(3)
+  const table = /backup +failed +\d{4}-.* once per 1 d +exit code 3/
+  expect(await desk.ask(['jobs'])).toMatchObject({ code: 1, out: expect.stringMatching(table) })
+  const err = expect.stringMatching(/run failed on .*exit code 3.*--retry-failed/)
+  expect(await backup('echo ran').end()).toMatchObject({ code: 0, out: '', err })
+
+  const killed = retry('touch started; exec sleep 600')
+  await started()
+  killed.kill('SIGKILL')
+  const results = await Promise.all([retry('echo ran').end(), retry('echo ran').end()])
+  expect(results).toMatchObject([{ code: 0 }, { code: 0 }])
+  expect(results.map(({ out }) => out).join('')).toBe('ran\n')
+  expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
+
+  const { code, out } = await desk.ask(['jobs', '--json'])
+  const { runs } = JSON.parse(out) as JobReport
+  expect(code).toBe(0)
+  expect(runs).toMatchObject([
+    { outcome: 'succeeded' },
+    { outcome: 'interrupted', attempt: 2, tick: runs[2]?.tick, pid: killed.pid },
+    { outcome: 'failed', attempt: 1 },
+  ])
+  expect((await desk.ask(['jobs', '--runs'])).out).toMatch(/2 +interrupted\n.* 1 +failed: exit/)
+}
+
+it('retries a failed and a killed run on SQLite', retriesUntilSuccess)
+
+it('retries a failed and a killed run on Redis', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  desk.url = server.url
+  await retriesUntilSuccess()
+})
+
+it('retries a failed and a killed run on PostgreSQL', { tags: ['postgresql'] }, async () => {
+  await using server = await startPostgres()
+  desk.url = server.url
+  await retriesUntilSuccess()
+})
+
+it('does not retry a run that is in progress', async () => {
+  retry('touch started; exec sleep 600')
+  await started()
+  expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
+  expect(await desk.ask(['jobs'])).toMatchObject({ code: 0, out: expect.stringMatching(/running/) })
+  expect((await desk.ask(['jobs', '--forget', 'backup'])).code).toBe(75)
+})
+
+it('retries on an engine without records', { tags: ['redis'] }, async () => {
+  await using a = await startServer()
+  await using b = await startServer()
+  await using c = await startServer()
+  desk.url = `quorum:${a.url},${b.url},${c.url}`
+  expect((await retry('exit 3').end()).code).toBe(3)
+  expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: 'ran\n' })
+  expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
+  expect((await desk.ask(['jobs'])).code).toBe(69)
+})
+
+it('exits with 1 for an overdue job until it is forgotten, and for a missing one', async () => {
+  desk.url = `sqlite:${desk.state}/jobs.db`
+  await using holdfast = await connect(desk.url)
+  await oncePer(holdfast.mutex('old\u001b'), 2, () => 1, { minHoldMs: 0 })
+  const check = () => desk.ask(['jobs', '--grace', '0'])
+  await until(async () => (await check()).code === 1, { what: 'the job to be overdue' })
+  expect((await check()).out).toContain('old\\u{1b}  overdue')
+  expect((await desk.ask(['jobs', '--forget', 'old\u001b'])).code).toBe(0)
+  expect(await check()).toMatchObject({ code: 0, out: expect.stringContaining('jobs.db') })
+  expect((await desk.ask(['jobs', 'old'])).code).toBe(1)
+  expect((await desk.ask(['jobs', '--forget', 'old'])).code).toBe(1)
+})
+
+it('rejects --retry-failed without --once-per', async () => {
+  expect((await desk.ask(['run', '--retry-failed', 'job', '--', 'true'])).code).toBe(64)
+})
