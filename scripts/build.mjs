@@ -65,7 +65,7 @@ function groupsIn(compiled) {
   }))
 }
 
-/** All bundled libraries go into this file, which `holdfast run` never loads. */
+/** The CLI's libraries go into this file, which `holdfast run` never loads. */
 const LIBRARIES_CHUNK = 'cli/libraries'
 
 /** Node's own modules that take long to load, and that most runs do without. */
@@ -96,8 +96,7 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
   const chunks = [{ name: LIBRARIES_CHUNK, test: isLibrary, priority: 3 }, ...groupsIn(compiled)]
   const build = await rolldown({
     input: Object.fromEntries(names.map((name) => [name, join(compiled, `${name}.js`)])),
-    external: (id, importer) =>
-      /^[^./]/.test(id) && !(isProgram && isBundled(id, isLibrary(importer))),
+    external: (id, importer) => /^[^./]/.test(id) && !isBundled(id, isLibrary(importer)),
     experimental: { attachDebugInfo: 'none' },
     platform: 'node',
   })
@@ -128,6 +127,9 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     }
     if (fileName === `${LIBRARIES_CHUNK}.js`) {
       writeFileSync(join(fresh, 'cli/THIRD-PARTY-LICENSES.md'), licenceNotices(moduleIds))
+    } else if (fileName === `schedule/index${ending}`) {
+      const notices = licenceNotices(moduleIds.filter(isLibrary), 'holdfast/schedule')
+      writeFileSync(join(fresh, 'schedule/THIRD-PARTY-LICENSES.md'), notices)
     } else if (moduleIds.some(isLibrary)) {
       throw new Error(`a library was bundled into ${fileName} instead of ${LIBRARIES_CHUNK}.js`)
     }

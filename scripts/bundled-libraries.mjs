@@ -1,9 +1,9 @@
-/** The libraries that the build copies into the CLI, so that the package needs no dependencies. */
+/** The libraries that the build copies into dist, so that the package needs no dependencies. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 
-const LIBRARIES = ['ansi-escapes', 'fast-string-width', 'fast-wrap-ansi', 'picocolors']
+const LIBRARIES = ['ansi-escapes', 'croner', 'fast-string-width', 'fast-wrap-ansi', 'picocolors']
 
 /**
  * Whether an import is one of the libraries, or a dependency of one.
@@ -18,7 +18,7 @@ export function isBundled(specifier, isImportedByLibrary) {
  * The licence of each package that contributed one of the files. Throws if a package has none.
  * @param {readonly string[]} files
  */
-export function licenceNotices(files) {
+export function licenceNotices(files, target = 'the holdfast command') {
   const packageFolder = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/
   const folders = new Set(files.flatMap((file) => packageFolder.exec(file)?.[0] ?? []))
   const notices = [...folders].map((folder) => {
@@ -28,5 +28,5 @@ export function licenceNotices(files) {
     if (file === undefined) throw new Error(`${name} is bundled, but has no licence file`)
     return `## ${name} ${version} (${license})\n\n${read(file)}\n`
   })
-  return ['# Libraries bundled into the holdfast command\n', ...notices.sort()].join('\n')
+  return [`# Libraries bundled into ${target}\n`, ...notices.sort()].join('\n')
 }

@@ -156,7 +156,9 @@ describe('failures', () => {
       cluster.work(9000, signal).catch(() => undefined),
     )
     await until(70_000)
-    expect((await cluster.report()).runs).toMatchObject([{ outcome: 'interrupted', durationMs: 500 }])
+    expect((await cluster.report()).runs).toMatchObject([
+      { outcome: 'interrupted', durationMs: 500 },
+    ])
     expect(onError.mock.calls).toMatchObject([[{ reason: 'overdue' }, { attempt: 1 }]])
   })
 
@@ -169,7 +171,12 @@ describe('failures', () => {
     warning.mockRestore()
     const errors = vi.fn()
     holdfast.on('error', errors)
-    schedule(holdfast, 'b', { everyMs: 1000, onError: () => Promise.reject(new Error('log')) }, fail)
+    schedule(
+      holdfast,
+      'b',
+      { everyMs: 1000, onError: () => Promise.reject(new Error('log')) },
+      fail,
+    )
     await until(3500)
     expect(errors).toHaveBeenCalledWith({ name: 'a', error: new Error('3000') })
     expect(errors).toHaveBeenCalledWith({ name: 'b', error: new Error('log') })
@@ -293,7 +300,9 @@ it('rejects misplaced options, and a Holdfast that cannot schedule', async () =>
   const { observer } = cluster
   expect(() => Reflect.apply(schedule, null, [observer, 'job', MINUTE, job, {}])).toThrow('third')
   expect(() => schedule(Promise.resolve() as never, 'job', MINUTE, job)).toThrow('await connect')
-  expect(() => schedule(cluster.machineWithoutRecords(), 'job', MINUTE, job)).toThrow(UnsupportedError)
+  expect(() => schedule(cluster.machineWithoutRecords(), 'job', MINUTE, job)).toThrow(
+    UnsupportedError,
+  )
   await observer.close()
   expect(() => schedule(observer, 'job', MINUTE, job)).toThrow('was closed')
 })

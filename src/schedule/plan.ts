@@ -111,7 +111,8 @@ function planTick(
   if (history.runs.some((run) => run.tick === tick)) return { history: advance(tick - 1), wakeAt }
   if (!catchUp) {
     const [last] = history.runs
-    if (last && last.startedAt < tick && tick < endOf(last)) return { history: advance(tick), wakeAt }
+    if (last && last.startedAt < tick && tick < endOf(last))
+      return { history: advance(tick), wakeAt }
     // Not recorded as skipped yet, because a process that was up at the time may still run it.
     if (tick <= scheduledAt) return { history, wakeAt }
   }

@@ -15,7 +15,9 @@ it('runs each tick of examples/schedule once, and finishes the report on SIGTERM
   await using third = start()
   const machines = [first, second, third]
   const ticks = (event: string) =>
-    machines.flatMap((machine) => machine.all(new RegExp(`^(\\S+) ${event}`))).map(([, tick]) => tick)
+    machines
+      .flatMap((machine) => machine.all(new RegExp(`^(\\S+) ${event}`)))
+      .map(([, tick]) => tick)
   await Promise.all(machines.map((machine) => machine.said(/^scheduled/)))
   await until(() => ticks('started').length >= 3, { what: 'three ticks', timeoutMs: 50_000 })
   expect(await Promise.all(machines.map((machine) => machine.end('SIGTERM')))).toEqual([0, 0, 0])

@@ -39,7 +39,8 @@ it('runs each tick of node-cron once, even if one machine lags', async () => {
   await using server = await startServer()
   await using prompt = new Program(script, [server.url, '0'])
   await using late = new Program(script, [server.url, '200'])
-  const ticks = (event: RegExp) => [...prompt.all(event), ...late.all(event)].map(([, tick]) => tick)
+  const ticks = (event: RegExp) =>
+    [...prompt.all(event), ...late.all(event)].map(([, tick]) => tick)
   const ran = () => ticks(/^ran (\d+)/)
   const contested = () => ticks(/^not-elected (\d+)/).filter((tick) => ran().includes(tick))
   await until(() => contested().length >= 3, { what: 'three contested ticks', timeoutMs: 45_000 })

@@ -49,3 +49,9 @@ it('ships a permissive licence for each library, including indirect ones', () =>
   for (const [, name, licence] of libraries) expect(['MIT', 'ISC'], name).toContain(licence)
   for (const notice of notices.split(/^## /m).slice(1)) expect(notice).toContain('Copyright')
 })
+
+it('bundles croner into holdfast/schedule, with its licence', () => {
+  const read = (file: string): string => readFileSync(join(root, 'dist/schedule', file), 'utf8')
+  expect(read('THIRD-PARTY-LICENSES.md')).toMatch(/^## croner \S+ \(MIT\)$[\s\S]*Copyright/m)
+  for (const file of ['index.js', 'index.cjs']) expect(read(file)).not.toMatch(/["']croner["']/)
+})

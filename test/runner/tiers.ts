@@ -37,7 +37,8 @@ const EXTENDED = [
   'test/cli/{recovery,replicas,switch}.test.ts',
   // Fault injection
   'test/guarantees/chaos/**',
-  'test/cli/{loss,outages}.test.ts',
+  'test/cli/{jobs,loss,outages}.test.ts',
+  'test/schedule/**',
   'test/engines/postgres/{busy-pool,full-disk,late}.test.ts',
   'test/engines/postgres/recovery/**',
   'test/engines/quorum/{busy-process,failures}.test.ts',
@@ -52,7 +53,7 @@ const EXTENDED = [
 /** Files that load or time many processes. They run last and one at a time. */
 const SERIAL = [
   'test/guarantees/chaos/!(judge).test.ts',
-  'test/{bench/suite,cli/loss,cli/demo/scenes,docs/schedule,package/runtimes}.test.ts',
+  'test/{bench/suite,cli/loss,cli/demo/scenes,package/runtimes}.test.ts',
   'test/engines/sqlite/storm.test.ts',
 ]
 

@@ -32,12 +32,17 @@ async function campaign(server?: { url: string; restart: () => Promise<void> }):
   const random = randomFrom(seed(import.meta.url))
   const desk = new Desk()
   const url = server?.url ?? `sqlite:${desk.state}/locks.db`
-  const start = (skewMs: number) => new Program(WORKER, [url, desk.folder, `${EVERY_MS}`, `${skewMs}`])
+  const start = (skewMs: number) =>
+    new Program(WORKER, [url, desk.folder, `${EVERY_MS}`, `${skewMs}`])
   const workers = SKEWS_MS.map(start)
   const killAll = () => Promise.all(workers.map((worker) => worker.end('SIGKILL')))
   onTestFinished(() => killAll().then(() => desk.clear()))
   const journal = <T>(file: string): T[] =>
-    desk.read(file).split('\n').slice(0, -1).map((line) => JSON.parse(line) as T)
+    desk
+      .read(file)
+      .split('\n')
+      .slice(0, -1)
+      .map((line) => JSON.parse(line) as T)
   const waitFor = (what: string, condition: () => boolean) =>
     until(condition, { what, timeoutMs: 90_000, everyMs: 50 })
   const finished = (): number =>
@@ -72,7 +77,10 @@ async function campaign(server?: { url: string; restart: () => Promise<void> }):
 function check(steps: Step[], reports: readonly JobReport[]): void {
   const fences = steps.sort((a, b) => a.at - b.at).map(({ fence }) => fence)
   expect(fences, 'runs do not overlap').toEqual(fences.toSorted((a, b) => a - b))
-  expect(steps.filter(({ tick, wallMs }) => wallMs < tick), 'early runs').toEqual([])
+  expect(
+    steps.filter(({ tick, wallMs }) => wallMs < tick),
+    'early runs',
+  ).toEqual([])
   const starts = steps.filter(({ name }) => name === 'start')
   expect(duplicates(starts.map(({ tick, attempt }) => `${tick}/${attempt}`))).toEqual([])
 
@@ -97,7 +105,9 @@ function check(steps: Step[], reports: readonly JobReport[]): void {
   // The last run may have been interrupted with no process left to retry it.
   expect(succeeded.length).toBeGreaterThanOrEqual(TICKS - 1)
   const endedTwice = duplicates(ends.map(({ tick }) => tick)).length
-  console.log(JSON.stringify({ succeeded: succeeded.length, skipped, failed, interrupted, endedTwice }))
+  console.log(
+    JSON.stringify({ succeeded: succeeded.length, skipped, failed, interrupted, endedTwice }),
+  )
 }
 
 function duplicates<T>(values: readonly T[]): T[] {
@@ -105,13 +115,18 @@ function duplicates<T>(values: readonly T[]): T[] {
 }
 
 it('accounts for every tick on Redis', { tags: ['redis'], timeout }, async () => {
-  await using server = await startServer({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
+  await using server = await startServer({
+    args: ['--appendonly', 'yes', '--appendfsync', 'always'],
+  })
   await campaign({ url: server.url, restart: () => server.kill().then(() => server.start()) })
 })
 
 it('accounts for every tick on PostgreSQL', { tags: ['postgresql'], timeout }, async () => {
   await using server = await startPostgres()
-  await campaign({ url: server.url, restart: () => server.stop('crash').then(() => server.start()) })
+  await campaign({
+    url: server.url,
+    restart: () => server.stop('crash').then(() => server.start()),
+  })
 })
 
 it('accounts for every tick on SQLite', { timeout }, () => campaign())

@@ -1,15 +1,20 @@
-import type { Engine, Holdfast, HoldfastOptions, JobReport, Records } from 'holdfast'
+import {
+  createHoldfast,
+  type Engine,
+  type Holdfast,
+  type HoldfastOptions,
+  type JobReport,
+  type Records,
+} from 'holdfast'
 import { MemoryStore, memory } from 'holdfast/memory'
 import { sleep } from '../../src/core/contract/clock.ts'
 import { type FaultPlan, faultyEngine } from '../../src/testing/faulty-engine.ts'
-import { type SimulatedClock, seededRandom } from '../../src/testing/time/simulated-clock.ts'
-import { rig } from './rig.ts'
+import { SimulatedClock, seededRandom } from '../../src/testing/time/simulated-clock.ts'
 
-/** Simulated machines that share a server whose wall clock can be set and whose data can be lost. */
+/** Simulated machines that share a server with an adjustable wall clock. */
 export class JobCluster {
-  readonly #rig = rig()
   readonly #random = seededRandom(2)
-  readonly clock: SimulatedClock = this.#rig.clock
+  readonly clock: SimulatedClock = new SimulatedClock()
   /** The server's wall clock minus the simulated clock. */
   offsetMs = 0
   readonly #store = new MemoryStore({
@@ -22,7 +27,7 @@ export class JobCluster {
     const { clock } = this
     const faults = { clock, random: this.#random, plan }
     const engine = faultyEngine(memory({ clock, store: this.#store }), faults)
-    return this.#rig.process({ engine, ...options }).holdfast
+    return createHoldfast({ engine, clock, random: this.#random, ...options })
   }
 
   /** A machine whose engine was written before records existed. */
@@ -50,7 +55,9 @@ export class JobCluster {
   async overwrite(name: string, value: string): Promise<void> {
     const record = { kind: 'job', value, keepMs: 1e9, sequence: 1 } as const
     const { observer } = this
-    await observer.mutex(name).run((lease) => records(observer).write(lease.keepAlive.entry, record))
+    await observer
+      .mutex(name)
+      .run((lease) => records(observer).write(lease.keepAlive.entry, record))
   }
 }
 

@@ -1,5 +1,11 @@
+import { formatLocation } from '../../core/contract/location.ts'
 import type { Holdfast } from '../../index.ts'
-import { parseArguments, readDurationMs, readPositionals, stringOption } from '../common/arguments.ts'
+import {
+  parseArguments,
+  readDurationMs,
+  readPositionals,
+  stringOption,
+} from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { CliError, EXIT, usageError } from '../common/exit.ts'
 import { formatJobHistory, formatJobTable } from '../common/job-format.ts'
@@ -16,13 +22,17 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
   const grace = stringOption(parsed, 'grace')
   const graceMs = grace === undefined ? undefined : readDurationMs('--grace', grace, 0)
   const name = stringOption(parsed, 'forget')
-  if (name !== undefined && prefix !== '') throw usageError('--forget takes one name and no prefix.')
-  const print = (lines: readonly string[]) => io.stdout.write(lines.map((line) => `${line}\n`).join(''))
+  if (name !== undefined && prefix !== '')
+    throw usageError('--forget takes one name and no prefix.')
+  const print = (lines: readonly string[]) =>
+    io.stdout.write(lines.map((line) => `${line}\n`).join(''))
   return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
-    const where = describeLocation(holdfast.location)
+    const where = formatLocation(holdfast.location)
     if (name !== undefined) {
       await forget(holdfast, name, where)
-      print([json ? jsonLine({ name, forgotten: true }) : `Deleted the history of ${visible(name)}.`])
+      print([
+        json ? jsonLine({ name, forgotten: true }) : `Deleted the history of ${visible(name)}.`,
+      ])
       return EXIT.ok
     }
     const reports = await holdfast.jobs({ prefix, graceMs })

@@ -5,7 +5,13 @@ import { usageError } from '../common/exit.ts'
 import { acquireLease } from '../run/acquire.ts'
 import { executeWithLock } from '../run/execute.ts'
 import { clearFailedRun, warnIfRunFailed } from '../run/failed-run.ts'
-import { type LockMode, type RunOptions, readConflictCodes, readLockMode, readRunOptions } from '../run/options.ts'
+import {
+  type LockMode,
+  type RunOptions,
+  readConflictCodes,
+  readLockMode,
+  readRunOptions,
+} from '../run/options.ts'
 import { runSession } from '../run/session.ts'
 import { RUN } from '../specs/run.ts'
 import type { CommandStreams } from '../terminal/streams.ts'

@@ -24,7 +24,11 @@ export function formatJobTable(jobs: readonly JobReport[], options: TableOptions
     const timing = formatTiming(job.schedule)
     return [job.name, formatStatus(job), ...cells, formatNext(job), timing, run?.error ?? '']
   })
-  return formatTable(columns, rows.map((row) => row.map(visible)), options)
+  return formatTable(
+    columns,
+    rows.map((row) => row.map(visible)),
+    options,
+  )
 }
 
 /** A heading for each job, followed by its runs and skipped ticks, newest first. */

@@ -122,7 +122,10 @@ async function tryAfterRecovery<L>(
  * SQLite frees a lock as soon as its holder dies. The lock delay then has to give the watchdog time
  * to stop the command: the grace period, plus a second to start.
  */
-export function effectiveLockDelayMs({ engine }: Holdfast, { lockDelayMs, graceMs }: RunOptions): number {
+export function effectiveLockDelayMs(
+  { engine }: Holdfast,
+  { lockDelayMs, graceMs }: RunOptions,
+): number {
   return engine.name === 'sqlite' ? Math.max(lockDelayMs, graceMs + 1000) : lockDelayMs
 }
 

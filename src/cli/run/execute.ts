@@ -42,7 +42,8 @@ async function executeAndRelease(
   const { holdfast, logger, signals } = session
   const lock = lease.name
   const { periodMs, retriesFailed, retryOf } = options
-  const recorder = periodMs > 0 ? RunRecorder.start(holdfast.runtime, lease, periodMs, retryOf) : undefined
+  const recorder =
+    periodMs > 0 ? RunRecorder.start(holdfast.runtime, lease, periodMs, retryOf) : undefined
   // A run that is killed can only be retried if its start was recorded.
   if (retriesFailed) await recorder?.started
   // A signal arrived together with the grant, so do not start the command.
@@ -69,8 +70,11 @@ async function executeAndRelease(
   const { code } = result
   const { remainingMs } = lease
   const validUntil = remainingMs > 0 ? performance.now() + remainingMs : undefined
-  const isRecorded = !result.lost && (await recorder?.finish(
-    code === 0 ? { outcome: 'succeeded' } : { outcome: 'failed', error: `exit code ${code}` }))
+  const isRecorded =
+    !result.lost &&
+    (await recorder?.finish(
+      code === 0 ? { outcome: 'succeeded' } : { outcome: 'failed', error: `exit code ${code}` },
+    ))
   // Without a record of the failure, a retry needs the lock to be free.
   if (retriesFailed && code !== 0 && !result.lost && !isRecorded) await lease.discard()
   const wasHeld = await release(lease, validUntil, logger)
@@ -88,7 +92,11 @@ async function executeAndRelease(
 }
 
 /** Resolves to `false` if the lease turns out to have been lost before `validUntil`. */
-async function release(lease: Lease, validUntil: number | undefined, logger: Logger): Promise<boolean> {
+async function release(
+  lease: Lease,
+  validUntil: number | undefined,
+  logger: Logger,
+): Promise<boolean> {
   try {
     // A lease that expired only while its release was delayed still covered the command.
     return (await lease.release()) || (validUntil !== undefined && performance.now() >= validUntil)

@@ -1,8 +1,8 @@
 import type { CommandSpec } from '../common/spec.ts'
 import { DEMO } from './demo.ts'
 import { BENCH, DOCTOR } from './diagnostics.ts'
-import { LIST, RECOVERY, RELEASE, SHOW, WATCH } from './locks.ts'
 import { JOBS } from './jobs.ts'
+import { LIST, RECOVERY, RELEASE, SHOW, WATCH } from './locks.ts'
 import { ELECT, RUN } from './run.ts'
 import { COMPLETION, POSTGRES } from './setup.ts'
 

@@ -49,7 +49,9 @@ it('runs silently without a history if it is off, unsupported or denied', async 
 })
 
 it('records a run at its end if the start could not be recorded', async () => {
-  const holdfast = cluster.machine({ plan: [{ operations: ['inspect'], refuse: 1, untilMs: 6000 }] })
+  const holdfast = cluster.machine({
+    plan: [{ operations: ['inspect'], refuse: 1, untilMs: 6000 }],
+  })
   const onError = vi.fn()
   holdfast.on('error', onError)
   void oncePer(holdfast.mutex('job'), 1000, () => cluster.work(7000))

@@ -1,5 +1,5 @@
-import { EngineError } from '../contract/errors.ts'
 import { isThenable } from '../acquire/run.ts'
+import { EngineError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { waitAtMost } from '../timing/timeout.ts'
@@ -52,7 +52,10 @@ export class RunRecorder {
   }
 
   /** Runs `job` and records its result. Calls `onSuccess` if it returns under a valid lease. */
-  async record<T>(job: (lease: Lease) => T | PromiseLike<T>, onSuccess: (value: T) => void): Promise<T> {
+  async record<T>(
+    job: (lease: Lease) => T | PromiseLike<T>,
+    onSuccess: (value: T) => void,
+  ): Promise<T> {
     const lease = this.#lease
     try {
       const returned = job(lease)

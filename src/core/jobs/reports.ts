@@ -3,7 +3,7 @@ import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS, recordsOf, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { optionNames } from '../options/option-names.ts'
-import { parseDuration, checkObject, checkString } from '../options/validation.ts'
+import { checkObject, checkString, parseDuration } from '../options/validation.ts'
 import {
   type HistorySnapshot,
   hasFailed,
@@ -53,7 +53,10 @@ export async function listJobs(runtime: Runtime, options: JobsOptions): Promise<
   runtime.warnUnknownOptions(options, OPTION_NAMES)
   const { prefix = '' } = options
   checkString('prefix', prefix)
-  const graceMs = options.graceMs === undefined ? undefined : parseDuration('graceMs', options.graceMs, 0, MAX_KEEP_MS)
+  const graceMs =
+    options.graceMs === undefined
+      ? undefined
+      : parseDuration('graceMs', options.graceMs, 0, MAX_KEEP_MS)
   const names = await listNames(runtime, prefix)
   const reports: (JobReport | undefined)[] = []
   for (let offset = 0; offset < names.length; offset += BATCH_SIZE) {

@@ -5,7 +5,13 @@ import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
 import { type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
-import { checkFunction, checkObject, checkOptionalBoolean, formatValue, parseDuration } from '../options/validation.ts'
+import {
+  checkFunction,
+  checkObject,
+  checkOptionalBoolean,
+  formatValue,
+  parseDuration,
+} from '../options/validation.ts'
 import { untilAborted } from '../util/abort.ts'
 import { DelayedTick } from './delayed-tick.ts'
 import { Lock } from './lock.ts'
@@ -38,9 +44,10 @@ export async function oncePer<T>(
   periodMs: number,
   job: (lease: Lease) => T | PromiseLike<T>,
   options: LeaseOptions & {
- readonly signal?: AbortSignal | undefined
- /** Whether to record the run for `holdfast.jobs()`. Default: `true`. */
- readonly history?: boolean | undefined } = {},
+    readonly signal?: AbortSignal | undefined
+    /** Whether to record the run for `holdfast.jobs()`. Default: `true`. */
+    readonly history?: boolean | undefined
+  } = {},
 ): Promise<OncePerOutcome<T>> {
   if (typeof (mutex as Partial<Mutex> | undefined)?.run !== 'function') {
     throw new TypeError(
@@ -57,7 +64,8 @@ export async function oncePer<T>(
   let success: OncePerOutcome<T> | undefined
   const work = (lease: Lease) => {
     started = true
-    const recorder = runtime && options.history !== false && RunRecorder.start(runtime, lease, periodMs)
+    const recorder =
+      runtime && options.history !== false && RunRecorder.start(runtime, lease, periodMs)
     if (!recorder) return job(lease)
     return recorder.record(job, (value) => {
       success = { ran: true, value }

@@ -107,10 +107,15 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
   semaphore: optionNames<SemaphoreOptions>('semaphore', { ...LEASE_OPTION_NAMES, capacity: true }),
   list: optionNames<ListOptions>('list and names', { prefix: true, limit: true, cursor: true }),
   forceRelease: optionNames<ForceReleaseOptions>('forceRelease', { only: true }),
-  oncePer: optionNames<Omit<RunOptions, 'timeoutMs' | 'throughOutages'> & PermitOptions & { history: true }>(
-    'oncePer',
-    { ...LEASE_OPTION_NAMES, history: true, signal: true, reentrant: true, permits: true },
-  ),
+  oncePer: optionNames<
+    Omit<RunOptions, 'timeoutMs' | 'throughOutages'> & PermitOptions & { history: true }
+  >('oncePer', {
+    ...LEASE_OPTION_NAMES,
+    history: true,
+    signal: true,
+    reentrant: true,
+    permits: true,
+  }),
   renew: optionNames<RenewOptions>('renew', { ttlMs: true }),
   member: optionNames<PermitOptions & { lock: true }>('a member of all', {
     lock: true,
