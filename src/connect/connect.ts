@@ -3,19 +3,26 @@ import type { Engine } from '../core/contract/engine.ts'
 import type { Finding } from '../core/contract/finding.ts'
 import { Holdfast } from '../core/holdfast.ts'
 import { asChecked, warnUnknownOptions } from '../core/options/option-names.ts'
-import { formatValue } from '../core/options/validation.ts'
+import { checkObject, formatValue } from '../core/options/validation.ts'
+import { sharedMemory } from '../engines/memory/shared-store.ts'
 import type { PostgresClient } from '../engines/postgres/index.ts'
 import type { RedisClient } from '../engines/redis/index.ts'
-import { programClock, systemClock } from '../system/clock.ts'
+import { connected } from '../engines/shared/connected.ts'
+import { splitSettings, withDefaults } from '../engines/shared/url-settings.ts'
+import { machineClock, programClock, systemClock } from '../system/clock.ts'
 import { warn } from '../system/warnings.ts'
-import { openEngine } from './open-engine.ts'
+import { lazyEngine } from './lazy-engine.ts'
+import { withNamespace } from './namespaced-engine.ts'
+import { connectClient, openEngine } from './open-engine.ts'
 import {
   CONNECT_OPTIONS,
   type ConnectOptions,
   CREATE_OPTIONS,
   type HoldfastOptions,
+  LAZY_OPTIONS,
   resolveOptions,
 } from './options.ts'
+import { engineNameOf } from './scheme.ts'
 import { clientKindOf, defaultUrl, describeInstance, hasTarget } from './target.ts'
 
 /**
@@ -29,7 +36,8 @@ import { clientKindOf, defaultUrl, describeInstance, hasTarget } from './target.
  * - `sqlite:./locks.db` for one machine, or `sqlite://machine` for all of its users
  * - `memory:` for this process (each worker thread has its own locks)
  *
- * Whitespace around a URL is ignored. Without a URL or client, it uses `HOLDFAST_URL`, or else the
+ * Settings such as `?namespace=staging` work in every URL, and options override them. Quotes and
+ * spaces around a URL are ignored. Without a URL or client, it uses `HOLDFAST_URL`, or else the
  * current user's SQLite file on this machine. Rejects with `EngineError` if the engine is
  * unreachable, `UnsupportedError` for an unsupported URL, and TypeError or RangeError for an
  * invalid URL or option. Server connections keep the process running until you call `close()`.
@@ -58,18 +66,29 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
       `url must be a string, got ${describeInstance(to) ?? formatValue(to)}. For the default, call connect().`,
     )
   }
+  const [store, merged] = typeof target === 'string' ? readUrl(target, options) : [target, options]
   // Validate before connecting, so that an invalid option cannot leak a connection.
-  const settings = resolveOptions(options)
+  const settings = resolveOptions(merged)
   warnUnknownOptions(options, CONNECT_OPTIONS, warn)
-  // A URL read from a file often ends with a newline.
-  const engine = await openEngine(
-    typeof target === 'string' ? target.trim() : target,
-    asChecked(options),
-  )
+  const engine =
+    typeof store === 'string'
+      ? await connected(await openEngine(store, asChecked(merged)))
+      : await connectClient(store, asChecked(merged))
   warnOfDangers(engine, { ...settings.defaults, ...settings })
-  return new Holdfast({ ...settings, engine, clock: clockFor(engine, options) })
+  return assemble(engine, settings, merged)
 }
 
+/**
+ * Creates a Holdfast that connects on first use, so it can be exported from a module even if the
+ * server is down. It takes the URLs and options of `connect`. An unsupported scheme or invalid
+ * setting throws immediately; other errors reject the call that connects, and a later call retries.
+ *
+ * @example
+ * ```ts
+ * export const holdfast = createHoldfast({ url: 'redis://localhost:6379' })
+ * ```
+ */
+export function createHoldfast(options: ConnectOptions & { readonly url: string | URL }): Holdfast
 /**
  * Creates a Holdfast on an existing engine.
  *
@@ -80,8 +99,12 @@ export async function connect(...given: readonly unknown[]): Promise<Holdfast> {
  * const holdfast = createHoldfast({ engine: postgres(pool), ttlMs: 30_000 })
  * ```
  */
-export function createHoldfast(options: HoldfastOptions & { readonly engine: Engine }): Holdfast {
-  const engine = (options as Partial<typeof options> | undefined)?.engine
+export function createHoldfast(options: HoldfastOptions & { readonly engine: Engine }): Holdfast
+export function createHoldfast(
+  options: ConnectOptions & { readonly engine?: Engine; readonly url?: string | URL },
+): Holdfast {
+  const engine = (options as typeof options | undefined)?.engine
+  if (engine === undefined && 'url' in new Object(options)) return createLazy(options.url, options)
   // Checked first, for a helpful error if an engine or URL was passed instead of the options.
   if (typeof engine?.acquire !== 'function') {
     throw new TypeError(
@@ -92,7 +115,45 @@ export function createHoldfast(options: HoldfastOptions & { readonly engine: Eng
   }
   const settings = resolveOptions(options)
   warnUnknownOptions(options, CREATE_OPTIONS, warn)
-  return new Holdfast({ ...settings, engine, clock: clockFor(engine, options) })
+  return assemble(engine, settings, options)
+}
+
+function createLazy(target: unknown, given: ConnectOptions): Holdfast {
+  // An unset variable must not select the default, which gives each machine its own locks.
+  if (typeof target !== 'string' && !(target instanceof URL)) {
+    throw new TypeError(`url must be a string or a URL, got ${formatValue(target)}.`)
+  }
+  const [url, options] = readUrl(String(target), given)
+  const settings = resolveOptions(options)
+  warnUnknownOptions(given, LAZY_OPTIONS, warn)
+  const name = engineNameOf(url)
+  if (name === 'memory') return assemble(sharedMemory(options.clock), settings, options)
+  const { clock = name === 'sqlite' ? machineClock : systemClock } = options
+  const checked = asChecked(options)
+  const engine = lazyEngine({
+    name,
+    clock,
+    maxWaitMs: options.requestTimeoutMs,
+    load: () => openEngine(url, checked),
+    onConnect: (loaded) => warnOfDangers(loaded, { ...settings.defaults, ...settings }),
+  })
+  return assemble(engine, settings, options)
+}
+
+/** Moves the URL's settings into the options. */
+function readUrl(text: string, options: ConnectOptions): [string, ConnectOptions] {
+  checkObject('options', options)
+  const { url, settings } = splitSettings(text)
+  return [url, withDefaults(options, settings)]
+}
+
+function assemble(
+  engine: Engine,
+  settings: ReturnType<typeof resolveOptions>,
+  options: HoldfastOptions,
+): Holdfast {
+  const clock = clockFor(engine, options)
+  return new Holdfast({ ...settings, engine: withNamespace(engine, options.namespace), clock })
 }
 
 /** Runs a quick diagnosis in the background and warns about dangerous findings. */

@@ -39,11 +39,12 @@ it('tells once of each option that PostgreSQL does not know', async () => {
   for (const _ of [1, 2]) {
     await expect(connect(postgresUrl(), options)).rejects.toThrow('failed on postgres')
   }
-  expect(warned).toHaveLength(Object.keys(options).length)
+  // All but connectTimeoutMs.
+  expect(warned).toHaveLength(Object.keys(options).length - 1)
   expect(warned[0]).toBe(
     'PostgreSQL does not know the option "prefix". It has no effect: programs with another one ' +
-      'meet at the same locks. Begin the names of the locks with it, or give each application a ' +
-      'database of its own.',
+      'meet at the same locks. To separate locks, set namespace in every process, as an option ' +
+      'or as ?namespace=staging.',
   )
   expect(warned.join()).not.toContain('secret')
 })
@@ -64,7 +65,7 @@ it('tells of each option that SQLite does not know, and connects', async () => {
   await using holdfast = await connect(`sqlite:${folder}/locks.db`, { ...FOR_REDIS, direct: 'x' })
   expect(holdfast.engine.name).toBe('sqlite')
   expect(warned).toHaveLength(Object.keys(FOR_REDIS).length + 1)
-  expect(warned[0]).toMatch(/^SQLite does not know the option "prefix"\. .* sqlite:\.\/shop\.db\.$/)
+  expect(warned[0]).toMatch(/^SQLite does not know the option "prefix"\. .* namespace /)
 })
 
 it('says nothing of them in memory, where tests stand in for a server', async () => {

@@ -38,15 +38,17 @@ const IN_URL =
   'postgres(pool) from "holdfast/postgres".'
 const BUILT_IN =
   'Leave it out: after a failover nobody is let in there before the leases that were lost are over.'
+const USE_NAMESPACE =
+  'To separate locks, set namespace in every process, as an option or as ?namespace=staging.'
 const NO_SERVER = 'Leave it out, or name a server in the URL if one was meant.'
 
 const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
   redis: REDIS_ADVICE,
   quorum: { ...REDIS_ADVICE, nodeTimeoutMs: undefined },
   postgres: {
-    prefix: 'Begin the names of the locks with it, or give each application a database of its own.',
+    prefix: USE_NAMESPACE,
     commandTimeoutMs: undefined,
-    connectTimeoutMs: 'There commandTimeoutMs limits connecting too.',
+    connectTimeoutMs: undefined,
     fenceTtlMs: 'Leave it out: there it is always a day.',
     replicas: BUILT_IN,
     afterFailover: BUILT_IN,
@@ -61,9 +63,7 @@ const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
     nodeTimeoutMs: 'There commandTimeoutMs limits a command.',
   },
   sqlite: {
-    prefix:
-      'Begin the names of the locks with it, or give each application a file of its own, as in ' +
-      'sqlite:./shop.db.',
+    prefix: USE_NAMESPACE,
     commandTimeoutMs: undefined,
     connectTimeoutMs: 'There commandTimeoutMs limits the opening too.',
     fenceTtlMs: undefined,
@@ -128,6 +128,18 @@ export function warnIgnoredParameters(
       warn,
     )
   }
+}
+
+/** Prisma's `schema` must stay without effect, or old and new processes would use other locks. */
+export function warnIgnoredSchema(url: string, warn: Warn): void {
+  if (!/[?&]schema=/.test(url)) return
+  warn({
+    code: 'unknown-option',
+    severity: 'warning',
+    seen: 'Holdfast ignores the parameter "schema" of a PostgreSQL URL.',
+    endangers: 'All schemas of a database share the same locks.',
+    advice: USE_NAMESPACE,
+  })
 }
 
 function warnIgnored(

@@ -17,9 +17,15 @@ import { asyncContext } from '../system/context.ts'
 import { systemRandom } from '../system/random.ts'
 import { traces } from '../system/traces.ts'
 import { warn } from '../system/warnings.ts'
+import { checkNamespace } from './namespaced-engine.ts'
 
 /** Options for a Holdfast. The lease options are the defaults for all of its locks. */
 export interface HoldfastOptions extends LeaseOptions {
+  /**
+   * Separates these locks, results and jobs from those of other namespaces and from those without
+   * one. Up to 100 bytes of letters, digits and `_ . : / -`, compared exactly.
+   */
+  readonly namespace?: string | undefined
   /**
    * How long a call retries while the engine is unreachable: 1 to 2147483647, 5000 by default. It
    * does not limit the time spent waiting for a lock.
@@ -38,6 +44,7 @@ export interface HoldfastOptions extends LeaseOptions {
 
 const HOLDFAST_OPTION_NAMES: Readonly<Record<keyof HoldfastOptions, true>> = {
   ...LEASE_OPTION_NAMES,
+  namespace: true,
   requestTimeoutMs: true,
   closeTimeoutMs: true,
   clock: true,
@@ -75,8 +82,14 @@ export const CONNECT_OPTIONS: OptionNames = optionNames<ConnectOptions>('connect
   nodeTimeoutMs: true,
 })
 
+export const LAZY_OPTIONS: OptionNames = {
+  ...CREATE_OPTIONS,
+  all: new Set([...CONNECT_OPTIONS.all, 'url']),
+}
+
 export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
+  checkNamespace(options.namespace)
   const { random = systemRandom } = options
   const requestTimeoutMs = optionalDuration('requestTimeoutMs', options.requestTimeoutMs, 1) ?? 5000
   const closeTimeoutMs =

@@ -31,6 +31,7 @@ const EXTENDED = [
   'test/guarantees/simulation/{mutants,protocol,simulation}.test.ts',
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
   // Topologies
+  'test/connect/**',
   'test/engines/redis/topologies/**',
   'test/engines/contract/{redis,postgres}-*',
   'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',

@@ -28,8 +28,10 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
       for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
     } else {
       const location = url === undefined ? 'the file of this user' : displayUrl(url)
+      const { namespace } = holdfast.location
+      const scope = namespace === undefined ? '' : ` (namespace "${namespace}")`
       const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
-      io.stdout.write(`${holdfast.engine.name}: ${location}\n\n${lines.join('\n')}\n`)
+      io.stdout.write(`${holdfast.engine.name}: ${location}${scope}\n\n${lines.join('\n')}\n`)
     }
     return findings.some(isSerious) ? EXIT.failed : EXIT.ok
   })

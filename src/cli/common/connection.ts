@@ -1,13 +1,33 @@
+import { SETTINGS, type Settings, withSettings } from '../../engines/shared/url-settings.ts'
 import { connect, type Holdfast, type HoldfastOptions } from '../../index.ts'
-import { readEnv } from '../../system/env.ts'
-import { type Arguments, stringOption } from './arguments.ts'
+import { readEnv, unquote } from '../../system/env.ts'
+import { type Arguments, readDurationMs, stringOption } from './arguments.ts'
 import { toCliError } from './errors.ts'
 import { usageError } from './exit.ts'
 import { hasSecret, isMasked } from './secret.ts'
 
-/** The URL from `--url` or HOLDFAST_URL. `undefined` selects the default SQLite file. */
+/**
+ * The URL from `--url` or HOLDFAST_URL, with flags such as `--namespace` as its parameters, so that
+ * workers and nested commands inherit them. `undefined` selects the default SQLite file.
+ */
 export function resolveUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
-  const url = stringOption(args, 'url')?.trim() ?? readEnv('HOLDFAST_URL', env)
+  const url = readUrl(args, env)
+  const flags = SETTINGS.flatMap(({ name, flag, minMs }) => {
+    const text = stringOption(args, flag)
+    if (text === undefined) return []
+    return [[name, minMs === undefined ? unquote(text) : readDurationMs(`--${flag}`, text, minMs)]]
+  })
+  if (flags.length === 0) return url
+  try {
+    return withSettings(url ?? 'sqlite:', Object.fromEntries(flags) as Settings)
+  } catch (error) {
+    throw toCliError(error, url)
+  }
+}
+
+function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
+  const flag = stringOption(args, 'url')
+  const url = flag === undefined ? readEnv('HOLDFAST_URL', env) : unquote(flag)
   if (url === undefined) return undefined
   if (url === '') {
     throw usageError('the URL (--url or HOLDFAST_URL) is empty: give one, or leave it out.')

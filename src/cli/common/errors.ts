@@ -60,6 +60,7 @@ const VALIDATION_MESSAGES: readonly RegExp[] = [
   /^[a-z][\w.]*( \+ \w+)? must /i,
   /^(A|The) \w+:? URL /,
   /^A quorum has /,
+  /^The SQLite path /,
   /^The file that the /,
 ]
 
@@ -68,7 +69,10 @@ function exitCodeFor(error: unknown): number | undefined {
   const isValidation = VALIDATION_MESSAGES.some((pattern) => pattern.test(error.message))
   if (isValidation && (error instanceof TypeError || error instanceof RangeError)) return EXIT.usage
   const { code } = error as { code?: unknown }
-  if (code === 'HOLDFAST_UNSUPPORTED' && error.message.startsWith('No engine serves')) {
+  if (
+    code === 'HOLDFAST_UNSUPPORTED' &&
+    /^(No engine serves|The connection URL)/.test(error.message)
+  ) {
     return EXIT.usage
   }
   return typeof code === 'string' && Object.hasOwn(EXIT_CODES, code)

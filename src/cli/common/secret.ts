@@ -1,3 +1,5 @@
+import { URL_SEPARATOR } from '../../engines/shared/url-settings.ts'
+
 /** Formats a URL for display: masks passwords and drops the query and fragment. */
 export function displayUrl(url: string): string {
   // A SQLite URL is a literal path and has no credentials.
@@ -57,8 +59,6 @@ function redactPasswords(text: string, url: string): string {
 }
 
 const MIN_DISTINCTIVE_LENGTH = 3
-
-const URL_SEPARATOR = /,(?=[a-z][a-z0-9+.-]*:\/\/)/i
 
 function findRawPasswords(url: string): string[] {
   // Uses patterns instead of the URL parser, because an invalid URL can contain a password too.

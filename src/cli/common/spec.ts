@@ -1,3 +1,5 @@
+import { SETTINGS } from '../../engines/shared/url-settings.ts'
+
 export interface OptionSpec {
   readonly name: string
   readonly short?: string
@@ -35,7 +37,7 @@ export interface CommandSpec {
   readonly unsupported?: Readonly<Record<string, string>>
 }
 
-export const URL_OPTION: OptionSpec = {
+const URL_OPTION: OptionSpec = {
   name: 'url',
   value: 'url',
   text:
@@ -44,6 +46,16 @@ export const URL_OPTION: OptionSpec = {
     'default; without either, a file of this user on this machine: root and others have their ' +
     'own. sqlite://machine is one for all.',
 }
+
+/** The options of every command that connects. `resolveUrl` reads them. */
+export const CONNECTION_OPTIONS: readonly OptionSpec[] = [
+  URL_OPTION,
+  ...SETTINGS.map(({ flag, minMs, help }) => ({
+    name: flag,
+    value: minMs === undefined ? 'text' : 'time',
+    text: help,
+  })),
+]
 
 export const HELP_OPTION: OptionSpec = { name: 'help', short: 'h', text: 'Show this help.' }
 

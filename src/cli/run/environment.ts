@@ -1,3 +1,4 @@
+import { splitSettings } from '../../engines/shared/url-settings.ts'
 import type { Lease } from '../../index.ts'
 import { readEnv } from '../../system/env.ts'
 import { maskPasswords } from '../common/secret.ts'
@@ -9,6 +10,7 @@ import type { Session } from './session.ts'
  * holdfast fails instead of silently using another engine.
  */
 export function childEnvironment({ env, url, holdfast }: Session, lease: Lease): NodeJS.ProcessEnv {
+  const inherited = readEnv('HOLDFAST_URL', env)
   const outer = env['HOLDFAST_WITHIN']
   return {
     ...env,
@@ -18,8 +20,18 @@ export function childEnvironment({ env, url, holdfast }: Session, lease: Lease):
     HOLDFAST_ENGINE: holdfast.engine.name,
     // ProcessTree finds the command's processes by this list of holders, outermost first.
     HOLDFAST_WITHIN: outer ? `${outer} ${lease.identity}` : lease.identity,
-    ...(url === undefined || url === readEnv('HOLDFAST_URL', env)
+    ...(url === undefined || url === inherited
       ? {}
-      : { HOLDFAST_URL: maskPasswords(url) }),
+      : { HOLDFAST_URL: isSameServer(url, inherited) ? url : maskPasswords(url) }),
+  }
+}
+
+/** Whether the URLs differ only in settings, such as one that a flag added. */
+function isSameServer(url: string, inherited = ''): boolean {
+  try {
+    return splitSettings(url).url === splitSettings(inherited).url
+  } catch {
+    // `--url` replaced an invalid HOLDFAST_URL.
+    return false
   }
 }

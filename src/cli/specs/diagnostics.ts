@@ -1,4 +1,4 @@
-import { type CommandSpec, HELP_OPTION, jsonOption, URL_OPTION } from '../common/spec.ts'
+import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
 
 export const DOCTOR: CommandSpec = {
   name: 'doctor',
@@ -8,7 +8,7 @@ export const DOCTOR: CommandSpec = {
     'Looks at the settings, version, permissions, clock and speed of the engine. Each finding ' +
       'says what it endangers and what to do.',
   ],
-  options: [URL_OPTION, jsonOption('each finding'), HELP_OPTION],
+  options: [...CONNECTION_OPTIONS, jsonOption('each finding'), HELP_OPTION],
   examples: [
     { text: 'The file on this machine.', line: 'holdfast doctor' },
     {
@@ -33,7 +33,7 @@ export const BENCH: CommandSpec = {
   ],
   options: [
     { name: 'seconds', value: 'n', text: 'How long each part lasts: 1 to 60, 2 by default.' },
-    URL_OPTION,
+    ...CONNECTION_OPTIONS,
     jsonOption('the result'),
     HELP_OPTION,
   ],

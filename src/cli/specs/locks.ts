@@ -1,4 +1,4 @@
-import { type CommandSpec, HELP_OPTION, jsonOption, URL_OPTION } from '../common/spec.ts'
+import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
 
 export const LIST: CommandSpec = {
   name: 'list',
@@ -9,7 +9,7 @@ export const LIST: CommandSpec = {
   ],
   options: [
     { name: 'names', text: 'Print the names only, one per line.' },
-    URL_OPTION,
+    ...CONNECTION_OPTIONS,
     jsonOption('each lock'),
     HELP_OPTION,
   ],
@@ -31,7 +31,7 @@ export const SHOW: CommandSpec = {
     'Prints the holders with host, process, time, fence and the life left of the lease, and the ' +
       'line of waiters. It changes nothing.',
   ],
-  options: [URL_OPTION, jsonOption('the lock'), HELP_OPTION],
+  options: [...CONNECTION_OPTIONS, jsonOption('the lock'), HELP_OPTION],
   examples: [
     { text: 'Who is it?', line: 'holdfast show report:daily' },
     {
@@ -61,7 +61,9 @@ export const WATCH: CommandSpec = {
       text: 'Time between two looks: from 0.05 seconds, 0.5 by default.',
     },
     { name: 'prefix', value: 'text', text: 'Only locks whose names start with this.' },
-    URL_OPTION,
+    ...CONNECTION_OPTIONS.map((option) =>
+      option.name === 'prefix' ? { ...option, name: 'key-prefix' } : option,
+    ),
     jsonOption('each lock at each change'),
     HELP_OPTION,
   ],
@@ -85,7 +87,7 @@ export const RELEASE: CommandSpec = {
   options: [
     { name: 'force', short: 'f', text: 'Needed: say that you mean it.' },
     { name: 'yes', short: 'y', text: 'Do not ask.' },
-    URL_OPTION,
+    ...CONNECTION_OPTIONS,
     jsonOption('what was released'),
     HELP_OPTION,
   ],
@@ -113,7 +115,7 @@ export const RECOVERY: CommandSpec = {
   ],
   options: [
     { name: 'yes', short: 'y', text: 'End the pause without a confirmation.' },
-    URL_OPTION,
+    ...CONNECTION_OPTIONS,
     jsonOption('the result'),
     HELP_OPTION,
   ],

@@ -1,4 +1,9 @@
-import { type CommandSpec, HELP_OPTION, type OptionSpec, URL_OPTION } from '../common/spec.ts'
+import {
+  CONNECTION_OPTIONS,
+  type CommandSpec,
+  HELP_OPTION,
+  type OptionSpec,
+} from '../common/spec.ts'
 
 const LEASE_OPTIONS: readonly OptionSpec[] = [
   {
@@ -30,7 +35,7 @@ const COMMAND_OPTIONS: readonly OptionSpec[] = [
     short: 'q',
     text: 'Tell errors only: not that the lock is taken, and no warning but with --json.',
   },
-  URL_OPTION,
+  ...CONNECTION_OPTIONS,
   { name: 'json', text: 'Tell what it tells on stderr as JSON, one object per line.' },
   HELP_OPTION,
 ]

@@ -1,4 +1,5 @@
 import type { LockPage, QueueEntry, Recovery } from '../contract/engine.ts'
+import { withoutNamespaced } from '../contract/namespace.ts'
 import { type HolderReport, type LockReport, toReport } from '../contract/report.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import {
@@ -42,7 +43,8 @@ export async function list(runtime: Runtime, options: ListOptions): Promise<Lock
   checkInteger('limit', limit, 1, 10_000)
   runtime.assertOpen()
   const query = { prefix, limit, ...(cursor === undefined ? {} : { cursor }) }
-  return await runtime.withRetry(() => runtime.engine.list(query))
+  const page = await runtime.withRetry(() => runtime.engine.list(query))
+  return { ...page, names: withoutNamespaced(page.names) }
 }
 
 export async function* names(

@@ -313,6 +313,11 @@ export interface Engine {
   readonly records?: Records | undefined
   /** Where the locks are stored, for display. It must not contain credentials. */
   readonly storageLocation?: Omit<StorageLocation, 'engine'> | undefined
+  /**
+   * Waits for the first connection, which may take longer than a call. Rejects with `EngineError`
+   * if it fails. Other calls must work without it.
+   */
+  whenConnected?(): Promise<void>
   /** Grants or queues the entry. With `wait: false`, the status is `held` or `absent`. */
   acquire(claim: Claim): Promise<EntryStatus>
   /**

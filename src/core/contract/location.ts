@@ -2,7 +2,7 @@
 export interface StorageLocation {
   /** The engine's name, such as `redis`. */
   readonly engine: string
-  /** The server's URL or the file's path. Absent if your own client determines it. */
+  /** The server's URL or the file's path. Absent for your own client, or before first use. */
   readonly address?: string
   /** The Redis key prefix, including that of your client. */
   readonly prefix?: string

@@ -1,4 +1,5 @@
 import { inspect } from '../admin/inspection.ts'
+import { withoutNamespaced } from '../contract/namespace.ts'
 import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS, recordsOf, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -74,7 +75,7 @@ async function listNames(runtime: Runtime, prefix: string): Promise<string[]> {
   do {
     const query = { prefix, limit: PAGE_SIZE, ...(cursor === undefined ? {} : { cursor }) }
     const page = await runtime.withRetry(() => records.list('job', query))
-    for (const name of page.names) names.add(name)
+    for (const name of withoutNamespaced(page.names)) names.add(name)
     cursor = page.cursor
   } while (cursor !== undefined)
   return [...names].sort()

@@ -112,6 +112,11 @@ export class Lease implements AsyncDisposable {
     await this.#keepAlive.dispose()
   }
 
+  /** @internal For `guard`, which bypasses the engine. */
+  get namespace(): string | undefined {
+    return this.#runtime.engine.storageLocation?.namespace
+  }
+
   /** @internal */
   get keepAlive(): KeepAlive {
     return this.#keepAlive

@@ -1,3 +1,5 @@
+import { NAMESPACE_MARKER } from '../contract/namespace.ts'
+
 /** The maximum length of a lock name in UTF-8. */
 export const MAX_NAME_BYTES = 1024
 
@@ -5,6 +7,9 @@ export const MAX_NAME_BYTES = 1024
 export function checkName(name: unknown): asserts name is string {
   checkString('name', name)
   if (name === '') throw new RangeError('name must not be empty.')
+  if (name.includes(NAMESPACE_MARKER)) {
+    throw new RangeError(`name must not contain "${NAMESPACE_MARKER}". Use the namespace option.`)
+  }
 }
 
 /** Throws unless `text` is well-formed Unicode of at most `maxBytes` in UTF-8. */

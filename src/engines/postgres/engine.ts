@@ -17,12 +17,21 @@ import type {
 } from '../../core/contract/engine.ts'
 import { closedError, EngineError, ShapeError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { responsiveNow } from '../../core/timing/timeout.ts'
+import { systemClock } from '../../system/clock.ts'
 import { ProcessRef } from '../../system/process-ref.ts'
+import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import { ServerClock } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { diagnoseServer } from './diagnosis.ts'
-import { isOutcomeUnknown, type PostgresTask, transientError } from './errors.ts'
+import {
+  isOutcomeUnknown,
+  LOCK_NOT_AVAILABLE,
+  type PostgresTask,
+  sqlState,
+  transientError,
+} from './errors.ts'
 import { Executor, type ExecutorSettings } from './executor.ts'
 import { inspectLock, listLocks } from './inspection.ts'
 import type { Listener } from './listener.ts'
@@ -52,16 +61,11 @@ export interface PostgresSettings extends ExecutorSettings {
   readonly closePool?: () => Promise<void>
 }
 
-const GUARANTEES: Guarantees = {
-  fence: true,
-  fifo: true,
-  push: true,
-  shared: true,
-  kinds: ['mutex', 'semaphore', 'read-write', 'election'],
-}
-
 /** A renewal keeps the rows of all its locks locked until it ends. */
 const MAX_RENEWAL_BATCH = 100
+
+/** Installing the schema may outlast the timeout. The next attempt then finds it installed. */
+const MAX_OPEN_ATTEMPTS = 3
 
 /** Bounds memory during a long outage. */
 const MAX_IN_DOUBT = 10_000
@@ -73,7 +77,7 @@ const MAX_CLOCK_SAMPLE_AGE_MS = 60_000
 export class PostgresEngine implements Engine {
   readonly name = 'postgres'
   readonly storageLocation: Engine['storageLocation']
-  readonly guarantees: Guarantees = GUARANTEES
+  readonly guarantees: Guarantees = FULL_GUARANTEES
   readonly records: Records
   readonly #settings: PostgresSettings
   readonly #executor: Executor
@@ -100,8 +104,25 @@ export class PostgresEngine implements Engine {
   }
 
   /** Installs the schema if needed. Rejects with `EngineError` if the server is unreachable. */
-  async open(): Promise<void> {
-    await this.#handshake({ operation: 'connect', lock: undefined })
+  async whenConnected(): Promise<void> {
+    const task = { operation: 'connect', lock: undefined }
+    const { connectTimeoutMs, commandTimeoutMs } = this.#settings
+    const deadline = responsiveNow(systemClock) + connectTimeoutMs
+    for (let attempt = 1; ; attempt++) {
+      const startedAt = responsiveNow(systemClock)
+      try {
+        if (attempt === 1) await this.#executor.connect(task)
+        return await this.#handshake(task)
+      } catch (error) {
+        // A migration that blocks the schema has often finished by the next attempt.
+        const isBlocked = sqlState(error) === LOCK_NOT_AVAILABLE
+        if (!isBlocked && !isOutcomeUnknown(error)) throw error
+        // Behind a pooler or the application's client, connecting appears as a slow statement.
+        const isTimeout = responsiveNow(systemClock) - startedAt >= commandTimeoutMs * 0.9
+        const mayBeWaking = isTimeout && responsiveNow(systemClock) < deadline
+        if (attempt >= MAX_OPEN_ATTEMPTS && !mayBeWaking) throw error
+      }
+    }
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
@@ -124,6 +145,9 @@ export class PostgresEngine implements Engine {
   async #acquire(claim: Claim, task: PostgresTask): Promise<EntryStatus> {
     const { clock } = this.#settings
     const serverClock = this.#serverClock
+    // Connect first, because the request carries its deadline.
+    const connecting = this.#executor.reconnect(task)
+    if (connecting !== undefined) await connecting
     if (claim.isOver?.()) {
       throw transientError(task, 'none', 'the call was over before its turn came')
     }
@@ -317,7 +341,7 @@ export class PostgresEngine implements Engine {
     // No finding has the severity "danger", so startup need not wait for them.
     if (expected.quick) return []
     const task = { operation: 'diagnose', lock: undefined }
-    await this.open()
+    await this.#handshake({ ...task, operation: 'connect' })
     await this.#listenWithTimeout()
     const { listener, isMultiStatement } = this.#settings
     const { pid } = this.#notifications
@@ -329,9 +353,9 @@ export class PostgresEngine implements Engine {
   }
 
   async #listenWithTimeout(): Promise<void> {
-    const { clock, commandTimeoutMs } = this.#settings
+    const { clock, connectTimeoutMs } = this.#settings
     const controller = new AbortController()
-    const timeout = sleep(clock, commandTimeoutMs, controller.signal).catch(() => undefined)
+    const timeout = sleep(clock, connectTimeoutMs, controller.signal).catch(() => undefined)
     await Promise.race([this.#notifications.listen(), timeout])
     controller.abort()
   }

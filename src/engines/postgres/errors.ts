@@ -56,6 +56,7 @@ const CLIENT_ADVICE: readonly (readonly [RegExp, string])[] = [
     'the server takes no encrypted connections; turn them on there, or leave sslmode out of the ' +
       'URL and ssl out of the options of the client',
   ],
+  [/^the ssl\w+ file /, 'a TLS file in the URL is not valid'],
   [/^(ENOENT|EACCES): .*, open /, 'a file that the URL or the client names cannot be read'],
   [
     new RegExp(CLIENT_CLOSED_MESSAGES.join('|')),
@@ -176,6 +177,11 @@ function serverAdvice(state: string, message: string, operation: string): string
 export function toEngineError({ operation, lock }: PostgresTask, cause: unknown): EngineError {
   const state = sqlState(cause)
   const message = shortMessage(cause)
+  if (message.startsWith('no connection within')) {
+    const advice =
+      'check that the server can be reached, or raise connectTimeoutMs or connect_timeout'
+    return transientError({ operation, lock }, 'none', `${message}; ${advice}`)
+  }
   const code = (rootCause(cause) as { code?: unknown } | undefined)?.code
   const clientAdvice =
     state === '' ? CLIENT_ADVICE.find(([pattern]) => pattern.test(message))?.[1] : undefined

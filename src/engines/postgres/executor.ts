@@ -26,6 +26,11 @@ export interface ExecutorSettings {
   readonly invoke: Invoke
   readonly clock: Clock
   readonly commandTimeoutMs: number
+  readonly connectTimeoutMs: number
+  /** Returns a promise if the engine's own pool must connect first. */
+  readonly ensureConnection?: () => Promise<void> | undefined
+  /** How long a call waits for that promise. Defaults to `connectTimeoutMs`. */
+  readonly connectWaitMs?: number | undefined
 }
 
 interface ReplyOptions<T> {
@@ -98,6 +103,31 @@ export class Executor {
     return this.#settings.commandTimeoutMs + this.#poolDelay.estimateMs(responsiveNow(systemClock))
   }
 
+  /** Returns a promise if there is no connection yet. It rejects with `EngineError`. */
+  connect(task: PostgresTask): Promise<void> | undefined {
+    return this.#settings.ensureConnection?.()?.catch((error: unknown) => {
+      throw this.#handleFailure(task, error)
+    })
+  }
+
+  /**
+   * Keeps the time to reconnect an idle pool out of the statement's timeout. During an outage,
+   * statements fail after their own timeout instead, so that each retry tries a new connection.
+   */
+  reconnect(task: PostgresTask): Promise<void> | undefined {
+    const connecting = this.#lastTimedOut ? undefined : this.connect(task)
+    if (connecting === undefined) return undefined
+    const { connectTimeoutMs, connectWaitMs = connectTimeoutMs } = this.#settings
+    return new Promise((resolve, reject) => {
+      const onTimeout = (): void => {
+        this.#lastTimedOut = true
+        resolve()
+      }
+      const timer = startTimeout(systemClock, onTimeout, connectWaitMs)
+      connecting.finally(() => timer.cancel()).then(resolve, reject)
+    })
+  }
+
   /** Calls one of the functions in sql/functions. */
   async call(
     task: PostgresTask,
@@ -105,6 +135,9 @@ export class Executor {
     argument: string,
     options?: ReplyOptions<string>,
   ): Promise<string> {
+    // A renewal cannot wait for one slow attempt, because its lease is running out.
+    const connecting = name === 'renew' ? undefined : this.reconnect(task)
+    if (connecting !== undefined) await connecting
     const call = `holdfast.${name}_${PROTOCOL}($1)`
     const expression = name === 'time' ? withUpgradeCheck(call) : call
     for (let attempt = 1; ; attempt++) {

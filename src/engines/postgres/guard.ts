@@ -1,5 +1,6 @@
 import { LeaseLostError, quote } from '../../core/contract/errors.ts'
 import type { Finding } from '../../core/contract/finding.ts'
+import { namespacePrefix } from '../../core/contract/namespace.ts'
 import type { AllLease } from '../../core/lease/all-lease.ts'
 import type { Lease } from '../../core/lease/lease.ts'
 import { checkObject, formatValue } from '../../core/options/validation.ts'
@@ -79,13 +80,14 @@ function toLeases(lease: Lease | AllLease): readonly Lease[] {
 
 async function guardLease(lease: Lease, query: Query): Promise<void> {
   const { name, identity, fence } = lease
+  const prefix = namespacePrefix(lease.namespace)
   const text = onPrimary(`SELECT holdfast.guard_${PROTOCOL}($1, $2, $3) AS answer`)
   try {
-    await query(text, [escapeText(name), identity, String(fence)])
+    await query(text, [escapeText(prefix + name), identity, String(fence)])
   } catch (error) {
     const state = sqlState(error)
     // Strips the text that an ORM adds to the server's message.
-    const cause = new Error(shortMessage(error), { cause: error })
+    const cause = new Error(shortMessage(error).replace(prefix, ''), { cause: error })
     if (state === LEASE_LOST_STATE) throw new LeaseLostError(name, fence, 'refused', cause)
     if (!MISSING_OBJECT.test(state)) throw error
     throw new TypeError(

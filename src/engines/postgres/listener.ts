@@ -35,6 +35,7 @@ const UNUSABLE_RETRY_MS = 60_000
  */
 export class Listener {
   readonly #connector: Connector
+  readonly #setupTimeoutMs: number
   readonly #clock: Clock
   readonly #subscribers = new Set<Subscriber>()
   #connection: PgConnection | undefined
@@ -53,7 +54,8 @@ export class Listener {
   /** The error message of the last connection attempt, if it failed. */
   failure: string | undefined
 
-  constructor(connector: Connector, clock: Clock) {
+  constructor(connector: Connector, clock: Clock, connectTimeoutMs: number = HEARTBEAT_MS) {
+    this.#setupTimeoutMs = connectTimeoutMs + HEARTBEAT_MS
     this.#connector = connector
     this.#clock = clock
   }
@@ -117,7 +119,7 @@ export class Listener {
     }
     this.#connection = connection
     const reconnect = () => this.#reconnect(connection)
-    this.#replyTimeout = startTimeout(this.#clock, reconnect, 2 * HEARTBEAT_MS)
+    this.#replyTimeout = startTimeout(this.#clock, reconnect, this.#setupTimeoutMs)
     connection.on('error', reconnect)
     connection.on('end', reconnect)
     connection.on('notification', ({ payload = '' }) => {

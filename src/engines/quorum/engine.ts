@@ -4,7 +4,6 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
-  Kind,
   ListQuery,
   LockPage,
   LockState,
@@ -23,6 +22,7 @@ import {
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
 import { anySignal } from '../../core/util/abort.ts'
+import { QUORUM_GUARANTEES } from '../shared/guarantees.ts'
 import { POLL } from '../shared/mailboxes.ts'
 import { Attempt } from './attempt.ts'
 import { Cleaner } from './cleaner.ts'
@@ -47,9 +47,6 @@ export interface QuorumSettings {
   readonly warn: (finding: Finding) => void
 }
 
-/** Overlapping majorities can enforce a single holder, but no larger limit. */
-const SUPPORTED_KINDS: readonly Kind[] = ['mutex', 'election']
-
 /** A composite engine: an entry holds a lock if it holds it on a majority of the nodes. */
 export class QuorumEngine implements Engine {
   readonly name = 'quorum'
@@ -68,15 +65,10 @@ export class QuorumEngine implements Engine {
     const every = (has: (guarantees: Guarantees) => boolean) =>
       engines.every(({ guarantees }) => has(guarantees))
     this.guarantees = {
+      ...QUORUM_GUARANTEES,
       fence: every(({ fence }) => fence),
-      fifo: false,
-      // Waiters are notified, but a newcomer may win a majority first.
-      push: false,
       shared: every(({ shared }) => shared),
-      kinds: SUPPORTED_KINDS.filter((kind) => every(({ kinds }) => kinds.includes(kind))),
-      withoutKinds:
-        'A majority of independent nodes bounds no count of holders but one: with more permits ' +
-        'than one, each majority admits its own and together they are too many.',
+      kinds: QUORUM_GUARANTEES.kinds.filter((kind) => every(({ kinds }) => kinds.includes(kind))),
     }
     this.storageLocation = {
       ...engines[0]?.storageLocation,
@@ -91,7 +83,17 @@ export class QuorumEngine implements Engine {
   }
 
   /** Rejects if fewer than a majority of the nodes reply, or if two are the same server. */
-  async ping(): Promise<void> {
+  async whenConnected(): Promise<void> {
+    const { nodes, majority } = this.#context
+    // Connecting has each node's own timeout. The round below reports the nodes that failed.
+    const connections = nodes.map(
+      ({ engine }) =>
+        engine.whenConnected?.().then(
+          () => true,
+          () => false,
+        ) ?? true,
+    )
+    await atLeast(majority, connections)
     await this.inspect('holdfast')
     await Promise.all([this.#origins.check(), this.#nodeLists.check()])
   }

@@ -7,6 +7,7 @@ import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
+import { connected } from '../shared/connected.ts'
 import { QuorumEngine } from './engine.ts'
 
 /** Options for `quorum()` and `connectQuorum()`. */
@@ -67,14 +68,7 @@ export async function connectQuorum(
   engines: readonly Engine[],
   options: QuorumOptions = {},
 ): Promise<Engine> {
-  const engine = createEngine(engines, options)
-  try {
-    await engine.ping()
-  } catch (error) {
-    await engine.close()
-    throw error
-  }
-  return engine
+  return await connected(createEngine(engines, options))
 }
 
 function createEngine(engines: readonly Engine[], options: QuorumOptions): QuorumEngine {

@@ -19,6 +19,7 @@ import type {
 } from '../../core/contract/engine.ts'
 import { EngineError, ReplicaError, ShapeError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
 import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
@@ -29,6 +30,7 @@ import { slotOfKey } from './clients/base/slots.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { transientError } from './errors.ts'
+import { waitForServer } from './first-connection.ts'
 import { Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import { listLocks } from './inspection.ts'
 import { createKeyCache, type LockKeys } from './keys.ts'
@@ -76,13 +78,7 @@ interface CheckedCall extends ScriptCall {
 export class RedisEngine implements Engine {
   readonly name = 'redis'
   readonly storageLocation: Engine['storageLocation']
-  readonly guarantees: Guarantees = {
-    fence: true,
-    fifo: true,
-    push: true,
-    shared: true,
-    kinds: ['mutex', 'semaphore', 'read-write', 'election'],
-  }
+  readonly guarantees: Guarantees = FULL_GUARANTEES
   readonly records: Records
   readonly #transport: Transport
   readonly #requests: Requests
@@ -154,6 +150,10 @@ export class RedisEngine implements Engine {
    */
   async ping(minTimeoutMs = 0): Promise<void> {
     await this.#syncClock('connect', undefined, minTimeoutMs)
+  }
+
+  whenConnected(): Promise<void> {
+    return waitForServer((timeoutMs) => this.ping(timeoutMs), this.#settings)
   }
 
   async #syncClock(operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {

@@ -1,13 +1,15 @@
 import type { Engine } from '../../core/contract/engine.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
+import { connected } from '../shared/connected.ts'
+import { readEngineUrl } from '../shared/url-settings.ts'
 import type { AccessOptions, Address } from './clients/base/transport.ts'
 import { addressOf, maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { type TlsOptions, transportFromUrl } from './clients/from-url.ts'
 import { SharedTransport } from './clients/shared-transport.ts'
 import { RedisEngine } from './engine.ts'
-import { DEFAULT_CONNECT_TIMEOUT_MS, type RedisOptions, resolveOptions } from './options.ts'
+import { type RedisOptions, resolveOptions } from './options.ts'
 import type { ReplicaOptions } from './replicas/options.ts'
 import { ReplicaWrites } from './replicas/writes.ts'
 
@@ -103,13 +105,7 @@ export async function connectRedis(
   options: RedisUrlOptions & { readonly ttlMs?: number | undefined } = {},
 ): Promise<Engine> {
   const engine = typeof to === 'string' ? await openRedis(to, options) : openFromClient(to, options)
-  try {
-    await engine.ping(options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS)
-  } catch (error) {
-    await engine.close()
-    throw error
-  }
-  return engine
+  return await connected(engine)
 }
 
 function openFromClient(client: RedisClient, options: RedisUrlOptions): RedisEngine {
@@ -148,6 +144,14 @@ export async function openRedis(
     ping(minTimeoutMs?: number): Promise<void>
   }
 > {
+  const engine = await (typeof url === 'string'
+    ? engineFromUrl(...readEngineUrl(url, options))
+    : engineFromUrl(url, options))
+  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
+  return engine
+}
+
+async function engineFromUrl(url: string, options: RedisUrlOptions): Promise<RedisEngine> {
   const parsed = parseRedisUrl(url)
   const { replicas: min, replicasTimeoutMs: timeoutMs } = parsed
   const { transportOptions, settings, replicas } = resolveOptions({
@@ -155,7 +159,6 @@ export async function openRedis(
     replicas: options.replicas ?? (min === undefined ? undefined : { min, timeoutMs }),
     afterFailover: options.afterFailover ?? parsed.afterFailover,
   })
-  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
   const { tls } = options
   rejectUnusedTls(url, parsed, tls)
   if (tls !== undefined) warnUnknownOptions(tls, TLS_OPTIONS, warn)

@@ -60,6 +60,8 @@ export interface RedisSettings {
   readonly url?: string
   readonly prefix: string
   readonly commandTimeoutMs: number
+  /** Only if it was set explicitly. */
+  readonly connectTimeoutMs?: number | undefined
   readonly fenceTtlMs: number
   /** `afterFailover: 'wait'`. */
   readonly waitsAfterFailover: boolean
@@ -101,6 +103,7 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
       clock,
       prefix,
       commandTimeoutMs,
+      connectTimeoutMs: options.connectTimeoutMs && connectTimeoutMs,
       fenceTtlMs,
       waitsAfterFailover,
       defaultTtlMs: Math.ceil(defaultTtlMs),

@@ -16,6 +16,7 @@ import type {
 import { closedError, EngineError } from '../../core/contract/errors.ts'
 import type { Finding } from '../../core/contract/finding.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
+import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import type { QueueStatus } from '../shared/queue-status.ts'
 import { Database } from './connection/database.ts'
@@ -28,14 +29,6 @@ import { Queue } from './queue/queue.ts'
 import { sqliteRecords } from './records.ts'
 import type { Notification, Transaction } from './storage/transaction.ts'
 
-const GUARANTEES: Guarantees = {
-  fence: true,
-  fifo: true,
-  push: true,
-  shared: true,
-  kinds: ['mutex', 'semaphore', 'read-write', 'election'],
-}
-
 /** Poll intervals: as a fallback for missed wake-ups, and when there is no file watcher. */
 const POLL_MS = 250
 const UNWATCHED_POLL_MS = 20
@@ -44,7 +37,7 @@ const UNWATCHED_POLL_MS = 20
 export class SqliteEngine implements Engine {
   readonly name = 'sqlite'
   readonly storageLocation: Engine['storageLocation']
-  readonly guarantees: Guarantees = GUARANTEES
+  readonly guarantees: Guarantees = FULL_GUARANTEES
   /** The runtime adopts this clock, so that both agree on deadlines. */
   readonly clock: Clock
   readonly records: Records
@@ -81,9 +74,10 @@ export class SqliteEngine implements Engine {
 
   async diagnose(): Promise<readonly Finding[]> {
     await this.open()
-    const { binding, path } = this.#settings
+    const { binding, path, pathFinding } = this.#settings
     try {
-      return fileFindings(observe(binding, path, this.#database.watched))
+      const findings = fileFindings(observe(binding, path, this.#database.watched))
+      return pathFinding === undefined ? findings : [pathFinding, ...findings]
     } catch (error) {
       throw toEngineError({ operation: 'diagnose', lock: undefined }, path, error, 'none')
     }

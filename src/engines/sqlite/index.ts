@@ -7,8 +7,10 @@ import { checkObject } from '../../core/options/validation.ts'
 import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
+import { readEngineUrl } from '../shared/url-settings.ts'
 import { loadBinding } from './driver/binding.ts'
 import { SqliteEngine } from './engine.ts'
+import { checkLiteralPath } from './literal-path.ts'
 import { resolvePath } from './paths.ts'
 import { MachineClock, machineSources } from './platform/machine-clock.ts'
 
@@ -98,14 +100,22 @@ export async function connectSqlite(
   }
 }
 
-function createEngine(options: SqliteOptions, defaultClock: Clock): SqliteEngine {
-  checkObject('options', options)
+function createEngine(given: SqliteOptions, defaultClock: Clock): SqliteEngine {
+  checkObject('options', given)
+  const text = given.path ?? ''
+  const isUrl = typeof text === 'string' && /^\s*["']?sqlite:/i.test(text)
+  const [input, options] = isUrl ? readEngineUrl(text, given) : [text, given]
   const { clock = defaultClock } = options
   const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
   const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? 86_400_000
+  const binding = loadBinding()
+  const path = resolvePath(input)
+  const pathFinding = checkLiteralPath(input, path)
+  if (pathFinding !== undefined) warn(pathFinding)
   return new SqliteEngine({
-    binding: loadBinding(),
-    path: resolvePath(options.path ?? ''),
+    binding,
+    path,
+    pathFinding,
     clock,
     machine: new MachineClock(machineSources()),
     wallMicros,

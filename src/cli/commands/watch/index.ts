@@ -28,7 +28,9 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   }
   const interval = stringOption(parsed, 'interval') ?? '500ms'
   const intervalMs = readDurationMs('--interval', interval, 50, 3_600_000)
-  const url = resolveUrl(parsed, io.env)
+  // This command's own --prefix filters names.
+  const connection = { ...parsed.options, prefix: parsed.options['key-prefix'] }
+  const url = resolveUrl({ ...parsed, options: connection }, io.env)
   const json = parsed.options['json'] === true
   const holdfast = await openHoldfast(url)
   const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
+import { pemProblem } from '../../shared/pem.ts'
 import { parseAddress } from './base/address.ts'
 import type { Address, Transport, TransportOptions } from './base/transport.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
@@ -132,7 +133,7 @@ function reloadCertificates(tlsConfig: TlsConfig, url: ParsedRedisUrl, tls: TlsO
 
 async function loadTlsConfig(url: ParsedRedisUrl, tls: TlsOptions): Promise<TlsConfig> {
   const rejectUnauthorized = tls.rejectUnauthorized ?? url.rejectUnauthorized
-  return {
+  const config = {
     ...(await loadPem('ca', url.ca, tls.ca)),
     ...(await loadPem('cert', url.cert, tls.cert)),
     ...(await loadPem('key', url.key, tls.key)),
@@ -140,6 +141,16 @@ async function loadTlsConfig(url: ParsedRedisUrl, tls: TlsOptions): Promise<TlsC
     servername: tls.serverName ?? url.serverName,
     ...(rejectUnauthorized === undefined ? {} : { rejectUnauthorized }),
   }
+  const usesCa = rejectUnauthorized ?? process.env['NODE_TLS_REJECT_UNAUTHORIZED'] !== '0'
+  for (const name of ['ca', 'cert', 'key'] as const) {
+    const contents = name === 'ca' && !usesCa ? undefined : config[name]
+    const problem = contents && pemProblem(contents, name === 'key')
+    if (problem === undefined) continue
+    const source =
+      tls[name] === undefined ? `file that the Redis URL names as "${name}"` : `option tls.${name}`
+    throw new TypeError(`The ${source} ${problem}`)
+  }
+  return config
 }
 
 async function loadPem(

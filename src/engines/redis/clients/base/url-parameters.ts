@@ -1,3 +1,5 @@
+import { SETTINGS } from '../../../shared/url-settings.ts'
+
 /** The query parameters of a Redis URL. */
 export interface UrlParameters {
   readonly db: number | undefined
@@ -69,7 +71,7 @@ export function parseParameters(
     const [name = '', ...rest] = pair.split('=').map(decode)
     const value = rest.join('=')
     if (!Object.hasOwn(READERS, name)) {
-      const known = Object.keys(READERS).join(', ')
+      const known = [...Object.keys(READERS), ...SETTINGS.map((setting) => setting.name)].join(', ')
       throw invalid(`has a parameter that is not known. Known are ${known}`)
     }
     const key = name as keyof UrlParameters

@@ -63,12 +63,22 @@ export function parseRedisUrl(text: string): ParsedRedisUrl {
     throw new TypeError(`A Redis URL begins with one of ${known} and "://"`)
   }
   const match = NETWORK_URL.exec(text)
-  if (!match) {
-    throw invalidUrl(
-      text,
-      'cannot be read. Percent-encode the characters / ? # @ in user and password',
-    )
+  if (/\s#[^@]*$/.test(text)) throw invalidUrl(text, 'ends with a comment. Remove it')
+  if (!match) throw invalidUrl(text, UNESCAPED)
+  try {
+    return parseNetworkUrl(text, match, scheme)
+  } catch (error) {
+    // The password was read as the port, database or query.
+    const rest = text.replace(/[?&](sentinel\w+|ca|cert|key)=[^&]*/g, '')
+    throw /\/\/.*:.*[/?].*@/s.test(rest) ? invalidUrl(text, UNESCAPED) : error
   }
+}
+
+const UNESCAPED =
+  'cannot be read. Percent-encode / ? # @ in the user and password as %2F %3F %23 %40, ' +
+  'as in redis://user:pass%2Fword@host:6379'
+
+function parseNetworkUrl(text: string, match: RegExpExecArray, scheme: Scheme): ParsedRedisUrl {
   const [, , user, hosts = '', path = '', query = ''] = match
   const { db, serverName, ...parameters } = parseQuery(text, query, scheme.tls)
   const addresses = parseHosts(text, hosts, scheme)
@@ -146,7 +156,7 @@ function parseUser(
 }
 
 function parseHosts(text: string, hosts: string, { topology }: Scheme): [Address, ...Address[]] {
-  const [first = '', ...rest] = hosts.split(',')
+  const [first = '', ...rest] = hosts.split(',').map((host) => host.trim())
   if (rest.length > 0 && topology === 'single') {
     throw invalidUrl(
       text,

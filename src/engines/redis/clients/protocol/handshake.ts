@@ -76,7 +76,7 @@ export class Handshake {
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error
       const redacted = redactPassword(error, password)
-      if (!AUTH_UNSUPPORTED.test(redacted.message)) throw redacted
+      if (!AUTH_UNSUPPORTED.test(redacted.message)) throw withWhitespaceHint(redacted, password)
       this.toleratedError = new ErrorReply(`AUTH was refused: ${redacted.message}`)
     }
   }
@@ -86,6 +86,14 @@ export class Handshake {
     const role = Array.isArray(reply) ? reply[0] : reply
     if (role !== 'master') throw new NotSent(`the server is a ${role} now`)
   }
+}
+
+/** A password read from a file often ends with a newline, but whitespace may also be intended. */
+function withWhitespaceHint(error: ErrorReply, password: string | null | undefined): ErrorReply {
+  if (!password || password === password.trim()) return error
+  return new ErrorReply(
+    `${error.message} The password starts or ends with a newline or space: trim it`,
+  )
 }
 
 /** A server or proxy that does not know AUTH echoes all or part of its arguments. */

@@ -1,0 +1,12 @@
+import type { Engine } from '../core/contract/engine.ts'
+
+/**
+ * The members that a Holdfast uses. A wrapper must list them all, so that a new capability cannot
+ * be forgotten.
+ */
+type Member = Exclude<keyof Engine, 'fenceMicros' | 'origin' | 'enlist' | 'whenConnected'>
+
+export type EngineWrapper = { readonly [Key in Member]: Engine[Key] } & {
+  /** The wrapped engine's own clock, if any, which the core must share. */
+  readonly clock: unknown
+}

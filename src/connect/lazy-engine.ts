@@ -1,0 +1,115 @@
+import type { Clock } from '../core/contract/clock.ts'
+import type { Engine, EntryStatus, Records } from '../core/contract/engine.ts'
+import { closedError, type EngineError } from '../core/contract/errors.ts'
+import { startTimeout } from '../core/timing/timeout.ts'
+import { FULL_GUARANTEES, QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
+import type { EngineWrapper } from './engine-wrapper.ts'
+
+interface LazyOptions {
+  readonly name: string
+  readonly clock: Clock
+  /** How long a call waits for the first connection before it is sent anyway. */
+  readonly maxWaitMs: number | undefined
+  readonly load: () => Promise<Engine>
+  readonly onConnect: (engine: Engine) => void
+}
+
+/** An engine that loads and connects on first use. After a failure, the next call tries again. */
+export function lazyEngine(options: LazyOptions): Engine {
+  const { name, clock } = options
+  const lazy = new LazyConnection(options)
+  const recordsOf = (engine: Engine): Records => engine.records as Records
+  const records: Records = {
+    read: (kind, key) => lazy.use((engine) => recordsOf(engine).read(kind, key)),
+    write: (entry, record) => lazy.use((engine) => recordsOf(engine).write(entry, record)),
+    list: (kind, query) => lazy.use((engine) => recordsOf(engine).list(kind, query)),
+  }
+  const wrapper: EngineWrapper = {
+    name,
+    clock,
+    guarantees: name === 'quorum' ? QUORUM_GUARANTEES : FULL_GUARANTEES,
+    get storageLocation() {
+      return lazy.engine?.storageLocation
+    },
+    records: name === 'quorum' ? undefined : records,
+    acquire: (claim) =>
+      lazy.use<EntryStatus>((engine) =>
+        // The caller may have given up while the connection was being established.
+        claim.isOver?.() ? Promise.resolve({ state: 'absent' }) : engine.acquire(claim),
+      ),
+    wait: (entry, signal) => lazy.use((engine) => engine.wait(entry, signal)),
+    renew: (entries, onStatus) => lazy.use((engine) => engine.renew(entries, onStatus)),
+    release: (entry, how) => lazy.use((engine) => engine.release(entry, how)),
+    inspect: (lock) => lazy.use((engine) => engine.inspect(lock)),
+    list: (query) => lazy.use((engine) => engine.list(query)),
+    onLoss(listener) {
+      lazy.lossListeners.add(listener)
+      return () => void lazy.lossListeners.delete(listener)
+    },
+    recovery: () => lazy.use(async (engine) => (await engine.recovery?.()) ?? null),
+    endRecovery: () => lazy.use(async (engine) => (await engine.endRecovery?.()) ?? false),
+    diagnose: (expected) => lazy.use(async (engine) => (await engine.diagnose?.(expected)) ?? []),
+    close: (withinMs) => lazy.close(withinMs),
+  }
+  return wrapper as Engine
+}
+
+class LazyConnection {
+  engine: Engine | undefined
+  readonly lossListeners = new Set<(cause: EngineError) => void>()
+  readonly #options: LazyOptions
+  #loading: Promise<Engine> | undefined
+  #connecting: Promise<Engine> | undefined
+  #connected: Engine | undefined
+  #isClosed = false
+
+  constructor(options: LazyOptions) {
+    this.#options = options
+  }
+
+  use<T>(call: (engine: Engine) => Promise<T>): Promise<T> {
+    if (this.#connected !== undefined) return call(this.#connected)
+    if (this.#isClosed) return Promise.reject(closedError())
+    this.#connecting ??= this.#connect()
+    return this.#connecting.then(call)
+  }
+
+  async #connect(): Promise<Engine> {
+    try {
+      const engine = this.engine ?? (await this.#load())
+      if (this.#isClosed) throw closedError()
+      await this.#waitFor(engine)
+      this.#connected = engine
+      return engine
+    } catch (error) {
+      this.#connecting = undefined
+      throw error
+    }
+  }
+
+  async #load(): Promise<Engine> {
+    this.#loading = this.#options.load()
+    this.engine = await this.#loading
+    this.engine.onLoss?.((cause) => {
+      for (const listener of this.lossListeners) listener(cause)
+    })
+    return this.engine
+  }
+
+  #waitFor(engine: Engine): Promise<void> {
+    const { clock, maxWaitMs, onConnect } = this.#options
+    return new Promise((resolve, reject) => {
+      const timer = maxWaitMs === undefined ? undefined : startTimeout(clock, resolve, maxWaitMs)
+      Promise.resolve(engine.whenConnected?.())
+        .then(() => onConnect(engine))
+        .finally(() => timer?.cancel())
+        .then(resolve, reject)
+    })
+  }
+
+  async close(withinMs: number | undefined): Promise<void> {
+    this.#isClosed = true
+    const engine = await this.#loading?.catch(() => undefined)
+    await engine?.close(withinMs)
+  }
+}

@@ -1,0 +1,144 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { readOptions } from '../engines/postgres/options.ts'
+import { addressOf, checkUrl } from '../engines/postgres/url.ts'
+import { parseRedisUrl } from '../engines/redis/clients/base/url.ts'
+import { SETTINGS, splitSettings, withSettings } from '../engines/shared/url-settings.ts'
+import { connectSqlite, sqlite } from '../engines/sqlite/index.ts'
+import { connect, createHoldfast } from './connect.ts'
+import { engineNameOf } from './scheme.ts'
+
+afterEach(() => {
+  vi.unstubAllEnvs()
+  vi.restoreAllMocks()
+})
+
+function expectRejection(parse: () => unknown, cause: string): void {
+  expect(parse).toThrow(cause)
+  expect(parse).not.toThrow('s3cret')
+}
+
+describe('settings in a URL', () => {
+  const quorum = 'quorum:redis://a,redis://b,redis://c'
+
+  it.each([
+    ['\uFEFF"redis://a?prefix="\r\n', 'redis://a', { prefix: '' }],
+    ['redis://a?db=1&prefix=a+b%3A', 'redis://a?db=1', { prefix: 'a+b:' }],
+    ["'postgres://a/b?Namespace=x&options=%20'", 'postgres://a/b?options=%20', { namespace: 'x' }],
+    ['sqlite:?commandTimeoutMs=5', 'sqlite:', { commandTimeoutMs: 5 }],
+    ['quorum: redis://a , "redis://b",\n redis://c', quorum, {}],
+    ['quorum:redis://a?namespace=x redis://b;redis://c', quorum, { namespace: 'x' }],
+  ])('reads %j', (text, url, settings) => {
+    expect(splitSettings(text)).toEqual({ url, settings })
+    const added = { namespace: 'y', prefix: '&?#%=, @' }
+    expect(splitSettings(withSettings(text, added))).toEqual({
+      url,
+      settings: { ...settings, ...added },
+    })
+  })
+
+  it.each([
+    ['redis://a?connectTimeoutMs=s3cret', 'invalid connectTimeoutMs'],
+    ['redis://a?prefix=%s3cret', 'incomplete % escape'],
+    ['postgres://a/b?application_name=x?namespace=y', 'second "?"'],
+    ['quorum:redis://a?prefix=x,redis://b?prefix=y,redis://c', 'two different values'],
+  ])('rejects %s', (url, cause) => expectRejection(() => splitSettings(url), cause))
+
+  it('lets options override the URL', async () => {
+    const url = 'memory:?namespace=url&requestTimeoutMs=7'
+    await using holdfast = await connect(url, { namespace: 'option', requestTimeoutMs: undefined })
+    expect(holdfast.location.namespace).toBe('option')
+    expect(holdfast.runtime.requestTimeoutMs).toBe(7)
+  })
+
+  it('never drops a namespace that is passed to an engine', () => {
+    expect(() => sqlite({ path: 'sqlite:?namespace=a' })).toThrow('cannot apply')
+  })
+
+  it('documents every setting with its flag', () => {
+    const page = readFileSync(
+      new URL('../../docs/reference/connecting.md', import.meta.url),
+      'utf8',
+    )
+    for (const { name, flag } of SETTINGS) expect(page).toMatch(new RegExp(`${name}.*--${flag}`))
+  })
+
+  it.each([
+    [{}, '', '', 10_000],
+    [{ commandTimeoutMs: 30_000 }, '', '', 30_000],
+    [{}, '', '7\n', 7000],
+    [{}, 'connect_timeout=3', '7', 3000],
+    [{}, 'connect_timeout=0', '7', 2_147_483_647],
+    [{ connectTimeoutMs: 5 }, 'connect_timeout=3', '7', 5],
+  ])('chooses the connect timeout from %j, %j and %j', (options, query, variable, ms) => {
+    vi.stubEnv('PGCONNECT_TIMEOUT', variable)
+    expect(readOptions(options, `postgres://a/b?${query}`).connectTimeoutMs).toBe(ms)
+  })
+})
+
+describe('mistyped URLs', () => {
+  it.each([
+    ['host=db.example password=s3cret dbname=shop', 'libpq'],
+    ['cache.example:6380,password=s3cret=,ssl=True,abortConnect=False', 'rediss://:password@'],
+    ['Server=db.example;Database=shop;User Id=app;Password=s3cret;', 'ADO.NET'],
+    ['jdbc:postgresql://db.example/shop?password=s3cret', 'JDBC'],
+    ['REDIS_URL=redis://:s3cret@cache.example', 'variable name'],
+    ['"redis://:s3cret@cache.example', 'quote'],
+    ['$REDIS_URL', 'unexpanded'],
+    ['./locks.db', 'sqlite:/'],
+  ])('explains %s', (url, cause) => expectRejection(() => engineNameOf(url), cause))
+
+  const passwords = ['', '123', 'ab', 'a@b'].flatMap((start) =>
+    ['/', '?', '#'].map((sign) => `${start}${sign}s3cret`),
+  )
+  it.each([...passwords, '1?a=s3cret'])('asks to encode the password %s', (password) => {
+    expectRejection(() => parseRedisUrl(`redis://app:${password}@cache.example:6379`), '%2F')
+    expectRejection(() => checkUrl('URL', `postgres://app:${password}@db.example/shop`), '%2F')
+  })
+
+  it.each([
+    ['postgres://app@corp:p@ss@db:5432/shop', 'postgres://db:5432/shop'],
+    ['postgres://db:5432/shop?user=app@corp.example&password=a@b/c', 'postgres://db:5432/shop'],
+    ['postgres://db:5432/shop@eu', 'postgres://db:5432/shop@eu'],
+    ['postgres://app:pw@/shop?host=/run/user@1/pg', 'postgres:///shop?host=/run/user@1/pg'],
+  ])('still accepts %s', (url, address) => {
+    checkUrl('URL', url)
+    expect(addressOf(url)).toBe(address)
+  })
+})
+
+describe('SQLite paths', () => {
+  beforeEach(() => {
+    const [previous, folder] = [process.cwd(), mkdtempSync(join(tmpdir(), 'holdfast-paths-'))]
+    process.chdir(folder)
+    return () => {
+      process.chdir(previous)
+      rmSync(folder, { recursive: true })
+    }
+  })
+
+  const literal = ['~/a.db', '$HOME/a.db', '%APPDATA%/a.db', ' /a.db', 'a.db?mode=rwc', 'a.db # x']
+
+  it.each(literal)('rejects %j and creates nothing', async (path) => {
+    await expect(connect(`sqlite:${path}`)).rejects.toThrow('plain absolute path')
+    expect(readdirSync('.')).toEqual([])
+  })
+
+  it.each([...literal, 'a.db?commandTimeoutMs=900'])('keeps using an existing %j', async (path) => {
+    const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    await using earlier = createHoldfast({ engine: await connectSqlite(`./${path}`) })
+    await earlier.mutex('a').acquire()
+    await using current = await connect(`sqlite:${path}`)
+    expect(await current.mutex('a').tryAcquire()).toBeNull()
+    const finding = expect.objectContaining({ code: 'literal-path' })
+    expect(warning).toHaveBeenCalledWith(expect.any(String), finding)
+    expect(await current.diagnose()).toContainEqual(finding)
+  })
+
+  it('opens a folder named ~ on request', async () => {
+    await (await connect('sqlite:./~/a.db')).close()
+    expect(readdirSync('~')).toContain('a.db')
+  })
+})

@@ -1,0 +1,112 @@
+import { MAX_MS } from '../../../core/options/options.ts'
+import { responsiveNow, startTimeout } from '../../../core/timing/timeout.ts'
+import { systemClock } from '../../../system/clock.ts'
+import { closeConnection, loadPg, type PgConnection, type Pool } from './pg-connections.ts'
+import { createPoolQuery } from './pg-pool.ts'
+import type { Query } from './query.ts'
+
+interface PoolSettings {
+  readonly size: number
+  readonly commandTimeoutMs: number
+  readonly connectTimeoutMs: number
+}
+
+/** The pool of an engine that was given a URL. */
+export class OwnPool {
+  readonly query: Query
+  readonly #pool: Pool
+  readonly #settings: PoolSettings
+  readonly #open = new Set<PgConnection>()
+  /** Connection attempts with their start times, oldest first. */
+  readonly #attempts = new Map<PgConnection, number>()
+  #connecting: Promise<void> | undefined
+  #settleConnecting: ((error?: Error) => void) | undefined
+
+  constructor(url: string, settings: PoolSettings) {
+    const { size, commandTimeoutMs, connectTimeoutMs } = settings
+    const pg = loadPg()
+    const track = (connection: PgConnection): void => this.#track(connection)
+    // The pool's own events omit connections that are still being established.
+    class TrackedClient extends pg.Client {
+      constructor(options: object) {
+        super(options)
+        track(this)
+      }
+    }
+    this.#settings = settings
+    this.#pool = new pg.Pool({
+      Client: TrackedClient,
+      connectionString: url,
+      max: size,
+      fallback_application_name: 'holdfast',
+      // Only bounds the queue during an outage: this timer of pg also counts a blocked event loop.
+      connectionTimeoutMillis: Math.min(
+        MAX_MS,
+        Math.max(commandTimeoutMs, connectTimeoutMs) + 60_000,
+      ),
+      keepAlive: true,
+    })
+    // Without a handler, an error on an idle connection would crash the process.
+    this.#pool.on('error', () => undefined)
+    const query = createPoolQuery(this.#pool, commandTimeoutMs, commandTimeoutMs)
+    this.query = (text, values) => {
+      if (this.#attempts.size === size && size > 1) this.#abortNewestAttempt()
+      return query(text, values)
+    }
+  }
+
+  /** Opens a connection if there is none. Otherwise there is nothing to await. */
+  ensureConnection(): Promise<void> | undefined {
+    if (this.#open.size > 0) return undefined
+    this.#connecting ??= new Promise<void>((resolve, reject) => {
+      const settle = (error?: Error): void => (error ? reject(error) : resolve())
+      this.#settleConnecting = settle
+      this.#pool.connect((error, connection) => {
+        connection?.release()
+        settle(error)
+      })
+    }).finally(() => {
+      this.#connecting = undefined
+    })
+    return this.#connecting
+  }
+
+  async close(): Promise<void> {
+    this.#settleConnecting?.(new Error('the pool was closed'))
+    const connections = [...this.#open, ...this.#attempts.keys()]
+    await Promise.all([this.#pool.end(), ...connections.map(closeConnection)])
+  }
+
+  #track(connection: PgConnection): void {
+    const { connectTimeoutMs } = this.#settings
+    const onTimeout = (): void => abort(connection, `no connection within ${connectTimeoutMs} ms`)
+    const timer = startTimeout(systemClock, onTimeout, connectTimeoutMs)
+    this.#attempts.set(connection, responsiveNow(systemClock))
+    connection.on('connect', () => {
+      timer.cancel()
+      this.#attempts.delete(connection)
+      this.#open.add(connection)
+      this.#settleConnecting?.()
+    })
+    connection.on('error', () => this.#open.delete(connection))
+    connection.on('end', () => {
+      timer.cancel()
+      this.#attempts.delete(connection)
+      this.#open.delete(connection)
+    })
+  }
+
+  /**
+   * Attempts that hang during a failover must not fill the pool until leases expire. The older ones
+   * continue, in case the server is only slow.
+   */
+  #abortNewestAttempt(): void {
+    const [connection, startedAt] = [...this.#attempts].at(-1) as [PgConnection, number]
+    if (responsiveNow(systemClock) - startedAt < this.#settings.commandTimeoutMs) return
+    abort(connection, 'connection timeout')
+  }
+}
+
+function abort({ connection }: PgConnection, reason: string): void {
+  connection?.stream?.destroy(new Error(reason))
+}

@@ -1,0 +1,156 @@
+import { MAX_MS } from '../../core/options/options.ts'
+import { unquote } from '../../system/env.ts'
+import { loadPackage } from '../../system/packages.ts'
+
+export type SettingName =
+  | 'namespace'
+  | 'prefix'
+  | 'connectTimeoutMs'
+  | 'commandTimeoutMs'
+  | 'requestTimeoutMs'
+  | 'closeTimeoutMs'
+  | 'nodeTimeoutMs'
+  | 'fenceTtlMs'
+
+export type Settings = { [Name in SettingName]?: Name extends `${string}Ms` ? number : string }
+
+interface Setting {
+  /** The name of the option and of the URL parameter. */
+  readonly name: SettingName
+  readonly flag: string
+  /** Set only for a duration. */
+  readonly minMs?: number
+  readonly help: string
+}
+
+/** The connection settings that work as an option, as a URL parameter and as a CLI flag. */
+export const SETTINGS: readonly Setting[] = [
+  { name: 'namespace', flag: 'namespace', help: 'Use a separate set of locks, such as staging.' },
+  { name: 'prefix', flag: 'prefix', help: "Redis key prefix. Use '' to share locks with SET NX." },
+  { name: 'connectTimeoutMs', flag: 'connect-timeout', minMs: 1, help: 'Timeout for connecting.' },
+  { name: 'commandTimeoutMs', flag: 'command-timeout', minMs: 1, help: 'Timeout for one reply.' },
+  {
+    name: 'requestTimeoutMs',
+    flag: 'request-timeout',
+    minMs: 1,
+    help: 'How long a request is retried.',
+  },
+  { name: 'closeTimeoutMs', flag: 'close-timeout', minMs: 1, help: 'Timeout for disconnecting.' },
+  { name: 'nodeTimeoutMs', flag: 'node-timeout', minMs: 1, help: 'Timeout for one quorum node.' },
+  {
+    name: 'fenceTtlMs',
+    flag: 'fence-ttl',
+    minMs: 1000,
+    help: 'How long fencing tokens are stored.',
+  },
+]
+
+/** Separates the URLs of a quorum. A password can contain a comma or space, but not `://`. */
+export const URL_SEPARATOR: RegExp = /(?:\s*[,;]\s*|\s+)(?=["']?[a-z][a-z0-9+.-]*:\/\/)/i
+
+/** The node URLs of a `quorum:` URL. */
+export function quorumUrls(url: string): string[] {
+  return url.slice('quorum:'.length).trim().split(URL_SEPARATOR).map(unquote)
+}
+
+/**
+ * Separates the `SETTINGS` from a URL, and removes surrounding quotes and whitespace. Other
+ * parameters stay as they were written. In a quorum, a setting on one node applies to all.
+ */
+export function splitSettings(text: string): { url: string; settings: Settings } {
+  const url = unquote(text)
+  const settings: Settings = {}
+  if (/^quorum:/i.test(url)) {
+    const nodes = quorumUrls(url).map((node) => extract(node, settings))
+    return { url: `quorum:${nodes.join(',')}`, settings }
+  }
+  return { url: isLiteralFile(url) ? url : extract(url, settings), settings }
+}
+
+/** Adds settings to a URL, replacing those that it already has. */
+export function withSettings(text: string, overrides: Settings): string {
+  const { url, settings } = splitSettings(text)
+  const query = Object.entries({ ...settings, ...overrides })
+    .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
+    .join('&')
+  if (isSqlite(url)) return `${url}?${query}`
+  const last = url.split(URL_SEPARATOR).at(-1) as string
+  return url.replace(/(?=#)|$/, `${/^[^#]*\?/.test(last) ? '&' : '?'}${query}`)
+}
+
+/** Fills in the options that are not set. */
+export function withDefaults<T extends object>(options: T, settings: Settings): T {
+  const missing = Object.entries(settings).filter(
+    ([name]) => Reflect.get(options, name) === undefined,
+  )
+  if (missing.length === 0) return options
+  // The prototype keeps the getters of a configuration class.
+  return Object.setPrototypeOf({ ...options, ...Object.fromEntries(missing) }, options) as T
+}
+
+/** Applies the settings of a URL that was passed directly to an engine's entry point. */
+export function readEngineUrl<T extends object>(text: string, options: T): [string, T] {
+  const { url, settings } = splitSettings(text)
+  if (settings.namespace === undefined) return [url, withDefaults(options, settings)]
+  throw new TypeError(
+    'The connection URL has a namespace, which an engine cannot apply by itself. Pass the URL to ' +
+      'connect(), or use createHoldfast({ engine, namespace }).',
+  )
+}
+
+function isSqlite(url: string): boolean {
+  return /^sqlite:/i.test(url)
+}
+
+/** Version 0.1 made the query part of the file name, and its processes may still use that file. */
+function isLiteralFile(url: string): boolean {
+  if (!isSqlite(url) || !url.includes('?')) return false
+  // A static import would slow down the start of every program.
+  const fs = loadPackage('node:fs') as { existsSync(path: string): boolean }
+  return fs.existsSync(url.slice('sqlite:'.length))
+}
+
+/** Moves the URL's settings into `settings`, and returns the rest of the URL. */
+function extract(url: string, settings: Record<string, string | number>): string {
+  const pattern = isSqlite(url) ? /^(.*)\?(.*)$/s : /^([^?#]*)\?([^#]*)(.*)$/s
+  const [, base, query, fragment = ''] = pattern.exec(url) ?? []
+  if (query === undefined) return url
+  const others: string[] = []
+  for (const pair of query.split('&')) {
+    const [key = ''] = pair.split('=')
+    // `pg` would silently ignore a namespace in the wrong case.
+    const setting = SETTINGS.find(({ name }) => name.toLowerCase() === key.trim().toLowerCase())
+    if (setting === undefined) {
+      others.push(pair)
+      continue
+    }
+    const value = parseValue(setting, pair.slice(key.length + 1))
+    if ((settings[setting.name] ?? value) !== value) {
+      throw invalid(`has two different values for ${setting.name}. Set it once`)
+    }
+    settings[setting.name] = value
+  }
+  if (others.some((pair) => /\?namespace=/i.test(pair))) throw invalid(SECOND_QUERY)
+  return `${base}${others.length > 0 ? '?' : ''}${others.join('&')}${fragment}`
+}
+
+const SECOND_QUERY = 'has a second "?". Join parameters with "&", as in ?a=1&namespace=staging'
+
+function parseValue({ name, minMs }: Setting, text: string): string | number {
+  if (text.includes('?')) throw invalid(SECOND_QUERY)
+  if (minMs !== undefined) {
+    const ms = /^\d+(\.\d+)?$/.test(text) ? Math.ceil(Number(text)) : 0
+    if (ms >= minMs && ms <= MAX_MS) return ms
+    throw invalid(`has an invalid ${name}. Write ${minMs} to ${MAX_MS} ms, as in ${name}=5000`)
+  }
+  try {
+    return decodeURIComponent(unquote(text))
+  } catch {
+    throw invalid(`has an incomplete % escape in ${name}. Write %25 for the sign itself`)
+  }
+}
+
+/** Never quotes a value, which could be part of an unescaped password. */
+function invalid(problem: string): TypeError {
+  return new TypeError(`The connection URL ${problem}.`)
+}

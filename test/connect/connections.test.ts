@@ -1,0 +1,156 @@
+// @module-tag redis
+// @module-tag postgresql
+import { X509Certificate } from 'node:crypto'
+import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect, createHoldfast, type Holdfast } from 'holdfast'
+import pg from 'pg'
+import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { type Certificates, makeCertificates } from '../support/certificates.ts'
+import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
+import { freePort, startServer } from '../support/servers.ts'
+import { until } from '../support/until.ts'
+import { startRelay } from './relay.ts'
+
+const NEVER_MS = 600_000
+
+let postgres: RunningPostgres
+let certificates: Certificates
+
+beforeAll(async () => {
+  ;[postgres, certificates] = await Promise.all([startPostgres(), makeCertificates()])
+  const { uid, gid } = statSync(postgres.data)
+  for (const [name, file] of Object.entries({ crt: certificates.cert, key: certificates.key })) {
+    writeFileSync(join(postgres.data, `server.${name}`), readFileSync(file), { mode: 0o600 })
+    chownSync(join(postgres.data, `server.${name}`), uid, gid)
+  }
+  writeFileSync(join(postgres.data, 'postgresql.conf'), 'ssl=on\n', { flag: 'a' })
+  await postgres.stop('in order')
+  await postgres.start()
+  return async () => {
+    await Promise.all([postgres[Symbol.asyncDispose](), certificates.remove()])
+  }
+})
+
+async function startRedis(args: string[] = []) {
+  const server = await startServer({ args })
+  onTestFinished(() => server.stop())
+  return server
+}
+
+const work = (holdfast: Holdfast) => holdfast.mutex('a').run(() => 'done')
+
+it('connects over TLS with a round trip of 180 ms and a login of 1.2 s', async () => {
+  const relay = await startRelay(postgres.url, 1200, 90)
+  const url = `${relay.url}?sslmode=verify-full&sslrootcert=${certificates.ca}`
+  await using holdfast = await connect(url)
+  expect(await work(holdfast)).toBe('done')
+})
+
+it('waits for a server that needs over 5 s to wake', async () => {
+  const redis = await startRelay((await startRedis()).url, NEVER_MS)
+  const relay = await startRelay(postgres.url, 0)
+  await using idle = await connect(relay.url)
+  relay.connectMs = 6000
+  relay.disconnect()
+  const pool = new pg.Pool({ connectionString: relay.url, max: 1 })
+  await using lazy = createHoldfast({ url: relay.url })
+  const fresh = [relay.url, pool, redis.url].map(async (target) => {
+    await using holdfast = await connect(target as string)
+    return await work(holdfast)
+  })
+  await until(() => redis.connections > 0, { what: 'the first attempt' })
+  redis.connectMs = 0
+  expect(await Promise.all([...fresh, work(lazy), work(idle)])).toEqual(Array(5).fill('done'))
+  await pool.end()
+})
+
+it('names the setting if connecting times out', async () => {
+  const { url } = await startRelay(postgres.url, NEVER_MS)
+  await expect(connect(`${url}?connect_timeout=1`)).rejects.toThrow(/1000 ms.*connectTimeoutMs/)
+})
+
+it('keeps requestTimeoutMs and recovers while connection attempts hang', async () => {
+  await (await connect(postgres.url)).close()
+  const relay = await startRelay(postgres.url, NEVER_MS)
+  const url = `${relay.url}?connect_timeout=0&connection_limit=3&requestTimeoutMs=100`
+  await using holdfast = createHoldfast({ url })
+  await expect(holdfast.inspect('a')).rejects.toMatchObject({ transient: true })
+  await until(() => relay.connections >= 2, { what: 'a full pool' })
+  relay.connectMs = 0
+  await until(() => holdfast.inspect('a').then(() => true), { what: 'a new connection' })
+})
+
+it.each(['postgres', 'redis'])('abandons a lazy connection to %s on close', async (engine) => {
+  const relay = await startRelay((engine === 'redis' ? await startRedis() : postgres).url, NEVER_MS)
+  const holdfast = createHoldfast({
+    url: relay.url,
+    connectTimeoutMs: NEVER_MS,
+    closeTimeoutMs: 50,
+  })
+  const call = work(holdfast).catch((error: unknown) => error)
+  await until(() => relay.sockets.size > 0, { what: 'an attempt' })
+  await holdfast.close()
+  expect(await call).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  await until(() => relay.sockets.size === 0, { what: 'the socket to close' })
+})
+
+it('connects lazily once the server is up', async () => {
+  const server = await startRedis()
+  await server.kill()
+  await using holdfast = createHoldfast({ url: server.url, requestTimeoutMs: 100 })
+  await expect(work(holdfast)).rejects.toThrow('ECONNREFUSED')
+  expect(holdfast.location).toEqual({ engine: 'redis', address: server.url, prefix: 'holdfast:' })
+  await server.start()
+  await until(() => work(holdfast), { what: 'a lock' })
+})
+
+it('connects to a quorum with slow logins and one node that never responds', async () => {
+  const urls = await Promise.all(
+    [4000, 4000, NEVER_MS].map(async (ms) => (await startRelay((await startRedis()).url, ms)).url),
+  )
+  const timeouts = { nodeTimeoutMs: 3000, commandTimeoutMs: 3000, connectTimeoutMs: NEVER_MS }
+  await using holdfast = await connect(`quorum:${urls.join(', ')}`, timeouts)
+  expect(await work(holdfast)).toBe('done')
+})
+
+it.each([1, 2, 3])('stays within connection_limit=%i', async (limit) => {
+  const relay = await startRelay(postgres.url, 0)
+  await using holdfast = await connect(
+    `${relay.url}?connection_limit=${limit}&commandTimeoutMs=20000`,
+  )
+  await Promise.all(Array.from({ length: 12 }, () => work(holdfast)))
+  await holdfast.diagnose()
+  expect(relay.connections).toBe(limit)
+})
+
+it('explains unusable certificate files, unless they are not needed', async () => {
+  const port = await freePort()
+  await startRedis(certificates.serverArgs(port, 'ask not'))
+  const redis = `rediss://127.0.0.1:${port}`
+  const pem = readFileSync(certificates.ca, 'utf8')
+  const file = `${certificates.ca}.variant`
+  const urls = [`${redis}?ca=${file}`, `${postgres.url}?sslrootcert=${file}`] as const
+  const variants = {
+    empty: '',
+    DER: new X509Certificate(pem).raw,
+    'UTF-16': Buffer.from(pem, 'utf16le'),
+    'line breaks': pem.replaceAll('\n', '\\n'),
+  }
+  for (const [cause, contents] of Object.entries(variants)) {
+    writeFileSync(file, contents)
+    for (const url of urls) await expect(connect(url)).rejects.toThrow(cause)
+  }
+  await (await connect(`${urls[0]}&rejectUnauthorized=false`)).close()
+  await (await connect(`${urls[1]}&sslmode=disable`)).close()
+  await expect(connect(redis, { tls: { ca: certificates.ca } })).rejects.toThrow('file path')
+  await expect(connect(redis, { tls: { key: '' } })).rejects.toThrow('tls.key is empty')
+  writeFileSync(file, `\uFEFF${pem.replaceAll('\n', '\r\n')}`)
+  for (const url of urls) await (await connect(url)).close()
+})
+
+it('points out a newline in a rejected password', async () => {
+  const server = await startRedis()
+  await server.call('config', 'set', 'requirepass', 's3cret')
+  await expect(connect(server.url, { password: 's3cret\n' })).rejects.toThrow('newline')
+})
