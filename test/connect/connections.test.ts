@@ -43,18 +43,18 @@ const work = (holdfast: Holdfast) => holdfast.mutex('a').run(() => 'done')
 it('connects over TLS with a round trip of 180 ms and a login of 1.2 s', async () => {
   const relay = await startRelay(postgres.url, 1200, 90)
   const url = `${relay.url}?sslmode=verify-full&sslrootcert=${certificates.ca}`
-  await using holdfast = await connect(url)
+  await using holdfast = await connect(url, { requestTimeoutMs: 20_000 })
   expect(await work(holdfast)).toBe('done')
 })
 
 it('waits for a server that needs over 5 s to wake', async () => {
   const redis = await startRelay((await startRedis()).url, NEVER_MS)
   const relay = await startRelay(postgres.url, 0)
-  await using idle = await connect(relay.url)
+  await using idle = await connect(relay.url, { commandTimeoutMs: 2700 })
   relay.connectMs = 6000
   relay.disconnect()
   const pool = new pg.Pool({ connectionString: relay.url, max: 1 })
-  await using lazy = createHoldfast({ url: relay.url })
+  await using lazy = createHoldfast({ url: relay.url, commandTimeoutMs: 2700 })
   const fresh = [relay.url, pool, redis.url].map(async (target) => {
     await using holdfast = await connect(target as string)
     return await work(holdfast)

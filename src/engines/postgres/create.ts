@@ -34,7 +34,8 @@ export function createEngineForClient(
   // Bypass Drizzle and TypeORM if they wrap a `pg` pool.
   const pool = isPgPool(inner) ? inner : undefined
   const clientQuery = createQuery(pool ?? client, 'postgres', commandTimeoutMs)
-  const query: Query = (text, values) => runOutsideContext(() => clientQuery(text, values))
+  const query: Query = (text, values, timeoutMs) =>
+    runOutsideContext(() => clientQuery(text, values, timeoutMs))
   const queryOthers: Query = (text, values) =>
     runOutsideContext(() =>
       queryOtherConnections(inner, inlineParameters(text, values), commandTimeoutMs),

@@ -111,7 +111,7 @@ export class PostgresEngine implements Engine {
     for (let attempt = 1; ; attempt++) {
       const startedAt = responsiveNow(systemClock)
       try {
-        if (attempt === 1) await this.#executor.connect(task)
+        await this.#executor.connect(task)
         return await this.#handshake(task)
       } catch (error) {
         // A migration that blocks the schema has often finished by the next attempt.

@@ -36,6 +36,8 @@ export interface ExecutorSettings {
 interface ReplyOptions<T> {
   /** Applies if it is shorter than `commandTimeoutMs`. */
   readonly timeoutMs?: number
+  /** Replaces `commandTimeoutMs`. */
+  readonly limitMs?: number
   /** Receives a reply that arrives after the statement timed out. */
   readonly onLate?: (reply: T) => void
 }
@@ -155,7 +157,7 @@ export class Executor {
           continue
         }
         if (!MISSING_OBJECT.test(state) || attempt > 1) throw error
-        await this.#installSchema()
+        await this.#installSchema(task)
       }
     }
   }
@@ -165,13 +167,22 @@ export class Executor {
   }
 
   async upgradeSchema(task: PostgresTask): Promise<void> {
-    if ((await this.query(task, IS_PUBLISHED)).length === 0) await this.#installSchema()
+    if ((await this.query(task, IS_PUBLISHED)).length === 0) await this.#installSchema(task)
   }
 
-  async #installSchema(): Promise<void> {
+  async #installSchema(trigger: PostgresTask): Promise<void> {
+    // The error that revealed the missing schema also closed its connection.
+    await this.reconnect(trigger)
+    const { query, commandTimeoutMs, connectTimeoutMs } = this.#settings
+    // Sending the schema takes several round trips, so it counts as part of connecting.
+    const limitMs = Math.max(
+      commandTimeoutMs,
+      trigger.operation === 'connect' ? connectTimeoutMs : 0,
+    )
     // Calls for different locks share one installation, so its error names no lock.
     const task = { operation: 'install', lock: undefined }
-    this.#installing ??= this.query(task, this.#setLockTimeout + postgresSchema()).finally(() => {
+    const install = () => query(this.#setLockTimeout + postgresSchema(), [], limitMs)
+    this.#installing ??= this.#run(task, install, { limitMs }).finally(() => {
       this.#installing = undefined
     })
     await this.#installing
@@ -186,8 +197,8 @@ export class Executor {
 
   /** Runs one statement. Rejects with `EngineError` if it fails or times out. */
   #run<T>(task: PostgresTask, send: () => Promise<T>, options?: ReplyOptions<T>): Promise<T> {
-    const { commandTimeoutMs } = this.#settings
-    const timeoutMs = Math.min(commandTimeoutMs, options?.timeoutMs ?? commandTimeoutMs)
+    const limitMs = options?.limitMs ?? this.#settings.commandTimeoutMs
+    const timeoutMs = Math.min(limitMs, options?.timeoutMs ?? limitMs)
     const sentAt = responsiveNow(systemClock)
     let delayMs = this.#poolDelay.estimateMs(sentAt)
     // Hot path: one promise covers the reply, the timeout and close().

@@ -17,6 +17,8 @@ export class OwnPool {
   readonly #pool: Pool
   readonly #settings: PoolSettings
   readonly #open = new Set<PgConnection>()
+  /** Also includes those that are connecting or closing. */
+  readonly #all = new Set<PgConnection>()
   /** Connection attempts with their start times, oldest first. */
   readonly #attempts = new Map<PgConnection, number>()
   #connecting: Promise<void> | undefined
@@ -48,10 +50,12 @@ export class OwnPool {
     })
     // Without a handler, an error on an idle connection would crash the process.
     this.#pool.on('error', () => undefined)
+    // A failed statement's connection is unusable long before its socket has closed.
+    this.#pool.on('release', (error, connection) => error && this.#open.delete(connection))
     const query = createPoolQuery(this.#pool, commandTimeoutMs, commandTimeoutMs)
-    this.query = (text, values) => {
+    this.query = (text, values, timeoutMs) => {
       if (this.#attempts.size === size && size > 1) this.#abortNewestAttempt()
-      return query(text, values)
+      return query(text, values, timeoutMs)
     }
   }
 
@@ -73,14 +77,14 @@ export class OwnPool {
 
   async close(): Promise<void> {
     this.#settleConnecting?.(new Error('the pool was closed'))
-    const connections = [...this.#open, ...this.#attempts.keys()]
-    await Promise.all([this.#pool.end(), ...connections.map(closeConnection)])
+    await Promise.all([this.#pool.end(), ...[...this.#all].map(closeConnection)])
   }
 
   #track(connection: PgConnection): void {
     const { connectTimeoutMs } = this.#settings
     const onTimeout = (): void => abort(connection, `no connection within ${connectTimeoutMs} ms`)
     const timer = startTimeout(systemClock, onTimeout, connectTimeoutMs)
+    this.#all.add(connection)
     this.#attempts.set(connection, responsiveNow(systemClock))
     connection.on('connect', () => {
       timer.cancel()
@@ -93,6 +97,7 @@ export class OwnPool {
       timer.cancel()
       this.#attempts.delete(connection)
       this.#open.delete(connection)
+      this.#all.delete(connection)
     })
   }
 

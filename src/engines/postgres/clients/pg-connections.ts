@@ -26,6 +26,7 @@ interface Pg {
 export interface Pool {
   connect(callback: (error?: Error, connection?: { release(): void }) => void): void
   on(event: 'error', listener: () => void): unknown
+  on(event: 'release', listener: (error: unknown, connection: PgConnection) => void): unknown
   end(): Promise<void>
 }
 

@@ -31,8 +31,8 @@ interface Checkout {
  * the connection without reading the reply. A statement that waited for a connection for longer
  * than `maxWaitMs` is not sent.
  */
-export function createPoolQuery(pool: unknown, timeoutMs: number, maxWaitMs?: number): Query {
-  return async (text, values) => {
+export function createPoolQuery(pool: unknown, defaultMs: number, maxWaitMs?: number): Query {
+  return async (text, values, timeoutMs = defaultMs) => {
     const sendBy = maxWaitMs && responsiveNow(systemClock) + maxWaitMs
     const checkout = await checkOutAndQuery(
       pool as PgPool,

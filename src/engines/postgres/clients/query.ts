@@ -1,5 +1,10 @@
 /** Runs one statement with text parameters and resolves to its rows. */
-export type Query = (text: string, values: readonly string[]) => Promise<readonly PostgresRow[]>
+export type Query = (
+  text: string,
+  values: readonly string[],
+  /** Replaces the statement timeout of a `pg` pool. */
+  timeoutMs?: number,
+) => Promise<readonly PostgresRow[]>
 
 export type PostgresRow = Readonly<Record<string, unknown>>
 
