@@ -1,4 +1,4 @@
-import { type CommandSpec, HELP_OPTION, jsonOption, URL_OPTION } from '../common/spec.ts'
+import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
 
 export const JOBS: CommandSpec = {
   name: 'jobs',
@@ -18,7 +18,7 @@ export const JOBS: CommandSpec = {
         'of a --once-per period if that is longer.',
     },
     { name: 'forget', value: 'name', text: 'Delete the history of a job that was retired.' },
-    URL_OPTION,
+    ...CONNECTION_OPTIONS,
     jsonOption('each job'),
     HELP_OPTION,
   ],
