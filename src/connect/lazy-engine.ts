@@ -40,7 +40,7 @@ export function lazyEngine(options: LazyOptions): Engine {
     wait: (entry, signal) => lazy.use((engine) => engine.wait(entry, signal)),
     renew: (entries, onStatus) => lazy.use((engine) => engine.renew(entries, onStatus)),
     release: (entry, how) => lazy.use((engine) => engine.release(entry, how)),
-    inspect: (lock) => lazy.use((engine) => engine.inspect(lock)),
+    inspect: (...args) => lazy.use((engine) => engine.inspect(...args)),
     list: (query) => lazy.use((engine) => engine.list(query)),
     onLoss(listener) {
       lazy.lossListeners.add(listener)

@@ -54,8 +54,10 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
         .renew(entries.map(names.entry), (index, status) => onStatus?.(index, names.status(status)))
         .then((statuses) => statuses.map(names.status), names.rethrow),
     release: (entry, options) => engine.release(names.entry(entry), options).catch(names.rethrow),
-    inspect: (name) =>
-      engine.inspect(names.prefix + name).then((lock) => lock && { ...lock, name }, names.rethrow),
+    inspect: (name, ...rest) =>
+      engine
+        .inspect(names.prefix + name, ...rest)
+        .then((lock) => lock && { ...lock, name }, names.rethrow),
     list: (query) => names.list(query, (stored) => engine.list(stored)),
     onLoss: engine.onLoss?.bind(engine),
     recovery: engine.recovery?.bind(engine),
