@@ -39,6 +39,8 @@ export type { Lease, LeaseState } from './core/lease/lease.ts'
 export type { AcquireTrace, HoldTrace, RenewedEntry, RenewTrace } from './core/lease/traces.ts'
 export type { AllLocks, AllMember } from './core/locks/all.ts'
 export type { Election, Leader } from './core/locks/election.ts'
+export type { ValueSource } from './core/locks/get-or-create.ts'
+export type { Term } from './core/locks/lead.ts'
 export type { Leadership } from './core/locks/leadership.ts'
 export type { Lock } from './core/locks/lock.ts'
 export type { Mutex } from './core/locks/mutex.ts'
@@ -52,6 +54,7 @@ export type {
   CloseOptions,
   ForceReleaseOptions,
   HandoverOptions,
+  LeadOptions,
   LeaseOptions,
   ListOptions,
   MutexOptions,
@@ -64,4 +67,6 @@ export type {
   StatusOptions,
   TryOptions,
 } from './core/options/options.ts'
+export type { OwnedAcquireOptions, OwnedLock, OwnedOptions } from './core/owned/owned-lock.ts'
+export type { Ownership } from './core/owned/owner-entries.ts'
 export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'

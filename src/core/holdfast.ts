@@ -373,6 +373,7 @@ export class Holdfast implements AsyncDisposable {
 
   async #close(): Promise<void> {
     const runtime = this.#runtime
+    runtime.startStopping()
     if (runtime.draining) await this.#drain()
     runtime.startClosing()
     const { clock } = runtime

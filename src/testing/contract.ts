@@ -9,6 +9,7 @@ import { deadWaiters, handoff } from './contract/handoff.ts'
 import { idempotency, retriedPermits } from './contract/idempotency.ts'
 import { inspection, listing, semaphoreHolders } from './contract/inspection.ts'
 import { fairReaders, order, weights } from './contract/order.ts'
+import { ownedLocks } from './contract/owned.ts'
 import { records } from './contract/records.ts'
 import { shape } from './contract/shape.ts'
 import { EXCLUSIVE_LOCKS, SHORT_MS } from './contract/steps.ts'
@@ -109,6 +110,7 @@ export function engineContract(options: ContractOptions): void {
       retriedPermits,
       semaphoreHolders,
       listing,
+      ownedLocks,
       shape,
       capacities,
       records,

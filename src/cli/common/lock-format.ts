@@ -57,8 +57,9 @@ export function describeOwner({ about, ...entry }: HolderReport | WaiterReport):
   if ('ours' in entry && !entry.ours) return 'another program'
   const hostSuffix = host === undefined ? '' : ` on ${host}`
   const labelSuffix = label === undefined ? '' : ` (${label})`
+  const holder = about.owner === undefined ? entry.identity : `owner ${about.owner}`
   const owner = visible(
-    `${pid === undefined ? entry.identity : `process ${pid}`}${hostSuffix}${labelSuffix}`,
+    `${pid === undefined ? holder : `process ${pid}`}${hostSuffix}${labelSuffix}`,
   )
   if (entry.identity !== '') return owner
   return pid === undefined

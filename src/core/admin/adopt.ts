@@ -13,13 +13,18 @@ export async function adopt(
   policy: HoldPolicy,
 ): Promise<Lease | null> {
   runtime.assertOpen(entry.name)
-  const status = await runtime.withRetry(async (): Promise<EntryStatus> => {
-    const [status] = await runtime.engine.renew([entry])
-    if (status?.state === 'unknown') throw status.error
-    return status ?? { state: 'absent' }
-  })
+  const status = await renewEntry(runtime, entry)
   if (status.state !== 'held') return null
   const validUntil = safeDeadline(status, entry.ttlMs)
   if (validUntil <= runtime.clock.now()) return null
   return new Lease(runtime, { entry, fence: status.fence, validUntil }, policy)
+}
+
+/** Renews an entry that the scheduler does not track, with retries. */
+export async function renewEntry(runtime: Runtime, entry: QueueEntry): Promise<EntryStatus> {
+  return await runtime.withRetry(async (): Promise<EntryStatus> => {
+    const [status] = await runtime.engine.renew([entry])
+    if (status?.state === 'unknown') throw status.error
+    return status ?? { state: 'absent' }
+  })
 }

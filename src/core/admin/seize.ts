@@ -7,7 +7,7 @@ import type { Runtime } from '../lease/runtime.ts'
 import { endLockRecovery, evictHolder, inspect } from './inspection.ts'
 
 /** Smaller than every ticket that an engine issues. */
-const FRONT_TICKET = 0
+export const FRONT_TICKET = 0
 
 const POLL_MS = 50
 

@@ -144,6 +144,11 @@ export interface Guarantees {
   readonly push: boolean
   /** Locks are shared with other processes. */
   readonly shared: boolean
+  /**
+   * Supports `mutex.ownedBy`, which also needs `fifo`. Any process can renew or release a holder
+   * whose `about` starts with `{"owner":`, and once renewed, that holder outlives its process.
+   */
+  readonly owned?: boolean
   /** The supported kinds of lock. */
   readonly kinds: readonly Kind[]
   /** A sentence for `UnsupportedError` that explains why other kinds are unsupported. */

@@ -8,6 +8,8 @@ export interface OwnerInfo {
   readonly label?: string
   /** The `note` option of `campaign`. */
   readonly note?: string
+  /** The argument of `mutex.ownedBy`. Such a holder has no host or process ID. */
+  readonly owner?: string
   /** The `file:line:column` of the call, if `recordCallSite` is set. */
   readonly callSite?: string
 }
@@ -21,11 +23,12 @@ export function parseOwnerInfo(text: string): OwnerInfo {
   try {
     const value: unknown = JSON.parse(text)
     if (typeof value !== 'object' || value === null) return {}
-    const { host, pid, label, note, callSite } = value as Record<string, unknown>
+    const { host, pid, label, note, owner, callSite } = value as Record<string, unknown>
     return {
       ...(typeof host === 'string' ? { host } : {}),
       ...(typeof pid === 'number' ? { pid } : {}),
       ...(typeof label === 'string' ? { label } : {}),
+      ...(typeof owner === 'string' ? { owner } : {}),
       ...(typeof note === 'string' ? { note } : {}),
       ...(typeof callSite === 'string' ? { callSite } : {}),
     }
@@ -33,6 +36,11 @@ export function parseOwnerInfo(text: string): OwnerInfo {
     // Written by another program or an older version. An unknown owner is not an error.
     return {}
   }
+}
+
+/** Whether a `QueueEntry.about` is that of an owned lock. See `Guarantees.owned`. */
+export function isOwned(about: string): boolean {
+  return about.startsWith('{"owner":')
 }
 
 const CAPACITY_PREFIX = /^\{"of":(\d+)([,}]) ?/
@@ -57,11 +65,12 @@ export function splitCapacity(text: string): { about: string; capacity: number |
 
 export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
-  const { host, pid, label } = parseOwnerInfo(occupant.about)
+  const { host, pid, label, owner } = parseOwnerInfo(occupant.about)
   if (occupant.identity === '') {
     return 'nobody, but kept for a minimum hold, a lock delay or a guarded transaction'
   }
-  const process = pid === undefined ? occupant.identity : `process ${pid}`
+  const holder = owner === undefined ? occupant.identity : `owner ${JSON.stringify(owner)}`
+  const process = pid === undefined ? holder : `process ${pid}`
   const where = host === undefined ? '' : ` on ${host}`
   return `${process}${where}${label === undefined ? '' : ` (${label})`}`
 }

@@ -67,6 +67,7 @@ export class Runtime {
   readonly #background = new Set<Promise<void>>()
   readonly #retries = new RetryQueue()
   readonly #closing = new AbortController()
+  readonly #stopping = new AbortController()
   readonly #stopped = new AbortController()
   readonly #removeLossListener: (() => void) | undefined
 
@@ -110,6 +111,16 @@ export class Runtime {
   /** Aborts when `closed` becomes true. */
   get closing(): AbortSignal {
     return this.#closing.signal
+  }
+
+  /** Aborts as soon as `close` is called, before any draining. */
+  get stopping(): AbortSignal {
+    return this.#stopping.signal
+  }
+
+  /** Notifies work that would otherwise never finish, such as a leader's loop. */
+  startStopping(): void {
+    this.#stopping.abort(closedError())
   }
 
   /** Rejects all further calls. */

@@ -9,6 +9,7 @@ import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type CampaignOptions,
+  type LeadOptions,
   type LeaseSettings,
   leaseSettings,
   type ObserveOptions,
@@ -17,7 +18,8 @@ import {
   parseThroughOutages,
   parseTimeout,
 } from '../options/options.ts'
-import { checkObject, checkString } from '../options/validation.ts'
+import { checkFunction, checkObject, checkString } from '../options/validation.ts'
+import { lead, type Term } from './lead.ts'
 import { Leadership } from './leadership.ts'
 import { observe } from './observation.ts'
 
@@ -59,6 +61,41 @@ export class Election {
    */
   async campaign(options?: CampaignOptions): Promise<Leadership> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.campaign)
+    return await this.#campaign(options, (leadership) => leadership)
+  }
+
+  /**
+   * Campaigns through outages, and calls `work` once per term. After a lost term, it waits for
+   * `work` to settle and campaigns again.
+   *
+   * If `work` returns or throws while leading, it resigns and settles likewise. If `signal` aborts,
+   * it keeps the lease until `work` settles, then resigns and resolves; so does `close`, for up to
+   * `finishMs`. Permanent errors, such as a wrong password, reject.
+   * @example
+   * ```ts
+   * await election.lead(({ signal }) => runScheduler(signal), { signal: shutdown })
+   * ```
+   */
+  async lead<T>(
+    work: (term: Term) => T | PromiseLike<T>,
+    options: LeadOptions = {},
+  ): Promise<T | undefined> {
+    checkFunction('work', work)
+    checkObject('options', options)
+    this.#runtime.warnUnknownOptions(options, OPTIONS.lead)
+    const forever = { ...options, timeoutMs: undefined, throughOutages: true }
+    return await lead(this.#runtime, {
+      name: this.name,
+      signal: parseSignal(options),
+      work,
+      campaign: (signal, start) => this.#campaign({ ...forever, signal }, start),
+    })
+  }
+
+  #campaign<T>(
+    options: CampaignOptions | undefined,
+    start: (leadership: Leadership) => T | Promise<T>,
+  ): Promise<T> {
     const timeoutMs = parseTimeout(options)
     const settings = leaseSettings(options, this.#settings)
     const signal = parseSignal(options)
@@ -72,14 +109,14 @@ export class Election {
       throughOutages: parseThroughOutages(options),
       leaseClass: Leadership,
     }
-    return await acquireAndStart(runtime, {
+    return acquireAndStart(runtime, {
       ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
       acquire: (remainingMs) =>
         acquire(runtime, { ...request, entry: runtime.createEntry(lock), timeoutMs: remainingMs }),
       start: (result) => {
-        if (result instanceof Leadership) return result
+        if (result instanceof Leadership) return start(result)
         throw new AcquireTimeoutError(this.name, timeoutMs, result as Absent)
       },
     })

@@ -5,6 +5,7 @@ import type {
   CloseOptions,
   ForceReleaseOptions,
   HandoverOptions,
+  LeadOptions,
   LeaseOptions,
   ListOptions,
   MutexOptions,
@@ -64,6 +65,7 @@ type CallName =
   | 'tryAcquire'
   | 'tryPermits'
   | 'campaign'
+  | 'lead'
   | 'observe'
   | 'lock'
   | 'mutex'
@@ -100,6 +102,7 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
     { ...LEASE_OPTION_NAMES, signal: true, permits: true },
   ),
   campaign: optionNames<CampaignOptions>('campaign', { ...ACQUIRE_OPTION_NAMES, note: true }),
+  lead: optionNames<LeadOptions>('lead', { ...LEASE_OPTION_NAMES, signal: true, note: true }),
   observe: optionNames<ObserveOptions>('observe', { signal: true, intervalMs: true }),
   lock: optionNames<LeaseOptions>('a lock', LEASE_OPTION_NAMES),
   mutex: optionNames<MutexOptions>('mutex', { ...LEASE_OPTION_NAMES, handover: true }),

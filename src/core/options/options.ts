@@ -117,6 +117,9 @@ export interface CampaignOptions extends AcquireOptions {
   readonly note?: string | undefined
 }
 
+/** Options of `election.lead`. Its `signal` stops the campaign and the current term. */
+export type LeadOptions = Omit<CampaignOptions, 'timeoutMs' | 'throughOutages'>
+
 /** Options of `election.observe`. */
 export interface ObserveOptions {
   /** Ends the iteration, without an error. */

@@ -56,3 +56,17 @@ export function untilAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<
     void work.then(resolve, reject).finally(stop)
   })
 }
+
+/** Settles like `work`, or rejects with the signal's reason. The work itself is not cancelled. */
+export async function abortable<T>(
+  signal: AbortSignal | undefined,
+  work: () => T | PromiseLike<T>,
+): Promise<T> {
+  if (signal === undefined) return await work()
+  signal.throwIfAborted()
+  let unsubscribe!: () => void
+  return await new Promise<T>((resolve, reject) => {
+    unsubscribe = onAbort(signal, () => reject(signal.reason as Error))
+    Promise.resolve(work()).then(resolve, reject)
+  }).finally(() => unsubscribe())
+}

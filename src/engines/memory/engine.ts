@@ -34,6 +34,7 @@ const GUARANTEES: Guarantees = {
   fifo: true,
   push: true,
   shared: false,
+  owned: true,
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 

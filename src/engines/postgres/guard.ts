@@ -51,6 +51,7 @@ export async function guard(lease: Lease | AllLease, transaction: PostgresClient
   const query = createQuery(transaction, 'guard')
   if (isPostgresJs3(transaction)) warn(UNSAFE_DRIVER)
   lease.assertHeld()
+  if (leases.length === 0) return
   // Only the server knows when the transaction ends, so it must make the next grant. A lease from
   // an older copy of the package lacks the method.
   for (const member of leases) (member as Partial<Lease>).preventHandover?.()
@@ -73,7 +74,7 @@ function toLeases(lease: Lease | AllLease): readonly Lease[] {
   const isValid =
     typeof lease.assertHeld === 'function' &&
     Array.isArray(leases) &&
-    typeof (leases[0] as Lease | undefined)?.identity === 'string'
+    leases.every((member?: Lease) => typeof member?.identity === 'string')
   if (isValid) return leases as Lease[]
   throw new TypeError(`lease must be a lease of a lock or of all(), got ${formatValue(lease)}.`)
 }

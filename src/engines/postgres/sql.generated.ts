@@ -557,13 +557,13 @@ DECLARE
 BEGIN
   PERFORM holdfast.verify_1();
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
-  IF l.taken > 0 OR l.waiting > 0 THEN
+  IF l.taken > 0 OR l.waiting > 0 OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
     SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
   END IF;
   now_us := holdfast.now_1();
   IF l.name IS NULL THEN
     SELECT a_name, 'mutex', 0, 0, 0 INTO l.name, l.kind, l.fence, l.taken, l.waiting;
-  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us)) THEN
+  ELSIF (l.taken > 0 OR l.waiting > 0) AND now_us >= l.quiet_us OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
     l := holdfast.sweep_1(l, now_us);
     IF l.waiting > 0 THEN l := holdfast.admit_1(l, now_us, '', 0); END IF;
     PERFORM holdfast.save_1(l, now_us);
@@ -1172,6 +1172,7 @@ CREATE OR REPLACE FUNCTION holdfast.restore_1(INOUT l holdfast.lock, now_us bigi
 LANGUAGE plpgsql AS $restore$
 DECLARE
   r holdfast.long_lease;
+  w holdfast.waiter;
 BEGIN
   l.taken := 0;
   DELETE FROM holdfast.holder WHERE lock = l.name AND joined = 0;
@@ -1193,6 +1194,16 @@ BEGIN
           r.granted_us, 0, 0, r.about);
     END IF;
   END LOOP;
+  IF l.kind <> 'mutex' OR l.taken > 0 THEN RETURN; END IF;
+  SELECT * INTO r FROM holdfast.long_lease WHERE lock = l.name AND ends_us > now_us
+    ORDER BY granted_us DESC LIMIT 1;
+  IF starts_with(r.about, '{"owner":')
+    AND (SELECT paused_until_us FROM holdfast.state WHERE id = 1) <= now_us THEN
+    SELECT r.identity, 1, r.fence, 0, 0, r.about
+      INTO w.identity, w.permits, w.fence, w.min_hold_us, w.delay_us, w.about;
+    l := holdfast.grant_2(l, w, r.ends_us - now_us, now_us);
+    l.granted_us := r.granted_us;
+  END IF;
 END $restore$;
 
 CREATE OR REPLACE FUNCTION holdfast.save_meta_1(m holdfast.meta) RETURNS holdfast.state

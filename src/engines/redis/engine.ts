@@ -120,6 +120,7 @@ export class RedisEngine implements Engine {
       transport.onDemotion((server, info) => this.#handshakes.onDemoted(server, info))
       this.#protection = new LeaseProtection(this.#handshakes, this.#requests, settings, {
         serverOf: (name) => this.#serverOf(name),
+        renew: (entries) => this.renew(entries),
         reclaim: (entry, lease) => this.#acquire({ ...entry, wait: false }, lease),
         release: (entry, force, lease) => this.#release(entry, force, lease),
       })

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import type { EntryStatus, Held, QueueEntry, Unknown } from '../../core/contract/engine.ts'
 import { EngineError, ReplicaError, ShapeError } from '../../core/contract/errors.ts'
+import { isOwned } from '../../core/contract/owner-info.ts'
 import { POLL } from '../shared/mailboxes.ts'
 import { transientError } from './errors.ts'
 import type { Handshakes, ServerState } from './handshake.ts'
@@ -16,6 +17,7 @@ const HEARTBEAT_MS = RECLAIM_WINDOW_MS / 5
 /** The engine operations that reclaiming needs. */
 interface LeaseOperations {
   serverOf(name: string): string
+  renew(entries: readonly QueueEntry[]): Promise<unknown>
   reclaim(entry: QueueEntry, lease: HeldLease): Promise<EntryStatus>
   release(entry: QueueEntry, force: boolean, lease?: HeldLease): Promise<boolean>
 }
@@ -209,6 +211,19 @@ export class LeaseProtection {
     }
   }
 
+  /**
+   * Other processes extend and release owned locks. A renewal for the time left changes nothing,
+   * but its reply updates what this engine would reclaim.
+   */
+  #checkOwnedLocks(): void {
+    const now = this.#clock.now()
+    const entries = this.#leases
+      .watched()
+      .filter(({ entry, state }) => state === 'held' && isOwned(entry.about))
+      .map(({ entry, deadline }) => ({ ...entry, ttlMs: Math.max(1, Math.floor(deadline - now)) }))
+    if (entries.length > 0) this.#engine.renew(entries).catch(() => {})
+  }
+
   #scheduleHeartbeat(): void {
     if (this.#closed) return
     this.#heartbeat ??= this.#clock.setTimer(() => {
@@ -222,6 +237,7 @@ export class LeaseProtection {
       }
       for (const server of servers) this.#handshakes.perform(server, 'renew').catch(() => {})
       this.restoreAll()
+      this.#checkOwnedLocks()
       if (servers.size > 0) this.#scheduleHeartbeat()
     }, HEARTBEAT_MS)
   }

@@ -6,6 +6,7 @@ export const FULL_GUARANTEES: Guarantees = {
   fifo: true,
   push: true,
   shared: true,
+  owned: true,
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 

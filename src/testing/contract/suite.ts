@@ -41,6 +41,7 @@ export interface Requirements {
   readonly fifo?: true
   readonly push?: true
   readonly fence?: true
+  readonly owned?: true
   readonly loseReply?: true
   readonly records?: true
 }
@@ -70,5 +71,6 @@ export function missingGuarantee(needs: Requirements, has: Guarantees): string |
   if (needs.fifo === true && !has.fifo) return 'fifo'
   if (needs.push === true && !has.push) return 'push'
   if (needs.fence === true && !has.fence) return 'fence'
+  if (needs.owned === true && has.owned !== true) return 'owned locks'
   return undefined
 }

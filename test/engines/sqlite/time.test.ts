@@ -137,6 +137,23 @@ describe('a lease in a file', () => {
     expect((await take(open(after, files.path), 'a')).state).toBe('held')
   })
 
+  it('keeps an owned lock over reboots, until it expires by the wall clock', async () => {
+    using files = scratch()
+    const owned = queueEntry('a', { about: '{"owner":"ann"}', ttlMs: 60_000 })
+    const first = open(new Machine(), files.path)
+    await first.acquire({ ...owned, wait: false })
+    await first.renew([owned])
+    const holderAfter = async (elapsedMs: number) => {
+      const machine = new Machine()
+      machine.boot = `boot after ${elapsedMs} ms`
+      machine.wallOffsetMs += elapsedMs
+      return (await open(machine, files.path).inspect('a'))?.holders[0]
+    }
+    expect(await holderAfter(20_000)).toMatchObject({ identity: owned.identity, ttlMs: 40_000 })
+    expect(await holderAfter(50_000)).toMatchObject({ identity: owned.identity, ttlMs: 10_000 })
+    expect(await holderAfter(60_000)).toBeUndefined()
+  })
+
   it('keeps its minHoldMs by the calendar over a boot', async () => {
     using files = scratch()
     const before = new Machine()

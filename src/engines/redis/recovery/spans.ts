@@ -1,4 +1,5 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
+import { isOwned } from '../../../core/contract/owner-info.ts'
 
 /** The longest span that the server-wide recovery pause covers. */
 export const MAX_PAUSE_MS = 60_000
@@ -21,10 +22,11 @@ export function isLong(entry: QueueEntry): boolean {
 
 /**
  * Whether the lease itself has to survive data loss. Even a short minimum hold does: a scheduled
- * job would otherwise wait out the pause and run a second time.
+ * job would otherwise wait out the pause and run a second time. An owned lock does too, because it
+ * has no renewal that would reclaim it.
  */
 export function mustSurvive(entry: QueueEntry): boolean {
-  return entry.minHoldMs > 0 || isLong(entry)
+  return entry.minHoldMs > 0 || isLong(entry) || isOwned(entry.about)
 }
 
 /** The server-wide pause that this lease needs. */

@@ -6,9 +6,9 @@ import type {
   Shape,
 } from '../../../core/contract/engine.ts'
 import { ShapeError } from '../../../core/contract/errors.ts'
-import { splitCapacity } from '../../../core/contract/owner-info.ts'
+import { isOwned, splitCapacity } from '../../../core/contract/owner-info.ts'
 import type { QueueStatus } from '../../shared/queue-status.ts'
-import { EARLIER_BOOT } from '../storage/schema.ts'
+import { EARLIER_BOOT, NO_PROCESS } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
 import { cooldownEndUs, type Holder } from './holders.ts'
 import { encodeOwnerInfo, inspect, occupantOf, shapeOf } from './inspection.ts'
@@ -392,7 +392,8 @@ export class Queue {
   /** A renewal never shortens a lease. */
   #renewHolder(holder: Holder, entry: QueueEntry): QueueStatus {
     holder.expiresUs = Math.max(holder.expiresUs, this.#tx.nowUs + entry.ttlMs * 1000)
-    holder.processId = this.#tx.processId
+    holder.processId = isOwned(holder.about) ? NO_PROCESS : this.#tx.processId
+    if (holder.processId === NO_PROCESS) this.#tx.sql.addPermanentProcess.run(NO_PROCESS)
     this.#lock.update(holder)
     this.#grantWaiters()
     return this.#heldStatus(holder)

@@ -1,7 +1,7 @@
 import type { Row, SqliteConnection } from '../driver/binding.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
 import { repairOverflow } from './overflow.ts'
-import { EARLIER_BOOT, NEVER_US } from './schema.ts'
+import { EARLIER_BOOT, NEVER_US, NO_PROCESS } from './schema.ts'
 import { STATEMENTS } from './statements.ts'
 
 /** Whether the machine has rebooted since the file was last used. */
@@ -14,7 +14,7 @@ export function isNewBoot(connection: SqliteConnection, machine: MachineClock): 
   return boot === '' && (seenUs === 0 || machine.monotonicUs() < seenUs)
 }
 
-/** Removes the entries of the previous boot. Fencing tokens and minimum holds are preserved. */
+/** Removes the previous boot's entries. Fencing tokens, minimum holds and owned locks are kept. */
 export function resetAfterBoot(
   connection: SqliteConnection,
   machine: MachineClock,
@@ -33,9 +33,19 @@ export function resetAfterBoot(
     )
     .all()
   connection.exec(
-    'DELETE FROM holder; DELETE FROM waiter; DELETE FROM rest; DELETE FROM process; ' +
-      `UPDATE lock SET taken = 0, waiting = 0, quiet_us = ${NEVER_US}, holder = ''`,
+    'DELETE FROM holder; DELETE FROM waiter; DELETE FROM rest; ' +
+      `DELETE FROM process WHERE id <> ${NO_PROCESS}; ` +
+      `UPDATE lock SET taken = 0, waiting = 0, quiet_us = ${NEVER_US}, holder = '' ` +
+      `WHERE holder = '' OR process <> ${NO_PROCESS}`,
   )
+  // The remaining holders are owned locks. Like cooldowns, they continue by the wall clock.
+  const grantedUs = 'CAST(? - max(0, ? - min(fence, used_ms * 1000)) AS INTEGER)'
+  connection
+    .prepare(
+      `UPDATE lock SET granted_us = ${grantedUs}, ends_us = ends_us - granted_us + ${grantedUs}, ` +
+        "waiting = 0, quiet_us = 0 WHERE holder <> ''",
+    )
+    .run(nowUs + suspendedUs, wallMicros, nowUs + suspendedUs, wallMicros)
   for (const { lock, permits, fence, about, length, used_ms: usedMs } of cooldowns) {
     // The fencing token is the wall-clock time of the grant, unless the clock was once set ahead.
     // In that case the time of last use is the better estimate.

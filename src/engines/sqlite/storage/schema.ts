@@ -11,6 +11,9 @@ export const APPLICATION_ID = 0x484f4c44
  */
 export const EARLIER_BOOT = 'earlier boot'
 
+/** The row in `process` of all owned locks. No version reaps a process in an unknown namespace. */
+export const NO_PROCESS = -1
+
 /** The expiry time of an empty lock. The statements spell it out as 9007199254740991. */
 export const NEVER_US: number = Number.MAX_SAFE_INTEGER
 

@@ -66,6 +66,8 @@ export const STATEMENTS = {
 
   addProcess:
     'INSERT INTO process (bell, pid, started, namespace) VALUES (?, ?, ?, ?) RETURNING id',
+  addPermanentProcess: `INSERT OR IGNORE INTO process (id, bell, pid, started, namespace)
+      VALUES (?, 'owned', 0, '', 'unknown')`,
   processById: 'SELECT bell, pid, started, namespace FROM process WHERE id = ?',
   dropProcessByWakeFile: 'DELETE FROM process WHERE bell = ?',
   dropProcess: 'DELETE FROM process WHERE id = ?',

@@ -17,13 +17,13 @@ DECLARE
 BEGIN
   PERFORM holdfast.verify_1();
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
-  IF l.taken > 0 OR l.waiting > 0 THEN
+  IF l.taken > 0 OR l.waiting > 0 OR :MAY_BE_PAUSED THEN
     SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
   END IF;
   now_us := holdfast.now_1();
   IF l.name IS NULL THEN
     SELECT a_name, 'mutex', 0, 0, 0 INTO l.name, l.kind, l.fence, l.taken, l.waiting;
-  ELSIF (l.taken > 0 OR l.waiting > 0) AND (now_us >= l.quiet_us OR :MAY_BE_PAUSED) THEN
+  ELSIF (l.taken > 0 OR l.waiting > 0) AND now_us >= l.quiet_us OR :MAY_BE_PAUSED THEN
     l := holdfast.sweep_1(l, now_us);
     IF l.waiting > 0 THEN l := holdfast.admit_1(l, now_us, '', 0); END IF;
     PERFORM holdfast.save_1(l, now_us);

@@ -1,0 +1,133 @@
+import { expect, it, vi } from 'vitest'
+import { rig, watch } from '../../../test/support/rig.ts'
+import { sleep } from '../contract/clock.ts'
+
+const TIMEOUT = { code: 'HOLDFAST_ACQUIRE_TIMEOUT' }
+
+function setUp() {
+  const world = rig()
+  const process = world.process()
+  const cache: { value?: string } = {}
+  const source = {
+    get: () => cache.value,
+    create: vi.fn(async () => {
+      await sleep(world.clock, 100)
+      cache.value = 'created'
+      return cache.value
+    }),
+  }
+  return { ...world, ...process, mutex: process.holdfast.mutex('m'), cache, source }
+}
+
+it('creates once, with one grant per process, even if reads outlast the creation', async () => {
+  const { clock, process, source } = setUp()
+  const processes = [process(), process()]
+  const calls = processes.flatMap(({ holdfast }) =>
+    Array.from({ length: 200 }, (_, delayMs) => {
+      const get = async () => {
+        const value = source.get()
+        await sleep(clock, delayMs)
+        return value
+      }
+      return holdfast.mutex('m').getOrCreate({ ...source, get })
+    }),
+  )
+  await clock.advance(1000)
+  expect(new Set(await Promise.all(calls))).toEqual(new Set(['created']))
+  expect(source.create).toHaveBeenCalledOnce()
+  expect(
+    processes.flatMap(({ told }) => told.filter((event) => event === 'granted: m')),
+  ).toHaveLength(2)
+})
+
+it('treats only undefined and null as missing, and takes no lock on a hit', async () => {
+  const { mutex, told } = setUp()
+  const read = (value: unknown) => mutex.getOrCreate({ get: () => value, create: () => 'new' })
+  for (const value of [0, '', false]) expect(await read(value)).toBe(value)
+  expect(told).toEqual([])
+  expect(await read(null)).toBe('new')
+})
+
+it('shares a failure without remembering it', async () => {
+  const { clock, mutex, source } = setUp()
+  source.create.mockRejectedValueOnce('failed')
+  const calls = [1, 2].map(() => watch(mutex.getOrCreate(source)))
+  await clock.advance(0)
+  expect(calls.map(({ error }) => error)).toEqual(['failed', 'failed'])
+  const retry = mutex.getOrCreate(source)
+  await clock.advance(100)
+  expect(await retry).toBe('created')
+})
+
+it('ends only the wait of the caller that gives up, and never uses its callbacks', async () => {
+  const { clock, mutex, source } = setUp()
+  const held = await mutex.acquire()
+  const stop = new AbortController()
+  const unused = { ...source, create: () => 'wrong' }
+  const calls = [
+    mutex.getOrCreate(unused, { signal: stop.signal }),
+    ...[50, 0, 0].map((timeoutMs) => mutex.getOrCreate(unused, { timeoutMs })),
+    mutex.getOrCreate(source),
+  ].map(watch)
+  await clock.advance(50)
+  stop.abort('stop')
+  await clock.advance(0)
+  await held.release()
+  await clock.advance(100)
+  const timedOut = { error: { ...TIMEOUT, occupant: { identity: held.identity } } }
+  expect(calls).toMatchObject([
+    { error: 'stop' },
+    timedOut,
+    timedOut,
+    { error: TIMEOUT },
+    { value: 'created' },
+  ])
+})
+
+it('reads once more before a timeout, and leaves the queue', async () => {
+  const { cache, clock, holdfast, mutex, source } = setUp()
+  await mutex.acquire()
+  const call = mutex.getOrCreate(source, { timeoutMs: 50 })
+  await clock.advance(10)
+  cache.value = 'stored'
+  await clock.advance(40)
+  expect(await call).toBe('stored')
+  expect((await holdfast.inspect('m'))?.waiting).toBe(0)
+})
+
+it('times out callers that wait for a creation, but not its own caller', async () => {
+  const { clock, mutex, source } = setUp()
+  const calls = [1, 2].map(() => watch(mutex.getOrCreate(source, { timeoutMs: 50 })))
+  await clock.advance(100)
+  expect(calls).toMatchObject([{ value: 'created' }, { error: TIMEOUT }])
+})
+
+it('recovers from a hung creation after maxHoldMs', async () => {
+  const { clock, mutex, source } = setUp()
+  source.create.mockReturnValueOnce(new Promise(() => {}))
+  const hung = watch(mutex.getOrCreate(source, { maxHoldMs: 500 }))
+  await clock.advance(500)
+  const next = watch(mutex.getOrCreate(source))
+  await clock.advance(100)
+  expect([hung, next]).toMatchObject([{ error: { reason: 'overdue' } }, { value: 'created' }])
+})
+
+it('reports an outage and a close as such', async () => {
+  const { clock, process, source } = setUp()
+  const { holdfast } = process({ plan: [{ refuse: 1 }] })
+  const calls = [{ timeoutMs: 50 }, {}, { throughOutages: true }].map((options) =>
+    watch(holdfast.mutex('m').getOrCreate(source, options)),
+  )
+  await clock.advance(20_000)
+  void holdfast.close()
+  await clock.advance(5000)
+  const failed = { error: { code: 'HOLDFAST_ENGINE_FAILED' } }
+  expect(calls).toMatchObject([failed, failed, { error: { code: 'HOLDFAST_CLOSED' } }])
+})
+
+it('validates its arguments even on a hit', async () => {
+  const { mutex } = setUp()
+  const get = () => 1
+  await expect(mutex.getOrCreate({ get } as never)).rejects.toThrow('create must be a function')
+  await expect(mutex.getOrCreate({ get, create: get }, { ttlMs: 1 })).rejects.toThrow(RangeError)
+})

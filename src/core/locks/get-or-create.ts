@@ -1,0 +1,182 @@
+import { Acquisition } from '../acquire/acquire.ts'
+import type { Timer } from '../contract/clock.ts'
+import { AcquireTimeoutError } from '../contract/errors.ts'
+import type { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { asChecked, OPTIONS } from '../options/option-names.ts'
+import {
+  type AcquireOptions,
+  leaseSettings,
+  parseSignal,
+  parseThroughOutages,
+  parseTimeout,
+} from '../options/options.ts'
+import { checkFunction, checkObject } from '../options/validation.ts'
+import { abortable } from '../util/abort.ts'
+import type { Lock } from './lock.ts'
+
+/** How `getOrCreate` reads and creates a value that the application stores. */
+export interface ValueSource<T> {
+  /** Returns the stored value, or `undefined` or `null` if it is missing or stale. */
+  readonly get: () => T | null | undefined | PromiseLike<T | null | undefined>
+  /** Creates the value under the lock, stores it where `get` finds it, and returns it. */
+  readonly create: (lease: Lease) => T | PromiseLike<T>
+}
+
+/** The calls in progress, by lock name. */
+const groups = new WeakMap<Runtime, Map<string, CallGroup>>()
+
+export async function getOrCreate<T>(
+  lock: Lock,
+  source: ValueSource<T>,
+  options: AcquireOptions = {},
+): Promise<T> {
+  const { runtime, name } = lock
+  checkObject('source', source)
+  checkFunction('get', source.get)
+  checkFunction('create', source.create)
+  // Invalid options must not go unnoticed until the first miss.
+  leaseSettings(options, runtime.defaults)
+  runtime.warnUnknownOptions(options, OPTIONS.acquire)
+  const timeoutMs = parseTimeout(options)
+  const signal = parseSignal(options)
+  const throughOutages = parseThroughOutages(options)
+  runtime.assertOpen(name)
+
+  // A call that does not wait has no queue entry to share.
+  const group =
+    timeoutMs === 0 ? new CallGroup(lock, () => undefined) : sharedGroup(lock, throughOutages)
+  // Joining before the read lets a slow read share a value that is created in the meantime.
+  group.join()
+  try {
+    const get = () => abortable(signal, () => source.get())
+    const stored = await get()
+    if (isPresent(stored)) return stored
+    const outcome = await group.wait(source, { ...options, timeoutMs, signal })
+    if ('value' in outcome) return outcome.value as T
+    const late = await get()
+    if (isPresent(late)) return late
+    throw outcome.timeout
+  } finally {
+    group.leave()
+  }
+}
+
+function sharedGroup(lock: Lock, throughOutages: boolean): CallGroup {
+  const open = groups.get(lock.runtime) ?? new Map<string, CallGroup>()
+  groups.set(lock.runtime, open)
+  const key = `${throughOutages} ${lock.name}`
+  const group: CallGroup =
+    open.get(key) ?? new CallGroup(lock, () => open.get(key) === group && open.delete(key))
+  open.set(key, group)
+  return group
+}
+
+function isPresent<T>(value: T | null | undefined): value is T {
+  return value !== undefined && value !== null
+}
+
+type Outcome = { readonly value: unknown } | { readonly timeout: Error }
+
+interface Waiter {
+  readonly source: ValueSource<unknown>
+}
+
+/** Overlapping calls for one lock. They share one queue entry and its outcome. */
+class CallGroup {
+  readonly #lock: Lock
+  /** Makes later calls form a new group. */
+  readonly #seal: () => void
+  readonly #waiters = new Set<Waiter>()
+  #members = 0
+  #attempt: Promise<Outcome> | undefined
+  #cancel: AbortController | undefined
+  /** The waiter whose callbacks run under the lock. */
+  #creator: Waiter | undefined
+
+  constructor(lock: Lock, seal: () => void) {
+    this.#lock = lock
+    this.#seal = seal
+  }
+
+  join(): void {
+    this.#members += 1
+  }
+
+  leave(): void {
+    this.#members -= 1
+    if (this.#members === 0 && this.#creator === undefined) this.#seal()
+  }
+
+  async wait(
+    source: ValueSource<unknown>,
+    options: AcquireOptions & { timeoutMs: number },
+  ): Promise<Outcome> {
+    const { timeoutMs, signal } = options
+    const waiter = { source }
+    let timer: Timer | undefined
+    const timeout = new Promise<Outcome>((resolve) => {
+      if (timeoutMs === 0 || timeoutMs === Number.POSITIVE_INFINITY) return
+      timer = this.#lock.runtime.clock.setTimer(
+        () => {
+          if (this.#creator !== waiter) resolve({ timeout: this.#timeoutError(timeoutMs) })
+        },
+        timeoutMs,
+        true,
+      )
+    })
+    this.#waiters.add(waiter)
+    try {
+      return await abortable(signal, () => {
+        this.#attempt ??= this.#run(options)
+        return Promise.race([this.#attempt, timeout])
+      })
+    } finally {
+      timer?.cancel()
+      this.#waiters.delete(waiter)
+      if (this.#waiters.size === 0 && this.#creator === undefined) {
+        this.#cancel?.abort()
+        this.#attempt = undefined
+      }
+    }
+  }
+
+  async #run(options: AcquireOptions): Promise<Outcome> {
+    this.#cancel = new AbortController()
+    const { signal } = this.#cancel
+    const timeoutMs = options.timeoutMs === 0 ? 0 : Number.POSITIVE_INFINITY
+    const work = (lease: Lease): Promise<unknown> => {
+      signal.throwIfAborted()
+      return this.#create(lease)
+    }
+    try {
+      return { value: await this.#lock.run(work, asChecked({ ...options, timeoutMs, signal })) }
+    } catch (error) {
+      if (this.#creator !== undefined || !(error instanceof AcquireTimeoutError)) throw error
+      return { timeout: error }
+    }
+  }
+
+  async #create(lease: Lease): Promise<unknown> {
+    // The call that queued the entry may have given up, and its callbacks may no longer work.
+    const [creator] = this.#waiters
+    this.#creator = creator
+    const { source } = creator as Waiter
+    try {
+      // A hung callback that has lost the lock must not hold up every later call.
+      const stored = await abortable(lease.signal, () => source.get())
+      return isPresent(stored) ? stored : await abortable(lease.signal, () => source.create(lease))
+    } finally {
+      this.#seal()
+    }
+  }
+
+  /** The queue entry knows whether a holder, a recovery pause or an outage is the cause. */
+  #timeoutError(timeoutMs: number): Error {
+    const { runtime, name } = this.#lock
+    const queued = runtime.scheduler.participants.find(
+      (each): each is Acquisition => each instanceof Acquisition && each.entry.name === name,
+    )
+    return queued?.timeoutError(timeoutMs) ?? new AcquireTimeoutError(name, timeoutMs, {})
+  }
+}

@@ -1,0 +1,91 @@
+import { runAndRelease } from '../acquire/run.ts'
+import { sleep } from '../contract/clock.ts'
+import { EngineError, LeaseLostError, ReplicaError } from '../contract/errors.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { withJitter } from '../timing/backoff.ts'
+import { anySignal, onAbort } from '../util/abort.ts'
+import { liveController } from '../util/live-signal.ts'
+import type { Leadership } from './leadership.ts'
+
+const RETRY_MS = 1000
+
+/** One term as the leader. */
+export interface Term {
+  /** Aborts if leadership is lost, the `signal` of `lead` aborts, or the Holdfast closes. */
+  readonly signal: AbortSignal
+  /** The fencing token, larger than that of every earlier term. */
+  readonly fence: number
+  /** The lease of this term, for example for `guard`. */
+  readonly lease: Leadership
+}
+
+interface Candidate<T> {
+  readonly name: string
+  readonly signal: AbortSignal | undefined
+  readonly work: (term: Term) => T | PromiseLike<T>
+  /** Waits through outages, and calls `start` under a valid lease. */
+  readonly campaign: (signal: AbortSignal, start: (lease: Leadership) => Promise<T>) => Promise<T>
+}
+
+/** Serves one term after another. See `Election.lead`. */
+export async function lead<T>(
+  runtime: Runtime,
+  { name, signal, work, campaign }: Candidate<T>,
+): Promise<T | undefined> {
+  const { clock, events, random, stopping } = runtime
+  runtime.assertOpen(name)
+  const [stop, dispose] = anySignal(signal ? [signal, stopping] : [stopping])
+  try {
+    while (!stop.aborted) {
+      let term: Leadership | undefined
+      try {
+        return await campaign(stop, (lease) => {
+          term = lease
+          return runAndRelease(runtime, lease, [lease], () => serve(lease, stop, work))
+        })
+      } catch (error) {
+        if (stop.aborted && (term === undefined || isInterruption(error, stop))) break
+        if (term === undefined) {
+          if (!isTemporary(error)) throw error
+          events.emit('error', { name, error })
+          await sleep(clock, withJitter(RETRY_MS, random), stop).catch(() => undefined)
+        } else if (term.keepAlive.lossAt(clock.now()) === undefined) throw error
+        else if (!isInterruption(error, term.signal)) events.emit('error', { name, error })
+      }
+    }
+    return undefined
+  } finally {
+    dispose()
+  }
+}
+
+async function serve<T>(
+  lease: Leadership,
+  stop: AbortSignal,
+  work: Candidate<T>['work'],
+): Promise<T> {
+  stop.throwIfAborted()
+  const controller = liveController(() => lease.held)
+  const subscriptions = [stop, lease.signal].map((source) =>
+    onAbort(source, () => controller.abort(source.reason)),
+  )
+  try {
+    return await work({ signal: controller.signal, fence: lease.fence, lease })
+  } finally {
+    for (const unsubscribe of subscriptions) unsubscribe()
+  }
+}
+
+/** Whether the error only reports that the term has ended. */
+function isInterruption(error: unknown, { reason }: AbortSignal): boolean {
+  if (error === reason || error instanceof LeaseLostError) return true
+  const { name, code } = Object(error) as { name?: unknown; code?: unknown }
+  return name === 'AbortError' || code === 'HOLDFAST_CLOSED'
+}
+
+/** Missing replicas and slow replies end even a wait with `throughOutages`, but they can pass. */
+function isTemporary(error: unknown): boolean {
+  if (!(error instanceof EngineError)) return false
+  if (error.transient || error instanceof ReplicaError) return true
+  return error.outcome === 'unknown' && (error.cause === undefined || isTemporary(error.cause))
+}

@@ -1,0 +1,218 @@
+import { acquire } from '../acquire/acquire.ts'
+import type { AcquireRequest } from '../acquire/caller.ts'
+import { sleep } from '../contract/clock.ts'
+import type { Absent } from '../contract/engine.ts'
+import { AcquireTimeoutError, EngineError, quote, UnsupportedError } from '../contract/errors.ts'
+import { parseOwnerInfo } from '../contract/owner-info.ts'
+import { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { type OptionNames, optionNames } from '../options/option-names.ts'
+import {
+  type AcquireOptions,
+  type LeaseSettings,
+  MIN_TTL_MS,
+  optionalDuration,
+  parseSignal,
+  parseThroughOutages,
+  parseTimeout,
+} from '../options/options.ts'
+import { checkObject, checkString } from '../options/validation.ts'
+import { backoffMs } from '../timing/backoff.ts'
+import { abortable, anySignal } from '../util/abort.ts'
+import { OwnerEntries, type Ownership, POLL_MS } from './owner-entries.ts'
+
+const FIRST_POLL_MS = 10
+
+/** How often a call starts over because its grant ended before the engine confirmed it. */
+const MAX_ATTEMPTS = 10
+
+/** Options of `OwnedLock.tryAcquire` and `OwnedLock.extend`. */
+export type OwnedOptions = Pick<AcquireOptions, 'ttlMs' | 'signal'>
+
+/** Options of `OwnedLock.acquire`. */
+export type OwnedAcquireOptions = Pick<
+  AcquireOptions,
+  'ttlMs' | 'signal' | 'timeoutMs' | 'throughOutages'
+>
+
+const ACQUIRE = optionNames<OwnedAcquireOptions>('acquire of an owned lock', {
+  ttlMs: true,
+  signal: true,
+  timeoutMs: true,
+  throughOutages: true,
+})
+const EXTEND = optionNames<OwnedOptions>('tryAcquire and extend of an owned lock', {
+  ttlMs: true,
+  signal: true,
+})
+const RELEASE = optionNames<Pick<OwnedOptions, 'signal'>>('release of an owned lock', {
+  signal: true,
+})
+
+type Limits = Pick<AcquireRequest, 'timeoutMs' | 'signal' | 'throughOutages'>
+
+/**
+ * A mutex that belongs to a user or workflow instead of a process. Any process can act for the
+ * owner, and calls with the same owner do not exclude each other. Nothing renews the lock: it ends
+ * after its TTL or on `release`, but not when a process exits or calls `close`.
+ *
+ * `ttlMs` and `label` default to those of the mutex. Its other options do not apply.
+ */
+export class OwnedLock {
+  readonly name: string
+  readonly owner: string
+  readonly #runtime: Runtime
+  readonly #defaultTtlMs: number
+  readonly #entries: OwnerEntries
+
+  /** @internal */
+  constructor(runtime: Runtime, name: string, owner: string, settings: LeaseSettings) {
+    checkString('owner', owner)
+    if (owner === '') throw new RangeError('owner must not be empty.')
+    if (runtime.engine.guarantees.owned !== true) {
+      throw new UnsupportedError(
+        `Lock ${quote(name)} cannot have an owner on the ${runtime.engine.name} engine. ` +
+          'Use the Redis, PostgreSQL, SQLite or memory engine.',
+        name,
+      )
+    }
+    this.name = name
+    this.owner = owner
+    this.#runtime = runtime
+    this.#defaultTtlMs = settings.ttlMs
+    this.#entries = new OwnerEntries(runtime, name, owner, settings)
+  }
+
+  /**
+   * Waits until the owner holds the lock for at least `ttlMs`. If the owner already holds it, this
+   * extends it. Rejects like `Lock.acquire`. After an `EngineError` the owner may hold the lock.
+   */
+  async acquire(options: OwnedAcquireOptions = {}): Promise<Ownership> {
+    const { ttlMs, signal } = this.#parse(options, ACQUIRE)
+    const timeoutMs = parseTimeout(options)
+    const result = await this.#acquire(ttlMs, {
+      timeoutMs,
+      signal,
+      throughOutages: parseThroughOutages(options),
+    })
+    if ('state' in result) throw new AcquireTimeoutError(this.name, timeoutMs, result)
+    return result
+  }
+
+  /** Like `acquire`, but resolves to `null` if others hold the lock or a recovery pause applies. */
+  async tryAcquire(options: OwnedOptions = {}): Promise<Ownership | null> {
+    const { ttlMs, signal } = this.#parse(options, EXTEND)
+    const result = await this.#acquire(ttlMs, { timeoutMs: 0, signal })
+    return 'state' in result ? null : result
+  }
+
+  /**
+   * Makes the lock last at least `ttlMs` from now; it never shortens it. Resolves to `null` if the
+   * owner does not hold the lock. It waits while a recovery pause leaves that undecided.
+   */
+  async extend(options: OwnedOptions = {}): Promise<Ownership | null> {
+    const { ttlMs, signal } = this.#parse(options, EXTEND)
+    const identity = await abortable(signal, () => this.#entries.findAfterRecovery(signal))
+    if (identity === undefined) return null
+    return await abortable(signal, () => this.#entries.extend(identity, ttlMs))
+  }
+
+  /**
+   * Releases the lock, however often it was acquired. Resolves to `false` if the owner does not
+   * hold it. It waits while a recovery pause leaves that undecided.
+   */
+  async release(options: Pick<OwnedOptions, 'signal'> = {}): Promise<boolean> {
+    const { signal } = this.#parse(options, RELEASE)
+    const identity = await abortable(signal, () => this.#entries.findAfterRecovery(signal))
+    if (identity === undefined) return false
+    return await abortable(signal, () => this.#entries.release(identity))
+  }
+
+  #parse(options: OwnedOptions, names: OptionNames) {
+    checkObject('options', options)
+    this.#runtime.warnUnknownOptions(options, names)
+    const ttlMs = optionalDuration('ttlMs', options.ttlMs, MIN_TTL_MS) ?? this.#defaultTtlMs
+    return { ttlMs, signal: parseSignal(options) }
+  }
+
+  async #acquire(ttlMs: number, limits: Limits): Promise<Ownership | Absent> {
+    const { clock, engine } = this.#runtime
+    const deadline = clock.now() + limits.timeoutMs
+    let { timeoutMs } = limits
+    for (let attempts = 0; attempts < MAX_ATTEMPTS; ) {
+      const found = await (timeoutMs > 0
+        ? this.#wait({ ...limits, timeoutMs })
+        : this.#try(limits.signal))
+      if (typeof found !== 'string' && !(found instanceof Lease)) return found
+      try {
+        const ownership = await (typeof found === 'string'
+          ? this.#entries.extend(found, ttlMs)
+          : this.#entries.replace(found, ttlMs))
+        if (ownership !== null) return ownership
+        attempts += 1
+      } catch (error) {
+        const isOutage = error instanceof EngineError && error.transient
+        if (!isOutage || !limits.throughOutages || clock.now() >= deadline) throw error
+      }
+      timeoutMs = Math.max(0, Math.ceil(deadline - clock.now()))
+    }
+    throw new EngineError({
+      engine: engine.name,
+      operation: 'acquire',
+      outcome: 'unknown',
+      transient: false,
+      problem: `${MAX_ATTEMPTS} grants ended before they were confirmed; raise ttlMs`,
+      lock: this.name,
+    })
+  }
+
+  /** Resolves to a placeholder, or to the identity under which the owner already holds the lock. */
+  async #try(signal: AbortSignal | undefined): Promise<Lease | string | Absent> {
+    const { clock, requestTimeoutMs } = this.#runtime
+    const deadline = clock.now() + requestTimeoutMs
+    for (let polls = 0; ; polls++) {
+      const result = await acquire(this.#runtime, {
+        ...this.#entries.placeholder(),
+        timeoutMs: 0,
+        signal,
+      })
+      if (result instanceof Lease) return result
+      const { occupant } = result
+      // An engine may restore the lock after data loss only when it is inspected.
+      if (occupant === undefined)
+        return (await abortable(signal, () => this.#entries.find())) ?? result
+      const { owner, note } = parseOwnerInfo(occupant.about)
+      if (owner === this.owner) return occupant.identity
+      // Another call for this owner is two round trips from success.
+      if (note !== this.#entries.placeholderNote || clock.now() >= deadline) return result
+      await sleep(clock, backoffMs(polls, FIRST_POLL_MS, POLL_MS), signal)
+    }
+  }
+
+  /** Like `#try`, but queues the placeholder until it is granted or the owner holds the lock. */
+  async #wait({ signal, ...limits }: Limits): Promise<Lease | string | Absent> {
+    const done = new AbortController()
+    const [cancel, dispose] = anySignal(signal ? [signal, done.signal] : [done.signal])
+    let identity: string | undefined
+    const poll = async (): Promise<void> => {
+      for (let polls = 0; !cancel.aborted; polls++) {
+        // The queued call reports a lasting failure.
+        identity = await this.#entries.find().catch(() => undefined)
+        if (identity !== undefined) return done.abort()
+        await sleep(this.#runtime.clock, backoffMs(polls, FIRST_POLL_MS, POLL_MS), cancel).catch(
+          () => undefined,
+        )
+      }
+    }
+    try {
+      const request = { ...this.#entries.placeholder(), ...limits, signal: cancel }
+      return await acquire(this.#runtime, { ...request, onQueued: () => void poll() })
+    } catch (error) {
+      if (identity === undefined) throw error
+      return identity
+    } finally {
+      done.abort()
+      dispose()
+    }
+  }
+}

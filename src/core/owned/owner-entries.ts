@@ -1,0 +1,155 @@
+import type { AcquireRequest } from '../acquire/caller.ts'
+import { renewEntry } from '../admin/adopt.ts'
+import { inspect } from '../admin/inspection.ts'
+import { readRecovery } from '../admin/recovery.ts'
+import { FRONT_TICKET } from '../admin/seize.ts'
+import { sleep } from '../contract/clock.ts'
+import type { EntryStatus, QueueEntry, Shape } from '../contract/engine.ts'
+import { serializeOwnerInfo } from '../contract/owner-info.ts'
+import type { LockReport } from '../contract/report.ts'
+import { safeDeadline } from '../lease/keep-alive.ts'
+import type { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { DEFAULT_LEASE, type LeaseSettings } from '../options/options.ts'
+
+/** The longest time between two checks of whether the owner holds the lock. */
+export const POLL_MS = 250
+
+const SHAPE: Shape = { kind: 'mutex', capacity: 1 }
+
+/** The state of an owned lock after it was acquired or extended. It is plain data. */
+export interface Ownership {
+  /** The fencing token. Extending the lock, or acquiring it again while it is held, keeps it. */
+  readonly fence: number
+  /** How long the lock was guaranteed to last when the call resolved. */
+  readonly remainingMs: number
+}
+
+/**
+ * The engine calls behind one owner's lock.
+ *
+ * Another process may rely on the owner's entry as soon as it is granted, so a call that fails or
+ * gives up must never release it. A call therefore waits with a placeholder: an ordinary lease,
+ * which it can cancel safely. See "Owned locks" in docs/internals/core.md.
+ */
+export class OwnerEntries {
+  /** Marks this owner's placeholders. */
+  readonly placeholderNote: string
+  readonly #runtime: Runtime
+  readonly #name: string
+  readonly #owner: string
+  readonly #settings: LeaseSettings
+
+  constructor(runtime: Runtime, name: string, owner: string, { label }: LeaseSettings) {
+    this.placeholderNote = `acquiring for ${owner}`
+    this.#runtime = runtime
+    this.#name = name
+    this.#owner = owner
+    this.#settings = { ...DEFAULT_LEASE, label }
+  }
+
+  placeholder(): Pick<AcquireRequest, 'entry' | 'policy'> {
+    const settings = this.#settings
+    const lock = {
+      name: this.#name,
+      shape: SHAPE,
+      permits: 1,
+      settings,
+      note: this.placeholderNote,
+    }
+    return { entry: this.#runtime.createEntry(lock), policy: settings }
+  }
+
+  /** The identity under which the owner holds the lock. */
+  async find(): Promise<string | undefined> {
+    return this.#identityIn(await inspect(this.#runtime, this.#name))
+  }
+
+  /** Like `find`, but waits while the engine may still restore the lock after data loss. */
+  async findAfterRecovery(signal: AbortSignal | undefined): Promise<string | undefined> {
+    const runtime = this.#runtime
+    for (;;) {
+      const report = await inspect(runtime, this.#name)
+      if (report?.recovery === undefined || report.holders.length > 0)
+        return this.#identityIn(report)
+      if ((await readRecovery(runtime))?.scope !== 'server') return await this.find()
+      await sleep(runtime.clock, POLL_MS, signal)
+    }
+  }
+
+  /** Hands the lock from a placeholder to the owner. Resolves to `null` if another got it first. */
+  replace(placeholder: Lease, ttlMs: number): Promise<Ownership | null> {
+    const replacing = this.#replace(placeholder, ttlMs)
+    this.#runtime.trackBackground(Promise.allSettled([replacing]).then(() => undefined))
+    return replacing
+  }
+
+  async #replace(placeholder: Lease, ttlMs: number): Promise<Ownership | null> {
+    const runtime = this.#runtime
+    // Only the extension sets a long TTL, so an interrupted call does not block the lock for long.
+    let entry = this.#entry(runtime.random.identity(), Math.min(ttlMs, DEFAULT_LEASE.ttlMs))
+    try {
+      await this.#claim(entry, true).finally(() => placeholder.finish())
+      const status = await this.#renew(entry.identity, ttlMs)
+      if (status.state === 'held') return this.#toOwnership(status)
+      // The engine dropped the waiter, or the owner has already released. A delayed copy of that
+      // release must not end the next grant.
+      if (status.state === 'absent') entry = { ...entry, identity: runtime.random.identity() }
+      await this.#claim(entry, false)
+      return await this.extend(entry.identity, ttlMs)
+    } catch (error) {
+      const leaving = this.#claim({ ...entry, ttlMs: 1 }, false)
+      runtime.trackBackground(Promise.allSettled([leaving]).then(() => undefined))
+      throw error
+    }
+  }
+
+  async extend(identity: string, ttlMs: number): Promise<Ownership | null> {
+    return this.#toOwnership(await this.#renew(identity, ttlMs))
+  }
+
+  /** Forced, so that the process that acquired the lock cannot reclaim it after a failover. */
+  release(identity: string): Promise<boolean> {
+    const runtime = this.#runtime
+    const entry = this.#entry(identity, DEFAULT_LEASE.ttlMs)
+    return runtime.releaseWithRetry(() => runtime.engine.release(entry, { force: true }))
+  }
+
+  /** Unlike a release, a claim that does not wait removes a waiter but never a holder. */
+  #claim(entry: QueueEntry, wait: boolean): Promise<EntryStatus> {
+    const runtime = this.#runtime
+    return runtime.withRetry(() => runtime.engine.acquire({ ...entry, wait, ticket: FRONT_TICKET }))
+  }
+
+  #renew(identity: string, ttlMs: number): Promise<EntryStatus> {
+    return renewEntry(this.#runtime, this.#entry(identity, ttlMs))
+  }
+
+  #toOwnership(status: EntryStatus): Ownership | null {
+    if (status.state !== 'held') return null
+    const now = this.#runtime.clock.now()
+    const remainingMs = Math.floor(safeDeadline(status, status.deadline - now) - now)
+    return remainingMs > 0 ? { fence: status.fence, remainingMs } : null
+  }
+
+  #identityIn(report: LockReport | null): string | undefined {
+    return report?.holders.find(({ about }) => about.owner === this.#owner)?.identity
+  }
+
+  /** It names no process, because the lock belongs to none. */
+  #entry(identity: string, ttlMs: number): QueueEntry {
+    const { label } = this.#settings
+    return {
+      name: this.#name,
+      shape: SHAPE,
+      permits: 1,
+      identity,
+      ttlMs,
+      waitTtlMs: DEFAULT_LEASE.ttlMs,
+      grantTtlMs: ttlMs,
+      minHoldMs: 0,
+      lockDelayMs: 0,
+      about: serializeOwnerInfo({ owner: this.#owner, ...(label !== undefined && { label }) }),
+    }
+  }
+}

@@ -1,0 +1,51 @@
+// @module-tag redis
+import type { Engine, Holdfast } from 'holdfast'
+import { expect, it, vi } from 'vitest'
+import { startServer } from '../../../support/servers.ts'
+import { until } from '../../../support/until.ts'
+import { endFirstPause, HOUR_MS, promote, protectedClient } from './support.ts'
+
+const lock = (holdfast: Holdfast, name: string) =>
+  holdfast.mutex(name, { ttlMs: HOUR_MS }).ownedBy('ann')
+
+it('keeps an owned lock through a promotion, and does not restore a released one', async () => {
+  await using server = await startServer()
+  await endFirstPause(server.url)
+  await using exited = await protectedClient(server.url)
+  await using first = await protectedClient(server.url)
+  await using second = await protectedClient(server.url)
+  const { fence } = await lock(exited, 'kept').acquire()
+  await exited.close()
+  await lock(first, 'released').acquire()
+  await lock(second, 'released').release()
+  await promote(server)
+  expect(await lock(first, 'kept').extend()).toMatchObject({ fence })
+  expect((await second.recovery())?.remainingMs ?? 0).toBeLessThanOrEqual(10_000)
+  await second.mutex('released').acquire({ timeoutMs: 60_000 })
+})
+
+it('restores owned locks after an empty restart, as another process left them', async () => {
+  await using server = await startServer()
+  await endFirstPause(server.url)
+  await using first = await protectedClient(server.url)
+  await using second = await protectedClient(server.url)
+  await lock(first, 'released').acquire()
+  await lock(first, 'short').acquire({ ttlMs: 60_000 })
+  const { fence } = await lock(first, 'extended').acquire()
+  await lock(second, 'released').release()
+  await lock(second, 'extended').extend({ ttlMs: 24 * HOUR_MS })
+  await second.close()
+  // Each heartbeat renews the locks that the process knows, for the time that they have left.
+  const renew = vi.spyOn(first.engine, 'renew')
+  const isUpToDate = ([entries]: Parameters<Engine['renew']>) =>
+    entries.length === 2 && entries.some(({ ttlMs }) => ttlMs > HOUR_MS)
+  await until(() => renew.mock.calls.some(isUpToDate), { what: 'a heartbeat', timeoutMs: 30_000 })
+  await server.restart({ keepData: false })
+
+  await using third = await protectedClient(server.url)
+  const restored = await lock(third, 'extended').extend()
+  expect(restored?.fence).toBe(fence)
+  expect(restored?.remainingMs).toBeGreaterThan(23 * HOUR_MS)
+  expect(await lock(third, 'short').release()).toBe(true)
+  expect((await third.inspect('released'))?.holders ?? []).toEqual([])
+})
