@@ -16,6 +16,7 @@ export {
   DeadlockError,
   EngineError,
   type ErrorCode,
+  FingerprintError,
   HoldfastError,
   LeaseLostError,
   type LossReason,
@@ -23,6 +24,7 @@ export {
   type Outcome,
   QuorumError,
   ReplicaError,
+  ResultError,
   ShapeError,
   UnsupportedError,
 } from './core/contract/errors.ts'
@@ -32,6 +34,8 @@ export type { OwnerInfo } from './core/contract/owner-info.ts'
 export type { HolderReport, LockReport, WaiterReport } from './core/contract/report.ts'
 export type { Holdfast } from './core/holdfast.ts'
 export type { JobOutcome, JobRun, JobTiming, SkippedTicks } from './core/jobs/history.ts'
+export type { OnceOptions } from './core/jobs/once/once.ts'
+export type { JsonResult } from './core/jobs/once/result.ts'
 export type { JobReport, JobsOptions } from './core/jobs/reports.ts'
 export type { AllLease } from './core/lease/all-lease.ts'
 export type { HoldfastEvents, Listener } from './core/lease/events.ts'
@@ -66,6 +70,7 @@ export type {
   SemaphoreOptions,
   StatusOptions,
   TryOptions,
+  WaiterListener,
 } from './core/options/options.ts'
 export type { OwnedAcquireOptions, OwnedLock, OwnedOptions } from './core/owned/owned-lock.ts'
 export type { Ownership } from './core/owned/owner-entries.ts'

@@ -17,8 +17,11 @@ import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { StorageLocation } from './contract/location.ts'
 import type { LockReport } from './contract/report.ts'
+import { type OnceOptions, once } from './jobs/once/once.ts'
+import type { JsonResult } from './jobs/once/result.ts'
 import { forgetJob, type JobReport, type JobsOptions, listJobs } from './jobs/reports.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
+import type { Lease } from './lease/lease.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
 import { AllLocks, type AllMember } from './locks/all.ts'
 import { DelayedTick, type TickSchedule } from './locks/delayed-tick.ts'
@@ -177,6 +180,27 @@ export class Holdfast implements AsyncDisposable {
   election(name: string, options?: LeaseOptions): Election {
     checkName(name)
     return new Election(this.#runtime, name, this.#resolveSettings(options))
+  }
+
+  /**
+   * Runs `work` once, under the mutex named `key`, and resolves to its result for every caller in
+   * every process. The result is stored for `keepMs`. If the work throws or its process dies, the
+   * next caller runs its own.
+   *
+   * Every caller, including the one that ran the work, gets a JSON copy of at most 1 MiB. If the
+   * result cannot be stored, the call rejects with `ResultError`. It can also reject with
+   * `FingerprintError`, with `UnsupportedError` if the engine stores no results, or like `Lock.run`.
+   * @example
+   * ```ts
+   * const receipt = await holdfast.once(`charge:${orderId}`, () => charge(), { keepMs: 86_400_000 })
+   * ```
+   */
+  once<T>(
+    key: string,
+    work: (lease: Lease) => T | PromiseLike<T>,
+    options?: OnceOptions,
+  ): Promise<JsonResult<T>> {
+    return once(this.#runtime, key, work, options)
   }
 
   /**

@@ -145,7 +145,7 @@ async function baseBackup(source: RunningPostgres, target: string): Promise<void
 export async function forgetLocks(pool: pg.Pool): Promise<void> {
   // Deleting the marker row would start a recovery pause.
   await pool.query("DELETE FROM holdfast.lock WHERE name <> ''")
-  for (const table of ['holder', 'waiter', 'long_lease'])
+  for (const table of ['holder', 'waiter', 'long_lease', 'record'])
     await pool.query(`DELETE FROM holdfast.${table}`)
 }
 

@@ -95,4 +95,6 @@ const EXIT_CODES: Readonly<Record<ErrorCode, number | undefined>> = {
   HOLDFAST_STALE_FENCE: undefined,
   HOLDFAST_DEADLOCK: undefined,
   HOLDFAST_CLOSED: undefined,
+  HOLDFAST_RESULT_NOT_STORED: undefined,
+  HOLDFAST_FINGERPRINT_MISMATCH: undefined,
 }

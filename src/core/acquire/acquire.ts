@@ -138,6 +138,7 @@ export class Acquisition implements Participant {
 
   start(): void {
     const { signal } = this.#request
+    this.#request.onStart?.(this)
     this.#runtime.scheduler.add(this)
     this.#removeAbortListener = signal && onAbort(signal, () => this.fail(signal.reason as Error))
     this.#pendingClaim = this.#claim(this.#repliedAt)

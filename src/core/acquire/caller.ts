@@ -19,6 +19,8 @@ export interface AcquireRequest {
   readonly ticket?: number
   /** Called once the entry is waiting in the queue. An immediate grant skips it. */
   readonly onQueued?: () => void
+  /** Receives the acquisition, for calls that wait on this one and have their own timeouts. */
+  readonly onStart?: (acquisition: { timeoutError(timeoutMs: number): Error }) => void
 }
 
 interface Resolvers {

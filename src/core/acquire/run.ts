@@ -68,7 +68,7 @@ export function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T
   return typeof (value as Partial<PromiseLike<T>> | undefined)?.then === 'function'
 }
 
-function markCompleted(loss: LeaseLostError, result: unknown): LeaseLostError {
+export function markCompleted(loss: LeaseLostError, result: unknown): LeaseLostError {
   return Object.defineProperties(loss, {
     completed: { value: true },
     result: { value: result, configurable: true },

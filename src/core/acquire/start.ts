@@ -135,6 +135,7 @@ class PendingStart {
     }
     if (needsRenewal && this.#mayRenew(now)) return this.#renew(now)
     for (const lease of leases) lease.start(now)
+    runtime.waiters.start(leases)
     runtime.gate.started += 1
     return undefined
   }

@@ -12,6 +12,8 @@ export type ErrorCode =
   | 'HOLDFAST_NO_QUORUM'
   | 'HOLDFAST_SHAPE_MISMATCH'
   | 'HOLDFAST_DEADLOCK'
+  | 'HOLDFAST_RESULT_NOT_STORED'
+  | 'HOLDFAST_FINGERPRINT_MISMATCH'
   | 'HOLDFAST_UNSUPPORTED'
   | 'HOLDFAST_CLOSED'
 
@@ -315,6 +317,44 @@ export class DeadlockError extends HoldfastError {
       `A reentrant run wants to ${wantedText} under lock ${quote(lock)}, but the work around it ` +
         `only ${heldText}, and would wait for itself. Take the larger right first, or end the ` +
         'smaller one before.',
+      { lock },
+    )
+  }
+}
+
+/** The work of `once` completed, but its result could not be stored. Its effects have happened. */
+export class ResultError extends HoldfastError {
+  override readonly name = 'ResultError'
+  /** Whether the engine recorded the completion, so that no process runs the work again. */
+  readonly recorded: boolean
+  /** What the work returned, if this call ran it. Not enumerable, which keeps it out of logs. */
+  declare readonly result: unknown
+
+  /** `problem` is the recorded explanation, or the failure that prevented any record. */
+  constructor(lock: string, problem: string | Error, result?: unknown) {
+    const recorded = typeof problem === 'string'
+    const explanation = recorded
+      ? `${problem}. The work does not run again within keepMs. Return a small JSON value, such as an ID.`
+      : `${problem.message} Holdfast keeps trying until it is closed. Meanwhile, another process may run the work again.`
+    super(
+      'HOLDFAST_RESULT_NOT_STORED',
+      `The work for key ${quote(lock)} completed, but its result could not be stored: ${explanation}`,
+      recorded ? { lock } : { lock, cause: problem },
+    )
+    this.recorded = recorded
+    Object.defineProperty(this, 'result', { value: result })
+  }
+}
+
+/** The key of `once` has a result for a different `fingerprint`. This call's work did not run. */
+export class FingerprintError extends HoldfastError {
+  override readonly name = 'FingerprintError'
+
+  constructor(lock: string) {
+    super(
+      'HOLDFAST_FINGERPRINT_MISMATCH',
+      `The key ${quote(lock)} was already used with a different fingerprint. ` +
+        'Use a new key for a different request.',
       { lock },
     )
   }

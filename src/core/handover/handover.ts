@@ -62,6 +62,10 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     return this.#waiters.first?.caller.renews === true
   }
 
+  get hasWaiters(): boolean {
+    return this.#waiters.size > 0
+  }
+
   get releasing(): Promise<unknown> | undefined {
     return this.#lastHolder?.releasing
   }

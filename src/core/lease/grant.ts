@@ -15,6 +15,7 @@ export interface Grant {
 
 /** How a lease interacts with the `Handover` that granted it. */
 export interface HandoverHooks {
+  readonly hasWaiters: boolean
   /** Offers the lock to the next local waiter; resolves to whether it took over. Never rejects. */
   pass(validUntil: number): Promise<boolean>
   /** The current lease must be released to the engine, not passed on. */

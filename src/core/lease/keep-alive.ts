@@ -14,6 +14,7 @@ import {
   MIN_TTL_MS,
   optionalDuration,
   type RenewOptions,
+  type WaiterListener,
 } from '../options/options.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { blockedTotal, significantBlockMs } from '../timing/timeout.ts'
@@ -46,6 +47,7 @@ const BARE_DURATION: Finding = {
 export interface HoldPolicy {
   readonly renew: boolean
   readonly maxHoldMs: number
+  readonly onWaiter?: WaiterListener | undefined
 }
 
 /** The engine's deadline for a lease of `ttlMs`, less the safety margin. */
@@ -61,6 +63,7 @@ export class KeepAlive implements Participant {
   readonly leased = true
   readonly inCriticalSection = true
   schedule: Schedule | undefined
+  readonly onWaiter: WaiterListener | undefined
   readonly #runtime: Runtime
   readonly #entry: QueueEntry
   readonly #lease: Lease
@@ -99,6 +102,7 @@ export class KeepAlive implements Participant {
     this.#lease = lease
     this.#handover = handover
     this.#renews = policy.renew
+    this.onWaiter = policy.onWaiter
     this.#grantedAt = now
     this.#maxHoldAt = this.#grantedAt + policy.maxHoldMs
     this.#maxHoldMs = policy.maxHoldMs
@@ -136,6 +140,11 @@ export class KeepAlive implements Participant {
   get isRelinquished(): boolean {
     if (this.#releasing !== undefined) return true
     return this.#loss !== undefined && this.#loss.reason !== 'expired'
+  }
+
+  /** Whether a caller is waiting for a handover. The engine does not know about those. */
+  get hasLocalWaiters(): boolean {
+    return this.#handover?.hasWaiters === true
   }
 
   get #isActive(): boolean {
@@ -194,6 +203,7 @@ export class KeepAlive implements Participant {
   /** Schedules on send, because waiting for a slow reply would delay the next renewal. */
   onSent(now: number): void {
     this.#sentAt = now
+    this.#runtime.waiters.request(this.#entry.name)
     if (this.#awaitedExtensionMs !== undefined) this.#planExtension(this.#awaitedExtensionMs, now)
     this.#scheduleNext(now)
   }
@@ -252,6 +262,7 @@ export class KeepAlive implements Participant {
 
   async #renewOnce(ttlMs?: number): Promise<void> {
     const runtime = this.#runtime
+    const polling = runtime.waiters.poll(this.#entry.name)
     let sentAt = 0
     const [status] = await runtime.withRetry(async () => {
       sentAt = runtime.clock.now()
@@ -261,6 +272,7 @@ export class KeepAlive implements Participant {
       return statuses
     }, this.#validUntil)
     if (status !== undefined) this.onStatus(status, sentAt)
+    if (polling !== undefined) await polling
   }
 
   /** Blocking work follows an extension, so its caller resumes through the gate, like new work. */

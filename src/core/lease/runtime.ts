@@ -19,6 +19,7 @@ import { type Hold, Reentry } from './reentry.ts'
 import { Scheduler } from './scheduler.ts'
 import { StartGate } from './start-gate.ts'
 import type { Traces } from './traces.ts'
+import { WaiterMonitor } from './waiter-monitor.ts'
 
 /** Bounds how long a dead waiter or an unclaimed grant can block a queue, whatever the TTL. */
 const MAX_WAIT_TTL_MS = 10_000
@@ -50,6 +51,7 @@ export class Runtime {
   readonly events: Events = new Events()
   readonly scheduler: Scheduler
   readonly gate: StartGate
+  readonly waiters: WaiterMonitor = new WaiterMonitor(this)
   readonly reentry: Reentry
   readonly traces: Traces
   readonly warn: Warn
@@ -144,6 +146,14 @@ export class Runtime {
     )
   }
 
+  /** Throws unless the engine has the queue that `onWaiter` needs. */
+  assertQueues(lock: string): void {
+    const { name, guarantees } = this.engine
+    if (guarantees.fifo) return
+    const message = `The ${name} engine has no queue of waiters. Remove onWaiter, or use another engine.`
+    throw new UnsupportedError(message, lock)
+  }
+
   /** The error for an acquisition during shutdown. Running work is exempt while draining. */
   closingError(lock: string): HoldfastError | undefined {
     if (this.closed) return closedError(lock)
@@ -182,6 +192,7 @@ export class Runtime {
     readonly identity?: string | undefined
   }): QueueEntry {
     const { name, shape, permits, settings, note, identity } = request
+    if (settings.onWaiter !== undefined) this.assertQueues(name)
     const waitTtlMs = Math.min(settings.ttlMs, MAX_WAIT_TTL_MS)
     return {
       name,
@@ -306,6 +317,7 @@ export class Runtime {
   stop(): void {
     this.#removeLossListener?.()
     this.scheduler.close()
+    this.waiters.close()
     this.#stopped.abort(closedError())
   }
 }

@@ -126,7 +126,12 @@ export class Lock<Extra = unknown> {
         parseSignal(options)?.throwIfAborted()
       }
       const held = runtime.reentry.find(this.name, this.#shape, this.#permits(options))
-      if (held !== undefined) return await runReentrant(runtime, held, work)
+      if (held !== undefined) {
+        const run = () => runReentrant(runtime, held, work)
+        const onWaiter = options?.onWaiter
+        if (onWaiter === undefined || onWaiter === held.keepAlive.onWaiter) return await run()
+        return await runtime.waiters.during(held.keepAlive, onWaiter, run)
+      }
     }
     return await this.#start(options, names, (result) => {
       const lease = this.#requireLease(result)

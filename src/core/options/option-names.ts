@@ -45,9 +45,10 @@ export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
   maxHoldMs: true,
   lockDelayMs: true,
   label: true,
+  onWaiter: true,
 }
 
-const ACQUIRE_OPTION_NAMES: Names<AcquireOptions> = {
+export const ACQUIRE_OPTION_NAMES: Names<AcquireOptions> = {
   ...LEASE_OPTION_NAMES,
   timeoutMs: true,
   signal: true,

@@ -1,4 +1,5 @@
 import {
+  checkFunction,
   checkInteger,
   checkLabel,
   checkObject,
@@ -12,6 +13,9 @@ export const MAX_MS = 2_147_483_647
 
 /** A shorter lease would do little but renew. */
 export const MIN_TTL_MS = 20
+
+/** The `onWaiter` callback. `name` is the lock that another caller is waiting for. */
+export type WaiterListener = (event: { readonly name: string }) => unknown
 
 /** Options of a lease. Set them on the Holdfast, the lock or the call; the most specific wins. */
 export interface LeaseOptions {
@@ -30,6 +34,12 @@ export interface LeaseOptions {
   readonly lockDelayMs?: number | undefined
   /** A description of the holder, shown by `inspect`. At most 200 characters. */
   readonly label?: string | undefined
+  /**
+   * Called at most once per lease if another caller is waiting for the lock, which is checked at
+   * the grant, every second and at each renewal. The lease continues. An exception or rejection
+   * becomes an `error` event. An engine without a queue rejects with `UnsupportedError`.
+   */
+  readonly onWaiter?: WaiterListener | undefined
 }
 
 /** Limits how long a process may pass a mutex among its own callers. */
@@ -173,6 +183,7 @@ export interface LeaseSettings {
   readonly maxHoldMs: number
   readonly lockDelayMs: number
   readonly label: string | undefined
+  readonly onWaiter?: WaiterListener | undefined
 }
 
 export const DEFAULT_LEASE: LeaseSettings = {
@@ -182,6 +193,7 @@ export const DEFAULT_LEASE: LeaseSettings = {
   maxHoldMs: Number.POSITIVE_INFINITY,
   lockDelayMs: 0,
   label: undefined,
+  onWaiter: undefined,
 }
 
 /** Like `parseDuration`, for an option of at most `MAX_MS` that may be omitted. */
@@ -199,6 +211,7 @@ export function leaseSettings(
   const { ttlMs, renew, minHoldMs, maxHoldMs, lockDelayMs, label } = options
   checkOptionalBoolean('renew', renew)
   if (label !== undefined) checkLabel(label)
+  if (options.onWaiter !== undefined) checkFunction('onWaiter', options.onWaiter)
   const settings = {
     ttlMs: optionalDuration('ttlMs', ttlMs, MIN_TTL_MS) ?? defaults.ttlMs,
     renew: renew ?? defaults.renew,
@@ -206,6 +219,7 @@ export function leaseSettings(
     maxHoldMs: optionalDuration('maxHoldMs', maxHoldMs, 1) ?? defaults.maxHoldMs,
     lockDelayMs: optionalDuration('lockDelayMs', lockDelayMs, 0) ?? defaults.lockDelayMs,
     label: label ?? defaults.label,
+    onWaiter: options.onWaiter ?? defaults.onWaiter,
   }
   // Engines store the sum as a single TTL.
   if (settings.ttlMs + settings.lockDelayMs > MAX_MS) {

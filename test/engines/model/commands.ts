@@ -1,6 +1,7 @@
 import fc from 'fast-check'
 import { ALL, type Kind, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
 import { acquire, inspect, type Manner, release, renew } from './calls.ts'
+import { recordWrites } from './records.ts'
 import type { Actor, Reference } from './reference.ts'
 import { PROCESSES, type System } from './system.ts'
 
@@ -86,6 +87,7 @@ export function histories(
             .record({ process: fc.nat(PROCESSES - 1), manner })
             .map((details) => new RenewAll(details)),
           fc.record({ actor, manner, force }).map((details) => new Release(details)),
+          recordWrites(life),
           actor.map((each) => new Hear(each)),
           fc.nat(LOCKS - 1).map((lock) => new Inspect(lock)),
           fc.boolean().map((look) => new Pause(shortMs, look)),

@@ -21,6 +21,7 @@ const AGE = ['lock', 'holder', 'waiter'].map((table) => {
   )
   return `UPDATE holdfast.${table} SET ${moved.join(', ')}`
 })
+AGE.push('UPDATE holdfast.record SET expires_us = expires_us - $1')
 
 describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres

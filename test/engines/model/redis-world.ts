@@ -72,7 +72,9 @@ export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
         },
         async stop() {
           const keys = await server.cli('keys', '*')
-          const left = keys.split('\n').filter((key) => key !== '' && !key.endsWith('~fence'))
+          const left = keys
+            .split('\n')
+            .filter((key) => key !== '' && !/~(fence$|result:|job:)/.test(key))
           await server.call('flushall')
           if (left.length > 0) throw new Error(`a history left ${left.join(', ')}`)
         },

@@ -1,4 +1,9 @@
-import type { LockState, QueueEntry, Shape } from '../../../src/core/contract/engine.ts'
+import type {
+  LockState,
+  QueueEntry,
+  RecordWrite,
+  Shape,
+} from '../../../src/core/contract/engine.ts'
 import { LockQueue, type QueueContext } from '../../../src/engines/memory/queue.ts'
 import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
 
@@ -31,6 +36,7 @@ export class Reference {
   readonly actors: Actor[] = []
   readonly #queues = new Map<number, LockQueue>()
   readonly #fences = new Map<number, number>()
+  readonly #records = new Map<string, RecordWrite & { actor: Actor; expiresAt: number }>()
   #nowMs = 0
   #micros = 0
 
@@ -61,6 +67,22 @@ export class Reference {
       queue.release(actor.place, context, force),
     )
     return released ?? false
+  }
+
+  /** Returns the reply to the write, and the value that a read finds afterwards. */
+  writeRecord(actor: Actor, record: RecordWrite): { written: boolean; value: string | null } {
+    const key = `${record.kind} ${actor.lock}`
+    const found = this.#records.get(key)
+    const stored = found && found.expiresAt > this.#nowMs ? found : undefined
+    if (stored?.actor === actor && stored.sequence >= record.sequence) {
+      return { written: true, value: stored.value }
+    }
+    const lock = this.inspect(actor.lock)
+    if (lock?.shape.kind !== 'mutex' || !lock.holders.includes(`${actor.place.identity} 1`)) {
+      return { written: false, value: stored?.value ?? null }
+    }
+    this.#records.set(key, { ...record, actor, expiresAt: this.#nowMs + record.keepMs })
+    return { written: true, value: record.value }
   }
 
   inspect(lock: number): Picture | null {

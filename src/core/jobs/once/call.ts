@@ -1,0 +1,239 @@
+import { acquire } from '../../acquire/acquire.ts'
+import { markCompleted, runReentrant } from '../../acquire/run.ts'
+import { acquireAndStart } from '../../acquire/start.ts'
+import { sleep } from '../../contract/clock.ts'
+import {
+  AcquireTimeoutError,
+  EngineError,
+  HoldfastError,
+  LeaseLostError,
+  quote,
+  ResultError,
+} from '../../contract/errors.ts'
+import { Lease } from '../../lease/lease.ts'
+import type { Runtime } from '../../lease/runtime.ts'
+import type { LeaseSettings } from '../../options/options.ts'
+import { retryDelayMs } from '../../timing/retry.ts'
+import { startTimeout } from '../../timing/timeout.ts'
+import { onAbort } from '../../util/abort.ts'
+import { decodeResult, encodeResult } from './result.ts'
+import { type Completion, isTransient, type ResultStore } from './result-store.ts'
+import type { Contender, Turns } from './turns.ts'
+
+const SHAPE = { kind: 'mutex', capacity: 1 } as const
+
+/** The validated arguments of `once`. */
+export interface OnceRequest {
+  readonly key: string
+  readonly work: (lease: Lease) => unknown
+  readonly keepMs: number
+  readonly fingerprint: string | undefined
+  readonly settings: LeaseSettings
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | undefined
+  readonly throughOutages: boolean
+}
+
+/** One `once` call: reads, waits for its turn, acquires, reads again, runs the work and stores. */
+export class OnceCall implements Contender {
+  /** Set once this call's own work has completed. */
+  completion: Completion | undefined
+  readonly #deadline: number
+  readonly #store: ResultStore
+  readonly #runtime: Runtime
+  readonly #request: OnceRequest
+  #turns: Turns | undefined
+  #acquisition: Contender | undefined
+  #lease: Lease | undefined
+  #isWorking = false
+  #result: unknown
+
+  constructor(store: ResultStore, request: OnceRequest) {
+    this.#store = store
+    this.#runtime = store.runtime
+    this.#request = request
+    this.#deadline = store.runtime.clock.now() + request.timeoutMs
+  }
+
+  async run(): Promise<unknown> {
+    const { key, fingerprint } = this.#request
+    try {
+      const stored = await this.#read(() => this.#store.readShared(key))
+      const text = stored ?? (await this.#awaitTurn()) ?? (await this.#compete())
+      return decodeResult(key, text, fingerprint, this.#result)
+    } finally {
+      this.#turns?.leave(this)
+    }
+  }
+
+  timeoutError(timeoutMs: number): Error {
+    if (this.#acquisition !== undefined) return this.#acquisition.timeoutError(timeoutMs)
+    const entry = this.#lease?.keepAlive.entry
+    const occupant = entry && { identity: entry.identity, ours: true, about: entry.about }
+    return new AcquireTimeoutError(this.#request.key, timeoutMs, { occupant })
+  }
+
+  /** 0 only for a call that does not wait. */
+  get #remainingMs(): number {
+    if (this.#request.timeoutMs === 0) return 0
+    return Math.max(1, Math.ceil(this.#deadline - this.#runtime.clock.now()))
+  }
+
+  /** Resolves to the result of an earlier local call, or to `null` if this one has to compete. */
+  async #awaitTurn(): Promise<string | null> {
+    const { key, timeoutMs, throughOutages } = this.#request
+    const { reentry } = this.#runtime
+    if (reentry.find(key, SHAPE, 1) !== undefined) throw selfDeadlock(key)
+    // A task that holds other locks needs its own queue entry, or deadlock detection would miss it.
+    if (timeoutMs === 0 || reentry.inCriticalSection) return null
+    const turns = this.#store.turnsOf(`${throughOutages} ${key}`)
+    this.#turns = turns
+    const turn = turns.join(this)
+    const timeoutError = () => (turns.first as Contender).timeoutError(timeoutMs)
+    const outcome = await this.#within(this.#remainingMs, timeoutError, () => turn)
+    if (outcome instanceof Error) throw outcome
+    return outcome
+  }
+
+  async #compete(): Promise<string> {
+    const { key, signal, timeoutMs } = this.#request
+    const hasTimeToRetry = this.#remainingMs > this.#runtime.requestTimeoutMs
+    try {
+      const text = await acquireAndStart(this.#runtime, {
+        timeoutMs: this.#remainingMs,
+        signal,
+        acquire: (remainingMs) => this.#acquire(remainingMs),
+        start: (found) => (found instanceof Lease ? this.#complete(found) : found),
+      })
+      this.#turns?.settle(text)
+      return text
+    } catch (error) {
+      if (this.#isWorking) throw error
+      if (error instanceof AcquireTimeoutError) throw new AcquireTimeoutError(key, timeoutMs, error)
+      // Otherwise each call behind this one would wait out the same outage in turn.
+      if (error instanceof EngineError && hasTimeToRetry) this.#turns?.settle(error)
+      if (this.completion === undefined) throw error
+      if (error instanceof LeaseLostError) throw markCompleted(error, this.#result)
+      throw new ResultError(key, error as Error, this.#result)
+    }
+  }
+
+  /** Resolves to the stored result, or to a lease under which there is none. */
+  async #acquire(timeoutMs: number): Promise<string | Lease> {
+    const runtime = this.#runtime
+    const { key, settings, signal, throughOutages } = this.#request
+    const entry = runtime.createEntry({ name: key, shape: SHAPE, permits: 1, settings })
+    const onStart = (acquisition: Contender): void => {
+      this.#acquisition = acquisition
+    }
+    const request = { entry, policy: settings, timeoutMs, signal, throughOutages, onStart }
+    const lease = await acquire(runtime, request)
+    if (!(lease instanceof Lease)) throw new AcquireTimeoutError(key, 0, lease)
+    this.#acquisition = undefined
+    this.#lease = lease
+    lease.keepAlive.markUnused()
+    let stored: string | null | undefined
+    try {
+      stored = await this.#read(() => this.#store.read(key))
+      return stored ?? lease
+    } finally {
+      if (stored !== null) runtime.trackBackground(lease.discard())
+    }
+  }
+
+  async #complete(lease: Lease): Promise<string> {
+    try {
+      const completion = this.#store.unsaved.get(lease.name) ?? (await this.#work(lease))
+      const text = await this.#store.save(lease, completion)
+      if (text === null) throw new LeaseLostError(lease.name, lease.fence, 'refused')
+      return text
+    } finally {
+      // Once the result is stored, a lost lease no longer matters.
+      await lease.finish()
+    }
+  }
+
+  /** Rejects if the lease ended first: work that saw its signal abort may have stopped halfway. */
+  async #work(lease: Lease): Promise<Completion> {
+    const runtime = this.#runtime
+    const { work, fingerprint, keepMs } = this.#request
+    const holds = runtime.reentry.open([lease])
+    // Hung work must not block the local calls for longer than it blocks other processes.
+    const unsubscribe = onAbort(lease.signal, () => this.#turns?.leave(this))
+    this.#isWorking = true
+    try {
+      this.#result = await runtime.reentry.runWithin(holds, () =>
+        runReentrant(runtime, lease, work),
+      )
+    } finally {
+      runtime.reentry.close(holds)
+      unsubscribe()
+    }
+    this.#isWorking = false
+    this.completion = { text: encodeResult(this.#result, fingerprint), fingerprint, keepMs }
+    return this.completion
+  }
+
+  /** Each read gets the whole timeout, so that a late grant is not reported as an outage. */
+  #read(read: () => Promise<string | null>): Promise<string | null> {
+    const { engine, clock, random } = this.#runtime
+    const { key, timeoutMs, throughOutages } = this.#request
+    const timeoutError = () =>
+      new EngineError({
+        engine: engine.name,
+        operation: 'read record',
+        outcome: 'none',
+        transient: true,
+        problem: `there was no reply within timeoutMs (${timeoutMs} ms)`,
+        lock: key,
+      })
+    return this.#within(timeoutMs, timeoutError, async (hasEnded) => {
+      for (let failures = 1; !hasEnded(); failures++) {
+        try {
+          return await read()
+        } catch (error) {
+          if (!throughOutages || timeoutMs === 0 || !isTransient(error)) throw error
+          await sleep(clock, retryDelayMs(failures, random), this.#runtime.closing)
+        }
+      }
+      return null
+    })
+  }
+
+  /** Ends a wait at the timeout (0 means none), the caller's signal or `close`. */
+  async #within<T>(
+    timeoutMs: number,
+    timeoutError: () => Error,
+    wait: (hasEnded: () => boolean) => Promise<T>,
+  ): Promise<T> {
+    const { clock, closing } = this.#runtime
+    const disposers: (() => void)[] = []
+    let hasEnded = false
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        for (const signal of [this.#request.signal, closing]) {
+          if (signal === undefined) continue
+          signal.throwIfAborted()
+          disposers.push(onAbort(signal, () => reject(signal.reason as Error)))
+        }
+        if (timeoutMs > 0 && Number.isFinite(timeoutMs)) {
+          const timer = startTimeout(clock, () => reject(timeoutError()), timeoutMs, true)
+          disposers.push(() => timer.cancel())
+        }
+        wait(() => hasEnded).then(resolve, reject)
+      })
+    } finally {
+      hasEnded = true
+      for (const dispose of disposers) dispose()
+    }
+  }
+}
+
+function selfDeadlock(lock: string): HoldfastError {
+  return new HoldfastError(
+    'HOLDFAST_DEADLOCK',
+    `once(${quote(lock)}) would wait for itself, because the enclosing work holds the lock of ` +
+      'that name. Use a different key.',
+    { lock },
+  )
+}

@@ -1,0 +1,306 @@
+import { inspect } from 'node:util'
+import { describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { rig, watch } from '../../../../test/support/rig.ts'
+import type { FaultPlan } from '../../../testing/faulty-engine.ts'
+import { sleep } from '../../contract/clock.ts'
+import type { Records } from '../../contract/engine.ts'
+import { EngineError, FingerprintError, ResultError } from '../../contract/errors.ts'
+import { MAX_FINGERPRINT_BYTES, MAX_RESULT_BYTES } from './result.ts'
+
+const CLOSED = { code: 'HOLDFAST_CLOSED' }
+const hang = () => new Promise<never>(() => {})
+
+/** Two processes, of which `a` suffers the faults. */
+function setUp(plan: FaultPlan = [], seed = 1) {
+  const { clock, process } = rig(seed)
+  const { holdfast: a, engine } = process({ plan })
+  const slow = <T>(value: T, ms = 1000) => vi.fn(() => sleep(clock, ms).then(() => value))
+  const records = engine.records as Records
+  return { clock, process, a, b: process().holdfast, engine, records, slow }
+}
+
+function failure(transient: boolean): EngineError {
+  const details = { engine: 'test', operation: 'write record', problem: 'the disk is full' }
+  return new EngineError({ ...details, outcome: 'none', transient })
+}
+
+describe('once', () => {
+  it('serves thousands of callers with one run and one queue entry per process', async () => {
+    const { clock, a, b, engine, records, slow } = setUp()
+    const [acquire, read] = [vi.spyOn(engine, 'acquire'), vi.spyOn(records, 'read')]
+    const work = slow({ id: 7 })
+    const calls = Array.from({ length: 4000 }, (_, index) => (index % 2 ? a : b).once('k', work))
+    await clock.advance(1000)
+    const results = await Promise.all(calls)
+    expect(results.every(({ id }) => id === 7)).toBe(true)
+    expect(new Set(results).size).toBe(4000)
+    expect([work, acquire, read].map(({ mock }) => mock.calls.length)).toEqual([1, 1, 2])
+    expect(await a.inspect('k')).toBeNull()
+  })
+
+  it('returns the stored result with one read until keepMs has passed', async () => {
+    const { clock, a, engine, records, process } = setUp()
+    await process({ minHoldMs: 60_000 }).holdfast.once('k', () => 1, { keepMs: 4999.5 })
+    const [acquire, read] = [vi.spyOn(engine, 'acquire'), vi.spyOn(records, 'read')]
+    await clock.advance(4999)
+    expect(await a.once('k', () => 2, { timeoutMs: 0 })).toBe(1)
+    expect([acquire.mock.calls.length, read.mock.calls.length]).toEqual([0, 1])
+    await clock.advance(1)
+    expect(await a.once('k', () => 2, { timeoutMs: 0 })).toBe(2)
+  })
+
+  it('gives a failure only to its runner, and lets the next caller take over', async () => {
+    const { a } = setUp()
+    const [error, unused] = [failure(true), vi.fn()]
+    const works = [() => Promise.reject(error), () => 2, unused]
+    expect(await Promise.allSettled(works.map((work) => a.once('k', work)))).toMatchObject([
+      { reason: error },
+      { value: 2 },
+      { value: 2 },
+    ])
+    expect(unused).not.toHaveBeenCalled()
+  })
+
+  it('rejects invalid arguments and an engine without records before the work runs', async () => {
+    const { a, engine } = setUp()
+    const work = vi.fn()
+    await expect(a.once('', work)).rejects.toThrow(RangeError)
+    await expect(a.once('k', 1 as never)).rejects.toThrow(/work must be/)
+    await expect(a.once('k', work, { keepMs: 0 })).rejects.toThrow(/keepMs/)
+    await expect(a.once('k', work, { fingerprint: {} as never })).rejects.toThrow(/fingerprint/)
+    await expect(a.once('k', work, { signal: AbortSignal.abort('stop') })).rejects.toBe('stop')
+    Object.assign(engine, { records: undefined })
+    await expect(a.once('k', work)).rejects.toMatchObject({ code: 'HOLDFAST_UNSUPPORTED' })
+    expect(work).not.toHaveBeenCalled()
+  })
+
+  it('nests for other keys, and rejects instead of waiting for itself', async () => {
+    const { a } = setUp()
+    expect(await a.once('outer', () => a.once('inner', () => 1))).toBe(1)
+    await expect(a.once('k', () => a.once('k', () => 1))).rejects.toMatchObject({
+      code: 'HOLDFAST_DEADLOCK',
+    })
+  })
+})
+
+describe('the result of once', () => {
+  it.each([
+    [undefined, undefined],
+    [null, null],
+    [false, false],
+    ['\0\ud800', '\0\ud800'],
+    [new Date(0), '1970-01-01T00:00:00.000Z'],
+    [{ gone: undefined, problem: [Number.NaN] }, { problem: [null] }],
+  ])('is the same for the runner and everyone else: %j', async (value, expected) => {
+    const { a, b } = setUp()
+    expect(await a.once('k', () => value)).toStrictEqual(expected)
+    expect(await b.once('k', () => 'again')).toStrictEqual(expected)
+  })
+
+  it('has the type that JSON gives it', async () => {
+    const result = await setUp().a.once('k', async () => ({ at: [new Date(0)], id: 1 }))
+    expectTypeOf(result).toEqualTypeOf<{ at: string[]; id: number }>()
+  })
+
+  it('fits into a record at the size limits', async () => {
+    const { a, records } = setUp()
+    const fingerprint = '\0'.repeat(MAX_FINGERPRINT_BYTES)
+    await a.once('k', () => 'x'.repeat(MAX_RESULT_BYTES - 2), { fingerprint })
+    expect((await records.read('result', 'k')).value?.length).toBeLessThan(2 * 1024 * 1024)
+  })
+
+  const cycle: Record<string, unknown> = {}
+  cycle['secret'] = cycle
+  it.each([
+    ['a BigInt', { secret: 1n }, /not JSON/],
+    ['a cycle', cycle, /not JSON/],
+    ['a Map', [new Map([['secret', 1]])], /not JSON/],
+    ['a Set', new Set(['secret']), /not JSON/],
+    ['too many bytes', `secret${'é'.repeat(MAX_RESULT_BYTES / 2)}`, /1048584 bytes/],
+  ])('is an error for every caller, without a second run: %s', async (_, value, message) => {
+    const { a, b } = setUp()
+    const work = vi.fn(() => value)
+    const calls = [a, a, b].map((each) => each.once('k', work).catch((error: unknown) => error))
+    for (const [index, error] of ((await Promise.all(calls)) as ResultError[]).entries()) {
+      expect(error).toMatchObject({ code: 'HOLDFAST_RESULT_NOT_STORED', recorded: true })
+      expect(error.message).toMatch(message)
+      expect(error.result).toBe(index === 0 ? value : undefined)
+      expect(inspect(error)).not.toContain('secret')
+    }
+    await expect(a.once('k', work)).rejects.toThrow(ResultError)
+    expect(work).toHaveBeenCalledOnce()
+  })
+
+  it('is refused to other fingerprints, in flight or later', async () => {
+    const { clock, a, b, slow } = setUp()
+    await a.once('k', () => Promise.reject(new Error()), { fingerprint: 'y' }).catch(() => {})
+    const work = slow(1)
+    const callAll = () =>
+      [a, b].flatMap((each) =>
+        ['x', 'y', undefined].map((fingerprint) => watch(each.once('k', work, { fingerprint }))),
+      )
+    const refused = { error: expect.any(FingerprintError) }
+    for (let round = 0; round < 2; round++) {
+      const calls = callAll()
+      await clock.advance(1000)
+      expect(calls).toMatchObject([{ value: 1 }, refused, refused, { value: 1 }, refused, refused])
+    }
+    expect(work).toHaveBeenCalledOnce()
+  })
+})
+
+describe('a waiting once', () => {
+  it('ends only its own wait at its timeout or signal, and names the holder', async () => {
+    const { clock, a, b, slow } = setUp()
+    const controller = new AbortController()
+    const { signal } = controller
+    const work = slow(1)
+    const runner = watch(a.once('k', work, { timeoutMs: 10, signal }))
+    const options = [{ timeoutMs: 200 }, { timeoutMs: 100 }, { timeoutMs: 0 }, { timeoutMs: 300 }]
+    const calls = [a, b].map((each) =>
+      [...options, { signal }, {}].map((option) => watch(each.once('k', work, option))),
+    )
+    await clock.advance(300)
+    controller.abort('stop')
+    await clock.advance(700)
+    const timeouts = options.map((option) => ({ error: { ...option, occupant: { ours: true } } }))
+    const expected = [...timeouts, { error: 'stop' }, { value: 1 }]
+    expect(calls).toMatchObject([expected, expected])
+    expect([runner.value, work.mock.calls.length]).toEqual([1, 1])
+  })
+
+  it.each(['inspect', 'acquire'] as const)('reports an outage of %s to all', async (operation) => {
+    const { clock, a } = setUp([{ untilMs: 60_000, refuse: 1, operations: [operation] }])
+    const call = (options = {}) => watch(a.once('k', () => 1, options))
+    const brief = [call({ timeoutMs: 100 }), call({ timeoutMs: 100, throughOutages: true })]
+    const calls = Array.from({ length: 100 }, () => call())
+    const patient = call({ throughOutages: true })
+    await clock.advance(100)
+    for (const { error } of brief) expect(error).toBeInstanceOf(EngineError)
+    expect(calls.filter(({ settled }) => settled)).toEqual([])
+    await clock.advance(30_000)
+    for (const { error } of calls) expect(error).toBeInstanceOf(EngineError)
+    await clock.advance(35_000)
+    expect(patient.value).toBe(1)
+  })
+
+  it('takes over from work that outlasts its lease, whose result is not stored', async () => {
+    const { clock, a, slow } = setUp()
+    const first = watch(a.once('k', slow('partial'), { maxHoldMs: 100 }))
+    const second = watch(a.once('k', () => 'whole'))
+    await clock.advance(200)
+    expect(second.value).toBe('whole')
+    await clock.advance(1000)
+    expect(first.error).toMatchObject({ reason: 'overdue', completed: true, result: 'partial' })
+    expect(await a.once('k', hang)).toBe('whole')
+  })
+
+  it('does not start on a lease that was lost during the second read', async () => {
+    const { clock, a, b, records, slow } = setUp()
+    const empty = { value: null, nowMs: 0 }
+    vi.spyOn(records, 'read').mockResolvedValueOnce(empty).mockImplementationOnce(slow(empty))
+    const work = vi.fn()
+    const call = watch(a.once('k', work, { ttlMs: 100, renew: false }))
+    await clock.advance(200)
+    await b.once('k', () => 'b')
+    await clock.advance(1000)
+    expect([call.value, work.mock.calls.length]).toEqual(['b', 0])
+  })
+
+  it('gets the result during a graceful close, and rejects at its end', async () => {
+    const { clock, a, b, slow } = setUp()
+    const works = { quick: slow(1), hung: hang }
+    const keys = ['quick', 'quick', 'hung', 'hung', 'hung'] as const
+    const calls = keys.map((key) => watch(a.once(key, works[key])))
+    await clock.advance(1)
+    void a.close({ finishMs: 2000 })
+    await expect(a.once('quick', hang)).rejects.toMatchObject(CLOSED)
+    await clock.advance(2000)
+    const [done, closed] = [{ value: 1 }, { error: CLOSED }]
+    expect(calls).toMatchObject([done, done, { settled: false }, closed, closed])
+    expect(await b.once('quick', hang)).toBe(1)
+    expect(clock.timers).toBe(0)
+  })
+})
+
+describe('storing the result of once', () => {
+  it('succeeds if the reply is lost and the lease ends before the retry', async () => {
+    const { clock, a, b } = setUp([{ untilMs: 1, loseReply: 1, operations: ['renew'] }])
+    const call = watch(a.once('k', () => 1))
+    await clock.advance(10)
+    await b.forceRelease('k')
+    await clock.advance(2000)
+    expect(call.value).toBe(1)
+  })
+
+  it('keeps the lock through an outage that is shorter than the TTL', async () => {
+    const { clock, a, b } = setUp([{ untilMs: 40_000, refuse: 1, operations: ['renew'] }])
+    const calls = [a.once('k', () => 1, { ttlMs: 60_000 }), b.once('k', () => 2)].map(watch)
+    await clock.advance(45_000)
+    expect(calls).toMatchObject([{ value: 1 }, { value: 1 }])
+  })
+
+  it('continues in the background after a longer outage', async () => {
+    const { clock, a, b, slow } = setUp([{ fromMs: 500, untilMs: 60_000, refuse: 1 }])
+    const call = watch(a.once('k', slow(1)))
+    await clock.advance(40_000)
+    expect(call.error).toMatchObject({ recorded: false, result: 1, cause: expect.any(EngineError) })
+    await clock.advance(40_000)
+    expect(await b.once('k', () => 2)).toBe(1)
+  })
+
+  it.each([false, true])('reports a lease lost unnoticed (taken over: %s)', async (isTaken) => {
+    const { clock, a, b, slow } = setUp()
+    const call = watch(a.once('k', slow('a')))
+    await clock.advance(10)
+    await b.forceRelease('k')
+    if (isTaken) await b.once('k', () => 'b')
+    await clock.advance(1000)
+    expect(call.error).toMatchObject({ reason: 'refused', completed: true, result: 'a' })
+    for (const each of [b, a]) expect(await each.once('k', hang)).toBe(isTaken ? 'b' : 'a')
+  })
+
+  it('records the completion if the engine refuses the value', async () => {
+    const { a, b, records } = setUp()
+    const write = vi.spyOn(records, 'write').mockRejectedValueOnce(failure(false))
+    await expect(a.once('k', () => 1)).rejects.toMatchObject({ recorded: true, result: 1 })
+    await expect(b.once('k', hang)).rejects.toThrow(/the disk is full/)
+    write.mockRejectedValueOnce(failure(false)).mockResolvedValueOnce(false)
+    await expect(a.once('lost', () => 1)).rejects.toMatchObject({ reason: 'refused' })
+  })
+
+  it('does not run the work again in this process while every write fails', async () => {
+    const { clock, a, records } = setUp()
+    vi.spyOn(records, 'write').mockRejectedValue(failure(false))
+    const work = vi.fn()
+    await expect(a.once('k', work, { keepMs: 5000 })).rejects.toThrow(ResultError)
+    await clock.advance(4000)
+    await expect(a.once('k', work)).rejects.toThrow(EngineError)
+    expect(work).toHaveBeenCalledOnce()
+    await clock.advance(1000)
+    await expect(a.once('k', work)).rejects.toThrow(ResultError)
+    await a.close()
+    await clock.advance(0)
+    expect([work.mock.calls.length, clock.timers]).toEqual([2, 0])
+  })
+
+  it.each([1, 2, 3, 4, 5])('completes once on an unreliable network (seed %i)', async (seed) => {
+    const { clock, process } = setUp([], seed)
+    const plan = [{ loseReply: 0.1, loseRequest: 0.1, late: 0.1, duplicate: 0.1, delayMs: 50 }]
+    const processes = [1, 2, 3].map(() => process({ plan, ttlMs: 30_000 }).holdfast)
+    const runs = Array.from({ length: 10 }, () => 0)
+    const calls = [...processes, ...processes].flatMap((each) =>
+      runs.map((_, key) => {
+        const work = async () => {
+          runs[key] = (runs[key] ?? 0) + 1
+          if (runs[key] === 1) throw new Error('The first run fails.')
+          return runs[key]
+        }
+        return watch(each.once(String(key), work, { throughOutages: true }))
+      }),
+    )
+    await clock.advance(200_000)
+    expect(new Set(runs)).toEqual(new Set([2]))
+    expect(calls.filter(({ value }) => value === 2)).toHaveLength(50)
+  })
+})

@@ -1,0 +1,113 @@
+import { sleep } from '../../contract/clock.ts'
+import type { Lease } from '../../lease/lease.ts'
+import { MAX_KEEP_MS } from '../../lease/records.ts'
+import type { Runtime } from '../../lease/runtime.ts'
+import { ACQUIRE_OPTION_NAMES, optionNames } from '../../options/option-names.ts'
+import {
+  type AcquireOptions,
+  leaseSettings,
+  parseSignal,
+  parseThroughOutages,
+  parseTimeout,
+} from '../../options/options.ts'
+import { checkFunction, checkName, checkString, parseDuration } from '../../options/validation.ts'
+import { backoffMs } from '../../timing/backoff.ts'
+import { OnceCall, type OnceRequest } from './call.ts'
+import { type JsonResult, MAX_FINGERPRINT_BYTES } from './result.ts'
+import { type Completion, ResultStore } from './result-store.ts'
+
+/** Options of `holdfast.once`. `timeoutMs` and `signal` limit the wait, not the caller's own work. */
+export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {
+  /** How long the result is stored, 1 to 3155760000000 (100 years). Default: one day. */
+  readonly keepMs?: number | undefined
+  /**
+   * Identifies the request, such as a hash of its body: at most 128 KiB, stored with the result. If
+   * the stored one differs, or only one of the two is set, the call rejects with `FingerprintError`.
+   */
+  readonly fingerprint?: string | undefined
+}
+
+const DEFAULT_KEEP_MS = 86_400_000
+
+/** Backoff limits for storing a result in the background. */
+const MIN_SAVE_DELAY_MS = 250
+const MAX_SAVE_DELAY_MS = 10_000
+
+const { minHoldMs: _, ...WAIT_OPTION_NAMES } = ACQUIRE_OPTION_NAMES
+const OPTION_NAMES = optionNames<OnceOptions>('once', {
+  ...WAIT_OPTION_NAMES,
+  keepMs: true,
+  fingerprint: true,
+})
+
+const stores = new WeakMap<Runtime, ResultStore>()
+
+/** See `Holdfast.once`. */
+export async function once<T>(
+  runtime: Runtime,
+  key: string,
+  work: (lease: Lease) => T | PromiseLike<T>,
+  options: OnceOptions = {},
+): Promise<JsonResult<T>> {
+  checkName(key)
+  checkFunction('work', work)
+  const request = { key, work, ...parseOptions(runtime, options) }
+  const closing = runtime.closingError(key)
+  if (closing !== undefined) throw closing
+  const store = stores.get(runtime) ?? new ResultStore(runtime)
+  stores.set(runtime, store)
+  const call = new OnceCall(store, request)
+  try {
+    return (await call.run()) as JsonResult<T>
+  } catch (error) {
+    const { completion } = call
+    if (completion) runtime.reentry.runOutside(() => void saveLater(store, request, completion))
+    throw error
+  }
+}
+
+function parseOptions(runtime: Runtime, options: OnceOptions): Omit<OnceRequest, 'key' | 'work'> {
+  // A minimum hold would only keep the waiters from the result.
+  const settings = { ...leaseSettings(options, runtime.defaults), minHoldMs: 0 }
+  runtime.warnUnknownOptions(options, OPTION_NAMES)
+  const { keepMs = DEFAULT_KEEP_MS, fingerprint } = options
+  if (fingerprint !== undefined) checkString('fingerprint', fingerprint, MAX_FINGERPRINT_BYTES)
+  return {
+    keepMs: parseDuration('keepMs', keepMs, 1, MAX_KEEP_MS),
+    fingerprint,
+    settings,
+    timeoutMs: parseTimeout(options),
+    signal: parseSignal(options),
+    throughOutages: parseThroughOutages(options),
+  }
+}
+
+/** Stores an unsaved result under a new lease, unless another is stored first. Never rejects. */
+async function saveLater(
+  store: ResultStore,
+  original: OnceRequest,
+  completion: Completion,
+): Promise<void> {
+  const { clock, closing } = store.runtime
+  const { key, keepMs } = original
+  const request = {
+    ...original,
+    // Reached only if the result was stored and expired during the wait for the lock.
+    work: Promise.reject.bind(Promise),
+    timeoutMs: Number.POSITIVE_INFINITY,
+    signal: undefined,
+    throughOutages: false,
+  }
+  const expiresAt = clock.now() + keepMs
+  const ignore = (): void => undefined
+  for (let attempt = 0; store.unsaved.get(key) === completion; attempt++) {
+    if (closing.aborted || clock.now() >= expiresAt) {
+      store.unsaved.delete(key)
+      return
+    }
+    // The caller has already received the failure.
+    await new OnceCall(store, request).run().catch(ignore)
+    const delayMs = backoffMs(attempt, MIN_SAVE_DELAY_MS, MAX_SAVE_DELAY_MS)
+    await sleep(clock, Math.min(delayMs, expiresAt - clock.now()), closing, false).catch(ignore)
+  }
+}

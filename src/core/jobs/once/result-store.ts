@@ -1,0 +1,85 @@
+import { sleep } from '../../contract/clock.ts'
+import { EngineError } from '../../contract/errors.ts'
+import type { Lease } from '../../lease/lease.ts'
+import { readRecord, recordsOf } from '../../lease/records.ts'
+import type { Runtime } from '../../lease/runtime.ts'
+import { retryDelayMs } from '../../timing/retry.ts'
+import { encodeProblem } from './result.ts'
+import { Turns } from './turns.ts'
+
+/** The result of completed work. */
+export interface Completion {
+  readonly text: string
+  readonly fingerprint: string | undefined
+  readonly keepMs: number
+}
+
+/** Reads and writes results, and holds what the `once` calls of one Holdfast share. */
+export class ResultStore {
+  readonly runtime: Runtime
+  /** Results that the engine has not confirmed. The key's next holder stores them. */
+  readonly unsaved: Map<string, Completion> = new Map()
+  readonly #reads = new Map<string, Promise<string | null>>()
+  readonly #turns = new Map<string, Turns>()
+
+  constructor(runtime: Runtime) {
+    this.runtime = runtime
+  }
+
+  turnsOf(group: string): Turns {
+    const turns = this.#turns.get(group) ?? new Turns(() => this.#turns.delete(group))
+    this.#turns.set(group, turns)
+    return turns
+  }
+
+  async read(key: string): Promise<string | null> {
+    const { value } = await readRecord(this.runtime, 'result', key)
+    if (value !== null) this.unsaved.delete(key)
+    return value
+  }
+
+  /** Joins a read in flight. A `null` may be out of date, and must be confirmed under the lock. */
+  readShared(key: string): Promise<string | null> {
+    const reading = this.#reads.get(key) ?? this.read(key).finally(() => this.#reads.delete(key))
+    this.#reads.set(key, reading)
+    return reading
+  }
+
+  /** Resolves to the stored text, or to `null` if the engine no longer has the lease. */
+  async save(lease: Lease, completion: Completion): Promise<string | null> {
+    const { text, fingerprint, keepMs } = completion
+    this.unsaved.set(lease.name, completion)
+    try {
+      if (!(await this.#write(lease, text, keepMs))) return null
+      this.unsaved.delete(lease.name)
+      return text
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.transient) throw error
+      // The value may be the cause, as on a nearly full disk. A marker still prevents a second run.
+      const marker = encodeProblem(error.message.replace(/\.$/, ''), fingerprint)
+      return (await this.#write(lease, marker, keepMs)) ? await this.read(lease.name) : null
+    }
+  }
+
+  /** Retries for as long as an outage leaves the lease valid: a release lets the work run again. */
+  async #write(lease: Lease, value: string, keepMs: number): Promise<boolean> {
+    const { runtime } = this
+    const { clock, random } = runtime
+    const { entry } = lease.keepAlive
+    // With one sequence number, the first write wins. Other callers may already have read it.
+    const record = { kind: 'result', value, keepMs, sequence: 1 } as const
+    const deadline = clock.now() + entry.ttlMs
+    for (let failures = 1; ; failures++) {
+      try {
+        return await runtime.withRetry(() => recordsOf(runtime).write(entry, record))
+      } catch (error) {
+        if (!isTransient(error) || clock.now() >= deadline) throw error
+        await sleep(clock, retryDelayMs(failures, random), runtime.closing)
+      }
+    }
+  }
+}
+
+export function isTransient(error: unknown): boolean {
+  return error instanceof EngineError && error.transient
+}

@@ -1,0 +1,74 @@
+import { FingerprintError, ResultError } from '../../contract/errors.ts'
+
+/** The size limit of a result, as JSON in UTF-8. */
+export const MAX_RESULT_BYTES = 1_048_576
+
+/** Even if every character is escaped, it fits into a record beside the largest result. */
+export const MAX_FINGERPRINT_BYTES = 131_072
+
+/** The type of `T` after a round trip through JSON: a `Date` becomes a string, for example. */
+export type JsonResult<T> = 0 extends 1 & T
+  ? T
+  : T extends { toJSON(): infer Json }
+    ? Json
+    : T extends bigint | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+      ? never
+      : T extends string | number | boolean
+        ? T
+        : T extends symbol | ((...args: never[]) => unknown)
+          ? undefined
+          : T extends object
+            ? { [K in keyof T]: JsonResult<T[K]> }
+            : T
+
+/** The stored format. Without `value` or `problem`, the result is `undefined`. */
+interface StoredResult {
+  readonly fingerprint?: string | undefined
+  readonly value?: unknown
+  /** Why there is no value, although the work has completed. */
+  readonly problem?: string
+}
+
+/** Never throws, because even work with an unusable result must be recorded as completed. */
+export function encodeResult(value: unknown, fingerprint: string | undefined): string {
+  let json: string | undefined
+  try {
+    json = JSON.stringify(value, rejectCollections)
+  } catch {
+    // The exception is dropped, because its message may quote the result.
+    const problem =
+      'it is not JSON (it contains a BigInt, a Map, a Set or a cycle, or a getter or toJSON threw)'
+    return encodeProblem(problem, fingerprint)
+  }
+  if (json === undefined) return JSON.stringify({ fingerprint })
+  const bytes = new TextEncoder().encode(json).length
+  if (bytes > MAX_RESULT_BYTES) {
+    const problem = `it is ${bytes} bytes of JSON, and the limit is ${MAX_RESULT_BYTES}`
+    return encodeProblem(problem, fingerprint)
+  }
+  const prefix = fingerprint === undefined ? '' : `"fingerprint":${JSON.stringify(fingerprint)},`
+  return `{${prefix}"value":${json}}`
+}
+
+export function encodeProblem(problem: string, fingerprint: string | undefined): string {
+  return JSON.stringify({ fingerprint, problem })
+}
+
+/** Returns a new copy for each caller. `result` is the original, if this caller ran the work. */
+export function decodeResult(
+  key: string,
+  text: string,
+  fingerprint: string | undefined,
+  result?: unknown,
+): unknown {
+  const stored = JSON.parse(text) as StoredResult
+  if (stored.fingerprint !== fingerprint) throw new FingerprintError(key)
+  if (stored.problem !== undefined) throw new ResultError(key, stored.problem, result)
+  return stored.value
+}
+
+/** JSON would silently turn these into empty objects. */
+function rejectCollections(_key: string, value: unknown): unknown {
+  if (value instanceof Map || value instanceof Set) throw new TypeError('Not JSON.')
+  return value
+}

@@ -1,0 +1,146 @@
+import type { Timer } from '../contract/clock.ts'
+import type { WaiterListener } from '../options/options.ts'
+import type { KeepAlive } from './keep-alive.ts'
+import type { Runtime } from './runtime.ts'
+
+/** The time between polls. Each renewal adds one. */
+const POLL_MS = 1000
+
+/** Keeps thousands of polls from delaying renewals. */
+const MAX_IN_FLIGHT = 8
+
+/** An `onWaiter` callback. The leases of an `all` share one, so that it is called once. */
+interface Subscription {
+  listener: WaiterListener | undefined
+}
+
+/**
+ * Calls `onWaiter`. It polls `Engine.inspect`, once per lock name, so it works with earlier
+ * versions as waiters, older schemas and custom engines, and costs other leases nothing.
+ */
+export class WaiterMonitor {
+  readonly #runtime: Runtime
+  readonly #watched = new Map<string, Map<Subscription, KeepAlive>>()
+  /** The names to poll next, oldest first. */
+  readonly #due = new Set<string>()
+  #inFlight = 0
+  #nextRound: Timer | undefined
+  #nextPoll: Timer | undefined
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+  }
+
+  /** Subscribes the `onWaiter` options of the leases of one call, whose work is about to start. */
+  start(leases: readonly KeepAlive[]): void {
+    let shared: Map<WaiterListener, Subscription> | undefined
+    for (const lease of leases) {
+      const listener = lease.onWaiter
+      if (listener === undefined) continue
+      shared ??= new Map()
+      const subscription = shared.get(listener) ?? { listener }
+      shared.set(listener, subscription)
+      this.#watch(lease, subscription)
+    }
+  }
+
+  /** Subscribes for the duration of a reentrant `run`. */
+  async during<T>(lease: KeepAlive, listener: WaiterListener, work: () => Promise<T>): Promise<T> {
+    this.#runtime.assertQueues(lease.entry.name)
+    const subscription: Subscription = { listener }
+    this.#watch(lease, subscription)
+    try {
+      return await work()
+    } finally {
+      subscription.listener = undefined
+    }
+  }
+
+  /** Queues a poll, if the name is watched. */
+  request(name: string): void {
+    if (!this.#watched.has(name)) return
+    this.#due.add(name)
+    this.#sendDue()
+  }
+
+  /** Polls immediately, if the name is watched. Never rejects. */
+  poll(name: string): Promise<void> | undefined {
+    const watches = this.#watched.get(name)
+    if (watches === undefined) return undefined
+    for (const [subscription, lease] of watches) {
+      if (subscription.listener === undefined || lease.remainingMs === 0)
+        watches.delete(subscription)
+    }
+    // A copy, because the reply may still list a later holder as a waiter.
+    if (watches.size > 0) return this.#inspect(name, [...watches])
+    this.#watched.delete(name)
+    return undefined
+  }
+
+  close(): void {
+    this.#nextRound?.cancel()
+    this.#nextPoll?.cancel()
+    this.#watched.clear()
+  }
+
+  #watch(lease: KeepAlive, subscription: Subscription): void {
+    const { name } = lease.entry
+    const watches = this.#watched.get(name) ?? new Map<Subscription, KeepAlive>()
+    this.#watched.set(name, watches.set(subscription, lease))
+    this.#due.add(name)
+    // Deferred, so that the caller has its lease before its callback can run.
+    this.#nextPoll ??= this.#runtime.clock.setTimer(() => {
+      this.#nextPoll = undefined
+      this.#sendDue()
+    }, 0)
+    this.#scheduleRound()
+  }
+
+  #scheduleRound(): void {
+    this.#nextRound ??= this.#runtime.clock.setTimer(() => {
+      this.#nextRound = undefined
+      for (const name of this.#watched.keys()) this.request(name)
+      if (this.#watched.size > 0) this.#scheduleRound()
+    }, POLL_MS)
+  }
+
+  #sendDue(): void {
+    for (const name of this.#due) {
+      if (this.#inFlight >= MAX_IN_FLIGHT) return
+      this.#due.delete(name)
+      void this.poll(name)
+    }
+  }
+
+  async #inspect(name: string, watches: readonly [Subscription, KeepAlive][]): Promise<void> {
+    this.#inFlight += 1
+    const isQueued = await this.#hasQueuedWaiter(name)
+    this.#inFlight -= 1
+    for (const [subscription, lease] of watches) {
+      const { listener } = subscription
+      if (listener === undefined || lease.remainingMs === 0) continue
+      if (!isQueued && !lease.hasLocalWaiters) continue
+      subscription.listener = undefined
+      // The timer inherited the async context of an unrelated caller.
+      this.#runtime.reentry.runOutside(() => void this.#notify(listener, name))
+    }
+    this.#sendDue()
+  }
+
+  async #hasQueuedWaiter(name: string): Promise<boolean> {
+    try {
+      return ((await this.#runtime.engine.inspect(name))?.waiting ?? 0) > 0
+    } catch {
+      // The next poll retries, and the lease's renewals report an outage.
+      return false
+    }
+  }
+
+  async #notify(listener: WaiterListener, name: string): Promise<void> {
+    try {
+      await listener({ name })
+    } catch (error) {
+      this.#runtime.events.emit('error', { name, error })
+    }
+  }
+}
