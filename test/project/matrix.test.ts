@@ -41,7 +41,7 @@ function product(): Combination[] {
     /readonly topology:([^\n]*)\n/,
   )
   const engines = readdirSync(new URL('src/engines/', root)).filter((name) => name !== 'shared')
-  return [...kinds, 'all'].flatMap((primitive) =>
+  return [...kinds, 'all', 'once'].flatMap((primitive) =>
     engines.flatMap((engine) => {
       if (engine !== 'redis') return [{ primitive, engine, topology: 'none', client: 'none' }]
       return topologies.flatMap((topology) =>

@@ -42,6 +42,7 @@ const EXTENDED = [
   'test/schedule/**',
   'test/engines/postgres/{busy-pool,full-disk,late}.test.ts',
   'test/engines/postgres/recovery/**',
+  'test/engines/records/**',
   'test/engines/quorum/{busy-process,failures}.test.ts',
   'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
   'test/engines/redis/recovery/**',

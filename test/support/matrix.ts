@@ -1,5 +1,6 @@
-import type { AllLease, Holdfast, Lease } from 'holdfast'
-import { expect } from 'vitest'
+import { randomUUID } from 'node:crypto'
+import type { AcquireOptions, AllLease, Holdfast, Lease } from 'holdfast'
+import { expect, vi } from 'vitest'
 import { until } from './until.ts'
 
 /** One way in which Holdfast can be used. */
@@ -21,7 +22,7 @@ interface Row {
   readonly clients: readonly string[]
 }
 
-const PRIMITIVES = ['mutex', 'semaphore', 'read-write', 'election', 'all'] as const
+const PRIMITIVES = ['mutex', 'semaphore', 'read-write', 'election', 'all', 'once'] as const
 const LIBRARIES = ['a URL', 'ioredis 6', 'ioredis 5', 'node-redis 6', 'node-redis 5'] as const
 const GLIDE = 'valkey-glide 2'
 
@@ -81,6 +82,7 @@ export const rows: readonly Row[] = [
 /** What cannot be, and why; a property that is left out stands for all. */
 export const impossible: readonly (Partial<Combination> & { readonly why: string })[] = [
   { topology: 'sentinel', client: GLIDE, why: 'GLIDE speaks no Sentinel' },
+  { primitive: 'once', engine: 'quorum', why: 'it stores no records' },
   { primitive: 'semaphore', engine: 'quorum', why: 'nodes that disagree would let in too many' },
   { primitive: 'read-write', engine: 'quorum', why: 'nodes that disagree would let in too many' },
 ]
@@ -140,15 +142,30 @@ export const exercises: ReadonlyMap<
       expect(await b.inspect(`${name} too`)).toBeNull()
     },
   ],
+  [
+    'once',
+    async (a, b, name) => {
+      const value = { text: `\0 \u0001; ' " \\ $1 ? :name é🔒` }
+      const work = vi.fn(() => value)
+      // A result outlives the test, and some suites repeat a name.
+      const key = `${name} ${randomUUID()}`
+      expect(await Promise.all([a.once(key, work), b.once(key, work)])).toEqual([value, value])
+      expect(await b.once(key, work)).toEqual(value)
+      expect(work).toHaveBeenCalledOnce()
+      await until(async () => (await a.inspect(key)) === null, { what: 'the release' })
+    },
+  ],
 ])
 
-type Take = (one: Holdfast, options?: { timeoutMs: number }) => Promise<Lease | AllLease>
+type Take = (one: Holdfast, options?: AcquireOptions) => Promise<Lease | AllLease>
 
 async function handOver(a: Holdfast, b: Holdfast, name: string, take: Take): Promise<void> {
-  const lease = await take(a)
+  const onWaiter = a.engine.guarantees.fifo ? vi.fn() : undefined
+  const lease = await take(a, { onWaiter })
   await expect(take(b, { timeoutMs: 0 })).rejects.toMatchObject({
     code: 'HOLDFAST_ACQUIRE_TIMEOUT',
   })
+  if (onWaiter) expect(onWaiter).not.toHaveBeenCalled()
   let waits = false
   b.on('waiting', () => {
     waits = true
@@ -158,6 +175,7 @@ async function handOver(a: Holdfast, b: Holdfast, name: string, take: Take): Pro
   // Where there is no common line, nobody can be found in it.
   if (a.engine.guarantees.fifo) expect(await a.inspect(name)).toMatchObject({ waiting: 1 })
   await lease.renew()
+  if (onWaiter) await until(() => onWaiter.mock.calls.length === 1, { what: 'onWaiter' })
   expect(await lease.release()).toBe(true)
   const second = await next
   expect(second.held).toBe(true)

@@ -1,4 +1,5 @@
 // @module-tag ecosystem
+import { inspect } from 'node:util'
 import { PGlite } from '@electric-sql/pglite'
 import { sql as text } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
@@ -157,6 +158,22 @@ describe('PostgreSQL through the client of a program', {
   })
 
   for (const [name, open] of Object.entries(libraries)) {
+    it(`keeps a result out of the error of a failed write: ${name}`, async () => {
+      const opened = await open(server.url)
+      const holdfast = createHoldfast({ engine: postgres(opened.client) })
+      const alter = (action: string) =>
+        opened.transaction(
+          async (_, write) => void (await write(`ALTER TABLE holdfast.record ${action}`)),
+        )
+      const work = () => alter('ADD CONSTRAINT refuse CHECK (false) NOT VALID').then(() => 'secret')
+      const error = await holdfast.once(`refused ${name}`, work).catch((thrown: unknown) => thrown)
+      await holdfast.close()
+      await alter('DROP CONSTRAINT refuse')
+      await opened.close()
+      expect(String(error)).toMatch(/^ResultError.*check constraint/)
+      expect(inspect(error, { depth: 10 })).not.toContain('secret')
+    })
+
     // PGlite is a database inside the process.
     for (const way of name === 'PGlite' ? ['within'] : ['directly', 'behind PgBouncer']) {
       it(`serves every kind of lock and guards a transaction: ${name}, ${way}`, async () => {

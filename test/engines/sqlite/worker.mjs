@@ -60,6 +60,9 @@ const commands = {
     }
     return { at: instant(), message: signal.reason.message, reason: signal.reason.reason }
   },
+  async once({ lock, bytes }) {
+    await holdfast.once(lock, () => 'x'.repeat(bytes))
+  },
   async cpu() {
     return process.cpuUsage()
   },

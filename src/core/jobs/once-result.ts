@@ -1,4 +1,4 @@
-import { FingerprintError, ResultError } from '../../contract/errors.ts'
+import { FingerprintError, ResultError } from '../contract/errors.ts'
 
 /** The size limit of a result, as JSON in UTF-8. */
 export const MAX_RESULT_BYTES = 1_048_576
@@ -17,9 +17,13 @@ export type JsonResult<T> = 0 extends 1 & T
         ? T
         : T extends symbol | ((...args: never[]) => unknown)
           ? undefined
-          : T extends object
+          : T extends readonly [unknown, ...unknown[]]
             ? { [K in keyof T]: JsonResult<T[K]> }
-            : T
+            : T extends readonly (infer Element)[]
+              ? JsonResult<Element>[]
+              : T extends object
+                ? { [K in keyof T]: JsonResult<T[K]> }
+                : T
 
 /** The stored format. Without `value` or `problem`, the result is `undefined`. */
 interface StoredResult {

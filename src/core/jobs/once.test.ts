@@ -1,11 +1,11 @@
 import { inspect } from 'node:util'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
-import { rig, watch } from '../../../../test/support/rig.ts'
-import type { FaultPlan } from '../../../testing/faulty-engine.ts'
-import { sleep } from '../../contract/clock.ts'
-import type { Records } from '../../contract/engine.ts'
-import { EngineError, FingerprintError, ResultError } from '../../contract/errors.ts'
-import { MAX_FINGERPRINT_BYTES, MAX_RESULT_BYTES } from './result.ts'
+import { rig, watch } from '../../../test/support/rig.ts'
+import type { FaultPlan } from '../../testing/faulty-engine.ts'
+import { sleep } from '../contract/clock.ts'
+import type { Records } from '../contract/engine.ts'
+import { EngineError, FingerprintError, ResultError } from '../contract/errors.ts'
+import { MAX_FINGERPRINT_BYTES, MAX_RESULT_BYTES } from './once-result.ts'
 
 const CLOSED = { code: 'HOLDFAST_CLOSED' }
 const hang = () => new Promise<never>(() => {})
@@ -100,6 +100,9 @@ describe('the result of once', () => {
   it('has the type that JSON gives it', async () => {
     const result = await setUp().a.once('k', async () => ({ at: [new Date(0)], id: 1 }))
     expectTypeOf(result).toEqualTypeOf<{ at: string[]; id: number }>()
+    type Tree = string | Tree[] | { [key: string]: Tree }
+    const tree: Tree = await setUp().a.once('k', (): Tree => [{}])
+    expect(tree).toEqual([{}])
   })
 
   it('fits into a record at the size limits', async () => {
@@ -156,6 +159,7 @@ describe('a waiting once', () => {
     const { signal } = controller
     const work = slow(1)
     const runner = watch(a.once('k', work, { timeoutMs: 10, signal }))
+    await clock.advance(0)
     const options = [{ timeoutMs: 200 }, { timeoutMs: 100 }, { timeoutMs: 0 }, { timeoutMs: 300 }]
     const calls = [a, b].map((each) =>
       [...options, { signal }, {}].map((option) => watch(each.once('k', work, option))),

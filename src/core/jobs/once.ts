@@ -1,20 +1,20 @@
-import { sleep } from '../../contract/clock.ts'
-import type { Lease } from '../../lease/lease.ts'
-import { MAX_KEEP_MS } from '../../lease/records.ts'
-import type { Runtime } from '../../lease/runtime.ts'
-import { ACQUIRE_OPTION_NAMES, optionNames } from '../../options/option-names.ts'
+import { sleep } from '../contract/clock.ts'
+import type { Lease } from '../lease/lease.ts'
+import { MAX_KEEP_MS } from '../lease/records.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { ACQUIRE_OPTION_NAMES, optionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
   leaseSettings,
   parseSignal,
   parseThroughOutages,
   parseTimeout,
-} from '../../options/options.ts'
-import { checkFunction, checkName, checkString, parseDuration } from '../../options/validation.ts'
-import { backoffMs } from '../../timing/backoff.ts'
-import { OnceCall, type OnceRequest } from './call.ts'
-import { type JsonResult, MAX_FINGERPRINT_BYTES } from './result.ts'
-import { type Completion, ResultStore } from './result-store.ts'
+} from '../options/options.ts'
+import { checkFunction, checkName, checkString, parseDuration } from '../options/validation.ts'
+import { backoffMs } from '../timing/backoff.ts'
+import { OnceCall, type OnceRequest } from './once-call.ts'
+import { type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
+import { type Completion, ResultStore } from './once-store.ts'
 
 /** Options of `holdfast.once`. `timeoutMs` and `signal` limit the wait, not the caller's own work. */
 export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {

@@ -1,11 +1,11 @@
-import { sleep } from '../../contract/clock.ts'
-import { EngineError } from '../../contract/errors.ts'
-import type { Lease } from '../../lease/lease.ts'
-import { readRecord, recordsOf } from '../../lease/records.ts'
-import type { Runtime } from '../../lease/runtime.ts'
-import { retryDelayMs } from '../../timing/retry.ts'
-import { encodeProblem } from './result.ts'
-import { Turns } from './turns.ts'
+import { sleep } from '../contract/clock.ts'
+import { EngineError } from '../contract/errors.ts'
+import type { Lease } from '../lease/lease.ts'
+import { readRecord, recordsOf } from '../lease/records.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { retryDelayMs } from '../timing/retry.ts'
+import { encodeProblem } from './once-result.ts'
+import { Turns } from './once-turns.ts'
 
 /** The result of completed work. */
 export interface Completion {

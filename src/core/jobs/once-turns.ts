@@ -38,9 +38,8 @@ export class Turns {
     else wakeFirst(null)
   }
 
-  /** Passes an outcome to all calls that are waiting for their turn. */
+  /** Passes the first call's outcome to all calls behind it. */
   settle(outcome: string | Error): void {
-    if (this.#calls.size === 0) return
     for (const wake of this.#calls.values()) wake(outcome)
     this.#calls.clear()
     this.#onEmpty()

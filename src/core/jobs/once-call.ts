@@ -1,7 +1,7 @@
-import { acquire } from '../../acquire/acquire.ts'
-import { markCompleted, runReentrant } from '../../acquire/run.ts'
-import { acquireAndStart } from '../../acquire/start.ts'
-import { sleep } from '../../contract/clock.ts'
+import { acquire } from '../acquire/acquire.ts'
+import { markCompleted, runReentrant } from '../acquire/run.ts'
+import { acquireAndStart } from '../acquire/start.ts'
+import { sleep } from '../contract/clock.ts'
 import {
   AcquireTimeoutError,
   EngineError,
@@ -9,16 +9,16 @@ import {
   LeaseLostError,
   quote,
   ResultError,
-} from '../../contract/errors.ts'
-import { Lease } from '../../lease/lease.ts'
-import type { Runtime } from '../../lease/runtime.ts'
-import type { LeaseSettings } from '../../options/options.ts'
-import { retryDelayMs } from '../../timing/retry.ts'
-import { startTimeout } from '../../timing/timeout.ts'
-import { onAbort } from '../../util/abort.ts'
-import { decodeResult, encodeResult } from './result.ts'
-import { type Completion, isTransient, type ResultStore } from './result-store.ts'
-import type { Contender, Turns } from './turns.ts'
+} from '../contract/errors.ts'
+import { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import type { LeaseSettings } from '../options/options.ts'
+import { retryDelayMs } from '../timing/retry.ts'
+import { startTimeout } from '../timing/timeout.ts'
+import { onAbort } from '../util/abort.ts'
+import { decodeResult, encodeResult } from './once-result.ts'
+import { type Completion, isTransient, type ResultStore } from './once-store.ts'
+import type { Contender, Turns } from './once-turns.ts'
 
 const SHAPE = { kind: 'mutex', capacity: 1 } as const
 

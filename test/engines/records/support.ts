@@ -1,0 +1,58 @@
+import { fileURLToPath } from 'node:url'
+import { type ConnectOptions, connect, type Engine, type Holdfast } from 'holdfast'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { Program } from '../../support/program.ts'
+import { until } from '../../support/until.ts'
+import { compiledLibrary } from '../../support/workers.ts'
+
+export const RECORD = { kind: 'result', value: '"secret"', keepMs: 3_600_000, sequence: 1 } as const
+
+export async function open(url: string, options: ConnectOptions = {}): Promise<Holdfast> {
+  const timeouts = { ttlMs: 60_000, commandTimeoutMs: 20_000, requestTimeoutMs: 30_000 }
+  const holdfast = await connect(url, { ...timeouts, ...options })
+  onTestFinished(() => holdfast.close())
+  return holdfast
+}
+
+export async function store(engine: Engine, name: string, keepMs = 3_600_000): Promise<void> {
+  const entry = queueEntry(name)
+  await acquire(engine, entry)
+  expect(await engine.records?.write(entry, { ...RECORD, keepMs })).toBe(true)
+  await engine.release(entry)
+}
+
+export async function read(engine: Engine, name: string): Promise<string | null | undefined> {
+  return (await engine.records?.read('result', name))?.value
+}
+
+/** Declares the tests of `once` that every shared engine must pass. */
+export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void {
+  it('takes over from a killed process', async () => {
+    const url = await urlOf()
+    const script = fileURLToPath(new URL('runner.mjs', import.meta.url))
+    await using runner = new Program(script, [await compiledLibrary(), url])
+    await runner.said(/^working$/)
+    const [a, b] = [await open(url), await open(url)]
+    const work = vi.fn(() => 'second')
+    const calls = Promise.all([a.once('killed', work), b.once('killed', work)])
+    await until(async () => (await a.inspect('killed'))?.waiting === 2, { what: 'two waiters' })
+    await runner.end('SIGKILL')
+    expect(await calls).toEqual(['second', 'second'])
+    expect(work).toHaveBeenCalledOnce()
+  }, 60_000)
+
+  it('runs each key once for thousands of concurrent callers', async () => {
+    const url = await urlOf()
+    const clients = await Promise.all([open(url), open(url), open(url)])
+    const keys = Number(process.env['HOLDFAST_ONCE_KEYS'] ?? 100)
+    let runs = 0
+    const call = (holdfast: Holdfast, key: number) =>
+      holdfast.once(`load:${key}`, () => ({ key, run: ++runs, padding: 'x'.repeat(key * 20) }))
+    const results = await Promise.all(
+      clients.flatMap((each) => Array.from({ length: keys * 10 }, (_, n) => call(each, n % keys))),
+    )
+    expect(results.filter(({ key }, index) => key !== index % keys)).toEqual([])
+    expect([runs, new Set(results.map(({ run }) => run)).size]).toEqual([keys, keys])
+  }, 120_000)
+}
