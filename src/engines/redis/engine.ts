@@ -64,6 +64,9 @@ const MAX_HANDSHAKE_RETRIES = 5
 
 const UNSUBSCRIBED_POLL_MS = 250
 
+/** Shorter, because a lock that was granted to a polling waiter is idle until its next poll. */
+const FIRST_WAITER_POLL_MS = 50
+
 const IDENTITY = /^[0-9a-f]{32}$/
 
 interface CheckedCall extends ScriptCall {
@@ -110,7 +113,7 @@ export class RedisEngine implements Engine {
     this.#trustsGrants = replicas === undefined
     this.#grantChannels = new GrantChannels(transport, settings.clock, {
       message: (text) => deliver(this.#mailboxes, text, this.#trustsGrants),
-      ready: () => this.#mailboxes.wakeAll(),
+      changed: () => this.#mailboxes.wakeAll(),
     })
     this.#handshakes = new Handshakes(transport, this.#requests, this.#clocks, settings, {
       resumed: () => this.#mailboxes.wakeAll(),
@@ -141,7 +144,7 @@ export class RedisEngine implements Engine {
     }
     transport.onTopologyChange(() => {
       this.#handshakes.onSlotsMoved()
-      this.#mailboxes.wakeMoved((entry) => this.#channel(entry))
+      this.#mailboxes.wakeMoved((entry) => this.#storedChannel(entry))
     })
   }
 
@@ -182,10 +185,9 @@ export class RedisEngine implements Engine {
     if (claim.wait) this.#mailboxes.track(claim)
     try {
       let status = await this.#acquire(claim)
-      if (status.state === 'waiting' && !this.#isReachable(claim)) {
+      if (status.state === 'waiting' && !this.#isNotified(claim)) {
         claim.queued?.(status)
-        const channel = this.#mailboxes.channelOf(claim) ?? this.#channel(claim)
-        if (await this.#grantChannels.waitUntilSubscribed(channel))
+        if (await this.#grantChannels.waitUntilSubscribed(this.#channel(claim)))
           status = await this.#pollAfterSubscribe(claim, status)
         status = this.#capPollDelay(claim, status)
       }
@@ -201,7 +203,7 @@ export class RedisEngine implements Engine {
     }
   }
 
-  /** A release before the subscription was ready would have skipped this waiter, so check again. */
+  /** Stores the waiter's channel, and finds a grant made before the subscription was ready. */
   async #pollAfterSubscribe(claim: Claim, joined: Waiting): Promise<EntryStatus> {
     this.#mailboxes.beforePoll(claim)
     const status =
@@ -218,20 +220,16 @@ export class RedisEngine implements Engine {
 
   /** Without a subscription, for example if the ACL denies channels, waiters rely on polling. */
   #capPollDelay<T extends EntryStatus>(entry: QueueEntry, status: T): T {
-    if (status.state !== 'waiting') return status
-    if (this.#grantChannels.isSubscribed(this.#channel(entry))) return status
-    return { ...status, lookMs: Math.min(status.lookMs, UNSUBSCRIBED_POLL_MS) }
+    if (status.state !== 'waiting' || this.#isNotified(entry)) return status
+    const pollMs = status.ahead === 0 ? FIRST_WAITER_POLL_MS : UNSUBSCRIBED_POLL_MS
+    return { ...status, lookMs: Math.min(status.lookMs, pollMs) }
   }
 
-  /** Whether this process is subscribed to the channel that the entry was queued with. */
-  #isReachable(claim: Claim): boolean {
-    return this.#grantChannels.isSubscribed(this.#channel(claim)) && !this.#hasMoved(claim)
-  }
-
-  /** Whether the entry was queued with a channel that a Cluster slot move has made obsolete. */
-  #hasMoved(entry: QueueEntry): boolean {
-    const channel = this.#mailboxes.channelOf(entry)
-    return channel !== undefined && channel !== this.#channel(entry)
+  /** Whether this process is subscribed to the channel that the server has for the waiter. */
+  #isNotified(entry: QueueEntry): boolean {
+    const channel = this.#channel(entry)
+    const stored = this.#mailboxes.channelOf(entry) ?? channel
+    return stored === channel && this.#grantChannels.storedName(channel) === channel
   }
 
   /** With `lost`, reclaims that lease after data loss and never grants a new one. */
@@ -251,7 +249,7 @@ export class RedisEngine implements Engine {
       }
       const sentAt = clock.now()
       const notAfterMs = serverClock.serverMs(commandTimeoutMs, sentAt)
-      const channel = this.#channel(claim)
+      const channel = this.#storedChannel(claim)
       const request = this.#replicas.adjustTtl(claim)
       const build = (recovery?: string) =>
         scriptsFor(claim.shape).acquire(keys, request, {
@@ -288,7 +286,6 @@ export class RedisEngine implements Engine {
         if (lost) throw this.#replicas.error('renew', claim.name, replicas, 'unknown')
         throw await this.#rollBackGrant(claim, replicas)
       } else if (reply[0] !== 'again') {
-        if (reply[0] === 'waiting') this.#grantChannels.subscribe(channel)
         const status = this.#recordStatus(claim, reply, { sentAt, serverClock, channel })
         const recording =
           status.state === 'held' &&
@@ -418,8 +415,12 @@ export class RedisEngine implements Engine {
     const sentAt = clock.now()
     const protection = this.#protection
     const leases = protection && entries.map((entry) => protection.leaseOf(entry))
+    const hasWaiters = entries.some((entry) => this.#mailboxes.channelOf(entry) !== undefined)
+    const channel = hasWaiters ? this.#storedChannel(first) : undefined
+    // After a Cluster slot has moved, this is a new channel.
+    if (hasWaiters && !this.#closing) this.#grantChannels.subscribe(this.#channel(first))
     const call = this.#withRecovery(longest, (recovery) =>
-      scriptsFor(first.shape).renew(targets, { fenceTtlMs, recovery }),
+      scriptsFor(first.shape).renew(targets, { fenceTtlMs, channel, recovery }),
     )
     // Name the lock in errors only if the request has a single entry.
     const lock = entries.length > 1 ? undefined : first.name
@@ -443,10 +444,8 @@ export class RedisEngine implements Engine {
         return { state: 'unknown', error: transientError('renew', entry.name, 'unknown', problem) }
       }
       if (reply[0] === 'waiting')
-        this.#mailboxes.markWaiting(entry, toExchange(entry, sentAt, Number(nowUs)))
+        this.#mailboxes.markWaiting(entry, toExchange(entry, sentAt, Number(nowUs)), channel)
       const status = parseRenewReply(entry.name, reply, sentAt)
-      // Notifications can no longer arrive. `absent` makes the waiter rejoin with its ticket.
-      if (status.state === 'waiting' && this.#hasMoved(entry)) return { state: 'absent' }
       // An absent waiter keeps its mailbox, because it will rejoin.
       if (status.state === 'held') this.#mailboxes.markSettled(entry, status)
       return this.#capPollDelay(entry, status)
@@ -484,7 +483,7 @@ export class RedisEngine implements Engine {
   ): Promise<boolean> {
     const handshake = this.#ensureHandshake('release', entry)
     if (handshake !== undefined) await handshake
-    const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#channel(entry)
+    const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#storedChannel(entry)
     const { clock, fenceTtlMs } = this.#settings
     const sentAt = clock.now()
     const build = (recovery?: string) =>
@@ -625,6 +624,10 @@ export class RedisEngine implements Engine {
   #channel({ name }: Pick<QueueEntry, 'name'>): string {
     const { channel, prefix } = this.#settings
     return this.#transport.channelFor(channel, prefix + name)
+  }
+
+  #storedChannel(entry: Pick<QueueEntry, 'name'>): string {
+    return this.#grantChannels.storedName(this.#channel(entry))
   }
 
   #wrongTypeError(name: string, wanted: Shape, type: Reply | undefined): ShapeError {

@@ -6,8 +6,8 @@ import type { Transport } from './clients/base/transport.ts'
 /** Neither callback may throw. */
 export interface ChannelListener {
   message(text: string): void
-  /** A subscription was established or restored, so messages may have been missed. */
-  ready(): void
+  /** A subscription started or ended. Waiters must poll, which also updates their channel. */
+  changed(): void
 }
 
 interface ChannelState {
@@ -26,6 +26,8 @@ export class GrantChannels {
   readonly #clock: Clock
   readonly #listener: ChannelListener
   readonly #channels = new Map<string, ChannelState>()
+  /** Saves a concatenation per acquire. */
+  #lastMarked = { channel: '', name: '?' }
 
   constructor(transport: Transport, clock: Clock, listener: ChannelListener) {
     this.#transport = transport
@@ -33,8 +35,14 @@ export class GrantChannels {
     this.#listener = listener
   }
 
-  isSubscribed(channel: string): boolean {
-    return this.#channels.get(channel)?.isReady === true
+  /**
+   * The channel to store in a queue entry. Without a subscription it is marked with `?`, so that
+   * scripts do not mistake a polling waiter for a dead one.
+   */
+  storedName(channel: string): string {
+    if (this.#channels.get(channel)?.isReady) return channel
+    if (this.#lastMarked.channel !== channel) this.#lastMarked = { channel, name: `${channel}?` }
+    return this.#lastMarked.name
   }
 
   /**
@@ -75,11 +83,12 @@ export class GrantChannels {
       ready: () => {
         state.isReady = true
         state.hasTimedOut = false
-        this.#listener.ready()
+        this.#listener.changed()
         wakeAll(state)
       },
       broken: () => {
         state.isReady = false
+        this.#listener.changed()
       },
     })
     const state: ChannelState = {

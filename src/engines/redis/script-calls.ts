@@ -25,6 +25,11 @@ interface AcquireContext extends CallContext {
   readonly channel: string
 }
 
+interface RenewContext extends CallContext {
+  /** This engine's channel, if any of the entries is one of its waiters. */
+  readonly channel?: string | undefined
+}
+
 interface ReleaseContext extends CallContext {
   readonly force: boolean
   /** This engine's channel, if it has waiters that could be granted the lock. */
@@ -35,7 +40,7 @@ interface ReleaseContext extends CallContext {
 export interface LockScripts {
   acquire(keys: LockKeys, claim: Claim, context: AcquireContext): ScriptCall
   release(keys: LockKeys, entry: QueueEntry, context: ReleaseContext): ScriptCall
-  renew(entries: readonly { keys: LockKeys; entry: QueueEntry }[], context: CallContext): ScriptCall
+  renew(entries: readonly { keys: LockKeys; entry: QueueEntry }[], context: RenewContext): ScriptCall
 }
 
 /** A single holder, whose identity is the value of the lock key. */
@@ -50,11 +55,12 @@ const MUTEX: LockScripts = {
     keys: mutexKeys(keys),
     args: mutexReleaseArguments(entry, context),
   }),
-  renew: (entries, { fenceTtlMs, recovery }) => ({
+  renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
     script: scripts.renew,
     keys: entries.flatMap(({ keys }) => mutexKeys(keys)),
     args: [
       fenceTtlMs,
+      channel,
       ...entries.flatMap(({ entry }) => mutexRenewArguments(entry)),
       ...optional(recovery),
     ],
@@ -102,11 +108,12 @@ const PERMITS: LockScripts = {
       ...(recovery === undefined ? [] : [recovery, permits]),
     ],
   }),
-  renew: (entries, { fenceTtlMs, recovery }) => ({
+  renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
     script: scripts.renewPermits,
     keys: entries.flatMap(({ keys }) => allKeys(keys)),
     args: [
       fenceTtlMs,
+      channel,
       ...entries.flatMap(({ entry }) => [
         entry.identity,
         entry.ttlMs,

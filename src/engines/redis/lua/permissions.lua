@@ -10,9 +10,9 @@ local function try(command, ...)
   local reply = redis.pcall(command, ...)
   if type(reply) ~= 'table' or not reply.err then return true end
   local message = string.lower(reply.err)
-  -- Redis 7.0 reports "the user ... can't"; later versions mention "permissions".
+  -- Redis 6 and 7.0 report "the user ... can't"; later versions mention "permissions".
   local denied = string.find(message, 'permission', 1, true)
-    or string.find(message, "^err the user .* can't")
+    or string.find(message, "the user .* can't")
   if denied or string.find(message, 'unknown', 1, true) then
     failures[#failures + 1] = command
     failures[#failures + 1] = reply.err
@@ -40,7 +40,7 @@ try('ZRANGEBYSCORE', key, 0, 0)
 try('ZRANK', key, '')
 try('ZREM', key, '')
 try('ZSCORE', key, '')
-if string.find(ARGV[1], '{', 1, true) then
+if string.find(ARGV[1], '{', 1, true) and redis.REDIS_VERSION_NUM then
   try('SPUBLISH', ARGV[1], '')
 else
   try('PUBLISH', ARGV[1], '')

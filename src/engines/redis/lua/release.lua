@@ -41,14 +41,12 @@ if holder == identity and is_plain then
     local fence = time[1] .. string.sub('00000' .. time[2], -6)
     local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
     if alive_until * 1000 <= now_us then return nil end
-    -- Mirrors `has_listener`.
+    -- Mirrors `is_reachable` for a subscribed waiter.
     local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
     if channel ~= ARGV[3] then
-      local listeners = redis.pcall(command, channel, '')
-      if type(listeners) ~= 'number' or listeners == 0 then
-        dead_channel = channel
-        return nil
-      end
+      local listeners = string.sub(channel, -1) ~= '?' and redis.pcall(command, channel, '')
+      if listeners == 0 then dead_channel = channel end
+      if dead_channel or type(listeners) ~= 'number' then return nil end
     end
     -- Mirrors `wake_head_if_late`. Waiters poll at least every 10/3 s, so 5-digit TTLs are safe.
     if second and #ttl < 5 then

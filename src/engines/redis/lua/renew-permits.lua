@@ -1,6 +1,7 @@
 -- Renews a batch of holders and waiters of permit-based locks, and returns their statuses.
 -- KEYS: lock, fence, queue, alive, entries, holders, leases...
--- ARGV: fence_ttl_ms, identity, ttl_ms, wait_ttl_ms, fence, shape...
+-- ARGV: fence_ttl_ms, channel, identity, ttl_ms, wait_ttl_ms, fence, shape...
+-- `channel` replaces that of the waiters, unless it is empty.
 -- An optional `recovery` argument comes last: see includes/recovery.lua.
 -- Returns the replies of renew.lua.
 -- @include permits
@@ -18,6 +19,7 @@ local function renew_entry(lock, identity, ttl, wait_ttl, fence)
   local is_queued = redis.call('ZSCORE', keys.queue, identity)
   if is_queued then
     keep_alive(keys, identity, wait_ttl)
+    update_channel(keys, identity, ARGV[2])
     local granted = admit(lock, fence_ttl, identity, ttl)
     if granted then return { 'held', granted, ttl } end
   else
@@ -45,5 +47,5 @@ local function renew(base, keys)
 end
 
 -- @include renew-all
-if replid_changed(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
+if replid_changed(ARGV[#KEYS / 7 * 5 + 3]) then return { 'history' } end
 return renew_all(7, 5, renew)

@@ -1,6 +1,7 @@
 -- Renews a batch of mutex holders and waiters, and returns their statuses.
 -- KEYS: lock, fence, queue, alive, entries...
--- ARGV: fence_ttl_ms, identity, ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence...
+-- ARGV: fence_ttl_ms, channel, identity, ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence...
+-- `channel` replaces that of the waiters, unless it is empty.
 -- An optional `recovery` argument comes last: see includes/recovery.lua.
 -- Returns `history` if the replication ID changed. Otherwise returns now us, then for each entry:
 --   held, fence, ms left
@@ -43,6 +44,7 @@ local function renew(base, keys)
     return { 'absent' }
   end
   keep_alive(keys, identity, wait_ttl)
+  update_channel(keys, identity, ARGV[2])
   if not holder then
     local fence = advance(keys, fence_ttl, identity, ttl)
     if fence then return { 'held', fence, ttl } end
@@ -58,5 +60,5 @@ local function renew(base, keys)
 end
 
 -- @include renew-all
-if replid_changed(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
+if replid_changed(ARGV[#KEYS / 5 * 6 + 3]) then return { 'history' } end
 return renew_all(5, 6, renew)

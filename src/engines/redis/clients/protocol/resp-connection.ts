@@ -117,14 +117,22 @@ class RespConnection implements Connection {
     this.#write(encodeCommand(command.name, command.args))
   }
 
-  subscribe(channel: string): Promise<unknown> {
-    const isShard = this.#purpose === 'shard'
-    this.#messageType = isShard ? 'smessage' : 'message'
-    return request(this, isShard ? 'ssubscribe' : 'subscribe', [channel])
+  async subscribe(channel: string): Promise<unknown> {
+    this.#messageType ??= this.#purpose === 'shard' ? 'smessage' : 'message'
+    if (this.#messageType === 'smessage') {
+      try {
+        return await request(this, 'ssubscribe', [channel])
+      } catch (error) {
+        // A Redis 6 Cluster has no sharded channels, and its scripts use PUBLISH.
+        if (!/^ERR unknown command/.test(messageOf(error))) throw error
+        this.#messageType = 'message'
+      }
+    }
+    return await request(this, 'subscribe', [channel])
   }
 
   unsubscribe(channel: string): Promise<unknown> {
-    return request(this, this.#purpose === 'shard' ? 'sunsubscribe' : 'unsubscribe', [channel])
+    return request(this, this.#messageType === 'smessage' ? 'sunsubscribe' : 'unsubscribe', [channel])
   }
 
   async hasAddressChanged(): Promise<boolean> {

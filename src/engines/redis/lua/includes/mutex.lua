@@ -124,7 +124,7 @@ local function advance(keys, fence_ttl, caller, caller_ttl, dead_channel)
       local head, entry = read_head(keys)
       if not head or entry and entry.shape ~= SHAPE then return nil end
       local channel = entry and head ~= caller and entry.channel
-      if channel and not skipped[channel] and not has_listener(channel) then
+      if channel and not skipped[channel] and not is_reachable(channel) then
         skipped[channel] = {}
       end
       if channel and skipped[channel] then

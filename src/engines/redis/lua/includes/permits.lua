@@ -188,13 +188,13 @@ local function next_batch(lock, head, limit, caller, caller_ttl)
   return batch, key_ttl
 end
 
--- Returns the caller and the waiters that have a subscriber, and adds the others to `skipped`.
+-- Returns the caller and the reachable waiters, and adds the others to `skipped`.
 -- `channels` caches the probe result for each channel.
 local function filter_reachable(batch, caller, channels, skipped)
   local found = {}
   for _, waiter in ipairs(batch) do
     local channel = waiter.entry and waiter.identity ~= caller and waiter.entry.channel
-    if channel and channels[channel] == nil then channels[channel] = has_listener(channel) end
+    if channel and channels[channel] == nil then channels[channel] = is_reachable(channel) end
     if channel and not channels[channel] then
       skipped[channel] = skipped[channel] or {}
       table.insert(skipped[channel], waiter.identity)

@@ -2,7 +2,7 @@
 --   queue    sorted set (~line): waiter identities, scored by ticket;
 --   alive    sorted set (~alive): the same identities, scored by expiry time in ms;
 --   entries  hash (~places): identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay>
---            <min hold> <channel> <owner info>".
+--            <min hold> <channel> <owner info>". The channel ends in ? while the waiter polls.
 -- @include issue-fence
 -- @include recovery
 
@@ -45,23 +45,24 @@ local function read_head(keys)
   return head, head and parse_entry(redis.call('HGET', keys.entries, head))
 end
 
--- Returns the number of subscribers on this server, or 0 if the ACL forbids publishing. Subscribers
--- on replicas receive the message without being counted, so it must be true even if the count is 0.
--- A hash tag marks a Cluster channel: SPUBLISH counts this node's subscribers and does not
+-- Returns false if the waiter seems to be gone: it relies on a subscription, and this server counts
+-- no subscriber. Subscribers on replicas receive the message without being counted, so it must be
+-- true in either case. A hash tag marks a Cluster channel: SPUBLISH (since Redis 7.0) does not
 -- broadcast to other shards.
 local function publish(channel, message)
-  local listeners
-  if string.find(channel, '{', 1, true) then
-    listeners = redis.pcall('SPUBLISH', channel, message)
-  else
+  local polls = string.sub(channel, -1) == '?'
+  if polls then channel = string.sub(channel, 1, -2) end
+  local listeners = string.find(channel, '{', 1, true) and redis.pcall('SPUBLISH', channel, message)
+  if not listeners or type(listeners) == 'table' and string.find(listeners.err, 'Unknown') then
     listeners = redis.pcall('PUBLISH', channel, message)
   end
-  return type(listeners) == 'number' and listeners or 0
+  -- An error, such as the caller's ACL forbidding the channel, says nothing about the waiter.
+  return polls or listeners ~= 0
 end
 
 -- Probes with an empty message, which subscribers ignore.
-local function has_listener(channel)
-  return publish(channel, '') > 0
+local function is_reachable(channel)
+  return publish(channel, '')
 end
 
 -- The notification for a grant. `alive_until` echoes the waiter's expiry time, which proves to the
@@ -73,7 +74,7 @@ end
 -- Makes the first waiter poll, because its scheduled poll time is out of date.
 local function wake_head(keys)
   local head, entry = read_head(keys)
-  return entry and publish(entry.channel, head) > 0
+  return entry and publish(entry.channel, head)
 end
 
 local function dequeue(keys, ...)
@@ -100,7 +101,7 @@ local function wake_skipped(skipped)
 end
 
 -- Adds a waiter. An existing waiter keeps its position but gets the new record, because its channel
--- changes when a Cluster slot moves.
+-- may have changed.
 local function enqueue(keys, identity, ticket, record)
   if redis.call('ZSCORE', keys.queue, identity) then
     if redis.call('HGET', keys.entries, identity) ~= record then
@@ -114,6 +115,16 @@ local function enqueue(keys, identity, ticket, record)
   end
   redis.call('ZADD', keys.queue, ticket, identity)
   redis.call('HSET', keys.entries, identity, record)
+end
+
+-- A waiter's channel changes when it starts or stops polling, and when a Cluster slot moves.
+local function update_channel(keys, identity, channel)
+  if channel == '' then return end
+  local before, stored, after = string.match(redis.call('HGET', keys.entries, identity) or '',
+    '^(%S+ %d+ %d+ %d+ %d+ %d+ )(%S+)( .*)$')
+  if stored and stored ~= channel then
+    redis.call('HSET', keys.entries, identity, before .. channel .. after)
+  end
 end
 
 local function keep_alive(keys, identity, wait_ttl)

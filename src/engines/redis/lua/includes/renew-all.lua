@@ -1,9 +1,9 @@
 -- Calls `renew` for every entry in the request. Each entry has `key_count` KEYS and `arg_count`
--- ARGV, after the shared ARGV[1].
+-- ARGV, after the two shared ones.
 local function renew_all(key_count, arg_count, renew)
   local reply = { now_us }
   for i = 1, #KEYS / key_count do
-    local offset = arg_count * (i - 1) + 2
+    local offset = arg_count * (i - 1) + 3
     local ok, status = pcall(renew, offset, keys_at(i, key_count))
     if not ok then
       local message = type(status) == 'table' and status.err or tostring(status)
