@@ -103,3 +103,9 @@ export async function timesRun(server: RunningServer, command: string): Promise<
   const stats = await server.cli('info', 'commandstats')
   return Number(new RegExp(`^cmdstat_${command}:calls=(\\d+)`, 'm').exec(stats)?.[1] ?? 0)
 }
+
+/** How many waiters of a lock the server knows to be polling instead of subscribed. */
+export async function pollingWaiters(server: RunningServer, lock: string): Promise<number> {
+  const entries = (await server.call('hvals', `{holdfast:${lock}}~places`)) as string[]
+  return entries.filter((entry) => entry.split(' ')[6]?.endsWith('?')).length
+}

@@ -124,6 +124,7 @@ describe('a script gets what its header names', () => {
   it('to renew, for each place the same', () => {
     const common = {
       fence_ttl_ms: 201,
+      channel: 'channel',
       identity: 'identity of name',
       ttl_ms: 101,
       wait_ttl_ms: 102,
@@ -142,7 +143,7 @@ describe('a script gets what its header names', () => {
       const other = { keys: lockKeys('prefix:', 'other', ''), entry: claimFor(kind, 'other') }
       expect(argumentsOf(scripts.renew([one], context))).toEqual(expected)
       const [alone, both] = [scripts.renew([other], context), scripts.renew([one, other], context)]
-      expect(both.args.slice(alone.args.length)).toEqual(alone.args.slice(1))
+      expect(both.args.slice(alone.args.length)).toEqual(alone.args.slice(2))
       expect(both.keys.slice(alone.keys.length)).toEqual(alone.keys)
     }
   })

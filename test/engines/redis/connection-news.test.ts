@@ -10,6 +10,7 @@ import {
   loadScripts,
   type Opened,
   open,
+  pollingWaiters,
   type Settings,
   script,
   take,
@@ -138,7 +139,7 @@ describe.each(clients)('news of grants on %s', (way) => {
   })
 
   it('do not cost a waiter its place in the line when they cannot reach it', async () => {
-    const settings = { ttlMs: LONG_MS }
+    const settings = { ttlMs: LONG_MS, commandTimeoutMs: 10_000, connectTimeoutMs: 10_000 }
     const holder = await opened(server.port, settings)
     const deaf = await opened(proxy.port, settings)
     const other = await opened(server.port, settings)
@@ -150,29 +151,26 @@ describe.each(clients)('news of grants on %s', (way) => {
       await waits(one, times)
       return await Promise.resolve({ call })
     }
+    const polling = (count: number) =>
+      until(async () => (await pollingWaiters(server, 'job')) === count, { what: 'the channels' })
     const first = await join('first', deaf, 1)
+    await polling(0)
     const second = await join('second', other, 1)
     const third = await join('third', deaf, 2)
     const fourth = await join('fourth', other, 2)
+    await polling(0)
     await proxy.refuse()
-    await server.call('client', 'kill', 'type', 'pubsub')
-    await until(async () => ((await server.call('pubsub', 'channels')) as string[]).length === 1, {
-      what: 'the one that is not cut off to listen again',
-    })
+    // The older subscription is that of the first waiter.
+    const ids = (await server.cli('client', 'list', 'type', 'pubsub')).match(/(?<=^id=)\d+/gm)
+    await server.call('client', 'kill', 'id', ids?.[0] ?? '')
+    await polling(2)
     await lease.release()
-    const passing = await second.call
-    expect(order).toEqual(['second'])
+    await Promise.race([first.call, second.call])
+    expect(order).toEqual(['first'])
     await proxy.accept()
-    const line = async () => {
-      const state = await other.holdfast.inspect('job')
-      return state?.waiters.map(({ about }) => about.label)
-    }
-    const whole = async () => (await line())?.length === 3
-    await until(whole, { what: 'all to be back in the line', timeoutMs: 15_000 })
-    expect(await line()).toEqual(['first', 'third', 'fourth'])
-    await passing.release()
-    for (const { call } of [first, third, fourth]) await (await call).release()
-    expect(order).toEqual(['second', 'first', 'third', 'fourth'])
+    await polling(0)
+    for (const { call } of [first, second, third, fourth]) await (await call).release()
+    expect(order).toEqual(['first', 'second', 'third', 'fourth'])
   })
 })
 

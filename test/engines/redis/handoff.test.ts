@@ -12,7 +12,7 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { GlideClient } from '../../support/glide.ts'
-import { timesRun } from '../../support/holdfasts.ts'
+import { pollingWaiters, timesRun } from '../../support/holdfasts.ts'
 import { severalLooks } from '../../support/looks.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
@@ -68,6 +68,7 @@ describeServers('a handoff', (name) => {
     await waiting(a, 2)
     // Each of the new subscriptions was asked once who hears it.
     await until(async () => (await published()) === 2, { what: 'both to listen' })
+    await until(async () => (await pollingWaiters(server, 'm')) === 0, { what: 'their channels' })
     await lease.release()
     lease = await own
     expect(await published()).toBe(2)

@@ -8,6 +8,7 @@ import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 import { type Interval, startWorker, type Worker } from '../../support/workers.ts'
+import { pollingWaiters } from '../../support/holdfasts.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>
 
@@ -63,7 +64,8 @@ describeServers('the line', (name) => {
     until(
       async () => {
         const channels = await server.call('pubsub', 'channels', 'holdfast:grants:*')
-        return Array.isArray(channels) && channels.length === count
+        const isSubscribed = Array.isArray(channels) && channels.length === count
+        return isSubscribed && (await pollingWaiters(server, 'm')) === 0
       },
       { what: `${count} processes that listen` },
     )
