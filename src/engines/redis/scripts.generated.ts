@@ -98,23 +98,23 @@ local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
 return head, head and parse_entry(redis.call('HGET', keys.entries, head))
 end
 local function publish(channel, message)
-local listeners
-if string.find(channel, '{', 1, true) then
-listeners = redis.pcall('SPUBLISH', channel, message)
-else
+local polls = string.sub(channel, -1) == '?'
+if polls then channel = string.sub(channel, 1, -2) end
+local listeners = string.find(channel, '{', 1, true) and redis.pcall('SPUBLISH', channel, message)
+if not listeners or type(listeners) == 'table' and string.find(listeners.err, 'Unknown') then
 listeners = redis.pcall('PUBLISH', channel, message)
 end
-return type(listeners) == 'number' and listeners or 0
+return polls or listeners ~= 0
 end
-local function has_listener(channel)
-return publish(channel, '') > 0
+local function is_reachable(channel)
+return publish(channel, '')
 end
 local function format_grant(identity, fence, ttl, alive_until)
 return string.format('%s %.0f %.0f %.0f %.0f', identity, fence, now_us, ttl, alive_until)
 end
 local function wake_head(keys)
 local head, entry = read_head(keys)
-return entry and publish(entry.channel, head) > 0
+return entry and publish(entry.channel, head)
 end
 local function dequeue(keys, ...)
 redis.call('HDEL', keys.entries, ...)
@@ -145,6 +145,14 @@ ticket = string.format('%.0f', math.max((last or 0) + 1, now_us))
 end
 redis.call('ZADD', keys.queue, ticket, identity)
 redis.call('HSET', keys.entries, identity, record)
+end
+local function update_channel(keys, identity, channel)
+if channel == '' then return end
+local before, stored, after = string.match(redis.call('HGET', keys.entries, identity) or '',
+'^(%S+ %d+ %d+ %d+ %d+ %d+ )(%S+)( .*)$')
+if stored and stored ~= channel then
+redis.call('HSET', keys.entries, identity, before .. channel .. after)
+end
 end
 local function keep_alive(keys, identity, wait_ttl)
 redis.call('PEXPIRE', keys.queue, QUEUE_TTL)
@@ -324,7 +332,7 @@ local function filter_reachable(batch, caller, channels, skipped)
 local found = {}
 for _, waiter in ipairs(batch) do
 local channel = waiter.entry and waiter.identity ~= caller and waiter.entry.channel
-if channel and channels[channel] == nil then channels[channel] = has_listener(channel) end
+if channel and channels[channel] == nil then channels[channel] = is_reachable(channel) end
 if channel and not channels[channel] then
 skipped[channel] = skipped[channel] or {}
 table.insert(skipped[channel], waiter.identity)
@@ -564,7 +572,7 @@ while true do
 local head, entry = read_head(keys)
 if not head or entry and entry.shape ~= SHAPE then return nil end
 local channel = entry and head ~= caller and entry.channel
-if channel and not skipped[channel] and not has_listener(channel) then
+if channel and not skipped[channel] and not is_reachable(channel) then
 skipped[channel] = {}
 end
 if channel and skipped[channel] then
@@ -610,7 +618,7 @@ end
 const renewAllLua = `local function renew_all(key_count, arg_count, renew)
 local reply = { now_us }
 for i = 1, #KEYS / key_count do
-local offset = arg_count * (i - 1) + 2
+local offset = arg_count * (i - 1) + 3
 local ok, status = pcall(renew, offset, keys_at(i, key_count))
 if not ok then
 local message = type(status) == 'table' and status.err or tostring(status)
@@ -628,7 +636,7 @@ end
 /** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: 'f9be51dc952eb36d814e62edb2f68d8aaf39a855',
+  sha1: '675fe2139931b656d6842cef34e043f69fc6c765',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
@@ -701,7 +709,7 @@ return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holde
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: 'eedf0c345139affba397c5072e9fc9013604f835',
+  sha1: 'cca626273b3a54acbc67e7ed7d3fa05c6b55cb4e',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
@@ -1003,7 +1011,7 @@ blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: '5e8199ba3f7859c1c4ada1ff7c8ddf0a7fdae287',
+  sha1: '06fb3105185162429ea416e0d92d6a8647b09af6',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
@@ -1066,7 +1074,7 @@ return { 'taken', shape or 'mutex 1', waiting, holders, waiters }
 /** Tries every command that the lock scripts use, on a temporary key. */
 export const permissions: Script = {
   name: 'permissions',
-  sha1: '2754f45735d323140ef0a068e6a601c2d41fd661',
+  sha1: '11755dc6229c33e03bf87be64ab23fc8ea076ae1',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['channel'],
   source: `local key = KEYS[1]
@@ -1076,7 +1084,7 @@ local reply = redis.pcall(command, ...)
 if type(reply) ~= 'table' or not reply.err then return true end
 local message = string.lower(reply.err)
 local denied = string.find(message, 'permission', 1, true)
-or string.find(message, "^err the user .* can't")
+or string.find(message, "the user .* can't")
 if denied or string.find(message, 'unknown', 1, true) then
 failures[#failures + 1] = command
 failures[#failures + 1] = reply.err
@@ -1102,7 +1110,7 @@ try('ZRANGEBYSCORE', key, 0, 0)
 try('ZRANK', key, '')
 try('ZREM', key, '')
 try('ZSCORE', key, '')
-if string.find(ARGV[1], '{', 1, true) then
+if string.find(ARGV[1], '{', 1, true) and redis.REDIS_VERSION_NUM then
 try('SPUBLISH', ARGV[1], '')
 else
 try('PUBLISH', ARGV[1], '')
@@ -1127,7 +1135,7 @@ return { now, redis.call('HGET', KEYS[1], 'value') or nil }
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: 'a0a11d591b122c12014852f16c8b9f790bc38644',
+  sha1: 'e07b94c05c9dfaf6c0899a59b5c436180ac7a490',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
@@ -1206,7 +1214,7 @@ return { found and 1 or 0, now_us }
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: '86d7e3c0c32a6863bdc4fc612698944a75a56e47',
+  sha1: '302899582a093d503d1525a3479db9fb442a3e7e',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `local identity = ARGV[1]
@@ -1232,11 +1240,9 @@ local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
 if alive_until * 1000 <= now_us then return nil end
 local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
 if channel ~= ARGV[3] then
-local listeners = redis.pcall(command, channel, '')
-if type(listeners) ~= 'number' or listeners == 0 then
-dead_channel = channel
-return nil
-end
+local listeners = string.sub(channel, -1) ~= '?' and redis.pcall(command, channel, '')
+if listeners == 0 then dead_channel = channel end
+if dead_channel or type(listeners) ~= 'number' then return nil end
 end
 if second and #ttl < 5 then
 local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
@@ -1330,9 +1336,9 @@ return { found and 1 or 0, now_us }
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: '6b7ba9244761f9d79a960f2513903506ea22f7ac',
+  sha1: '499566831a4c1f38979b4bacaa4c56cc9a01e957',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
-  args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
+  args: ['fence_ttl_ms', 'channel', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
 local function renew_entry(lock, identity, ttl, wait_ttl, fence)
 local keys = lock.keys
@@ -1345,6 +1351,7 @@ end
 local is_queued = redis.call('ZSCORE', keys.queue, identity)
 if is_queued then
 keep_alive(keys, identity, wait_ttl)
+update_channel(keys, identity, ARGV[2])
 local granted = admit(lock, fence_ttl, identity, ttl)
 if granted then return { 'held', granted, ttl } end
 else
@@ -1368,7 +1375,7 @@ local status = renew_entry(lock, identity, ttl, wait_ttl, tonumber(ARGV[base + 3
 save_lock(lock)
 return status
 end
-${renewAllLua}if replid_changed(ARGV[#KEYS / 7 * 5 + 2]) then return { 'history' } end
+${renewAllLua}if replid_changed(ARGV[#KEYS / 7 * 5 + 3]) then return { 'history' } end
 return renew_all(7, 5, renew)
 `,
 }
@@ -1376,9 +1383,9 @@ return renew_all(7, 5, renew)
 /** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: 'a398ddf911a5d93ee5b221a4ad7739458372feb7',
+  sha1: 'b27afaa14f85e4517f7597e2db7945c338aabc7d',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
-  args: ['fence_ttl_ms', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
+  args: ['fence_ttl_ms', 'channel', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
 local function raise_fence(keys, grant, fence)
 if fence <= grant.fence then return grant.fence end
@@ -1407,6 +1414,7 @@ if not holder then advance(keys, fence_ttl) end
 return { 'absent' }
 end
 keep_alive(keys, identity, wait_ttl)
+update_channel(keys, identity, ARGV[2])
 if not holder then
 local fence = advance(keys, fence_ttl, identity, ttl)
 if fence then return { 'held', fence, ttl } end
@@ -1420,7 +1428,7 @@ poll_ms = next_poll_ms(keys, current_grant)
 end
 return { 'waiting', ahead, poll_ms, ticket, pause_ms(not holder) }
 end
-${renewAllLua}if replid_changed(ARGV[#KEYS / 5 * 6 + 2]) then return { 'history' } end
+${renewAllLua}if replid_changed(ARGV[#KEYS / 5 * 6 + 3]) then return { 'history' } end
 return renew_all(5, 6, renew)
 `,
 }
@@ -1428,7 +1436,7 @@ return renew_all(5, 6, renew)
 /** Replaces a record if the caller holds the mutex. */
 export const writeRecord: Script = {
   name: 'write-record',
-  sha1: 'c9696e322f4f9a198783b1c1d3880151849de4bc',
+  sha1: '31f9a88169e311b17965a4e96be4e206473d6d9b',
   keys: ['lock', 'fence', 'record'],
   args: ['identity', 'sequence', 'keep_ms', 'report_replid', 'value'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local record, identity, sequence = KEYS[3], ARGV[1], ARGV[2]
