@@ -17,6 +17,7 @@ const alias = [
   { find: /^holdfast\/engine$/, replacement: source('engines/shared/index.ts') },
   { find: /^holdfast\/schedule$/, replacement: source('schedule/index.ts') },
   { find: /^holdfast\/opentelemetry$/, replacement: source('opentelemetry/index.ts') },
+  { find: /^holdfast\/ui$/, replacement: source('ui/index.ts') },
   { find: /^holdfast\/web-locks$/, replacement: source('compat/web-locks/index.ts') },
   { find: /^holdfast\/redlock$/, replacement: source('compat/redlock/index.ts') },
   { find: /^holdfast\/redis-semaphore$/, replacement: source('compat/redis-semaphore/index.ts') },
@@ -71,7 +72,7 @@ export default defineConfig({
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],
-      exclude: ['src/**/*.test.ts', 'src/**/*.generated.ts'],
+      exclude: ['src/**/*.test.ts', 'src/**/*.generated.ts', 'src/ui/browser/**'],
       reporter: ['text-summary', 'text', 'json-summary'],
       thresholds: {
         'src/core/**': { lines: 100, branches: 100 },

@@ -24,6 +24,7 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { rolldown } from 'rolldown'
+import { buildBrowserCode } from './build-ui.mjs'
 import { isBundled, licenceNotices } from './bundled-libraries.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -41,6 +42,8 @@ const programs = [
   'cli/commands/bench/worker',
   'cli/commands/demo/index',
   'cli/commands/demo/redis-supervisor',
+  'cli/commands/demo/ui/index',
+  'cli/commands/demo/ui/worker',
   'cli/commands/demo/worker',
 ]
 
@@ -74,6 +77,18 @@ const LATE = ['crypto', 'dns', 'dns/promises', 'fs/promises', 'tls']
 /** Programs of a shell. */
 const scripts = ['cli/run/guardian.sh', 'cli/run/init.sh']
 
+const browserCode = await buildBrowserCode()
+
+/** Makes the CLI load the file of `holdfast/ui` instead of bundling another copy. */
+const sharedUi = {
+  name: 'shared-ui',
+  resolveId: (id) => (id.endsWith('../ui/index.js') ? { id: 'holdfast/ui', external: true } : null),
+  renderChunk(code, { fileName }) {
+    const root = '../'.repeat(fileName.split('/').length - 1)
+    return code.replace('require("holdfast/ui")', `require("${root}ui/index.cjs")`)
+  },
+}
+
 /** @param {string} folder */
 function compile(folder) {
   const tsc = createRequire(import.meta.url)
@@ -99,6 +114,8 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     external: (id, importer) => /^[^./]/.test(id) && !isBundled(id, isLibrary(importer)),
     experimental: { attachDebugInfo: 'none' },
     platform: 'node',
+    transform: { define: browserCode.define },
+    plugins: isProgram ? [sharedUi] : [],
   })
   const { output } = await build.write({
     dir: fresh,
@@ -130,6 +147,12 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     } else if (fileName === `schedule/index${ending}`) {
       const notices = licenceNotices(moduleIds.filter(isLibrary), 'holdfast/schedule')
       writeFileSync(join(fresh, 'schedule/THIRD-PARTY-LICENSES.md'), notices)
+    } else if (fileName === `ui/index${ending}`) {
+      const libraries = [...moduleIds.filter(isLibrary), ...browserCode.libraries]
+      writeFileSync(
+        join(fresh, 'ui/THIRD-PARTY-LICENSES.md'),
+        licenceNotices(libraries, 'holdfast/ui'),
+      )
     } else if (moduleIds.some(isLibrary)) {
       throw new Error(`a library was bundled into ${fileName} instead of ${LIBRARIES_CHUNK}.js`)
     }

@@ -3,7 +3,16 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 
-const LIBRARIES = ['ansi-escapes', 'croner', 'fast-string-width', 'fast-wrap-ansi', 'picocolors']
+const LIBRARIES = [
+  '@hono/node-server',
+  'ansi-escapes',
+  'croner',
+  'fast-string-width',
+  'fast-wrap-ansi',
+  'hono',
+  'hono/secure-headers',
+  'picocolors',
+]
 
 /**
  * Whether an import is one of the libraries, or a dependency of one.
@@ -25,6 +34,8 @@ export function licenceNotices(files, target = 'the holdfast command') {
     const read = (/** @type {string} */ file) => readFileSync(join(folder, file), 'utf8').trim()
     const { name, version, license } = JSON.parse(read('package.json'))
     const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
+    // The Unlicense is a public-domain dedication, which requires no notice.
+    if (license === 'Unlicense') return `## ${name} ${version} (${license})\n\nPublic domain.\n`
     if (file === undefined) throw new Error(`${name} is bundled, but has no licence file`)
     return `## ${name} ${version} (${license})\n\n${read(file)}\n`
   })

@@ -41,6 +41,7 @@ const JUDGES = [
   [/^src\/testing\//, ['src/testing', 'test/engines/contract/memory.test.ts']],
   [/^src\/compat\/([\w-]+)\//, ['src/compat', 'test/compat/web-locks/memory.test.ts']],
   [/^src\/(schedule)\//, ['src/schedule']],
+  [/^src\/(ui)\//, ['src/ui']],
   [/^src\/(opentelemetry)\//, ['src/opentelemetry']],
   [/^src\//, ['src/index.test.ts']],
 ]

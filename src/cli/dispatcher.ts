@@ -18,6 +18,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   show: async () => (await import('./commands/show.ts')).show,
   watch: async () => (await import('./commands/watch/index.ts')).watch,
   jobs: async () => (await import('./commands/jobs.ts')).jobs,
+  ui: async () => (await import('./commands/ui.ts')).ui,
   release: async () => (await import('./commands/release.ts')).release,
   recovery: async () => (await import('./commands/recovery.ts')).recovery,
   doctor: async () => (await import('./commands/doctor.ts')).doctor,

@@ -45,6 +45,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   list: ['list', '--json'],
   show: ['show', 'held', '--json'],
   watch: ['watch', '--json'],
+  ui: ['ui', '--json'],
   release: ['release', 'held', '--force', '--yes', '--json'],
   recovery: ['recovery', '--json'],
   doctor: ['doctor', '--json'],
@@ -63,7 +64,7 @@ describe('--json', () => {
   it('makes every line of every command an object', async () => {
     // The guardian of a lock that was taken away is not asked here.
     const held = await holder('held', '--ttl', '600')
-    for (const name of names.filter((one) => one !== 'watch' && one !== 'release')) {
+    for (const name of names.filter((one) => !['watch', 'ui', 'release'].includes(one))) {
       const { code, out, err } = await desk.holdfast(CALLS[name] ?? []).end()
       expect({ name, code }).toEqual({ name, code: 0 })
       expect(objects(out).length + objects(err).length).toBeGreaterThan(name === 'doctor' ? -1 : 0)

@@ -29,7 +29,7 @@ function linesOf(files: readonly string[]): Line[] {
   )
 }
 
-const code = /\.(ts|mts|mjs|lua|sql)$/
+const code = /\.(tsx?|mts|mjs|lua|sql)$/
 const generated = /\.generated\.ts$/
 const sources = filesUnder('src', code).filter((file) => !generated.test(file))
 const tests = filesUnder('test', code).filter((file) => !file.endsWith('.sql'))

@@ -3,6 +3,7 @@ import { obtainNode, obtainRuntime } from '../../scripts/nodes.mjs'
 import { installPackage } from '../../scripts/packages.mjs'
 import { obtainPrometheus } from '../../scripts/prometheus.mjs'
 import { type ObtainableName, obtain } from '../../scripts/servers.mjs'
+import { chromiumPath } from '../support/chromium.ts'
 import { NODE_VERSIONS, OTHER_RUNTIMES } from '../support/runtimes.ts'
 import { isInstalled, unpacked } from '../support/unpacked.ts'
 
@@ -81,6 +82,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement>> = {
     },
     remedy: 'node scripts/nodes.mjs <version | bun | deno>',
   },
+  chromium: { prepare: () => void chromiumPath(), remedy: install('chromium') },
   cc: program('cc', install('gcc')),
   make: program('make'),
   openssl: program('openssl'),

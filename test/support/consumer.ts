@@ -73,8 +73,8 @@ function writeTypelessConsumer(folder: string, common: object): void {
   mkdirSync(join(consumer, 'typeless'))
   const [first = ''] = readmeExamples()
   writeFileSync(join(consumer, 'typeless/first.ts'), first)
-  // This one is an EventEmitter, as that of redlock is.
-  const without = doors.filter((door) => door !== 'holdfast/redlock')
+  // These use Node's types: an EventEmitter, and the request and response of node:http.
+  const without = doors.filter((door) => !['holdfast/redlock', 'holdfast/ui'].includes(door))
   const lines = without.map((door, index) => `export * as door${index} from '${door}'\n`)
   writeFileSync(join(consumer, 'typeless/doors.ts'), lines.join(''))
   const lib = ['es2023', 'esnext.disposable', 'dom']

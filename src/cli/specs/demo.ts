@@ -48,6 +48,13 @@ export const DEMO: CommandSpec = {
         'valkey-server from PATH (or HOLDFAST_REDIS_SERVER) that is started for the demo and ' +
         'stopped after.',
     },
+    {
+      name: 'ui',
+      text:
+        'Serves the web UI until Ctrl-C, with live contention, a deadlock and a hung holder to ' +
+        'force-release. It always uses a temporary SQLite file.',
+    },
+    { name: 'port', value: 'n', text: 'The port of --ui; a free one by default.' },
     { name: 'json', text: 'One JSON object per event and line; the last one is the summary.' },
     HELP_OPTION,
   ],

@@ -5,6 +5,7 @@ import { JOBS } from './jobs.ts'
 import { LIST, RECOVERY, RELEASE, SHOW, WATCH } from './locks.ts'
 import { ELECT, RUN } from './run.ts'
 import { COMPLETION, POSTGRES } from './setup.ts'
+import { UI } from './ui.ts'
 
 /** All commands, in the order that the help lists them. */
 export const COMMAND_SPECS: readonly CommandSpec[] = [
@@ -13,6 +14,7 @@ export const COMMAND_SPECS: readonly CommandSpec[] = [
   LIST,
   SHOW,
   WATCH,
+  UI,
   JOBS,
   RELEASE,
   RECOVERY,

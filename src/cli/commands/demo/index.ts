@@ -27,6 +27,11 @@ export async function demo(
   let backend: Backend | undefined
   let ok = false
   try {
+    if (options.uiPort !== undefined) {
+      const { runUiDemo } = await import('./ui/index.ts')
+      await runUiDemo({ port: options.uiPort, json: options.json, stdout, signal })
+      return signal.reason as number
+    }
     if (options.url !== undefined) backend = await openUrl(options.url)
     else if (options.redis) backend = await openRedis({ env, localPort, supervisorFile, signal })
     else backend = await openTemporaryFile()

@@ -13,6 +13,13 @@ describe('readOptions', () => {
     })
   })
 
+  it('keeps --ui away from the locks of the user', () => {
+    const options = readOptions(['--ui', '--port=4300'], { HOLDFAST_URL: 'redis://b' })
+    expect(options).toMatchObject({ uiPort: 4300, url: undefined })
+    expect(() => readOptions(['--ui', '--url=redis://b'], {})).toThrow('combined with --url')
+    expect(() => readOptions(['--port=4300'], {})).toThrow('--port needs --ui')
+  })
+
   it('reads every option', () => {
     const args = ['--crash', '--processes=3', '--task-ms', '50', '--url', 'redis://a', '--json']
     expect(readOptions(args, { HOLDFAST_URL: 'redis://b' })).toEqual({

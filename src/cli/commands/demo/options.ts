@@ -1,4 +1,5 @@
 import {
+  type Arguments,
   parseArguments,
   readInteger,
   readPositionals,
@@ -16,12 +17,15 @@ export interface DemoOptions {
   readonly url: string | undefined
   readonly redis: boolean
   readonly json: boolean
+  /** Set by `--ui`. */
+  readonly uiPort: number | undefined
 }
 
 export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): DemoOptions {
   const parsed = parseArguments(DEMO, args)
   const { try: tryOnce, crash, redis = false, json = false } = parsed.options
   readPositionals(DEMO, parsed, 0)
+  const uiPort = readUiPort(parsed)
   if (tryOnce && crash) throw usageError('--try and --crash are two scenes: choose one.')
   const scene = tryOnce ? 'try' : crash ? 'crash' : 'line'
   const processes = readInteger(
@@ -37,6 +41,21 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
   if (redis && stringOption(parsed, 'url') !== undefined) {
     throw usageError('--redis finds a server, --url is one: choose.')
   }
-  const url = redis ? undefined : resolveUrl(parsed, env)
-  return { scene, processes, taskMs, url, redis: redis === true, json: json === true }
+  const url = redis || uiPort !== undefined ? undefined : resolveUrl(parsed, env)
+  return { scene, processes, taskMs, url, redis: redis === true, json: json === true, uiPort }
+}
+
+function readUiPort(parsed: Arguments): number | undefined {
+  const port = stringOption(parsed, 'port')
+  if (!parsed.options['ui']) {
+    if (port !== undefined) throw usageError('--port needs --ui.')
+    return undefined
+  }
+  const other = Object.keys(parsed.options).find((name) => !['ui', 'port', 'json'].includes(name))
+  if (other !== undefined) {
+    throw usageError(
+      `--ui cannot be combined with --${other}. For your own locks, use holdfast ui.`,
+    )
+  }
+  return readInteger('--port', port ?? '0', 0, 65_535)
 }

@@ -1,0 +1,41 @@
+import {
+  parseArguments,
+  readDurationMs,
+  readInteger,
+  readPositionals,
+  stringOption,
+} from '../common/arguments.ts'
+import { resolveUrl } from '../common/connection.ts'
+import { EXIT } from '../common/exit.ts'
+import { runUiServer } from '../common/ui-server.ts'
+import { UI } from '../specs/ui.ts'
+import type { CommandStreams } from '../terminal/streams.ts'
+
+const QUIT_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
+
+/** `holdfast ui`: serves the web UI until a signal arrives. */
+export async function ui(
+  args: readonly string[],
+  { env, stdout }: CommandStreams,
+): Promise<number> {
+  const parsed = parseArguments(UI, args)
+  const [prefix] = readPositionals(UI, parsed, 1)
+  const options = {
+    port: readInteger('--port', stringOption(parsed, 'port') ?? '0', 0, 65_535),
+    allowForceRelease: parsed.options['allow-force-release'] === true,
+    prefix,
+    intervalMs: readDurationMs('--interval', stringOption(parsed, 'interval') ?? '1s', 50, 60_000),
+    longWaitMs: readDurationMs('--long-wait', stringOption(parsed, 'long-wait') ?? '10s', 0),
+  }
+  const url = resolveUrl(parsed, env)
+  const json = parsed.options['json'] === true
+  const controller = new AbortController()
+  const quit = (): void => controller.abort()
+  for (const signal of QUIT_SIGNALS) process.on(signal, quit)
+  try {
+    await runUiServer({ url, json, stdout, signal: controller.signal }, options)
+    return EXIT.ok
+  } finally {
+    for (const signal of QUIT_SIGNALS) process.off(signal, quit)
+  }
+}

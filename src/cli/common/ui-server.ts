@@ -1,0 +1,42 @@
+import { once } from 'node:events'
+import { createHoldfast, type Holdfast } from '../../index.ts'
+import { type ServeUiOptions, serveUi } from '../../ui/index.ts'
+import { jsonLine } from '../terminal/text.ts'
+import { toCliError } from './errors.ts'
+import { CliError, EXIT } from './exit.ts'
+
+interface Session {
+  readonly url: string | undefined
+  readonly json: boolean
+  readonly stdout: NodeJS.WritableStream
+  readonly signal: AbortSignal
+}
+
+/** Serves the web UI, prints its link, and resolves after `signal` has aborted. */
+export async function runUiServer(
+  { url, json, stdout, signal }: Session,
+  options: ServeUiOptions,
+): Promise<void> {
+  let holdfast: Holdfast | undefined
+  try {
+    // Connects lazily, so that the page also opens during an outage.
+    holdfast = createHoldfast({ url: url ?? 'sqlite:' })
+    const server = await serveUi(holdfast, options)
+    const mode = options.allowForceRelease ? 'force release enabled' : 'read-only'
+    stdout.write(
+      json
+        ? `${jsonLine({ type: 'listening', url: server.url })}\n`
+        : `Holdfast UI (${mode}):\n\n  ${server.url}\n\nPress Ctrl-C to stop.\n`,
+    )
+    if (!signal.aborted) await once(signal, 'abort')
+  } catch (error) {
+    const { syscall, code } = error as NodeJS.ErrnoException
+    if (syscall !== 'listen') throw toCliError(error, url)
+    throw new CliError(
+      EXIT.unavailable,
+      `cannot listen on port ${options.port} (${code}). Choose another with --port.`,
+    )
+  } finally {
+    await holdfast?.close()
+  }
+}

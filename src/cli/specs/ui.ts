@@ -1,0 +1,44 @@
+import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
+
+export const UI: CommandSpec = {
+  name: 'ui',
+  summary: 'Inspect locks and jobs in a browser.',
+  usage: ['ui [prefix] [options]'],
+  description: [
+    'Serves a live page with deadlocks, long waits, holders, queues, processes and jobs, until ' +
+      'Ctrl-C. It listens on 127.0.0.1 only, and prints a link with a random access token. To ' +
+      'open it from another machine, forward the port with ssh -L.',
+    'With a prefix, it reads only the locks and jobs whose names start with it.',
+  ],
+  options: [
+    { name: 'port', value: 'n', text: 'The port to listen on; a free one by default.' },
+    {
+      name: 'allow-force-release',
+      text: 'Let viewers force-release leases. Without it, the page is read-only.',
+    },
+    {
+      name: 'interval',
+      value: 'time',
+      text: 'The shortest pause between two samples: 0.05 to 60 seconds, 1 by default.',
+    },
+    {
+      name: 'long-wait',
+      value: 'time',
+      text: 'List waits of this length as problems; 10 seconds by default.',
+    },
+    ...CONNECTION_OPTIONS,
+    jsonOption('the link'),
+    HELP_OPTION,
+  ],
+  examples: [
+    { text: 'A read-only page.', line: 'holdfast ui' },
+    {
+      text: 'With force release, on a fixed port.',
+      line: 'holdfast ui --allow-force-release --port 4300',
+    },
+  ],
+  exitCodes: [
+    ['0', 'Stopped by Ctrl-C, SIGTERM or SIGHUP.'],
+    ['69', 'The port is unavailable. An unreachable engine is shown on the page instead.'],
+  ],
+}

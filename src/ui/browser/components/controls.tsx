@@ -1,0 +1,81 @@
+import type { VNode } from 'preact'
+import type { Page, Query } from '../../protocol/views.ts'
+import type { SetQuery } from '../lib/api.ts'
+import { Icon } from './icon.tsx'
+
+interface Control {
+  readonly label: string
+  readonly query: Query
+  readonly setQuery: SetQuery
+}
+
+export function Search({ label, query, setQuery }: Control): VNode {
+  return (
+    <div class="search">
+      <Icon name="search" />
+      <input
+        type="search"
+        aria-label={label}
+        aria-keyshortcuts="/"
+        placeholder={label}
+        maxLength={1024}
+        spellcheck={false}
+        value={query.search ?? ''}
+        onInput={({ currentTarget }) => setQuery({ search: currentTarget.value })}
+      />
+      <kbd aria-hidden="true">/</kbd>
+    </div>
+  )
+}
+
+interface SelectProps extends Control {
+  readonly field: 'filter' | 'sort'
+  readonly options: Readonly<Record<string, string>>
+}
+
+export function Select({ label, field, options, query, setQuery }: SelectProps): VNode {
+  return (
+    <select
+      aria-label={label}
+      value={query[field] ?? ''}
+      onChange={({ currentTarget }) => setQuery({ [field]: currentTarget.value })}
+    >
+      {Object.entries(options).map(([value, text]) => (
+        <option key={value} value={value}>
+          {text}
+        </option>
+      ))}
+    </select>
+  )
+}
+
+export function Pager({
+  page,
+  setQuery,
+}: {
+  page: Page<unknown>
+  setQuery: SetQuery
+}): VNode | null {
+  const { items, offset, size, total } = page
+  if (total <= size) return null
+  const [first, last, all] = [offset + 1, offset + items.length, total].map((n) =>
+    n.toLocaleString(),
+  )
+  // A disabled button would lose the keyboard focus. The server clamps the offset.
+  const button = (text: string, to: number): VNode => (
+    <button
+      type="button"
+      aria-disabled={to < 0 || to >= total}
+      onClick={() => setQuery({ offset: `${to}` })}
+    >
+      {text}
+    </button>
+  )
+  return (
+    <div class="pager">
+      <span class="muted">{`${first}–${last} of ${all}`}</span>
+      {button('Previous', offset - size)}
+      {button('Next', offset + size)}
+    </div>
+  )
+}

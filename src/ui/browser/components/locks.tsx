@@ -1,0 +1,70 @@
+import type { VNode } from 'preact'
+import type { LockState, LockSummary, Owner } from '../../protocol/views.ts'
+import { duration, kindName, ownerName, visible } from '../lib/format.ts'
+import { linkTo } from '../lib/routes.ts'
+import { Badge, type Tone } from './layout.tsx'
+import type { Column } from './table.tsx'
+
+const STATES: Readonly<Record<LockState, readonly [Tone, string]>> = {
+  deadlocked: ['danger', 'Deadlocked'],
+  'long-wait': ['warning', 'Long wait'],
+  recovering: ['warning', 'Recovering'],
+  contended: ['info', 'Contended'],
+  held: ['success', 'Held'],
+  cooldown: ['neutral', 'Cooldown'],
+}
+
+export function StateBadge({ state }: { state: LockState }): VNode {
+  const [tone, text] = STATES[state]
+  return <Badge tone={tone}>{text}</Badge>
+}
+
+export function LockLink({ name }: { name: string }): VNode {
+  return (
+    <a class="name" href={linkTo('locks', name)}>
+      {visible(name)}
+    </a>
+  )
+}
+
+export function LockLinks({ names }: { names: readonly string[] }): VNode {
+  return <>{names.map((name, index) => [index > 0 && ', ', <LockLink key={name} name={name} />])}</>
+}
+
+export function OwnerLink({ owner }: { owner: Owner }): VNode {
+  if (owner.process === undefined) return <span class="muted">{ownerName(owner)}</span>
+  return (
+    <a class="owner" href={linkTo('processes', owner.process)}>
+      {ownerName(owner)} {owner.label && <small>{visible(owner.process)}</small>}
+    </a>
+  )
+}
+
+export function CallSite({ owner }: { owner: Owner }): VNode | null {
+  return owner.callSite ? <code class="call-site">{visible(owner.callSite)}</code> : null
+}
+
+export const LOCK_COLUMNS = {
+  name: {
+    title: 'Lock',
+    cell: (lock) => (
+      <>
+        <LockLink name={lock.name} />
+        {lock.kind !== 'mutex' && <small class="line">{kindName(lock)}</small>}
+      </>
+    ),
+  },
+  state: { title: 'State', cell: ({ state }) => <StateBadge state={state} /> },
+  holder: {
+    title: 'Holder',
+    cell: ({ oldestHolder, holderCount }) => (
+      <>
+        {oldestHolder ? <OwnerLink owner={oldestHolder} /> : '–'}
+        {holderCount > 1 && <small class="line">and {holderCount - 1} more</small>}
+      </>
+    ),
+  },
+  held: { title: 'Held for', isNumeric: true, cell: (lock) => duration(lock.oldestHolder?.heldMs) },
+  waiting: { title: 'Waiters', isNumeric: true, cell: ({ waiting }) => waiting.toLocaleString() },
+  waited: { title: 'Longest wait', isNumeric: true, cell: (lock) => duration(lock.longestWaitMs) },
+} satisfies Record<string, Column<LockSummary>>

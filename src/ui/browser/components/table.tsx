@@ -1,0 +1,43 @@
+import type { ComponentChildren, VNode } from 'preact'
+
+export interface Column<T> {
+  readonly title: string
+  readonly cell: (row: T, index: number) => ComponentChildren
+  readonly isNumeric?: boolean
+}
+
+interface TableProps<T> {
+  readonly label: string
+  readonly rows: readonly T[]
+  readonly columns: readonly (Column<T> | false)[]
+  /** Keeps the focus on its row when live updates reorder the rows. */
+  readonly rowKey?: (row: T) => string | number
+}
+
+export function Table<T>({ label, rows, columns, rowKey }: TableProps<T>): VNode {
+  const shown = columns.filter((column) => column !== false)
+  return (
+    <table aria-label={label}>
+      <thead>
+        <tr>
+          {shown.map(({ title, isNumeric }) => (
+            <th key={title} scope="col" class={isNumeric ? 'numeric' : ''}>
+              {title}
+            </th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {rows.map((row, index) => (
+          <tr key={rowKey?.(row) ?? index}>
+            {shown.map(({ title, cell, isNumeric }) => (
+              <td key={title} data-title={title} class={isNumeric ? 'numeric' : ''}>
+                {cell(row, index)}
+              </td>
+            ))}
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  )
+}

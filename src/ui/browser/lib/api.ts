@@ -1,0 +1,87 @@
+import { createContext } from 'preact'
+import { useContext, useEffect, useState } from 'preact/hooks'
+import type { Meta, Query, Reply, Views } from '../../protocol/views.ts'
+
+const REQUEST_TIMEOUT_MS = 15_000
+const MAX_POLL_INTERVAL_MS = 2000
+
+export interface Connection {
+  readonly meta: Meta | undefined
+  readonly isPaused: boolean
+  /** Whether the engine or the server of the page is unreachable. */
+  readonly isStale: boolean
+  readonly onReply: (meta: Meta) => void
+  readonly onFailure: (message: string) => void
+}
+
+export const ConnectionContext = createContext<Connection>({
+  meta: undefined,
+  isPaused: false,
+  isStale: false,
+  onReply() {},
+  onFailure() {},
+})
+
+/** Requests go to the page's own URL, which keeps its mount path and token. */
+export async function request<T>(resource: string, query: object, method = 'GET'): Promise<T> {
+  const url = new URL(location.href)
+  for (const [key, value] of Object.entries({ ...query, resource })) {
+    url.searchParams.set(key, value)
+  }
+  const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS)
+  const response = await fetch(url, { method, signal, redirect: 'manual' }).catch(() => {
+    throw new Error('The server of this page does not respond.')
+  })
+  if (response.status === 401 || response.type === 'opaqueredirect') {
+    throw new Error('Your access has expired. Reload to sign in, or open the latest printed link.')
+  }
+  if (response.ok) return (await response.json()) as T
+  const isText = response.headers.get('content-type')?.startsWith('text/plain')
+  throw new Error(isText ? await response.text() : `The server replied ${response.status}.`)
+}
+
+/** Polls a view. The previous data stays on screen while a new query loads. */
+export function useView<K extends keyof Views>(view: K, query: Query = {}): Views[K] | undefined {
+  const { isPaused, onReply, onFailure } = useContext(ConnectionContext)
+  const [loaded, setLoaded] = useState<{ key: string; data: Views[K] }>()
+  const key = JSON.stringify(query)
+  const isFrozen = isPaused && loaded?.key === key
+  useEffect(() => {
+    if (isFrozen) return undefined
+    let isCurrent = true
+    let timer: number | undefined
+    async function poll(): Promise<void> {
+      let delayMs = MAX_POLL_INTERVAL_MS
+      try {
+        const { meta, data } = await request<Reply<Views[K]>>(view, query)
+        if (!isCurrent) return
+        onReply(meta)
+        if (data !== undefined) setLoaded({ key, data })
+        delayMs = Math.min(delayMs, meta.intervalMs)
+      } catch (error) {
+        if (!isCurrent) return
+        onFailure((error as Error).message)
+      }
+      timer = setTimeout(() => void poll(), delayMs)
+    }
+    void poll()
+    return () => {
+      isCurrent = false
+      clearTimeout(timer)
+    }
+  }, [view, key, isFrozen])
+  return loaded?.data
+}
+
+export type SetQuery = (change: Query) => void
+
+/** The query is kept in the history entry, so that it survives Back and reload. */
+export function useQuery(): [Query, SetQuery] {
+  const [query, setQuery] = useState((history.state ?? {}) as Query)
+  const update: SetQuery = (change) => {
+    const next = { ...query, offset: '0', ...change }
+    setQuery(next)
+    history.replaceState(next, '')
+  }
+  return [query, update]
+}

@@ -1,0 +1,56 @@
+import type { Holder, Job, LockSummary, Owner } from '../../protocol/views.ts'
+
+const UNITS = [
+  ['d', 86_400_000],
+  ['h', 3_600_000],
+  ['m', 60_000],
+  ['s', 1000],
+] as const
+
+/** At most two units, such as "1h 30m". */
+export function duration(ms: number | undefined): string {
+  if (ms === undefined) return '–'
+  const [large, small] = UNITS.filter(([, size]) => ms >= size)
+  if (large === undefined) return `${Math.floor(ms)}ms`
+  const rest = small ? Math.floor((ms % large[1]) / small[1]) : 0
+  return `${Math.floor(ms / large[1])}${large[0]}${rest > 0 ? ` ${rest}${small?.[0]}` : ''}`
+}
+
+export function relativeTime(at: number, now: number): string {
+  if (Math.abs(at - now) < 1000) return 'now'
+  return at > now ? `in ${duration(at - now)}` : `${duration(now - at)} ago`
+}
+
+const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' })
+const DATE_TIME = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' })
+
+/** Includes the date unless it is today. */
+export function time(at: number): string {
+  const isToday = new Date(at).toDateString() === new Date().toDateString()
+  return (isToday ? TIME : DATE_TIME).format(at)
+}
+
+export function count(n: number, noun: string): string {
+  return `${n.toLocaleString()} ${noun}${n === 1 ? '' : 's'}`
+}
+
+/** Escapes control and bidirectional characters, which can make one name look like another. */
+export function visible(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
+}
+
+export function ownerName(owner: Owner | Holder): string {
+  if ('type' in owner && owner.type === 'foreign') return 'Another program'
+  if ('type' in owner && owner.type === 'cooldown') return 'Minimum hold or lock delay'
+  return visible(owner.label || owner.process || 'Unknown process')
+}
+
+export function kindName({ kind, capacity }: LockSummary): string {
+  return kind === 'semaphore' ? `semaphore, ${count(capacity, 'permit')}` : kind
+}
+
+export function scheduleName({ schedule }: Job): string {
+  if ('cron' in schedule) return `${schedule.cron} (${schedule.timezone})`
+  if ('everyMs' in schedule) return `every ${duration(schedule.everyMs)}`
+  return `once per ${duration(schedule.oncePerMs)}`
+}

@@ -1,0 +1,13 @@
+/** The router decodes a path once before `nameFrom` does, so a percent sign is encoded twice. */
+export function linkTo(page: 'locks' | 'processes' | 'jobs', name: string): string {
+  return `#/${page}/${encodeURIComponent(name).replaceAll('%25', '%2525')}`
+}
+
+export function nameFrom(parameter: string): string {
+  try {
+    return decodeURIComponent(parameter)
+  } catch {
+    // A name that was typed into the address bar may contain a bare percent sign.
+    return parameter
+  }
+}

@@ -1,0 +1,160 @@
+import type { VNode } from 'preact'
+import { useContext, useState } from 'preact/hooks'
+import type { Holder, LockSummary, Owner, Page, Waiter } from '../../protocol/views.ts'
+import { Pager } from '../components/controls.tsx'
+import { Events } from '../components/events.tsx'
+import { Card, Empty, Notice, Screen } from '../components/layout.tsx'
+import { CallSite, LockLinks, OwnerLink, StateBadge } from '../components/locks.tsx'
+import { ReleaseDialog } from '../components/release-dialog.tsx'
+import { type Column, Table } from '../components/table.tsx'
+import { WaitGraph } from '../components/wait-graph.tsx'
+import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
+import { count, duration, kindName } from '../lib/format.ts'
+
+export function Lock({ name }: { name: string }): VNode {
+  const [query, setQuery] = useQuery()
+  const data = useView('lock', { ...query, name })
+  const [target, setTarget] = useState<Holder>()
+  const [result, setResult] = useState<{ fence: number; released: boolean }>()
+  const lock = data?.summary
+  const subtitle = lock && (
+    <>
+      <StateBadge state={lock.state} /> {kindName(lock)}
+      {lock.recoveryMs !== undefined && ` · recovery pause ends in ${duration(lock.recoveryMs)}`}
+    </>
+  )
+  return (
+    <Screen title={name} subtitle={subtitle}>
+      {data && (
+        <>
+          <div role="status" class="banner">
+            {result && <ReleaseResult {...result} />}
+          </div>
+          <Card title="Holders">
+            {lock && data.holders.total > 0 ? (
+              <Holders lock={lock} holders={data.holders.items} onRelease={setTarget} />
+            ) : (
+              <Empty title="This lock is not held" />
+            )}
+          </Card>
+          <Pager page={data.holders} setQuery={setQuery} />
+          {data.graph && (
+            <Card title="Who blocks whom">
+              <WaitGraph graph={data.graph} />
+            </Card>
+          )}
+          {lock && lock.waiting > 0 && <Queue lock={lock} page={data.waiters} />}
+          <Pager
+            page={data.waiters}
+            setQuery={({ offset = '0' }) => setQuery({ ...query, queueOffset: offset })}
+          />
+          {data.events.length > 0 && (
+            <Card title="Recent events">
+              <Events events={data.events} />
+            </Card>
+          )}
+          {target && (
+            <ReleaseDialog
+              name={name}
+              holder={target}
+              onResult={(released) => setResult({ fence: target.fence, released })}
+              onClose={() => setTarget(undefined)}
+            />
+          )}
+        </>
+      )}
+    </Screen>
+  )
+}
+
+function ReleaseResult({ fence, released }: { fence: number; released: boolean }): VNode {
+  return (
+    <Notice
+      tone={released ? 'success' : 'info'}
+      icon={released ? 'check' : 'alert'}
+      title={released ? 'Lease released' : 'Nothing was released'}
+    >
+      <p>
+        The lease with fencing token {fence} {released ? 'was removed' : 'had already ended'}.
+      </p>
+    </Notice>
+  )
+}
+
+interface HoldersProps {
+  readonly lock: LockSummary
+  readonly holders: readonly Holder[]
+  readonly onRelease: (holder: Holder) => void
+}
+
+function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
+  const { meta } = useContext(ConnectionContext)
+  const action = (holder: Holder): VNode =>
+    holder.fence === 0 ? (
+      <small>
+        Use <code>holdfast release</code>
+      </small>
+    ) : (
+      <button type="button" class="error" onClick={() => onRelease(holder)}>
+        Force release…
+      </button>
+    )
+  return (
+    <Table
+      label="Holders"
+      rows={holders}
+      rowKey={({ fence }) => fence}
+      columns={[
+        { title: 'Holder', cell: ownerCell },
+        { title: 'Fencing token', cell: ({ fence }) => <code>{fence || '–'}</code> },
+        permitsColumn(lock),
+        { title: 'Held for', isNumeric: true, cell: ({ heldMs }) => duration(heldMs) },
+        {
+          title: 'Expires in',
+          isNumeric: true,
+          cell: ({ ttlMs }) => (ttlMs === undefined ? 'never' : duration(ttlMs)),
+        },
+        meta?.allowForceRelease === true && { title: 'Action', isNumeric: true, cell: action },
+      ]}
+    />
+  )
+}
+
+function Queue({ lock, page }: { lock: LockSummary; page: Page<Waiter> }): VNode {
+  const waiters = page.items
+  const shown = page.total < lock.waiting ? `First ${page.total} of ` : ''
+  return (
+    <Card title="Queue" aside={shown + count(lock.waiting, 'waiter')}>
+      <Table
+        label="Queue"
+        rows={waiters}
+        columns={[
+          { title: 'Waiter', cell: ownerCell },
+          waiters.some(({ holds }) => holds.length > 0) && {
+            title: 'Holds',
+            cell: ({ holds }) => (holds.length > 0 ? <LockLinks names={holds} /> : '–'),
+          },
+          permitsColumn(lock),
+          { title: 'Position', isNumeric: true, cell: (_, index) => page.offset + index + 1 },
+          { title: 'Waiting for', isNumeric: true, cell: ({ waitedMs }) => duration(waitedMs) },
+        ]}
+      />
+    </Card>
+  )
+}
+
+function ownerCell(owner: Owner): VNode {
+  return (
+    <>
+      <OwnerLink owner={owner} />
+      <CallSite owner={owner} />
+    </>
+  )
+}
+
+function permitsColumn({ kind, capacity }: LockSummary): Column<{ permits: number }> | false {
+  if (kind === 'read-write') {
+    return { title: 'Mode', cell: ({ permits }) => (permits === capacity ? 'write' : 'read') }
+  }
+  return kind === 'semaphore' && { title: 'Permits', isNumeric: true, cell: (row) => row.permits }
+}

@@ -1,0 +1,132 @@
+import type { ComponentChildren, VNode } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { useLocation } from 'wouter-preact'
+import type { Counts, Meta } from '../protocol/views.ts'
+import { Icon, type IconName } from './components/icon.tsx'
+import { Badge, Notice } from './components/layout.tsx'
+import { type Connection, ConnectionContext } from './lib/api.ts'
+import { duration } from './lib/format.ts'
+
+const SECTIONS: readonly (readonly [path: string, title: string, IconName, (keyof Counts)?])[] = [
+  ['', 'Overview', 'overview', 'problems'],
+  ['locks', 'Locks', 'lock', 'locks'],
+  ['blocking', 'Blocking', 'graph', 'waiting'],
+  ['processes', 'Processes', 'process', 'processes'],
+  ['timeline', 'Timeline', 'activity'],
+  ['jobs', 'Jobs', 'calendar', 'jobs'],
+]
+
+/** An older sample is labelled with its age instead of "Live". */
+const MAX_LIVE_AGE_MS = 5000
+
+/** The navigation and the connection status around every page. */
+export function Shell({ children }: { children: ComponentChildren }): VNode {
+  const [meta, setMeta] = useState<Meta>()
+  const [failure, setFailure] = useState<string>()
+  const [isPaused, setPaused] = useState(false)
+  const main = useRef<HTMLElement>(null)
+  useEffect(() => {
+    // The shell lives as long as the document, so the listeners are never removed.
+    addEventListener('keydown', focusSearch)
+    addEventListener('hashchange', () => {
+      main.current?.focus({ preventScroll: true })
+      scrollTo(0, 0)
+    })
+  }, [])
+  const connection: Connection = {
+    meta,
+    isPaused,
+    isStale: failure !== undefined || meta?.error !== undefined,
+    onFailure: setFailure,
+    onReply(latest) {
+      setMeta(latest)
+      setFailure(undefined)
+    },
+  }
+  return (
+    <ConnectionContext.Provider value={connection}>
+      <nav aria-label="Sections">
+        <button type="button" class="skip" onClick={() => main.current?.focus()}>
+          Skip to content
+        </button>
+        <div class="brand">
+          <span class="symbol">
+            <Icon name="lock" />
+          </span>
+          Holdfast
+        </div>
+        <Sections counts={meta?.counts} />
+        {meta && (
+          <small class="mode">
+            {meta.allowForceRelease ? 'Force release enabled' : 'Read-only'}
+          </small>
+        )}
+      </nav>
+      <header class="topbar">
+        <code class="muted">{meta?.location}</code>
+        <Freshness {...connection} />
+        <button type="button" onClick={() => setPaused(!isPaused)}>
+          <Icon name={isPaused ? 'play' : 'pause'} />
+          {isPaused ? 'Resume' : 'Pause'}
+        </button>
+      </header>
+      <main ref={main} tabIndex={-1} class={connection.isStale ? 'stale' : ''}>
+        <div role="alert" class="banner">
+          {connection.isStale && (
+            <Notice
+              tone="danger"
+              icon="alert"
+              title={failure ? 'Disconnected' : 'Engine unreachable'}
+            >
+              <p>{failure ?? meta?.error}</p>
+              <p>
+                Retrying. {meta?.counts && 'The data below is from the last successful sample.'}
+              </p>
+            </Notice>
+          )}
+        </div>
+        {children}
+      </main>
+    </ConnectionContext.Provider>
+  )
+}
+
+function Sections({ counts }: { counts: Counts | undefined }): VNode {
+  const [location] = useLocation()
+  return (
+    <ul>
+      {SECTIONS.map(([path, title, icon, key]) => (
+        <li key={path}>
+          <a href={`#/${path}`} aria-current={location.split('/')[1] === path ? 'page' : undefined}>
+            <Icon name={icon} />
+            {title}
+            {key && counts && counts[key] > 0 && (
+              <small class={key === 'problems' ? 'badge danger' : ''}>
+                {counts[key].toLocaleString()}
+              </small>
+            )}
+          </a>
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function Freshness({ meta, isPaused, isStale }: Connection): VNode {
+  const ageMs = meta?.sampleAgeMs
+  if (isPaused) return <Badge tone="neutral">Paused</Badge>
+  if (isStale && (meta?.error === undefined || ageMs === undefined))
+    return <Badge tone="danger">Offline</Badge>
+  if (ageMs === undefined) return <Badge tone="neutral">Connecting</Badge>
+  if (!isStale && ageMs < MAX_LIVE_AGE_MS) return <Badge tone="success">Live</Badge>
+  return <Badge tone={isStale ? 'danger' : 'neutral'}>Sampled {duration(ageMs)} ago</Badge>
+}
+
+function focusSearch(event: KeyboardEvent): void {
+  const search = document.querySelector<HTMLInputElement>('input[type=search]')
+  if (event.key !== '/' || event.ctrlKey || event.metaKey || !search || event.target === search)
+    return
+  event.preventDefault()
+  search.select()
+  search.focus()
+}

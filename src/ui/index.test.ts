@@ -1,0 +1,263 @@
+import { get } from 'node:http'
+import { describe, expect, it, vi } from 'vitest'
+import { freePort } from '../../test/support/ports.ts'
+import { memory } from '../engines/memory/index.ts'
+import { createHoldfast } from '../index.ts'
+import { SimulatedClock } from '../testing/index.ts'
+import { type CreateUiOptions, createUi, serveUi } from './index.ts'
+import type { Meta, Query, Views } from './protocol/views.ts'
+
+const ORIGIN = 'http://app.test'
+const NativeResponse = Response
+const forever = () => new Promise<never>(() => {})
+
+function setUp(options: CreateUiOptions = {}) {
+  const clock = new SimulatedClock()
+  const engine = memory({ clock })
+  const holdfast = createHoldfast({ engine, clock, ttlMs: 3_600_000 })
+  const ui = createUi(holdfast, options)
+  const send = (query: object, init?: RequestInit) =>
+    ui.fetch(
+      new Request(`${ORIGIN}/any/path?${new URLSearchParams({ ...query }).toString()}`, init),
+    )
+  const view = async <K extends keyof Views>(resource: K, query: Query = {}) =>
+    (await (await send({ resource, ...query })).json()) as { meta: Meta; data: Views[K] }
+  const release = (query: object, headers: Record<string, string> = { origin: ORIGIN }) =>
+    send({ resource: 'release', ...query }, { method: 'POST', headers })
+  const events = async (query?: Query) =>
+    (await view('timeline', query)).data.events.items.map(({ type }) => type).reverse()
+  return { clock, engine, holdfast, ui, send, view, release, events }
+}
+
+describe('sampling', () => {
+  it.each([1, 25])('reads the engine once per interval for %i viewers', async (viewers) => {
+    const { clock, engine, holdfast, view } = setUp()
+    await holdfast.mutex('a').acquire()
+    const [list, inspect] = [vi.spyOn(engine, 'list'), vi.spyOn(engine, 'inspect')]
+    for (let second = 0; second < 3; second++) {
+      await Promise.all(Array.from({ length: viewers }, (_, n) => view('lock', { name: `${n}` })))
+      await clock.advance(1000)
+    }
+    expect([list.mock.calls.length, inspect.mock.calls.length]).toEqual([4, 4])
+  })
+
+  it('runs only while there are viewers, and records the gap', async () => {
+    const { clock, engine, view, events } = setUp({ intervalMs: 30_000 })
+    const list = vi.spyOn(engine, 'list')
+    await clock.advance(600_000)
+    expect(list).not.toHaveBeenCalled()
+    await view('overview')
+    await clock.advance(600_000)
+    expect(list).toHaveBeenCalledTimes(5)
+    expect(await events()).toEqual(['started', 'paused', 'started'])
+  })
+
+  it('backs off from slow scans without delaying replies', async () => {
+    const { clock, engine, view } = setUp()
+    const list = vi
+      .spyOn(engine, 'list')
+      .mockImplementation(
+        () => new Promise((resolve) => clock.setTimer(() => resolve({ names: [] }), 1500)),
+      )
+    const first = view('overview')
+    await clock.advance(1000)
+    expect((await first).data).toBeUndefined()
+    await clock.advance(59_000)
+    expect(list).toHaveBeenCalledTimes(5)
+  })
+
+  it('keeps the last sample through an outage, and redacts the error', async () => {
+    const { clock, engine, holdfast, view, events } = setUp()
+    await holdfast.mutex('a').acquire()
+    await view('locks')
+    const list = vi
+      .spyOn(engine, 'list')
+      .mockRejectedValue(new Error('db://me:hunter2@db failed: password=hunter2'))
+    await clock.advance(3000)
+    const { meta } = await view('locks')
+    expect(meta).toMatchObject({ sampleAgeMs: 3000, counts: { locks: 1 } })
+    expect(meta.error).toContain('db://…@db failed: password=…')
+    list.mockRestore()
+    await clock.advance(1000)
+    expect(await events()).toEqual(['started', 'unreachable', 'reconnected'])
+  })
+
+  it.each(['ui', 'holdfast'] as const)('stops when the %s is closed', async (part) => {
+    const rig = setUp()
+    await rig.view('overview')
+    const list = vi.spyOn(rig.engine, 'list')
+    await rig[part].close()
+    await rig.clock.advance(5000)
+    expect([list.mock.calls.length, rig.clock.timers]).toEqual([0, 0])
+    expect((await rig.send({ resource: 'overview' })).status).toBe(503)
+  })
+})
+
+describe('views', () => {
+  it('reports a long wait, but not the candidates of an election', async () => {
+    const { clock, holdfast, view, events } = setUp()
+    for (const label of ['first', 'second']) {
+      void holdfast.mutex('slow', { label }).run(forever)
+      void holdfast.election('leader').campaign()
+    }
+    await clock.advance(9000)
+    expect((await view('overview')).meta.counts?.problems).toBe(0)
+    await clock.advance(1000)
+    expect((await view('overview')).data.longWaits.items).toMatchObject([
+      { name: 'slow', longestWaitMs: 10_000, rootBlocker: { holder: { label: 'first' } } },
+    ])
+    expect(await events()).toEqual(['started', 'long-wait'])
+  })
+
+  it('reports a stalled queue on an engine without waiting times', async () => {
+    const { clock, engine, holdfast, view } = setUp()
+    const inspect = engine.inspect.bind(engine)
+    engine.inspect = (name) => inspect(name)
+    await holdfast.mutex('slow').acquire()
+    void holdfast.mutex('slow').acquire()
+    await clock.advance(10_000)
+    const [lock] = (await view('overview')).data.longWaits.items
+    expect([lock?.name, lock?.longestWaitMs]).toEqual(['slow', undefined])
+  })
+
+  it('lists a recovery pause as a problem', async () => {
+    const { engine, view, events } = setUp()
+    const recovery = { scope: 'server', remainingMs: 5000 }
+    Object.assign(engine, { recovery: () => Promise.resolve(recovery) })
+    expect(await view('overview')).toMatchObject({
+      data: { recovery },
+      meta: { counts: { problems: 1 } },
+    })
+    expect(await events()).toEqual(['started', 'recovering'])
+  })
+
+  it('keeps the root blocker in a drawing that it has to shorten', async () => {
+    const { clock, holdfast, view } = setUp()
+    await holdfast.mutex('z-root').acquire()
+    void holdfast.mutex('middle').run(() => holdfast.mutex('z-root').acquire())
+    for (let n = 0; n < 30; n++)
+      void holdfast.mutex(`leaf:${n}`).run(() => holdfast.mutex('middle').acquire())
+    await clock.advance(10)
+    const { graph } = (await view('lock', { name: 'leaf:29' })).data
+    expect(graph?.omitted).toBe(16)
+    expect(graph?.locks.map(({ name }) => name)).toEqual(
+      expect.arrayContaining(['leaf:29', 'z-root']),
+    )
+    expect(graph?.waits.reduce((sum, { count }) => sum + count, 0)).toBe(31)
+    expect((await view('blocking')).data.total).toBe(1)
+  })
+
+  it('groups names, and clamps any offset', async () => {
+    const { holdfast, view } = setUp()
+    const shards = Array.from({ length: 60 }, (_, n) => `shard-${n}`)
+    for (const name of ['a:b:c', '/tmp/x', '__proto__', ...shards])
+      await holdfast.mutex(name).acquire()
+    const { groups } = (await view('locks', { sort: 'constructor' })).data
+    expect(groups.items.map(({ name }) => name)).toEqual(['/tmp/*', 'a:*', 'shard-*', 'ungrouped'])
+    for (const [offset, length] of [
+      ['-5', 50],
+      ['x', 50],
+      ['1e9', 10],
+    ] as const) {
+      expect((await view('locks', { group: 'shard-*', offset })).data.locks.items).toHaveLength(
+        length,
+      )
+    }
+  })
+
+  it('bounds the timeline without dropping notable events for routine ones', async () => {
+    const { clock, holdfast, view, events } = setUp()
+    await view('timeline')
+    for (let n = 0; n < 2100; n++) await holdfast.mutex(`${n}`).acquire()
+    await clock.advance(1000)
+    expect((await view('timeline')).data.events.total).toBe(2001)
+    expect(await events({ filter: 'notable' })).toEqual(['started'])
+  })
+})
+
+describe('force release', () => {
+  it.each<[string, CreateUiOptions, object, Record<string, string> | undefined, number]>([
+    ['by default', { allowForceRelease: undefined }, {}, undefined, 403],
+    ['outside the prefix', { prefix: 'b' }, {}, undefined, 403],
+    ['for another host', { allowedHosts: ['admin.test'] }, {}, undefined, 403],
+    ['without an origin', {}, {}, {}, 403],
+    ['from another port', {}, {}, { origin: `${ORIGIN}:81` }, 403],
+    ['from an opaque origin', {}, {}, { origin: 'null' }, 403],
+    ['from another site', {}, {}, { origin: ORIGIN, 'sec-fetch-site': 'cross-site' }, 403],
+    ['without a fencing token', {}, { fence: '' }, undefined, 400],
+    ['without a name', {}, { name: '' }, undefined, 400],
+  ])('is refused %s', async (_, options, query, headers, status) => {
+    const { holdfast, release } = setUp({ allowForceRelease: true, ...options })
+    const { fence, signal } = await holdfast.mutex('a').acquire()
+    expect((await release({ name: 'a', fence, ...query }, headers)).status).toBe(status)
+    expect(signal.aborted).toBe(false)
+  })
+
+  it('removes one holder of a semaphore, by POST only, behind a proxy that rewrites Host', async () => {
+    const { holdfast, release, send } = setUp({
+      allowForceRelease: true,
+      allowedHosts: ['App.test'],
+    })
+    const pool = holdfast.semaphore('pool', { capacity: 2 })
+    const [first, second] = [await pool.acquire(), await pool.acquire()]
+    const query = { name: 'pool', fence: second.fence }
+    expect((await send({ resource: 'release', ...query })).status).toBe(404)
+    const headers = { origin: 'https://public.test', 'sec-fetch-site': 'same-origin' }
+    expect(await (await release(query, headers)).json()).toEqual({ released: true })
+    expect(await (await release(query)).json()).toEqual({ released: false })
+    expect([first.signal.aborted, second.signal.aborted]).toEqual([false, true])
+  })
+})
+
+describe('serveUi', () => {
+  const statusOf = (url: string, headers = {}) =>
+    new Promise((resolve, reject) => {
+      get(url, { headers, agent: false }, (reply) => resolve(reply.resume().statusCode)).on(
+        'error',
+        reject,
+      )
+    })
+
+  it('requires its own token, a loopback Host and its own Origin', async () => {
+    const { holdfast } = setUp()
+    await using server = await serveUi(holdfast)
+    await using other = await serveUi(holdfast)
+    const { origin } = new URL(server.url)
+    expect(server.url).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/\?token=[\da-f]{32}$/)
+    for (const resource of ['&resource=', '&resource=locks', '&resource=icon']) {
+      const url = server.url + resource
+      expect(await statusOf(url)).toBe(200)
+      expect(await statusOf(url, { host: 'localhost:4300' })).toBe(200)
+      expect(await statusOf(url, { host: 'localhost.other.test' })).toBe(403)
+      expect(await statusOf(url, { origin: new URL(other.url).origin })).toBe(403)
+      expect(await statusOf(`${origin}/?${resource}`)).toBe(401)
+      expect(await statusOf(`${origin}/${new URL(other.url).search}${resource}`)).toBe(401)
+    }
+  })
+
+  it('frees its port when the Holdfast closes', async () => {
+    const { holdfast } = setUp()
+    const port = await freePort()
+    await using _ = await serveUi(holdfast, { port })
+    await expect(serveUi(holdfast, { port })).rejects.toMatchObject({ code: 'EADDRINUSE' })
+    await holdfast.close()
+    await (await serveUi(setUp().holdfast, { port })).close()
+  })
+})
+
+it('does not reflect markup from the query, or replace global classes', async () => {
+  const response = await setUp().send({ '"><b>': '"><b>' })
+  expect(await response.text()).not.toContain('<b>')
+  expect(response.headers.get('content-security-policy')).toContain("default-src 'none'")
+  expect(response.headers.get('cache-control')).toBe('no-store')
+  expect(Response).toBe(NativeResponse)
+})
+
+it('rejects invalid arguments', async () => {
+  const { holdfast } = setUp()
+  expect(() => createUi(Promise.resolve(holdfast) as never)).toThrow('await connect()')
+  expect(() => createUi(holdfast, { allowForceRelease: 'false' as never })).toThrow(TypeError)
+  expect(() => createUi(holdfast, { intervalMs: 0 })).toThrow(RangeError)
+  expect(() => createUi(holdfast, { allowedHosts: ['app.test:80'] })).toThrow('scheme or port')
+  await expect(serveUi(holdfast, { port: 70_000 })).rejects.toThrow(RangeError)
+})

@@ -1,0 +1,234 @@
+/** The JSON that the server sends to the browser. Times named `at` are Unix milliseconds. */
+
+/** The states of a lock, most urgent first. */
+export const LOCK_STATES = [
+  'deadlocked',
+  'long-wait',
+  'recovering',
+  'contended',
+  'held',
+  'cooldown',
+] as const
+
+export type LockState = (typeof LOCK_STATES)[number]
+
+export interface Owner {
+  /** `host:pid`, if the entry recorded them. */
+  readonly process: string | undefined
+  readonly label: string | undefined
+  readonly callSite: string | undefined
+}
+
+export interface Holder extends Owner {
+  readonly type: 'lease' | 'foreign' | 'cooldown'
+  /** 0 if the holder has no fencing token. */
+  readonly fence: number
+  readonly permits: number
+  readonly heldMs: number | undefined
+  /** Absent for a key that never expires. */
+  readonly ttlMs: number | undefined
+}
+
+export interface Waiter extends Owner {
+  readonly permits: number
+  readonly waitedMs: number | undefined
+  /** The names of the locks that the waiting task holds. */
+  readonly holds: readonly string[]
+}
+
+/** What a chain of waits ends at. */
+export type RootBlocker =
+  | { readonly type: 'holder'; readonly lock: string; readonly holder: Holder }
+  | { readonly type: 'deadlock' | 'recovery'; readonly lock: string }
+
+export interface LockSummary {
+  readonly name: string
+  readonly kind: string
+  readonly capacity: number
+  readonly state: LockState
+  readonly oldestHolder: Holder | undefined
+  readonly holderCount: number
+  readonly waiting: number
+  readonly longestWaitMs: number | undefined
+  readonly rootBlocker: RootBlocker | undefined
+  readonly recoveryMs: number | undefined
+}
+
+/** A task that holds one lock of a deadlock and waits for the next. */
+export interface DeadlockStep extends Owner {
+  readonly holds: readonly string[]
+  readonly waitsFor: string
+}
+
+export interface Run {
+  readonly tick: number
+  readonly attempt: number
+  readonly startedAt: number
+  readonly durationMs: number | undefined
+  readonly process: string
+  readonly outcome: 'running' | 'succeeded' | 'failed' | 'interrupted'
+  readonly error: string | undefined
+}
+
+export interface Job {
+  readonly name: string
+  readonly schedule:
+    | { readonly cron: string; readonly timezone: string }
+    | { readonly everyMs: number }
+    | { readonly oncePerMs: number }
+  readonly failed: boolean
+  readonly overdue: boolean
+  readonly nextTick: number | null
+  readonly checkedAt: number
+  readonly runs: readonly Run[]
+  readonly skipped: readonly { readonly from: number; readonly to: number }[]
+}
+
+export interface ProcessSummary {
+  readonly process: string
+  readonly labels: readonly string[]
+  readonly holding: number
+  readonly waiting: number
+  /** The number of waiters for the locks that this process holds. */
+  readonly blocking: number
+  readonly oldestHoldMs: number | undefined
+  readonly isDeadlocked: boolean
+}
+
+/** Locks that are connected by waits. */
+export interface Graph {
+  readonly locks: readonly LockSummary[]
+  readonly waits: readonly Wait[]
+  /** The number of connected locks that were left out to keep the drawing readable. */
+  readonly omitted: number
+}
+
+/** The tasks that hold `from` and wait for `to`. Without `from`, the remaining waiters of `to`. */
+export interface Wait {
+  readonly from: string | undefined
+  readonly to: string
+  readonly count: number
+  readonly first: Waiter | undefined
+  readonly isDeadlocked: boolean
+}
+
+export type EventType =
+  | 'started'
+  | 'paused'
+  | 'unreachable'
+  | 'reconnected'
+  | 'recovering'
+  | 'recovered'
+  | 'deadlock'
+  | 'deadlock-ended'
+  | 'long-wait'
+  | 'force-released'
+  | 'job-failed'
+  | 'acquired'
+  | 'released'
+  | 'queued'
+  | 'drained'
+
+export interface TimelineEvent {
+  readonly id: number
+  readonly at: number
+  readonly type: EventType
+  readonly lock?: string | undefined
+  readonly holder?: Holder | undefined
+  readonly detail?: string | undefined
+}
+
+export interface ActivityPoint {
+  readonly at: number
+  readonly locks: number
+  readonly waiting: number
+  /** Whether nothing was observed between the previous point and this one. */
+  readonly followsGap: boolean
+}
+
+export interface Page<T> {
+  readonly items: readonly T[]
+  readonly total: number
+  readonly offset: number
+  readonly size: number
+}
+
+export interface Risk {
+  readonly code: string
+  readonly severity: string
+  readonly seen: string
+  readonly advice: string
+}
+
+/** The data of each page. */
+export interface Views {
+  readonly overview: {
+    readonly deadlocks: Page<readonly DeadlockStep[]>
+    readonly longWaits: Page<LockSummary>
+    readonly jobs: Page<Job>
+    readonly recovery: { readonly remainingMs: number; readonly scope: string } | null
+    readonly risks: readonly Risk[]
+    readonly queues: readonly LockSummary[]
+    readonly oldest: readonly LockSummary[]
+  }
+  readonly locks: {
+    readonly groups: Page<{ readonly name: string; readonly count: number }>
+    readonly matches: number
+    readonly locks: Page<LockSummary>
+  }
+  readonly lock: {
+    readonly summary: LockSummary | undefined
+    readonly holders: Page<Holder>
+    readonly waiters: Page<Waiter>
+    readonly graph: Graph | undefined
+    readonly events: readonly TimelineEvent[]
+  }
+  readonly blocking: Page<Graph>
+  readonly processes: Page<ProcessSummary>
+  readonly process: Page<{
+    readonly lock: string
+    readonly state: LockState
+    readonly entry: Holder | Waiter
+  }>
+  readonly timeline: {
+    readonly activity: readonly ActivityPoint[]
+    readonly events: Page<TimelineEvent>
+  }
+  readonly jobs: { readonly jobs: Page<Job>; readonly unavailable: string | undefined }
+}
+
+/** The parameters of a view. Each view ignores those that it has no use for. */
+export interface Query {
+  readonly name?: string
+  readonly search?: string
+  readonly group?: string
+  readonly filter?: string
+  readonly sort?: string
+  readonly offset?: string
+  readonly queueOffset?: string
+}
+
+export interface Counts {
+  readonly problems: number
+  readonly locks: number
+  readonly waiting: number
+  readonly processes: number
+  readonly jobs: number
+}
+
+/** What every page shows around its own data. */
+export interface Meta {
+  readonly location: string
+  readonly allowForceRelease: boolean
+  readonly intervalMs: number
+  /** Why the latest sample failed. The data is then that of the last successful sample. */
+  readonly error: string | undefined
+  readonly sampleAgeMs: number | undefined
+  readonly counts: Counts | undefined
+}
+
+export interface Reply<T> {
+  readonly meta: Meta
+  /** Absent until the first sample has succeeded. */
+  readonly data: T | undefined
+}

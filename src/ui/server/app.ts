@@ -1,0 +1,102 @@
+import { type Context, Hono } from 'hono'
+import { secureHeaders } from 'hono/secure-headers'
+import { formatLocation } from '../../core/contract/location.ts'
+import { checkInteger, checkName } from '../../core/options/validation.ts'
+import type { Holdfast } from '../../index.ts'
+import type { Meta } from '../protocol/views.ts'
+import { type Access, checkAccess } from './access.ts'
+import { assets } from './assets.ts'
+import type { UiSettings } from './options.ts'
+import type { Sampler } from './sampler.ts'
+import { safeMessage, toHolder } from './snapshot.ts'
+import { countsOf, VIEWS } from './views.ts'
+
+interface Parts {
+  readonly holdfast: Holdfast
+  readonly sampler: Sampler
+  readonly settings: UiSettings
+}
+
+const [SELF, NONE] = [["'self'"], ["'none'"]]
+
+const HEADERS = {
+  contentSecurityPolicy: {
+    defaultSrc: NONE,
+    scriptSrc: SELF,
+    styleSrc: SELF,
+    imgSrc: SELF,
+    connectSrc: SELF,
+    baseUri: NONE,
+    formAction: NONE,
+    frameAncestors: SELF,
+  },
+  referrerPolicy: 'same-origin',
+  // These would apply to the whole origin of the application that mounts the UI.
+  strictTransportSecurity: false,
+  originAgentCluster: false,
+}
+
+/**
+ * Routes by the `resource` parameter instead of the path, and reads no request body. It therefore
+ * works at any path, behind any path rewrite and after any body parser.
+ */
+export function createApp(parts: Parts, access: Access): Hono {
+  const { sampler } = parts
+  const app = new Hono({
+    getPath: ({ url }) => `/${encodeURIComponent(new URL(url).searchParams.get('resource') ?? '')}`,
+  })
+  app.use(secureHeaders(HEADERS), checkAccess(access), async (c, next) => {
+    c.header('cache-control', 'no-store')
+    return sampler.isClosed ? c.text('The Holdfast UI has been closed.', 503) : await next()
+  })
+  app.route('/', assets())
+  for (const [name, view] of Object.entries(VIEWS)) {
+    app.get(`/${name}`, async (c) => {
+      await sampler.view()
+      const { snapshot, timeline, risks } = sampler
+      const data: unknown = snapshot && view({ snapshot, timeline, risks }, c.req.query())
+      return c.json({ meta: metaOf(parts), data })
+    })
+  }
+  app.post('/release', (c) => release(c, parts))
+  return app.onError((error, c) => c.text(safeMessage(error), 500))
+}
+
+function metaOf({ holdfast, sampler, settings }: Parts): Meta {
+  const { prefix, allowForceRelease, intervalMs } = settings
+  const filter = prefix && `, names starting with ${JSON.stringify(prefix)}`
+  return {
+    location: formatLocation(holdfast.location) + filter,
+    allowForceRelease,
+    intervalMs,
+    error: sampler.error,
+    sampleAgeMs: sampler.ageMs,
+    counts: sampler.snapshot && countsOf(sampler.snapshot),
+  }
+}
+
+async function release(c: Context, { holdfast, sampler, settings }: Parts): Promise<Response> {
+  if (!settings.allowForceRelease) return c.text('This UI is read-only.', 403)
+  const name = c.req.query('name')
+  const fence = Number(c.req.query('fence'))
+  try {
+    checkName(name)
+    checkInteger('fence', fence, 1, Number.MAX_SAFE_INTEGER)
+  } catch (error) {
+    return c.text(safeMessage(error), 400)
+  }
+  if (!name.startsWith(settings.prefix)) {
+    return c.text(`This UI releases only locks with the prefix "${settings.prefix}".`, 403)
+  }
+  const { broken } = await holdfast.forceRelease(name, { only: [fence] })
+  for (const holder of broken.map(toHolder)) {
+    sampler.timeline.add({
+      type: 'force-released',
+      lock: name,
+      holder,
+      detail: `fencing token ${fence}`,
+    })
+    sampler.refresh()
+  }
+  return c.json({ released: broken.length > 0 })
+}

@@ -1,0 +1,78 @@
+import { type OptionNames, optionNames } from '../../core/options/option-names.ts'
+import { MAX_MS } from '../../core/options/options.ts'
+import {
+  checkInteger,
+  checkObject,
+  checkOptionalBoolean,
+  checkString,
+  formatValue,
+} from '../../core/options/validation.ts'
+
+/** Options of both `createUi` and `serveUi`. */
+export interface UiOptions {
+  /** Lets every viewer force-release leases. Default: `false`. */
+  readonly allowForceRelease?: boolean | undefined
+  /**
+   * Shows only locks and jobs whose names have this prefix, and the locks that their waiters hold.
+   * Only locks with the prefix can be released. Default: all names.
+   */
+  readonly prefix?: string | undefined
+  /** The shortest pause between two samples: 50 to 60000. Default: 1000. */
+  readonly intervalMs?: number | undefined
+  /** The waiting time from which a lock is listed as a problem. Default: 10000. */
+  readonly longWaitMs?: number | undefined
+}
+
+/** Options of `createUi`. */
+export interface CreateUiOptions extends UiOptions {
+  /** The host names, without ports, that the `Host` header may contain. Default: any. */
+  readonly allowedHosts?: readonly string[] | undefined
+}
+
+/** Options of `serveUi`. */
+export interface ServeUiOptions extends UiOptions {
+  /** The port on 127.0.0.1: 0 to 65535, where 0 selects a free one. Default: 0. */
+  readonly port?: number | undefined
+}
+
+export type UiSettings = { readonly [K in keyof UiOptions]-?: NonNullable<UiOptions[K]> }
+
+const SHARED = {
+  allowForceRelease: true,
+  prefix: true,
+  intervalMs: true,
+  longWaitMs: true,
+} as const
+
+export const CREATE_OPTIONS: OptionNames = optionNames<CreateUiOptions>('createUi', {
+  ...SHARED,
+  allowedHosts: true,
+})
+export const SERVE_OPTIONS: OptionNames = optionNames<ServeUiOptions>('serveUi', {
+  ...SHARED,
+  port: true,
+})
+
+export function parseSettings(options: UiOptions): UiSettings {
+  checkObject('options', options)
+  const { allowForceRelease = false, prefix = '', intervalMs = 1000, longWaitMs = 10_000 } = options
+  checkOptionalBoolean('allowForceRelease', allowForceRelease)
+  checkString('prefix', prefix)
+  checkInteger('intervalMs', intervalMs, 50, 60_000)
+  checkInteger('longWaitMs', longWaitMs, 0, MAX_MS)
+  return { allowForceRelease, prefix, intervalMs, longWaitMs }
+}
+
+export function parseHosts(hosts: unknown): string[] | undefined {
+  if (hosts === undefined) return undefined
+  if (!Array.isArray(hosts)) {
+    throw new TypeError(`allowedHosts must be an array, got ${formatValue(hosts)}.`)
+  }
+  return hosts.map((host: unknown) => {
+    if (typeof host === 'string' && /^([\w.-]+|\[[\da-f:]+\])$/i.test(host))
+      return host.toLowerCase()
+    throw new TypeError(
+      `allowedHosts must contain host names without a scheme or port, got ${formatValue(host)}.`,
+    )
+  })
+}

@@ -1,0 +1,131 @@
+import type { Clock, Timer } from '../../core/contract/clock.ts'
+import type { Holdfast } from '../../index.ts'
+import type { Risk } from '../protocol/views.ts'
+import type { UiSettings } from './options.ts'
+import { type Snapshot, safeMessage, toSnapshot } from './snapshot.ts'
+import { Timeline } from './timeline.ts'
+
+/** Browsers run the timers of a background tab about once a minute. */
+const IDLE_AFTER_MS = 120_000
+/** Sampling takes at most a tenth of the time, however many keys it has to scan. */
+const PAUSE_FACTOR = 9
+const FIRST_SAMPLE_WAIT_MS = 1000
+const DIAGNOSIS_INTERVAL_MS = 60_000
+
+/** Samples the engine for all viewers together, and only while there are any. */
+export class Sampler {
+  readonly timeline: Timeline = new Timeline()
+  snapshot: Snapshot | undefined
+  error: string | undefined
+  risks: readonly Risk[] = []
+  readonly #holdfast: Holdfast
+  readonly #settings: UiSettings
+  readonly #clock: Clock
+  readonly #closing = new AbortController()
+  /** Set while sampling is active. */
+  #started: Promise<void> | undefined
+  /** Set between two samples. */
+  #timer: Timer | undefined
+  #needsRefresh = false
+  #viewedAt = 0
+  #sampledAt = 0
+  #lastBusyMs = 0
+  #diagnosedAt = Number.NEGATIVE_INFINITY
+
+  constructor(holdfast: Holdfast, settings: UiSettings) {
+    this.#holdfast = holdfast
+    this.#settings = settings
+    this.#clock = holdfast.runtime.clock
+  }
+
+  get ageMs(): number | undefined {
+    return this.snapshot && this.#clock.now() - this.#sampledAt
+  }
+
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted || this.#holdfast.runtime.closed
+  }
+
+  /** Keeps sampling active. If it was not, this briefly waits for the first sample. */
+  view(): Promise<void> {
+    this.#viewedAt = this.#clock.now()
+    this.#started ??= new Promise((resolve) => {
+      this.timeline.add({ type: 'started' })
+      this.#clock.setTimer(resolve, FIRST_SAMPLE_WAIT_MS)
+      void this.#tick().then(resolve)
+    })
+    return this.#started
+  }
+
+  /** Skips the current or next pause, so that the effect of a release shows promptly. */
+  refresh(): void {
+    this.#needsRefresh = true
+    if (this.#timer !== undefined) void this.#tick()
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#timer?.cancel()
+  }
+
+  async #tick(): Promise<void> {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#needsRefresh = false
+    const startedAt = this.#clock.now()
+    if (startedAt - this.#viewedAt > IDLE_AFTER_MS) {
+      this.timeline.interrupt({ type: 'paused', detail: 'No page was open.' })
+      this.#started = undefined
+      return
+    }
+    await this.#sample()
+    if (this.isClosed) return
+    // The time spent waiting for an unreachable engine is no measure of load.
+    const busyMs = this.error === undefined ? this.#clock.now() - startedAt : 0
+    // A sample that was slow only once, such as during a reconnect, must not freeze the page.
+    const costMs = Math.min(busyMs, this.#lastBusyMs)
+    this.#lastBusyMs = busyMs
+    const pauseMs = Math.max(this.#settings.intervalMs, PAUSE_FACTOR * costMs)
+    this.#timer = this.#clock.setTimer(() => void this.#tick(), this.#needsRefresh ? 0 : pauseMs)
+  }
+
+  async #sample(): Promise<void> {
+    const { prefix, longWaitMs } = this.#settings
+    try {
+      const status = await this.#holdfast.status({ prefix, signal: this.#closing.signal })
+      this.snapshot = toSnapshot(status, longWaitMs)
+      this.#sampledAt = this.#clock.now()
+      if (this.error !== undefined) this.timeline.add({ type: 'reconnected' })
+      this.error = undefined
+      this.timeline.observe(this.snapshot)
+      if (this.#sampledAt - this.#diagnosedAt >= DIAGNOSIS_INTERVAL_MS) void this.#diagnose()
+    } catch (error) {
+      const detail = safeMessage(error)
+      if (this.error === undefined) this.timeline.interrupt({ type: 'unreachable', detail })
+      this.error = detail
+    }
+  }
+
+  /** Unlike `holdfast.diagnose`, the quick check writes nothing. */
+  async #diagnose(): Promise<void> {
+    this.#diagnosedAt = this.#sampledAt
+    const { engine, defaults, requestTimeoutMs } = this.#holdfast.runtime
+    try {
+      const findings = await engine.diagnose?.({
+        ttlMs: defaults.ttlMs,
+        requestTimeoutMs,
+        quick: true,
+      })
+      this.risks = (findings ?? [])
+        .filter(({ severity }) => severity !== 'note')
+        .map(({ code, severity, seen, advice }) => ({
+          code,
+          severity,
+          advice,
+          seen: safeMessage(seen),
+        }))
+    } catch {
+      // The next sample reports an outage.
+    }
+  }
+}

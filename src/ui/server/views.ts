@@ -1,0 +1,190 @@
+/** Searches, sorts and pages on the server, so that a reply's size does not grow with the locks. */
+import { groupBy } from '../../core/util/graph.ts'
+import type {
+  Counts,
+  LockSummary,
+  Owner,
+  Page,
+  ProcessSummary,
+  Query,
+  Risk,
+  Views,
+} from '../protocol/views.ts'
+import { Graphs } from './graphs.ts'
+import { hasBlockedWaiters, isUnhealthy, type Snapshot } from './snapshot.ts'
+import type { Timeline } from './timeline.ts'
+
+interface Source {
+  readonly snapshot: Snapshot
+  readonly timeline: Timeline
+  readonly risks: readonly Risk[]
+}
+
+const PAGE_SIZE = 50
+const SECTION_SIZE = 20
+const OVERVIEW_SIZE = 5
+const GRAPHS_PER_PAGE = 8
+const MAX_LABELS = 5
+
+type Order = (a: LockSummary, b: LockSummary) => number
+
+const byName: Order = (a, b) => (a.name < b.name ? -1 : 1)
+const byWaiters: Order = (a, b) => b.waiting - a.waiting
+const byWait: Order = (a, b) => (b.longestWaitMs ?? 0) - (a.longestWaitMs ?? 0)
+const byHold: Order = (a, b) => (b.oldestHolder?.heldMs ?? 0) - (a.oldestHolder?.heldMs ?? 0)
+const ORDERS = new Map(Object.entries({ name: byName, waiting: byWaiters, held: byHold }))
+
+export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query) => Views[K] } = {
+  overview({ snapshot, risks }) {
+    const locks = summaries(snapshot)
+    const queues = locks.filter(hasBlockedWaiters).sort(byWait)
+    const held = locks.filter(
+      ({ kind, oldestHolder }) => kind !== 'election' && oldestHolder?.type === 'lease',
+    )
+    return {
+      recovery: snapshot.recovery,
+      deadlocks: page(snapshot.deadlocks, '0', OVERVIEW_SIZE),
+      longWaits: page(queues.filter(isLongWait), '0', OVERVIEW_SIZE),
+      jobs: page(snapshot.jobs.filter(isUnhealthy), '0', OVERVIEW_SIZE),
+      queues: queues.slice(0, OVERVIEW_SIZE),
+      oldest: held.sort(byHold).slice(0, OVERVIEW_SIZE),
+      risks,
+    }
+  },
+
+  locks({ snapshot }, { search, filter, group, sort = '', offset }) {
+    const matches = matcher(search)
+    const found = [...snapshot.locks.values()]
+      .filter(({ summary, holders, waiters }) => matches(summary.name, holders, waiters))
+      .map(({ summary }) => summary)
+      .filter(({ waiting }) => filter !== 'waiting' || waiting > 0)
+    const groups = groupBy(found, ({ name }) => [groupOf(name)])
+    // The selected group stays visible even if it has become empty.
+    if (group && !groups.has(group)) groups.set(group, [])
+    const sizes = [...groups].map(([name, { length }]) => ({ name, count: length }))
+    sizes.sort((a, b) => Number(b.name === group) - Number(a.name === group) || b.count - a.count)
+    const largest = page(sizes, '0', SECTION_SIZE)
+    const locks = groups.get(group ?? '') ?? found
+    const order = ORDERS.get(sort)
+    return {
+      groups: { ...largest, items: largest.items.toSorted((a, b) => a.name.localeCompare(b.name)) },
+      matches: found.length,
+      locks: page(order ? locks.sort(order) : locks, offset),
+    }
+  },
+
+  lock({ snapshot, timeline }, { name = '', offset, queueOffset }) {
+    const lock = snapshot.locks.get(name)
+    const graphs = new Graphs(snapshot)
+    return {
+      summary: lock?.summary,
+      holders: page(lock?.holders ?? [], offset, SECTION_SIZE),
+      waiters: page(lock?.waiters ?? [], queueOffset, SECTION_SIZE),
+      graph: graphs.has(name) ? graphs.around(name) : undefined,
+      events: timeline
+        .events()
+        .filter((event) => event.lock === name)
+        .slice(0, SECTION_SIZE),
+    }
+  },
+
+  blocking({ snapshot }, { offset }) {
+    const graphs = new Graphs(snapshot)
+    const starts = page(graphs.starts(), offset, GRAPHS_PER_PAGE)
+    return { ...starts, items: starts.items.map((name) => graphs.around(name)) }
+  },
+
+  processes({ snapshot }, { search, offset }) {
+    const matches = matcher(search)
+    const found = [...snapshot.processes]
+      .filter(([process, entries]) => entries.some(({ entry }) => matches(process, [entry])))
+      .map(([process]) => summarizeProcess(snapshot, process))
+      .sort(
+        (a, b) =>
+          Number(b.isDeadlocked) - Number(a.isDeadlocked) || a.process.localeCompare(b.process),
+      )
+    return page(found, offset)
+  },
+
+  process({ snapshot }, { name = '', offset }) {
+    return page(snapshot.processes.get(name) ?? [], offset)
+  },
+
+  timeline({ timeline }, { search, filter, offset }) {
+    const matches = matcher(search)
+    const events = timeline
+      .events(filter === 'notable')
+      .filter(({ lock = '', holder }) => matches(lock, holder ? [holder] : []))
+    return { activity: timeline.activity, events: page(events, offset) }
+  },
+
+  jobs({ snapshot }, { name, search, offset }) {
+    const matches = matcher(search)
+    const jobs = snapshot.jobs.filter((job) =>
+      name === undefined ? matches(job.name) : job.name === name,
+    )
+    return { jobs: page(jobs, offset), unavailable: snapshot.jobsError }
+  },
+}
+
+export function countsOf(snapshot: Snapshot): Counts {
+  const { deadlocks, jobs, processes, recovery } = snapshot
+  const locks = summaries(snapshot)
+  const problems = [deadlocks, locks.filter(isLongWait), jobs.filter(isUnhealthy)]
+  return {
+    problems: problems.reduce((sum, { length }) => sum + length, recovery ? 1 : 0),
+    locks: locks.length,
+    waiting: locks.reduce((sum, { waiting }) => sum + waiting, 0),
+    processes: processes.size,
+    jobs: jobs.length,
+  }
+}
+
+function summaries({ locks }: Snapshot): LockSummary[] {
+  return Array.from(locks.values(), ({ summary }) => summary)
+}
+
+function isLongWait({ state }: LockSummary): boolean {
+  return state === 'long-wait'
+}
+
+/** A name up to its first separator, or else up to its first digit: `order:*`, `shard-*`. */
+function groupOf(name: string): string {
+  const prefix = /^.+?[:/.]|^\D+(?=\d)/s.exec(name)?.[0]
+  return prefix === undefined ? 'ungrouped' : `${prefix}*`
+}
+
+function matcher(search = ''): (name: string, ...owners: (readonly Owner[])[]) => boolean {
+  const wanted = search.trim().toLowerCase()
+  const has = (text = ''): boolean => text.toLowerCase().includes(wanted)
+  return (name, ...owners) =>
+    has(name) ||
+    owners.some((list) => list.some(({ label, process }) => has(label) || has(process)))
+}
+
+/** Clamps the offset, because a list may shrink while its last page is open. */
+function page<T>(all: readonly T[], wanted = '0', size = PAGE_SIZE): Page<T> {
+  const index = Math.max(0, Math.min(Number(wanted) || 0, all.length - 1))
+  const offset = index - (index % size)
+  return { items: all.slice(offset, offset + size), total: all.length, offset, size }
+}
+
+function summarizeProcess(
+  { processes, locks, deadlocks }: Snapshot,
+  process: string,
+): ProcessSummary {
+  const entries = processes.get(process) ?? []
+  const holds = entries.flatMap(({ lock, entry }) => ('fence' in entry ? { lock, entry } : []))
+  const names = [...new Set(holds.map(({ lock }) => lock))]
+  const labels = [...new Set(entries.flatMap(({ entry }) => entry.label ?? []))].sort()
+  return {
+    process,
+    labels: labels.length > MAX_LABELS ? [...labels.slice(0, MAX_LABELS), '…'] : labels,
+    holding: holds.length,
+    waiting: entries.length - holds.length,
+    blocking: names.reduce((sum, name) => sum + (locks.get(name)?.summary.waiting ?? 0), 0),
+    oldestHoldMs:
+      holds.reduce((max, { entry }) => Math.max(max, entry.heldMs ?? 0), 0) || undefined,
+    isDeadlocked: deadlocks.some((steps) => steps.some((step) => step.process === process)),
+  }
+}

@@ -1,0 +1,101 @@
+// @module-tag ecosystem
+// @module-tag chromium
+import { cpSync, mkdirSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect } from 'holdfast'
+import { build } from 'rolldown'
+import { afterAll, describe, expect, it } from 'vitest'
+import { Desk, type Run, root, until } from '../../cli/support.ts'
+import { ecosystemFolder } from '../../support/ecosystem.ts'
+import { startPostgres } from '../../support/postgres.ts'
+import { Program } from '../../support/program.ts'
+import { startServer } from '../../support/servers.ts'
+import { forceRelease, see, useBrowser, visit } from './browser.ts'
+
+const open = useBrowser()
+const desk = new Desk()
+afterAll(() => desk.clear())
+
+describe('examples/ui', () => {
+  function example(name: string): string {
+    const folder = ecosystemFolder()
+    cpSync(join(root, 'examples/ui'), folder, { recursive: true })
+    return join(folder, name)
+  }
+
+  async function signInAndRelease(file: string, url: string, suffix = ''): Promise<void> {
+    await using holdfast = await connect(url, { ttlMs: 600_000, requestTimeoutMs: 60_000 })
+    const { fence } = await holdfast.mutex('report').acquire()
+    await using program = new Program(file, [url, '0'], { ADMIN_PASSWORD: 'sesame' })
+    const [, link = ''] = await program.said(/^listening on (\S+)/, 90_000)
+    const post = { method: 'POST', headers: { origin: new URL(link).origin } }
+    expect((await fetch(`${link}?resource=locks`)).status).toBe(401)
+    expect((await fetch(`${link}?resource=release&name=report&fence=${fence}`, post)).status).toBe(
+      401,
+    )
+
+    const page = await open(link + suffix, {
+      httpCredentials: { username: 'admin', password: 'sesame' },
+    })
+    await page.getByRole('link', { name: 'report', exact: true }).click()
+    await forceRelease(page)
+    expect(await holdfast.inspect('report')).toBeNull()
+    await page.close()
+    expect(await program.end('SIGTERM')).toBe(0)
+  }
+
+  it('works behind a Fastify login', { tags: ['postgresql'] }, async () => {
+    await using postgres = await startPostgres()
+    await signInAndRelease(example('fastify.mjs'), postgres.url)
+  })
+
+  it('works behind an Express login, bundled into one file', { tags: ['redis'] }, async () => {
+    await using server = await startServer()
+    // The bundle is outside the project, where it can find no file of the package.
+    const file = desk.file('bundle.mjs')
+    await build({
+      input: example('express.mjs'),
+      platform: 'node',
+      tsconfig: false,
+      output: { file, codeSplitting: false, minify: true },
+    })
+    await signInAndRelease(file, server.url, '/')
+  })
+})
+
+describe('holdfast demo --ui', { tags: ['linux'] }, () => {
+  async function start(name: string) {
+    const folder = desk.file(name)
+    mkdirSync(folder)
+    const run = desk.holdfast(['demo', '--ui', '--json'], { TMPDIR: folder })
+    await until(() => run.out.endsWith('\n'), { what: 'the link' })
+    expect(readdirSync(folder)).toHaveLength(1)
+    return { run, folder, url: (JSON.parse(run.out) as { url: string }).url }
+  }
+
+  async function expectNothingLeft(run: Run, folder: string): Promise<void> {
+    await until(() => run.processes().length === 0, { what: 'the workers to exit', everyMs: 100 })
+    expect(readdirSync(folder)).toEqual([])
+  }
+
+  it('shows live contention on SQLite, and cleans up after Ctrl-C', async () => {
+    const { run, folder, url } = await start('interrupted')
+    const page = await open(url)
+    await see(page, 'holds account:alice and waits for account:bob')
+    await visit(page, 'Timeline')
+    await see(page, /Acquired.*order:/, '.events li')
+    await visit(page, 'Jobs')
+    await see(page, 'job:send-reminders', 'td')
+    run.kill('SIGINT')
+    expect((await run.end()).code).toBe(130)
+    await expectNothingLeft(run, folder)
+  })
+
+  it('reports a port in use, and cleans up after SIGKILL', async () => {
+    const { run, folder, url } = await start('killed')
+    const second = await desk.holdfast(['ui', '--port', new URL(url).port]).end()
+    expect(second).toMatchObject({ code: 69, err: expect.stringContaining('Choose another') })
+    run.kill('SIGKILL')
+    await expectNothingLeft(run, folder)
+  })
+})
