@@ -16,6 +16,7 @@ const alias = [
   { find: /^holdfast\/memory$/, replacement: source('engines/memory/index.ts') },
   { find: /^holdfast\/engine$/, replacement: source('engines/shared/index.ts') },
   { find: /^holdfast\/schedule$/, replacement: source('schedule/index.ts') },
+  { find: /^holdfast\/nestjs$/, replacement: source('nestjs/index.ts') },
   { find: /^holdfast\/opentelemetry$/, replacement: source('opentelemetry/index.ts') },
   { find: /^holdfast\/ui$/, replacement: source('ui/index.ts') },
   { find: /^holdfast\/web-locks$/, replacement: source('compat/web-locks/index.ts') },

@@ -21,28 +21,12 @@ async function follow() {
   }
 }
 
-async function candidate() {
-  while (!end.signal.aborted) {
-    const leadership = await election.campaign({ note: name, signal: end.signal })
-    console.log(`I lead, fence ${leadership.fence}`)
-    try {
-      while (!end.signal.aborted) {
-        // One round of what a leader does. It stops at once when the leadership is lost.
-        const signal = AbortSignal.any([leadership.signal, end.signal])
-        await wait(100, undefined, { signal })
-      }
-    } catch {
-      console.log('I lead no more')
-    } finally {
-      await leadership.resign()
-    }
-  }
+async function lead({ signal, fence }) {
+  console.log(`I lead, fence ${fence}`)
+  // The leader's work. The signal aborts on shutdown or if leadership is lost.
+  while (!signal.aborted) await wait(100)
+  console.log('My term has ended')
 }
 
-await Promise.all([
-  follow(),
-  candidate().catch((error) => {
-    if (!end.signal.aborted) throw error
-  }),
-])
+await Promise.all([follow(), election.lead(lead, { note: name, signal: end.signal })])
 await holdfast.close()

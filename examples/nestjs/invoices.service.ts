@@ -1,7 +1,7 @@
 import { setTimeout as work } from 'node:timers/promises'
 import { Inject, Injectable } from '@nestjs/common'
 import type { Holdfast } from 'holdfast'
-import { HOLDFAST, Locked } from './holdfast.module.js'
+import { HOLDFAST, Locked } from 'holdfast/nestjs'
 
 @Injectable()
 export class InvoicesService {
@@ -9,11 +9,11 @@ export class InvoicesService {
 
   /** Sends the invoices of a month, once at a time over all processes. */
   async send(month: string): Promise<string> {
-    const lease = await this.holdfast.mutex(`invoices:${month}`).tryAcquire()
-    if (lease === null) return 'another process is at it'
-    await using _ = lease
-    await work(300, undefined, { signal: lease.signal })
-    return `sent, fence ${lease.fence}`
+    const outcome = await this.holdfast.mutex(`invoices:${month}`).tryRun(async (lease) => {
+      await work(300, undefined, { signal: lease.signal })
+      return `sent, fence ${lease.fence}`
+    })
+    return outcome.ran ? outcome.value : 'another process is at it'
   }
 
   /** Waits for its turn; the decorator takes the lock. */

@@ -6,10 +6,12 @@
 import 'reflect-metadata'
 import { Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
-import { HoldfastModule } from './holdfast.module.js'
+import { HoldfastModule } from 'holdfast/nestjs'
 import { InvoicesService } from './invoices.service.js'
 
-@Module({ imports: [HoldfastModule], providers: [InvoicesService] })
+const url = process.env['HOLDFAST_URL'] ?? 'redis://localhost:6379'
+
+@Module({ imports: [HoldfastModule.forRoot({ url })], providers: [InvoicesService] })
 class AppModule {}
 
 const app = await NestFactory.createApplicationContext(AppModule, { logger: ['error', 'warn'] })

@@ -1,19 +1,12 @@
 /** Applications as the generators of their frameworks make them. */
-import { readFileSync } from 'node:fs'
 import { ask, begin, imported, install, packages, test } from './kit.mjs'
 
-const example = readFileSync(
-  new URL('../../examples/nestjs/holdfast.module.ts', import.meta.url),
-  'utf8',
-)
-
-/** A service beside the module that the examples have, and what the generator tests it with. */
+/** A service that uses holdfast/nestjs, and what the generator tests it with. */
 const nest = {
-  'app/src/holdfast.module.ts': example,
   'app/src/locks.service.ts': `
 import { Inject, Injectable } from '@nestjs/common'
 import type { Holdfast } from 'holdfast'
-import { HOLDFAST, Locked } from './holdfast.module'
+import { HOLDFAST, Locked } from 'holdfast/nestjs'
 
 @Injectable()
 export class Locks {
@@ -27,13 +20,13 @@ export class Locks {
 `,
   'app/src/locks.service.spec.ts': `
 import { Test } from '@nestjs/testing'
-import { HoldfastModule } from './holdfast.module'
+import { HoldfastModule } from 'holdfast/nestjs'
 import { Locks } from './locks.service'
 
 it('takes the lock of its decorator', async () => {
   process.env['HOLDFAST_URL'] = 'memory:'
   const app = await Test.createTestingModule({
-    imports: [HoldfastModule],
+    imports: [HoldfastModule.forRoot()],
     providers: [Locks],
   }).compile()
   expect(await app.get(Locks).isTaken('report')).toBe(true)

@@ -102,6 +102,19 @@ describe('examples/bullmq', () => {
 })
 
 describe('examples/election', () => {
+  it('leads again after an outage that outlasts the request timeout', async () => {
+    await using own = await startServer()
+    await using candidate = new Program(runnable('election/candidate.mjs'), [own.url, 'a'])
+    await candidate.said(/^I lead, /)
+    await own.kill()
+    await candidate.said(/^My term has ended/)
+    await new Promise((resolve) => setTimeout(resolve, 8000))
+    candidate.lines.length = 0
+    await own.start()
+    await candidate.said(/^I lead, /)
+    expect(await candidate.end('SIGTERM')).toBe(0)
+  })
+
   it('follows a leader that was killed', async () => {
     const candidates = ['a', 'b', 'c'].map((name) => ({
       name,

@@ -27,7 +27,7 @@ export function writeConsumer(folder: string, alone: string): void {
   cpSync(join(alone, 'node_modules/holdfast'), join(consumer, 'node_modules/holdfast'), {
     recursive: true,
   })
-  for (const name of ['ioredis', 'redis', '@types/node', '@opentelemetry/api'])
+  for (const name of ['ioredis', 'redis', '@types/node', '@opentelemetry/api', '@nestjs/common'])
     link(folder, join(root, 'node_modules', name), name)
   readmeExamples().forEach((code, index) => {
     writeFileSync(join(consumer, `example-${index + 1}.ts`), `${code}export {}\n`)

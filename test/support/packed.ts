@@ -22,6 +22,7 @@ export const doors = Object.keys(manifest.exports)
 
 /** Doors that cannot be opened without an optional peer. */
 export const peers: Readonly<Record<string, string>> = {
+  'holdfast/nestjs': '@nestjs/common',
   'holdfast/opentelemetry': '@opentelemetry/api',
 }
 

@@ -66,11 +66,8 @@ export interface HandoverLimits {
   readonly withinMs: number
 }
 
-/** Options of `lock.tryAcquire`. */
-export interface TryOptions extends LeaseOptions {
-  /** Rejects the call with the signal's reason, for example if the engine is slow to reply. */
-  readonly signal?: AbortSignal | undefined
-}
+/** Options of `lock.tryAcquire`. Its `signal` bounds the call while the engine is unreachable. */
+export type TryOptions = LeaseOptions & Pick<AcquireOptions, 'signal'>
 
 /** Options of `lock.acquire`. */
 export interface AcquireOptions extends LeaseOptions {

@@ -146,7 +146,7 @@ export class OwnedLock {
       if (typeof found !== 'string' && !(found instanceof Lease)) return found
       try {
         const ownership = await (typeof found === 'string'
-          ? this.#entries.extend(found, ttlMs)
+          ? abortable(limits.signal, () => this.#entries.extend(found, ttlMs))
           : this.#entries.replace(found, ttlMs))
         if (ownership !== null) return ownership
         attempts += 1

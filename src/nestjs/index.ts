@@ -1,0 +1,7 @@
+export { Locked, type LockedDecorator } from './locked.ts'
+export {
+  HOLDFAST,
+  HoldfastModule,
+  type HoldfastModuleAsyncOptions,
+  type HoldfastModuleOptions,
+} from './module.ts'

@@ -1,0 +1,61 @@
+import { Inject } from '@nestjs/common'
+import { checkName } from '../core/options/validation.ts'
+import type { Holdfast, RunOptions } from '../index.ts'
+import { HOLDFAST } from './module.ts'
+
+/** The property in which NestJS injects the Holdfast. */
+const INJECTED = Symbol('holdfast')
+
+/** The part of `reflect-metadata`, which NestJS loads, that copying needs. */
+interface Metadata {
+  getOwnMetadataKeys(target: object): unknown[]
+  getOwnMetadata(key: unknown, target: object): unknown
+  defineMetadata(key: unknown, value: unknown, target: object): void
+}
+
+/** Decorates an async method whose parameters start with `A`. */
+export type LockedDecorator<A extends unknown[]> = <
+  M extends (...args: [...A, ...never[]]) => PromiseLike<unknown>,
+>(
+  target: object,
+  key: string | symbol,
+  descriptor: TypedPropertyDescriptor<M>,
+) => void
+
+/**
+ * Runs a method of a provider or controller with `mutex.run`. `name` is the mutex's name, or a
+ * function of the method's arguments. Other decorators keep their metadata, in any order.
+ */
+export function Locked<A extends unknown[] = []>(
+  name: string | ((...args: A) => string),
+  options?: RunOptions,
+): LockedDecorator<A> {
+  if (typeof name !== 'function') checkName(name)
+  return (target, key, descriptor: PropertyDescriptor | undefined) => {
+    const method: unknown = descriptor?.value
+    if (descriptor === undefined || typeof method !== 'function' || typeof target === 'function') {
+      throw new TypeError('@Locked needs an instance method and "experimentalDecorators".')
+    }
+    Inject(HOLDFAST)(target, INJECTED)
+    async function locked(
+      this: { [INJECTED]?: Holdfast } | undefined,
+      ...args: A
+    ): Promise<unknown> {
+      const holdfast = this?.[INJECTED]
+      if (holdfast === undefined) {
+        throw new TypeError(
+          `${target.constructor.name}.${String(key)} uses @Locked, but has no Holdfast. ` +
+            'Call it on an instance that NestJS created, after its constructor has returned.',
+        )
+      }
+      const mutex = holdfast.mutex(typeof name === 'function' ? name(...args) : name)
+      return await mutex.run(() => (method as (...args: A) => unknown).apply(this, args), options)
+    }
+    // Decorators such as @Get, @UseGuards and @Cron store their metadata on the function itself.
+    const metadata = Reflect as unknown as Metadata
+    for (const metadataKey of metadata.getOwnMetadataKeys(method)) {
+      metadata.defineMetadata(metadataKey, metadata.getOwnMetadata(metadataKey, method), locked)
+    }
+    descriptor.value = Object.defineProperties(locked, Object.getOwnPropertyDescriptors(method))
+  }
+}

@@ -1,0 +1,86 @@
+import type { DynamicModule, FactoryProvider } from '@nestjs/common'
+import { optionalDuration } from '../core/options/options.ts'
+import { checkFunction, checkObject } from '../core/options/validation.ts'
+import {
+  type ConnectOptions,
+  connect,
+  createHoldfast,
+  type Engine,
+  type Holdfast,
+} from '../index.ts'
+
+/** The injection token: `@Inject(HOLDFAST) private readonly holdfast: Holdfast`. */
+export const HOLDFAST: unique symbol = Symbol.for('holdfast.nestjs')
+
+const CONNECTION = Symbol('holdfast connection')
+
+const DEFAULT_FINISH_MS = 10_000
+
+/** The options of `connect`, and where to connect. The default is that of `connect()`. */
+export type HoldfastModuleOptions = ConnectOptions & {
+  /** The engine's URL. `undefined` is an error, so that an unset variable cannot go unnoticed. */
+  readonly url?: string | undefined
+  /** An engine to use instead of `url`, such as `postgres(pool)`. */
+  readonly engine?: Engine | undefined
+  /** How long shutdown waits for running work, 0 to 2147483647. Default: 10000. */
+  readonly finishMs?: number | undefined
+}
+
+/** A factory for the module's options, with the providers that it receives and their modules. */
+export type HoldfastModuleAsyncOptions = Pick<DynamicModule, 'imports'> &
+  Pick<FactoryProvider<HoldfastModuleOptions>, 'useFactory' | 'inject'>
+
+/** A global module that connects on startup, provides `HOLDFAST`, and closes it on shutdown. */
+export class HoldfastModule {
+  /** Import the result once, in the root module. */
+  static forRoot(options: HoldfastModuleOptions = {}): DynamicModule {
+    return HoldfastModule.forRootAsync({ useFactory: () => options })
+  }
+
+  /** Like `forRoot`, with options that depend on other providers, such as `ConfigService`. */
+  static forRootAsync({
+    imports = [],
+    inject = [],
+    useFactory,
+  }: HoldfastModuleAsyncOptions): DynamicModule {
+    checkFunction('useFactory', useFactory)
+    return {
+      module: HoldfastModule,
+      global: true,
+      imports,
+      providers: [
+        {
+          provide: CONNECTION,
+          inject,
+          useFactory: async (...providers: unknown[]) => await open(await useFactory(...providers)),
+        },
+        {
+          provide: HOLDFAST,
+          inject: [CONNECTION],
+          useFactory: ({ holdfast }: Connection) => holdfast,
+        },
+      ],
+      exports: [HOLDFAST],
+    }
+  }
+}
+
+interface Connection {
+  readonly holdfast: Holdfast
+  /** NestJS calls this hook last, so requests and earlier hooks can still use locks. */
+  onApplicationShutdown(): Promise<void>
+}
+
+async function open(options: HoldfastModuleOptions): Promise<Connection> {
+  checkObject('options', options)
+  const { url, engine, finishMs, ...rest } = options
+  const closing = { finishMs: optionalDuration('finishMs', finishMs, 0) ?? DEFAULT_FINISH_MS }
+  if (engine !== undefined && url !== undefined) {
+    throw new TypeError('HoldfastModule takes either url or engine, but got both.')
+  }
+  const holdfast =
+    engine === undefined
+      ? await ('url' in options ? connect(url as string, rest) : connect(rest))
+      : createHoldfast({ ...rest, engine })
+  return { holdfast, onApplicationShutdown: () => holdfast.close(closing) }
+}
