@@ -19,7 +19,9 @@ import type { StorageLocation } from './contract/location.ts'
 import type { LockReport } from './contract/report.ts'
 import { type OnceOptions, once } from './jobs/once.ts'
 import type { JsonResult } from './jobs/once-result.ts'
-import { forgetJob, type JobReport, type JobsOptions, listJobs } from './jobs/reports.ts'
+import type { JobRun } from './jobs/history.ts'
+import { RunRecorder } from './jobs/recorder.ts'
+import { forgetJob, type JobReport, type JobsOptions, listJobs, readJob } from './jobs/reports.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import type { Lease } from './lease/lease.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
@@ -86,6 +88,16 @@ export class Holdfast implements AsyncDisposable {
   /** @internal For `holdfast run --once-per`, which shares its retry timing with `oncePer`. */
   delayTick(schedule: TickSchedule): DelayedTick {
     return new DelayedTick(this.#runtime, schedule)
+  }
+
+  /** @internal For `holdfast run --once-per`, which records its runs like `oncePer`. */
+  recordRun(lease: Lease, periodMs: number, retryOf?: JobRun): RunRecorder | undefined {
+    return RunRecorder.start(this.#runtime, lease, periodMs, retryOf)
+  }
+
+  /** @internal For `holdfast run --retry-failed`, which must not scan for one job. */
+  readJob(name: string): Promise<JobReport | undefined> {
+    return readJob(this.#runtime, name)
   }
 
   /** @internal For `holdfast release`, which must end a pause without removing a new holder. */

@@ -1,4 +1,3 @@
-import { RunRecorder } from '../../core/jobs/recorder.ts'
 import type { Lease } from '../../index.ts'
 import { CliError, EXIT, signalExitCode } from '../common/exit.ts'
 import type { Logger } from './logger.ts'
@@ -42,8 +41,7 @@ async function executeAndRelease(
   const { holdfast, logger, signals } = session
   const lock = lease.name
   const { periodMs, retriesFailed, retryOf } = options
-  const recorder =
-    periodMs > 0 ? RunRecorder.start(holdfast.runtime, lease, periodMs, retryOf) : undefined
+  const recorder = periodMs > 0 ? holdfast.recordRun(lease, periodMs, retryOf) : undefined
   // A run that is killed can only be retried if its start was recorded.
   if (retriesFailed) await recorder?.started
   // A signal arrived together with the grant, so do not start the command.

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { readJob } from '../../core/jobs/reports.ts'
 import { EngineError, type HolderReport, type JobRun } from '../../index.ts'
 import { effectiveLockDelayMs } from './acquire.ts'
 import type { RunOptions } from './options.ts'
@@ -18,7 +17,7 @@ interface LastRun {
 
 /** Resolves to `undefined` if there is no history, or if the lock has another holder by now. */
 async function findLastRun({ holdfast }: Session, name: string): Promise<LastRun | undefined> {
-  const report = await readJob(holdfast.runtime, name).catch((error: unknown) => {
+  const report = await holdfast.readJob(name).catch((error: unknown) => {
     // The engine, its schema or the permissions may not allow a history.
     if (error instanceof EngineError && error.transient) throw error
   })

@@ -1,4 +1,5 @@
 import { EngineError, oncePer, UnsupportedError } from 'holdfast'
+import { schedule } from 'holdfast/schedule'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { JobCluster, records } from '../../../test/support/jobs.ts'
 import { watch } from '../../../test/support/rig.ts'
@@ -86,4 +87,22 @@ it('shows a run that lost its lease as interrupted, before and after the next ru
   await cluster.clock.advance(700)
   await oncePer(mutex, 1000, () => 1)
   expect(await cluster.runs()).toEqual(['0/1 interrupted', '1000/1 succeeded'])
+})
+
+it('records the retry of a command under the tick of its first attempt', async () => {
+  const { observer } = cluster
+  for (const outcome of ['failed', 'succeeded'] as const) {
+    const retryOf = (await observer.readJob('job'))?.runs[0]
+    await using lease = await observer.mutex('job').acquire()
+    expect(await observer.recordRun(lease, 1000, retryOf)?.finish({ outcome })).toBe(true)
+    await cluster.clock.advance(200)
+  }
+  expect(await cluster.runs()).toEqual(['0/1 failed', '0/2 succeeded'])
+})
+
+it('keeps the history of a job that moves from oncePer to schedule', async () => {
+  await oncePer(cluster.observer.mutex('job'), 1000, () => 1)
+  schedule(cluster.machine(), 'job', { cron: '1 0 0 1 1 * 1970' }, () => 1)
+  await cluster.clock.advance(2000)
+  expect(await cluster.runs()).toEqual(['0/1 succeeded', '1000/1 succeeded'])
 })

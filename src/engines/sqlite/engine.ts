@@ -63,7 +63,7 @@ export class SqliteEngine implements Engine {
       onReopened: () => this.#mailboxes.reset(),
       onLoss: (cause) => this.#handleLoss(cause),
     })
-    this.records = sqliteRecords(this.#database)
+    this.records = sqliteRecords(this.#database, settings.usesSqliteClock)
   }
 
   /** Rejects with `EngineError` if the file cannot be used. */

@@ -119,6 +119,7 @@ function createEngine(given: SqliteOptions, defaultClock: Clock): SqliteEngine {
     clock,
     machine: new MachineClock(machineSources()),
     wallMicros,
+    usesSqliteClock: true,
     random: () => systemRandom.fraction(),
     commandTimeoutMs,
     fenceTtlMs,

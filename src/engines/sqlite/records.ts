@@ -15,23 +15,37 @@ import { freePagesNeeded } from './storage/space-reserve.ts'
 import type { Transaction } from './storage/transaction.ts'
 
 /** Records expire by the wall clock, because machine time restarts at each boot. */
-export function sqliteRecords(database: Database): Records {
+export function sqliteRecords(database: Database, usesSqliteClock = false): Records {
+  // A process that replaces `Date` must not expire shared records or use up future ticks.
+  const now = (tx: Transaction): number =>
+    usesSqliteClock ? (tx.records.statement('now').get()?.['ms'] as number) : tx.wallMs
   const run = <T>(operation: string, lock: string | undefined, work: (tx: Transaction) => T) =>
     database.run(operation, lock, work, (result) => result)
   return {
-    read: (kind, name) => run('read record', name, (tx) => read(tx, kind, name)),
-    write: (entry, record) => run(WRITE_RECORD, entry.name, (tx) => write(tx, entry, record)),
-    list: (kind, query) => run('list', undefined, (tx) => list(tx, kind, query)),
+    read: (kind, name) => run('read record', name, (tx) => read(tx, kind, name, now(tx))),
+    write: (entry, record) =>
+      run(WRITE_RECORD, entry.name, (tx) => write(tx, entry, record, now(tx))),
+    list: (kind, query) => run('list', undefined, (tx) => list(tx, kind, query, now(tx))),
   }
 }
 
-function read({ records, wallMs }: Transaction, kind: RecordKind, name: string): RecordSnapshot {
+function read(
+  { records }: Transaction,
+  kind: RecordKind,
+  name: string,
+  wallMs: number,
+): RecordSnapshot {
   const row = records.exists ? records.statement('read').get(kind, encode(name), wallMs) : undefined
   return { value: (row?.['value'] as string | undefined) ?? null, nowMs: wallMs }
 }
 
-function write(tx: Transaction, { name, identity }: QueueEntry, record: RecordWrite): boolean {
-  const { records, wallMs, sql } = tx
+function write(
+  tx: Transaction,
+  { name, identity }: QueueEntry,
+  record: RecordWrite,
+  wallMs: number,
+): boolean {
+  const { records, sql } = tx
   const { exists } = records
   const version = [record.kind, encode(name), identity, record.sequence]
   if (exists && records.statement('isWritten').get(...version, wallMs) !== undefined) return true
@@ -47,7 +61,12 @@ function write(tx: Transaction, { name, identity }: QueueEntry, record: RecordWr
   return true
 }
 
-function list({ records, wallMs }: Transaction, kind: RecordKind, query: ListQuery): LockPage {
+function list(
+  { records }: Transaction,
+  kind: RecordKind,
+  query: ListQuery,
+  wallMs: number,
+): LockPage {
   if (!records.exists) return { names: [] }
   const prefix = encode(query.prefix)
   const rows = records

@@ -14,6 +14,8 @@ export interface SqliteSettings {
   readonly clock: Clock
   readonly machine: MachineClock
   readonly wallMicros: () => number
+  /** Whether records follow SQLite's own wall clock instead of `wallMicros`. */
+  readonly usesSqliteClock?: boolean
   readonly commandTimeoutMs: number
   readonly fenceTtlMs: number
   readonly random: () => number

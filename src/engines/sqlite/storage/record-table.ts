@@ -15,6 +15,7 @@ const CREATE_TABLE = `
 
 const STATEMENTS = {
   exists: "SELECT 1 FROM sqlite_schema WHERE name = 'record'",
+  now: "SELECT round((julianday('now') - 2440587.5) * 86400000) AS ms",
   read: 'SELECT value FROM record WHERE kind = ? AND name = ? AND expires_ms > ?',
   isWritten: `SELECT 1 FROM record WHERE kind = ? AND name = ? AND identity = ? AND sequence >= ?
       AND expires_ms > ?`,
