@@ -23,7 +23,7 @@ import { MAX_POLL_MS, type Plan, plan } from './plan.ts'
 
 const MIN_POLL_MS = 50
 
-/** Bounds the effect of clock drift and suspension, and the time until a lost record is restored. */
+/** Bounds the effect of clock drift and suspension, and the time to restore a lost record. */
 const MAX_SLEEP_MS = 60_000
 
 interface Step extends Plan {

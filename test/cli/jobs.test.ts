@@ -15,8 +15,10 @@ const backup = (line: string, ...flags: string[]): Run =>
 const retry = (line: string): Run => backup(line, '--retry-failed', '--ttl', '5', '--grace', '0.1')
 const started = () => until(() => desk.has('started'), { what: 'the command to start' })
 
-async function retriesUntilSuccess(): Promise<void> {
+async function retriesUntilSuccess(restart?: () => Promise<void>): Promise<void> {
   expect((await backup('exit 3').end()).code).toBe(3)
+  await restart?.()
+  await desk.ask(['recovery', 'end', '--yes'])
   const table = /backup +failed +\d{4}-.* once per 1 d +exit code 3/
   expect(await desk.ask(['jobs'])).toMatchObject({ code: 1, out: expect.stringMatching(table) })
   const err = expect.stringMatching(/run failed on .*exit code 3.*--retry-failed/)
@@ -41,18 +43,18 @@ async function retriesUntilSuccess(): Promise<void> {
   expect((await desk.ask(['jobs', '--runs'])).out).toMatch(/2 +interrupted\n.* 1 +failed: exit/)
 }
 
-it('retries a failed and a killed run on SQLite', retriesUntilSuccess)
+it('retries a failed and a killed run on SQLite', () => retriesUntilSuccess())
 
 it('retries a failed and a killed run on Redis', { tags: ['redis'] }, async () => {
   await using server = await startServer()
   desk.url = server.url
-  await retriesUntilSuccess()
+  await retriesUntilSuccess(() => server.restart({ keepData: true }))
 })
 
 it('retries a failed and a killed run on PostgreSQL', { tags: ['postgresql'] }, async () => {
   await using server = await startPostgres()
   desk.url = server.url
-  await retriesUntilSuccess()
+  await retriesUntilSuccess(() => server.stop('crash').then(() => server.start()))
 })
 
 it('does not retry a run that is in progress', async () => {
@@ -72,6 +74,29 @@ it('retries on an engine without records', { tags: ['redis'] }, async () => {
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: 'ran\n' })
   expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
   expect((await desk.ask(['jobs'])).code).toBe(69)
+})
+
+it('runs silently if the ACL denies the history', { tags: ['redis'] }, async () => {
+  await using server = await startServer()
+  const keys = ['fence', 'line', 'alive', 'places', 'holders', 'leases'].map((key) => `~*~${key}`)
+  await server.call(
+    'acl',
+    'setuser',
+    'app',
+    'on',
+    '>pw',
+    '+@all',
+    '&*',
+    '~holdfast:backup',
+    ...keys,
+  )
+  desk.url = server.url.replace('//', '//app:pw@')
+  expect(await backup('echo ran', '-q').end()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
+  expect(await retry('echo ran').end()).toMatchObject({ code: 0, out: '' })
+  expect(await desk.ask(['jobs', '--json', '--url', server.url])).toMatchObject({
+    code: 0,
+    out: '',
+  })
 })
 
 it('exits with 1 for an overdue job until it is forgotten, and for a missing one', async () => {

@@ -70,7 +70,7 @@ async function campaign(server?: { url: string; restart: () => Promise<void> }):
     await runTicks(TICKS_PER_ROUND / 4)
   }
   expect(await Promise.all(workers.map((worker) => worker.end('SIGTERM')))).toEqual([0, 0, 0, 0, 0])
-  await using holdfast = await connect(url)
+  await using holdfast = await connect(url, { namespace: 'campaign' })
   check(journal('steps'), [...journal<JobReport>('reports'), ...(await holdfast.jobs())])
 }
 

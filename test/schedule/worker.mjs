@@ -16,10 +16,10 @@ globalThis.Date = class extends Date {
   }
 }
 
-const { connect } = await import('holdfast')
+const { createHoldfast } = await import('holdfast')
 const { schedule } = await import('holdfast/schedule')
 
-const holdfast = await connect(url, { ttlMs: 3000 })
+const holdfast = createHoldfast({ url, namespace: 'campaign', ttlMs: 3000 })
 const log = (file, entry) => appendFileSync(join(folder, file), `${JSON.stringify(entry)}\n`)
 const options = { everyMs: Number(everyMs), retries: 10, retryDelayMs: 20, onError: () => {} }
 

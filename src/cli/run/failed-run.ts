@@ -24,7 +24,22 @@ async function findLastRun({ holdfast }: Session, name: string): Promise<LastRun
   const run = report?.runs[0]
   if (run === undefined) return undefined
   const holder = (await holdfast.inspect(name))?.holders[0]
-  return holder === undefined || holder.fence === run.fence ? { run, holder } : undefined
+  return holder === undefined || belongsTo(holder, run) ? { run, holder } : undefined
+}
+
+/** A minimum hold that PostgreSQL restores after a crash has its owner, but no fencing token. */
+function belongsTo({ fence, about }: HolderReport, run: JobRun): boolean {
+  return fence === 0 ? about.host === run.host && about.pid === run.pid : fence === run.fence
+}
+
+/** Selects the hold by fencing token or identity, so that a concurrent retry keeps its lease. */
+async function endMinimumHold({ holdfast }: Session, name: string, run: JobRun): Promise<void> {
+  const { broken } = await holdfast.forceRelease(name, { only: [run.fence] })
+  if (broken.length > 0) return
+  const { runtime, engine } = holdfast
+  const request = holdfast.mutex(name).request(runtime, undefined)
+  const entry = runtime.createEntry({ ...request, identity: run.identity })
+  await runtime.withRetry(() => engine.release(entry, { force: true }))
 }
 
 function describe({ outcome, host, error }: JobRun): string {
@@ -60,7 +75,7 @@ export async function clearFailedRun(
       // The forced release also cancels the lock delay, in which the command may still be stopping.
       await sleep(effectiveLockDelayMs(holdfast, options), null, { signal: signals.abortSignal })
     }
-    await holdfast.forceRelease(lock, { only: [run.fence] })
+    await endMinimumHold(session, lock, run)
   }
   // A full minimum hold from now could reach into the next tick.
   const minHoldMs = Math.min(options.minHoldMs, Math.max(holder?.ttlMs ?? 0, MIN_RETRY_HOLD_MS))
