@@ -28,7 +28,7 @@ export class RecordTable {
     return undefined
   }
 
-  /** Also checks two other records, so that expired ones are deleted faster than they accumulate. */
+  /** Also checks two other records, so that expired ones cannot accumulate. */
   set(name: string, record: StoredRecord, nowMs: number): void {
     this.#records.set(name, record)
     for (let step = 0; step < 2; step++) {

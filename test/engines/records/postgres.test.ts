@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../support/postgres.ts'
 import { databases, releasedSchema } from '../postgres/databases.ts'
-import { ageUsage, crash, openEngine, sql } from '../postgres/recovery/helpers.ts'
+import { crash, openEngine, sql } from '../postgres/recovery/helpers.ts'
 import { onceAcrossProcesses, open, RECORD, read, store } from './support.ts'
 
 const here = databases()
@@ -35,7 +35,7 @@ it('deletes expired records at the next write, or when locks are cleaned up', as
   await store(engine, 'c')
   expect(await names()).toEqual(['b', 'c'])
   await sql(url, "UPDATE holdfast.record SET expires_us = 1 WHERE name = 'b'")
-  await ageUsage(url)
+  await sql(url, 'UPDATE holdfast.state SET fresh_until_us = 0')
   await acquire(engine, queueEntry('unrelated'))
   expect(await names()).toEqual(['c'])
 })

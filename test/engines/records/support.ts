@@ -1,16 +1,17 @@
 import { fileURLToPath } from 'node:url'
-import { type ConnectOptions, connect, type Engine, type Holdfast } from 'holdfast'
+import { type ConnectOptions, connect, createHoldfast, type Engine, type Holdfast } from 'holdfast'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { Program } from '../../support/program.ts'
 import { until } from '../../support/until.ts'
 import { compiledLibrary } from '../../support/workers.ts'
 
+const TIMEOUTS = { ttlMs: 60_000, commandTimeoutMs: 20_000, requestTimeoutMs: 30_000 }
+
 export const RECORD = { kind: 'result', value: '"secret"', keepMs: 3_600_000, sequence: 1 } as const
 
 export async function open(url: string, options: ConnectOptions = {}): Promise<Holdfast> {
-  const timeouts = { ttlMs: 60_000, commandTimeoutMs: 20_000, requestTimeoutMs: 30_000 }
-  const holdfast = await connect(url, { ...timeouts, ...options })
+  const holdfast = await connect(url, { ...TIMEOUTS, ...options })
   onTestFinished(() => holdfast.close())
   return holdfast
 }
@@ -41,6 +42,22 @@ export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void
     expect(await calls).toEqual(['second', 'second'])
     expect(work).toHaveBeenCalledOnce()
   }, 60_000)
+
+  it('keeps results and waiters of namespaces apart, also on a lazy connection', async () => {
+    const url = await urlOf()
+    await using lazy = createHoldfast({ url, namespace: 'one', ...TIMEOUTS })
+    const [one, two] = [
+      await open(url, { namespace: 'one' }),
+      await open(url, { namespace: 'two' }),
+    ]
+    const onWaiter = vi.fn()
+    const work = vi.fn(() => until(() => onWaiter.mock.calls[0], { what: 'onWaiter' }))
+    const first = lazy.once('k', work, { onWaiter })
+    await until(() => work.mock.calls.length > 0, { what: 'the work' })
+    expect(await two.once('k', () => 2)).toBe(2)
+    expect(await one.once('k', () => 1)).toEqual([{ name: 'k' }])
+    expect(await first).toEqual([{ name: 'k' }])
+  })
 
   it('runs each key once for thousands of concurrent callers', async () => {
     const url = await urlOf()
