@@ -15,7 +15,9 @@ class MoreJobs extends Jobs {}
 
 const guard = { canActivate: () => false }
 // Decorators are applied by hand, from the bottom up, because Node cannot run their syntax.
-const descriptor: TypedPropertyDescriptor<Jobs['run']> = { value: Jobs.prototype.run }
+const descriptor: TypedPropertyDescriptor<Jobs['run']> = {
+  value: Reflect.get(Jobs.prototype, 'run'),
+}
 UseGuards(guard)(Jobs.prototype, 'run', descriptor)
 Get('jobs')(Jobs.prototype, 'run', descriptor)
 Locked((id: number) => `job:${id}`, { timeoutMs: 0 })(Jobs.prototype, 'run', descriptor)
@@ -30,7 +32,7 @@ function start(holdfast: DynamicModule) {
 }
 
 it('keeps the name and the metadata of decorators above and below', () => {
-  const { run } = Jobs.prototype
+  const run = Reflect.get(Jobs.prototype, 'run')
   const metadata = ['above', 'path', '__guards__'].map((key) => new Reflector().get(key, run))
   expect([run.name, run.length, ...metadata]).toEqual(['run', 2, 1, 'jobs', [guard]])
 })

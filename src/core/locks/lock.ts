@@ -2,7 +2,7 @@ import { acquire } from '../acquire/acquire.ts'
 import { runAndRelease, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import type { Absent, Shape } from '../contract/engine.ts'
-import { AcquireTimeoutError, quote } from '../contract/errors.ts'
+import { AcquireTimeoutError, quote, UnsupportedError } from '../contract/errors.ts'
 import { acquireByHandover } from '../handover/handovers.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -21,6 +21,8 @@ import {
   type TryOptions,
 } from '../options/options.ts'
 import { checkFunction } from '../options/validation.ts'
+import { OwnedLock } from '../owned/owned-lock.ts'
+import { getOrCreate, type ValueSource } from './get-or-create.ts'
 import { type TryRunOutcome, tryRun } from './try-run.ts'
 
 /** The input for a new queue entry. */
@@ -153,6 +155,42 @@ export class Lock<Extra = unknown> {
     options?: RunOptions & Extra,
   ): Promise<TryRunOutcome<T>> {
     return tryRun(this as Lock, work, options)
+  }
+
+  /**
+   * Returns the value from `get`. If it is missing, acquires the lock, calls `get` again, and calls
+   * `create` if it is still missing. Holdfast stores nothing. Rejects like `run`. Mutexes only.
+   *
+   * The lock's name must identify the value: overlapping calls on one Holdfast share one queue
+   * entry and one result or error. `timeoutMs` and `signal` end only the caller's own wait.
+   * @example
+   * ```ts
+   * const token = await mutex.getOrCreate({ get: readFreshToken, create: refreshAndStoreToken })
+   * ```
+   */
+  async getOrCreate<T>(source: ValueSource<T>, options?: AcquireOptions): Promise<T> {
+    this.#assertMutex('getOrCreate')
+    return await getOrCreate(this as Lock, source, options)
+  }
+
+  /**
+   * Returns this mutex as seen by `owner`, such as a user or workflow ID of 1 byte to 1 KiB. Throws
+   * `UnsupportedError` on a quorum, or if this lock is not a mutex.
+   * @example
+   * ```ts
+   * const editing = await mutex.ownedBy('user:7').tryAcquire({ ttlMs: 600_000 })
+   * ```
+   */
+  ownedBy(owner: string): OwnedLock {
+    this.#assertMutex('ownedBy')
+    return new OwnedLock(this.#runtime, this.name, owner, this.#settings)
+  }
+
+  /** Mutex methods are declared here, because programs may assign any lock to the type `Mutex`. */
+  #assertMutex(method: string): void {
+    if (this.#shape.kind === 'mutex') return
+    const message = `${method}() needs a mutex, but lock ${quote(this.name)} is not one. Use holdfast.mutex().`
+    throw new UnsupportedError(message, this.name)
   }
 
   /** @internal Describes this lock as a request. Throws if it belongs to another Holdfast. */

@@ -1,3 +1,4 @@
+import type { Mutex } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { expect, it, vi } from 'vitest'
@@ -161,4 +162,9 @@ it('rejects invalid arguments and a quorum', async () => {
   expect(() => as('ann', { engine: quorum([memory(), memory(), memory()]) })).toThrow(
     UnsupportedError,
   )
+})
+
+it('rejects another kind of lock, which remains assignable to Mutex', () => {
+  const lock: Mutex = setUp().holdfast.readWriteLock('rw').write
+  expect(() => lock.ownedBy('ann')).toThrow('ownedBy() needs a mutex')
 })

@@ -89,7 +89,8 @@ export class OwnerEntries {
     // Only the extension sets a long TTL, so an interrupted call does not block the lock for long.
     let entry = this.#entry(runtime.random.identity(), Math.min(ttlMs, DEFAULT_LEASE.ttlMs))
     try {
-      await this.#claim(entry, true).finally(() => placeholder.finish())
+      await this.#claim(entry, true)
+      await placeholder.finish()
       const status = await this.#renew(entry.identity, ttlMs)
       if (status.state === 'held') return this.#toOwnership(status)
       // The engine dropped the waiter, or the owner has already released. A delayed copy of that
@@ -99,7 +100,9 @@ export class OwnerEntries {
       return await this.extend(entry.identity, ttlMs)
     } catch (error) {
       const leaving = this.#claim({ ...entry, ttlMs: 1 }, false)
-      runtime.trackBackground(Promise.allSettled([leaving]).then(() => undefined))
+      runtime.trackBackground(
+        Promise.allSettled([leaving, placeholder.finish()]).then(() => undefined),
+      )
       throw error
     }
   }

@@ -120,7 +120,8 @@ export function toHolder({
   }
 }
 
-function toOwner({ host = 'unknown', pid, label, callSite }: OwnerInfo): Owner {
+function toOwner({ host = 'unknown', pid, label, callSite, owner }: OwnerInfo): Owner {
+  if (owner !== undefined) return { process: `owner ${owner}`, label, callSite }
   return { process: pid === undefined ? undefined : `${host}:${pid}`, label, callSite }
 }
 

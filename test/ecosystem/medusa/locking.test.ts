@@ -23,7 +23,7 @@ async function boot() {
   onTestFinished(() => holdfast.close())
   MedusaModule.clearInstances()
   const resolve = require.resolve('@medusajs/locking')
-  const providers = [{ resolve: provider, id: 'holdfast' }]
+  const providers = [{ resolve: provider, id: 'holdfast', is_default: true }]
   const { locking } = await MedusaModule.bootstrap({
     moduleKey: 'locking',
     defaultPath: resolve,
