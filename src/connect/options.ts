@@ -13,6 +13,7 @@ import { checkObject } from '../core/options/validation.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
+import { captureCallSite } from '../system/call-site.ts'
 import { asyncContext } from '../system/context.ts'
 import { systemRandom } from '../system/random.ts'
 import { traces } from '../system/traces.ts'
@@ -105,6 +106,7 @@ export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, '
     pid: process.pid,
     context: asyncContext(),
     traces,
+    captureCallSite,
     warn,
   }
 }

@@ -4,6 +4,7 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
+  InspectOptions,
   ListQuery,
   LockPage,
   LockState,
@@ -147,8 +148,8 @@ class FaultyEngine implements Engine {
     return await this.#inject('release', () => this.#engine.release(entry, options), entry.name)
   }
 
-  async inspect(name: string): Promise<LockState | null> {
-    return await this.#inject('inspect', () => this.#engine.inspect(name), name)
+  async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
+    return await this.#inject('inspect', () => this.#engine.inspect(name, options), name)
   }
 
   async list(query: ListQuery): Promise<LockPage> {

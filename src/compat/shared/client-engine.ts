@@ -2,6 +2,7 @@ import type {
   Claim,
   Engine,
   Guarantees,
+  InspectOptions,
   ListQuery,
   NodeList,
   QueueEntry,
@@ -85,8 +86,8 @@ export class ClientEngine implements Engine {
     return await this.#engine('release', entry.name).release(entry, options)
   }
 
-  async inspect(name: string): ReturnType<Engine['inspect']> {
-    return await this.#engine('inspect', name).inspect(name)
+  async inspect(name: string, options?: InspectOptions): ReturnType<Engine['inspect']> {
+    return await this.#engine('inspect', name).inspect(name, options)
   }
 
   async list(query: ListQuery): ReturnType<Engine['list']> {

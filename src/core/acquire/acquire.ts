@@ -30,7 +30,7 @@ import {
   significantBlockMs,
 } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
-import { type AcquireRequest, reportWaiting, startCall } from './caller.ts'
+import { type AcquireRequest, type Caller, reportWaiting, startCall } from './caller.ts'
 import { createClaim } from './claim.ts'
 
 /** With `renew: false`, a pushed grant below this share of its TTL is renewed first. */
@@ -39,6 +39,9 @@ export const MIN_UNRENEWED_TTL_SHARE = 0.95
 /** How many grants may expire unused before a call that does not wait gives up. */
 export const MAX_UNUSED_GRANTS = 10
 
+/** A task with more leases lists them only if it has to wait, so that a large `all` stays cheap. */
+const MAX_EAGER_HOLDS = 8
+
 /** A shared abort reason, which saves creating an error for every wait that ends. */
 const SETTLED: Error = new Error('The call is over')
 
@@ -46,6 +49,8 @@ const SETTLED: Error = new Error('The call is over')
 export interface AcquisitionListener {
   /** Set only while tracing has subscribers. */
   readonly trace: AcquireTrace | undefined
+  /** Suppresses the events about waiting. */
+  readonly isSilent?: boolean
   /** See `Participant.inCriticalSection`. */
   readonly inCriticalSection: boolean
   /** Whether the lease would renew automatically if it were granted now. */
@@ -68,7 +73,9 @@ export interface AcquisitionListener {
  */
 export function acquire(runtime: Runtime, request: AcquireRequest): Promise<Lease | Absent> {
   return startCall(runtime, request, (caller) => {
-    new Acquisition(runtime, request, caller, caller.startedAt).start()
+    const acquisition = new Acquisition(runtime, request, caller, caller.startedAt)
+    if (caller.holds !== undefined) acquisition.nest(caller, caller.holds.length)
+    acquisition.start()
   })
 }
 
@@ -83,6 +90,10 @@ export class Acquisition implements Participant {
   readonly #wait: boolean
   readonly deadline: number
   #settled = false
+  /** The caller, if its task holds other leases. */
+  #nested: Caller | undefined
+  /** Whether the claim only tries the lock, because the entry does not list those leases yet. */
+  #isProbing = false
   #removeAbortListener: (() => void) | undefined
   /** The claim in flight. Cleanup waits for it, because the reply shows what to release. */
   #pendingClaim: Promise<void> | undefined
@@ -136,6 +147,22 @@ export class Acquisition implements Participant {
     return { remainingMs: Math.max(0, Math.round(endsAt - this.#runtime.clock.now())), scope }
   }
 
+  /** Records the leases of the caller's task in the entry. Call it before `start`. */
+  nest(caller: Caller, holds: number): void {
+    this.#nested = caller
+    this.#isProbing = holds > MAX_EAGER_HOLDS && this.#request.anyIdentity === true
+    if (!this.#isProbing) this.entry = { ...this.entry, about: caller.describeWait() }
+  }
+
+  /** The identity changes, because a delayed cleanup of the probe must not end the next grant. */
+  #endProbe(): void {
+    const runtime = this.#runtime
+    if (this.#ambiguousFailure) runtime.releaseInBackground(this.entry, { force: true })
+    this.#isProbing = false
+    const about = (this.#nested as Caller).describeWait()
+    this.entry = { ...this.entry, identity: runtime.random.identity(), about }
+  }
+
   start(): void {
     const { signal } = this.#request
     this.#request.onStart?.(this)
@@ -179,6 +206,7 @@ export class Acquisition implements Participant {
         if (!this.#wait && isClaimReply) {
           return this.#settle(() => this.#listener.onUnavailable(status))
         }
+        if (this.#isProbing) this.#endProbe()
         // The engine dropped the entry. Its ticket restores its position in the queue.
         return this.#claimAgain()
       default:
@@ -249,13 +277,24 @@ export class Acquisition implements Participant {
   }
 
   /** Blames the engine if it never replied; otherwise contention, a pause or a blocked loop. */
-  timeoutError(timeoutMs: number, blockedAtStart: number = this.#blockedAtStart): Error {
+  timeoutError(
+    timeoutMs: number,
+    blockedAtStart: number = this.#blockedAtStart,
+    call: object = this.#listener,
+  ): Error {
     const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
     if (!this.#hasReply && (blockedMs === 0 || this.#lastError !== undefined)) {
       return this.#lastError ?? this.#engineError(`no answer within timeoutMs (${timeoutMs} ms)`)
     }
     const ahead = this.#lastWaiting?.ahead ?? this.#initialAhead
-    const details = { occupant: this.#occupant, ahead, blockedMs, recovery: this.recovery }
+    const deadlock = this.#runtime.deadlocks.deadlockOf(call)
+    const details = {
+      occupant: this.#occupant,
+      ahead,
+      deadlock,
+      blockedMs,
+      recovery: this.recovery,
+    }
     return new AcquireTimeoutError(this.entry.name, timeoutMs, details)
   }
 
@@ -274,7 +313,8 @@ export class Acquisition implements Participant {
     const ticket = this.#lastWaiting?.ticket ?? this.#request.ticket
     const { identity, fence } = this.entry
     const queued = this.#wait ? this.#onQueued : undefined
-    const options = { wait: this.#wait, ticket, identity, fence, queued, isOver: this.#isSettled }
+    const wait = this.#wait && !this.#isProbing
+    const options = { wait, ticket, identity, fence, queued, isOver: this.#isSettled }
     const claim = createClaim(this.entry, options)
     try {
       const retriesForever = this.#wait && this.#request.throughOutages === true
@@ -347,7 +387,7 @@ export class Acquisition implements Participant {
   }
 
   #emitStalled(error: EngineError): void {
-    if (this.#stalled || this.#settled || !this.#wait) return
+    if (this.#stalled || this.#settled || !this.#wait || this.#listener.isSilent) return
     this.#stalled = true
     const { name, identity } = this.entry
     this.#runtime.events.emit('stalled', { name, identity, error })
@@ -399,11 +439,17 @@ export class Acquisition implements Participant {
     const { scheduler } = this.#runtime
     this.#expiredGrantsSince = undefined
     const moved = this.#lastWaiting?.ahead !== waiting.ahead
-    if (this.#lastWaiting === undefined) this.#request.onQueued?.()
+    if (this.#lastWaiting === undefined) {
+      this.#nested?.watch(
+        () => this.entry,
+        (error) => this.fail(error),
+      )
+      this.#request.onQueued?.()
+    }
     this.#lastWaiting = waiting
     // Not every poll names the holder, and the last known one is stale once the queue advances.
     this.#occupant = waiting.occupant ?? (moved ? undefined : this.#occupant)
-    if (moved) {
+    if (moved && !this.#listener.isSilent) {
       reportWaiting(this.#runtime, this.entry, this.#listener.trace, waiting.ahead, this.#occupant)
     }
     const keepAliveMs = this.entry.waitTtlMs / 3

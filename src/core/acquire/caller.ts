@@ -1,13 +1,16 @@
+import { withWaitInfo } from '../contract/deadlock.ts'
 import type { Absent, Occupant, QueueEntry, Recovery } from '../contract/engine.ts'
+import type { NestedWait } from '../deadlock/monitor.ts'
 import type { Grant } from '../lease/grant.ts'
 import type { HoldPolicy } from '../lease/keep-alive.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { AcquireTrace } from '../lease/traces.ts'
+import type { LeaseSettings } from '../options/options.ts'
 
 export interface AcquireRequest {
   readonly entry: QueueEntry
-  readonly policy: HoldPolicy
+  readonly policy: HoldPolicy & Pick<LeaseSettings, 'onDeadlock'>
   /** `Infinity` waits forever; 0 tries once. */
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
@@ -21,6 +24,10 @@ export interface AcquireRequest {
   readonly onQueued?: () => void
   /** Receives the acquisition, for calls that wait on this one and have their own timeouts. */
   readonly onStart?: (acquisition: { timeoutError(timeoutMs: number): Error }) => void
+  /** The leases that a pending `all` has acquired so far. */
+  readonly acquired?: readonly Lease[]
+  /** Whether the entry may get a new identity before it queues. */
+  readonly anyIdentity?: boolean
 }
 
 interface Resolvers {
@@ -37,8 +44,11 @@ export class Caller {
   readonly trace: AcquireTrace | undefined
   /** Whether the call was made inside a `run` callback. */
   readonly inCriticalSection: boolean
+  /** The leases that the task holds while it waits, if it has any and may wait. */
+  readonly holds: readonly Lease[] | undefined
   readonly #runtime: Runtime
   readonly #resolvers: Resolvers
+  readonly #enclosing: readonly Lease[] | undefined
   #lease: Lease | undefined
 
   constructor(
@@ -51,10 +61,37 @@ export class Caller {
     this.request = request
     this.#resolvers = resolvers
     this.trace = trace
-    this.inCriticalSection = runtime.reentry.inCriticalSection
+    const enclosing = runtime.reentry.leases
+    this.inCriticalSection = enclosing !== undefined && runtime.reentry.inCriticalSection
     this.startedAt = runtime.clock.now()
-    const { timeoutMs } = request
+    const { timeoutMs, acquired } = request
     this.deadline = timeoutMs > 0 ? this.startedAt + timeoutMs : Number.POSITIVE_INFINITY
+    if (timeoutMs === 0) return
+    this.holds = acquired?.length ? acquired.concat(enclosing ?? []) : enclosing
+    if (enclosing === undefined) return
+    this.#enclosing = enclosing
+    for (const { keepAlive } of enclosing) keepAlive.nestedCalls += 1
+  }
+
+  /** Whether a call that was started under this caller's lease is still pending. */
+  get hasNestedCalls(): boolean {
+    return (this.#lease as Lease).keepAlive.nestedCalls > 0
+  }
+
+  /** The owner info, extended by `holds`. */
+  describeWait(): string {
+    return withWaitInfo(this.request.entry.about, this.holds ?? [], this.#rejects)
+  }
+
+  /** Has the call checked for deadlocks until it settles. `holds` must be set. */
+  watch(publish: NestedWait['publish'], reject: NestedWait['reject']): void {
+    const holds = this.holds as readonly Lease[]
+    const wait = { holds, rejects: this.#rejects, deadline: this.deadline, publish, reject }
+    this.#runtime.deadlocks.watch(this, wait, this.startedAt)
+  }
+
+  get #rejects(): boolean {
+    return this.request.policy.onDeadlock === 'reject'
   }
 
   get renews(): boolean {
@@ -76,7 +113,7 @@ export class Caller {
     this.#lease = lease
     const { clock, events } = runtime
     const waitedMs = events.hasListeners('granted') ? clock.now() - this.startedAt : undefined
-    this.#endTrace({ result: lease })
+    this.#end({ result: lease })
     this.#resolvers.resolve(lease)
     lease.keepAlive.beginTrace(this.trace)
     if (waitedMs !== undefined) events.emit('granted', { lease, waitedMs })
@@ -84,7 +121,7 @@ export class Caller {
 
   /** The lock is unavailable and the call does not wait. */
   onUnavailable(status: Absent): void {
-    this.#endTrace({ result: null })
+    this.#end({ result: null })
     this.#resolvers.resolve(status)
   }
 
@@ -99,11 +136,15 @@ export class Caller {
   }
 
   fail(error: Error): void {
-    this.#endTrace({ error })
+    this.#end({ error })
     this.#resolvers.reject(error)
   }
 
-  #endTrace(outcome: Pick<AcquireTrace, 'result' | 'error'>): void {
+  #end(outcome: Pick<AcquireTrace, 'result' | 'error'>): void {
+    if (this.holds !== undefined) {
+      this.#runtime.deadlocks.unwatch(this)
+      for (const { keepAlive } of this.#enclosing ?? []) keepAlive.nestedCalls -= 1
+    }
     const { trace } = this
     if (trace === undefined) return
     const runtime = this.#runtime

@@ -150,8 +150,15 @@ class PendingStart {
       error.cause === undefined &&
       this.#runtime.clock.now() >= this.#deadline
     if (!hadNoReply && !(error instanceof AcquireTimeoutError)) return error
-    const { lock, occupant, ahead, recovery, blockedMs = 0 } = error as Partial<AcquireTimeoutError>
-    const details = { occupant, ahead, recovery, blockedMs: blockedMs + this.#blockedMs }
+    const {
+      lock,
+      occupant,
+      ahead,
+      recovery,
+      deadlock,
+      blockedMs = 0,
+    } = error as Partial<AcquireTimeoutError>
+    const details = { occupant, ahead, recovery, deadlock, blockedMs: blockedMs + this.#blockedMs }
     return new AcquireTimeoutError(lock as string, this.#request.timeoutMs, details)
   }
 

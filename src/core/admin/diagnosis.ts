@@ -1,9 +1,11 @@
 import { sleep } from '../contract/clock.ts'
 import type { EntryStatus, QueueEntry } from '../contract/engine.ts'
 import { type Finding, sortBySeverity } from '../contract/finding.ts'
+import { deadlockFinding } from '../deadlock/finding.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 import { readRecovery, recoveryFinding } from './recovery.ts'
+import { readDeadlocks } from './status.ts'
 
 const TRIAL_TTL_MS = 10_000
 
@@ -37,7 +39,27 @@ export async function diagnose(runtime: Runtime): Promise<readonly Finding[]> {
     // Skip the trial, which would only run into the same failure.
     return sortBySeverity([...findings, unreachableFinding(error)])
   }
-  return sortBySeverity([...findings, ...(await withRecovery(runtime, await runTrial(runtime)))])
+  findings.push(...(await withRecovery(runtime, await runTrial(runtime))))
+  if (!findings.some(({ code }) => code === 'trial-failed'))
+    findings.push(...(await checkDeadlocks(runtime)))
+  return sortBySeverity(findings)
+}
+
+async function checkDeadlocks(runtime: Runtime): Promise<Finding[]> {
+  try {
+    return (await readDeadlocks(runtime, {})).map(deadlockFinding)
+  } catch (error) {
+    runtime.assertOpen()
+    return [
+      {
+        code: 'not-checked',
+        severity: 'note',
+        seen: `The locks could not be read: ${messageOf(error)}`,
+        endangers: 'A deadlock may be missing from these findings.',
+        advice: 'Fix the cause in the message, and run the check again.',
+      },
+    ]
+  }
 }
 
 /** The findings of a trial that started during a pause, or was interrupted by the data loss. */

@@ -31,7 +31,7 @@ export interface BreakReport {
 
 export async function inspect(runtime: Runtime, name: string): Promise<LockReport | null> {
   runtime.assertOpen(name)
-  const state = await runtime.withRetry(() => runtime.engine.inspect(name))
+  const state = await runtime.withRetry(() => runtime.engine.inspect(name, { maxWaiters: 100 }))
   return state && toReport(state)
 }
 

@@ -30,7 +30,7 @@ export interface Deadlock {
 
 /** What a call inside a critical section adds to its owner info. */
 export interface WaitInfo {
-  /** The leases of the enclosing `run` calls and of a pending `all`, innermost first. */
+  /** The leases of the enclosing `run` calls and of a pending `all`. */
   readonly holds?: readonly HeldLease[]
   /** Set if the call may be rejected to end a deadlock. */
   readonly onDeadlock?: 'reject'
@@ -38,8 +38,11 @@ export interface WaitInfo {
 
 /** Extends serialized `OwnerInfo`. Older versions ignore the added properties. */
 export function withWaitInfo(about: string, holds: readonly HeldLease[], rejects: boolean): string {
-  const pairs = JSON.stringify(holds.map(({ name, identity }) => [name, identity]))
-  return `${about.slice(0, -1)},"holds":${pairs}${rejects ? ',"onDeadlock":"reject"' : ''}}`
+  // Every nested call pays for this. Identities are hex digits, which need no escaping.
+  let pairs = ''
+  for (const { name, identity } of holds)
+    pairs += `${pairs && ','}[${JSON.stringify(name)},"${identity}"]`
+  return `${about.slice(0, -1)},"holds":[${pairs}]${rejects ? ',"onDeadlock":"reject"' : ''}}`
 }
 
 /** Reverses `withWaitInfo`. Text in any other format yields an empty object. */

@@ -176,13 +176,13 @@ export interface WaiterState {
   readonly capacity?: number
 }
 
-/** Options of `Engine.inspect`. */
+/** Options of `Engine.inspect`. Passing them also requests the optional fields of each waiter. */
 export interface InspectOptions {
   /**
    * How many waiters to list instead of 100. If an engine ignores it, deadlocks that involve later
    * waiters are not detected.
    */
-  readonly maxWaiters?: number
+  readonly maxWaiters: number
 }
 
 /** A snapshot of a lock. */

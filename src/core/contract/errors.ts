@@ -1,5 +1,6 @@
+import type { Deadlock, DeadlockParticipant } from './deadlock.ts'
 import type { Occupant, Recovery, Shape } from './engine.ts'
-import { describeOccupant } from './owner-info.ts'
+import { describeOccupant, describeProcess } from './owner-info.ts'
 import { describeRecovery } from './recovery.ts'
 
 /** Stable within a major version; messages are not. Match on `error.code`. */
@@ -49,6 +50,8 @@ export class AcquireTimeoutError extends HoldfastError {
   readonly blockedMs: number
   /** Set if a recovery pause prevented the grant. */
   readonly recovery: Recovery | undefined
+  /** Set if the call was part of a deadlock. */
+  readonly deadlock: Deadlock | undefined
 
   constructor(
     lock: string,
@@ -58,6 +61,7 @@ export class AcquireTimeoutError extends HoldfastError {
       ahead?: number | undefined
       blockedMs?: number | undefined
       recovery?: Recovery | undefined
+      deadlock?: Deadlock | undefined
     },
   ) {
     const blockedMs = Math.round(details.blockedMs ?? 0)
@@ -66,7 +70,10 @@ export class AcquireTimeoutError extends HoldfastError {
     const blocked = blockedMs > 0 ? `; ${describeBlock(blockedMs)}` : ''
     const { recovery } = details
     const pause = recovery ? `; ${describeRecovery(recovery)}` : ''
-    const advice = timeoutAdvice(timeoutMs, blockedMs, recovery)
+    const { deadlock } = details
+    const advice = deadlock
+      ? `It is part of a deadlock: ${describeDeadlock(deadlock)}. ${DEADLOCK_ADVICE}`
+      : timeoutAdvice(timeoutMs, blockedMs, recovery)
     super(
       'HOLDFAST_ACQUIRE_TIMEOUT',
       `Lock ${quote(lock)} was not granted within ${timeoutMs} ms${pause}${holder}${position}${blocked}. ${advice}.`,
@@ -76,6 +83,7 @@ export class AcquireTimeoutError extends HoldfastError {
     this.occupant = details.occupant
     this.ahead = details.ahead
     this.recovery = recovery
+    this.deadlock = deadlock
     this.blockedMs = blockedMs
   }
 }
@@ -301,25 +309,61 @@ export class ShapeError extends HoldfastError {
 }
 
 /**
- * A reentrant `run` needs more permits than the enclosing `run` holds, such as a write lock inside
- * a read lock, and would wait for itself. Nothing was changed.
+ * The call would wait forever, and did not acquire the lock. Either `onDeadlock: 'reject'` chose it
+ * to end a deadlock, or a reentrant `run` needs more permits than the enclosing `run` holds, such as
+ * a write lock inside a read lock.
  */
 export class DeadlockError extends HoldfastError {
   override readonly name = 'DeadlockError'
+  /** The cycle, unless the error comes from a reentrant `run`. */
+  readonly deadlock: Deadlock | undefined
 
-  constructor(lock: string, shape: Shape, wanted: number, held: number) {
-    const [wantedText, heldText] =
-      shape.kind === 'read-write'
-        ? ['write', 'reads']
-        : [`take ${wanted} permits`, `holds ${held} of them`]
-    super(
-      'HOLDFAST_DEADLOCK',
-      `A reentrant run wants to ${wantedText} under lock ${quote(lock)}, but the work around it ` +
-        `only ${heldText}, and would wait for itself. Take the larger right first, or end the ` +
-        'smaller one before.',
-      { lock },
-    )
+  constructor(lock: string, deadlock: Deadlock)
+  constructor(lock: string, shape: Shape, wanted: number, held: number)
+  constructor(lock: string, reason: Shape | Deadlock, wanted = 0, held = 0) {
+    const isCycle = 'participants' in reason
+    const message = isCycle
+      ? `The wait for lock ${quote(lock)} was rejected to end a deadlock: ${describeDeadlock(reason)}. ` +
+        `Retry from the outermost lock. ${DEADLOCK_ADVICE}.`
+      : describeUpgrade(lock, reason, wanted, held)
+    super('HOLDFAST_DEADLOCK', message, { lock })
+    this.deadlock = isCycle ? reason : undefined
   }
+}
+
+function describeUpgrade(lock: string, shape: Shape, wanted: number, held: number): string {
+  const [wantedText, heldText] =
+    shape.kind === 'read-write'
+      ? ['write', 'reads']
+      : [`take ${wanted} permits`, `holds ${held} of them`]
+  return (
+    `A reentrant run wants to ${wantedText} under lock ${quote(lock)}, but the work around it ` +
+    `only ${heldText}, and would wait for itself. Take the larger right first, or end the ` +
+    'smaller one before.'
+  )
+}
+
+export const DEADLOCK_ADVICE =
+  'Acquire locks in the same order everywhere or with all(), and set reentrant to nest the same lock'
+
+const MAX_DESCRIBED_PARTICIPANTS = 5
+
+export function describeDeadlock({ participants }: Deadlock): string {
+  const shown = participants.slice(0, MAX_DESCRIBED_PARTICIPANTS).map(describeParticipant)
+  const hidden = participants.length - shown.length
+  return `${shown.join('; ')}${hidden > 0 ? `; and ${hidden} more` : ''}`
+}
+
+export function describeParticipant({
+  about,
+  holds,
+  waitsFor,
+  behind,
+}: DeadlockParticipant): string {
+  const held = holds.map(quote).join(', ')
+  const site = about.callSite === undefined ? '' : ` at ${about.callSite}`
+  const queue = behind === undefined ? '' : `, queued behind ${describeProcess(behind)}`
+  return `${describeProcess(about)} holds ${held} and waits for ${quote(waitsFor)}${site}${queue}`
 }
 
 /** The work of `once` completed, but its result could not be stored. Its effects have happened. */

@@ -65,11 +65,17 @@ export function splitCapacity(text: string): { about: string; capacity: number |
 
 export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
-  const { host, pid, label, owner } = parseOwnerInfo(occupant.about)
   if (occupant.identity === '') {
     return 'nobody, but kept for a minimum hold, a lock delay or a guarded transaction'
   }
-  const holder = owner === undefined ? occupant.identity : `owner ${JSON.stringify(owner)}`
+  return describeProcess(parseOwnerInfo(occupant.about), occupant.identity)
+}
+
+export function describeProcess(
+  { host, pid, label, owner }: OwnerInfo,
+  unknown = 'a process',
+): string {
+  const holder = owner === undefined ? unknown : `owner ${JSON.stringify(owner)}`
   const process = pid === undefined ? holder : `process ${pid}`
   const where = host === undefined ? '' : ` on ${host}`
   return `${process}${where}${label === undefined ? '' : ` (${label})`}`

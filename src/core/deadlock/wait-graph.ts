@@ -28,18 +28,23 @@ function headroom(lock: LockReport, waiter: WaiterReport): number {
   return (waiter.capacity ?? lock.capacity) - waiter.permits
 }
 
+/** The quorum engine, which is not FIFO, may store an entry with its last four digits replaced. */
+export function entryKey(name: string, identity: string, fifo: boolean): string {
+  return `${fifo ? identity : identity.slice(0, 28)} ${name}`
+}
+
 export function buildWaits(locks: readonly LockReport[], fifo: boolean): Wait[] {
   const holdings = new Map<string, Holding>()
   for (const lock of locks) {
     for (const holder of lock.holders)
-      holdings.set(`${holder.identity} ${lock.name}`, { lock, holder })
+      holdings.set(entryKey(lock.name, holder.identity, fifo), { lock, holder })
   }
   return locks.flatMap((lock) => {
     let bottleneck = lock.waiters[0] as WaiterReport
     return lock.waiters.map((waiter) => {
       if (!fifo || headroom(lock, waiter) < headroom(lock, bottleneck)) bottleneck = waiter
       const holds = (waiter.holds ?? []).flatMap(
-        ({ name, identity }) => holdings.get(`${identity} ${name}`) ?? [],
+        ({ name, identity }) => holdings.get(entryKey(name, identity, fifo)) ?? [],
       )
       return { lock, waiter, holds, bottleneck }
     })

@@ -13,6 +13,7 @@ import type { HandoverLimits } from '../options/options.ts'
 import { significantBlockMs } from '../timing/timeout.ts'
 import { LinkedList } from '../util/linked-list.ts'
 import { LocalWaiter } from './local-waiter.ts'
+import { WaitMarkers } from './wait-markers.ts'
 
 /** The share of its TTL that a self-renewing lease must have left to be handed over. */
 const MIN_TTL_SHARE = 1 / 2
@@ -51,6 +52,8 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   #acquisition: Acquisition | undefined
   #turn: Turn | undefined
   #lastHolder: Caller | undefined
+  #grantedAt = Number.NEGATIVE_INFINITY
+  #markers: WaitMarkers | undefined
 
   constructor(runtime: Runtime, limits: HandoverLimits, onIdle: () => void) {
     this.#runtime = runtime
@@ -87,7 +90,15 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     if (recovery !== undefined) caller.onRecovery(recovery)
   }
 
+  /** See `NestedWait.publish`. */
+  publish(caller: Caller, stallMs: number): QueueEntry | undefined {
+    if (this.#runtime.clock.now() - this.#grantedAt < stallMs) return undefined
+    this.#markers ??= new WaitMarkers(this.#runtime)
+    return this.#markers.publish(caller)
+  }
+
   remove(waiter: LocalWaiter, reason: Error): void {
+    this.#markers?.withdraw(waiter.caller)
     this.#waiters.delete(waiter)
     if (this.#waiters.size > 0) return
     this.#acquisition?.fail(reason)
@@ -96,17 +107,20 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   timeoutError(waiter: LocalWaiter, timeoutMs: number): Error {
     const { blockedAtStart } = waiter
     if (this.#acquisition !== undefined) {
-      return this.#acquisition.timeoutError(timeoutMs, blockedAtStart)
+      return this.#acquisition.timeoutError(timeoutMs, blockedAtStart, waiter.caller)
     }
     const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
     const { name } = waiter.entry
     const ahead = this.#waiters.toArray().indexOf(waiter)
-    return new AcquireTimeoutError(name, timeoutMs, { occupant: this.#occupant, ahead, blockedMs })
+    const deadlock = this.#runtime.deadlocks.deadlockOf(waiter.caller)
+    const details = { occupant: this.#occupant, ahead, blockedMs, deadlock }
+    return new AcquireTimeoutError(name, timeoutMs, details)
   }
 
   onGranted({ entry, fence, validUntil, blockedMs }: Grant): void {
     this.#acquisition = undefined
-    const endsAt = this.#runtime.clock.now() + this.#limits.withinMs
+    this.#grantedAt = this.#runtime.clock.now()
+    const endsAt = this.#grantedAt + this.#limits.withinMs
     const turn: Turn = { entry, validUntil, fence, maxFence: fence, endsAt, mayReserve: true }
     this.#turn = turn
     this.#grantToNext(turn, blockedMs)
@@ -121,6 +135,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   onUnavailable(_status: Absent): void {}
 
   fail(reason: Error): void {
+    this.#markers?.clear()
     this.#acquisition = undefined
     const waiters = this.#waiters.toArray()
     for (const waiter of waiters) this.#waiters.delete(waiter)
@@ -140,6 +155,9 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     const mayPass =
       hasEnoughTtl && turn.fence < turn.maxFence && now < turn.endsAt && !this.#runtime.closed
     if (!mayPass || this.#waiters.size === 0) return false
+    // The next holder would inherit the identity, and appear to be waiting for those calls.
+    if ((this.#lastHolder as Caller).hasNestedCalls) return false
+    this.#grantedAt = now
     turn.fence += 1
     this.#grantToNext(turn)
     return true
@@ -152,6 +170,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   }
 
   endTurn(): void {
+    this.#markers?.clear()
     this.#turn = undefined
     if (this.#waiters.size > 0) this.#acquireFromEngine()
     else this.#onIdle()
@@ -175,6 +194,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   #grantToNext(turn: Turn, blockedMs = 0): void {
     const first = this.#waiters.first as LocalWaiter
     this.#waiters.delete(first)
+    this.#markers?.clear()
     const { entry, fence, validUntil } = turn
     this.#lastHolder = first.caller
     first.onGranted({ entry, fence, validUntil, blockedMs, handover: this })

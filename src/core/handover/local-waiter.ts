@@ -9,6 +9,7 @@ import { onAbort } from '../util/abort.ts'
 import type { ListNode } from '../util/linked-list.ts'
 
 interface LocalQueue {
+  publish(caller: Caller, stallMs: number): QueueEntry | undefined
   remove(waiter: LocalWaiter, reason: Error): void
   timeoutError(waiter: LocalWaiter, timeoutMs: number): Error
 }
@@ -36,6 +37,11 @@ export class LocalWaiter implements Participant, ListNode<LocalWaiter> {
     this.#removeAbortListener =
       signal && onAbort(signal, () => this.#cancel(signal.reason as Error))
     runtime.scheduler.add(this)
+    if (caller.holds === undefined) return
+    caller.watch(
+      (stallMs) => queue.publish(caller, stallMs),
+      (error) => this.#cancel(error),
+    )
   }
 
   get entry(): QueueEntry {

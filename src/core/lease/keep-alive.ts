@@ -64,6 +64,8 @@ export class KeepAlive implements Participant {
   readonly inCriticalSection = true
   schedule: Schedule | undefined
   readonly onWaiter: WaiterListener | undefined
+  /** The number of pending calls that have recorded this lease as held by their task. */
+  nestedCalls = 0
   readonly #runtime: Runtime
   readonly #entry: QueueEntry
   readonly #lease: Lease

@@ -45,6 +45,20 @@ export class Reentry {
     return false
   }
 
+  /**
+   * The leases of the enclosing `run` calls, innermost first, or `undefined` if there are none. It
+   * includes those of other instances, which may share the engine.
+   */
+  get leases(): Lease[] | undefined {
+    let leases: Lease[] | undefined
+    for (let hold = this.#context.getStore(); hold !== undefined; hold = hold.outer) {
+      if (hold.ended) continue
+      leases ??= []
+      leases.push(hold.lease)
+    }
+    return leases
+  }
+
   /** Runs `work` in a context that holds no locks. */
   runOutside(work: () => void): void {
     this.#context.run(undefined, work)

@@ -9,6 +9,7 @@ import {
   UnsupportedError,
 } from '../contract/errors.ts'
 import { serializeOwnerInfo } from '../contract/owner-info.ts'
+import { DeadlockMonitor } from '../deadlock/monitor.ts'
 import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { RetryQueue, retry, retryAfterFailure } from '../timing/retry.ts'
@@ -38,6 +39,7 @@ export interface RuntimeOptions {
   readonly context: Context<Hold | undefined>
   readonly traces: Traces
   readonly warn: Warn
+  readonly captureCallSite: () => string | undefined
 }
 
 /** The dependencies and state shared by all locks and leases of one Holdfast. */
@@ -52,6 +54,8 @@ export class Runtime {
   readonly scheduler: Scheduler
   readonly gate: StartGate
   readonly waiters: WaiterMonitor = new WaiterMonitor(this)
+  readonly deadlocks: DeadlockMonitor = new DeadlockMonitor(this)
+  readonly captureCallSite: () => string | undefined
   readonly reentry: Reentry
   readonly traces: Traces
   readonly warn: Warn
@@ -81,6 +85,7 @@ export class Runtime {
     this.requestTimeoutMs = options.requestTimeoutMs
     this.closeTimeoutMs = options.closeTimeoutMs
     this.traces = options.traces
+    this.captureCallSite = options.captureCallSite
     this.warn = options.warn
     this.reentry = new Reentry(options.context)
     this.scheduler = new Scheduler(
@@ -189,10 +194,15 @@ export class Runtime {
     readonly permits: number
     readonly settings: LeaseSettings
     readonly note?: string | undefined
+    /** For an entry that is created after the caller's stack is gone. */
+    readonly callSite?: string | undefined
     readonly identity?: string | undefined
   }): QueueEntry {
     const { name, shape, permits, settings, note, identity } = request
     if (settings.onWaiter !== undefined) this.assertQueues(name)
+    const callSite = settings.recordCallSite
+      ? (request.callSite ?? this.captureCallSite())
+      : undefined
     const waitTtlMs = Math.min(settings.ttlMs, MAX_WAIT_TTL_MS)
     return {
       name,
@@ -205,18 +215,24 @@ export class Runtime {
       grantTtlMs: settings.renew ? waitTtlMs : settings.ttlMs,
       minHoldMs: settings.minHoldMs,
       lockDelayMs: settings.lockDelayMs,
-      about: this.#ownerInfo(settings.label, note),
+      about: this.#ownerInfo(settings.label, note, callSite),
     }
   }
 
   /** The common case is cached, because every acquisition needs it. */
-  #ownerInfo(label: string | undefined, note: string | undefined): string {
-    if (label === undefined && note === undefined) return this.#defaultOwnerInfo
+  #ownerInfo(
+    label: string | undefined,
+    note: string | undefined,
+    callSite: string | undefined,
+  ): string {
+    if (label === undefined && note === undefined && callSite === undefined)
+      return this.#defaultOwnerInfo
     return serializeOwnerInfo({
       host: this.host,
       pid: this.pid,
       ...(label === undefined ? {} : { label }),
       ...(note === undefined ? {} : { note }),
+      ...(callSite === undefined ? {} : { callSite }),
     })
   }
 
@@ -318,6 +334,7 @@ export class Runtime {
     this.#removeLossListener?.()
     this.scheduler.close()
     this.waiters.close()
+    this.deadlocks.close()
     this.#stopped.abort(closedError())
   }
 }

@@ -38,13 +38,17 @@ export async function acquireAll(
     if (signal.aborted) cancel.abort(signal.reason)
     else subscriptions.push(onAbort(signal, () => cancel.abort(signal.reason)))
   }
+  const callSite = requests.some(({ settings }) => settings.recordCallSite)
+    ? runtime.captureCallSite()
+    : undefined
   let succeeded = false
   try {
     if (limits.signal !== undefined) cancelOn(limits.signal)
     for (const request of requests) {
       const result = await acquireOne(runtime, request, limits, {
         cancel: cancel.signal,
-        isFirst: !acquired.length,
+        acquired,
+        callSite,
       })
       if (!(result instanceof Lease)) return { ...result, name: request.name }
       acquired.push(result)
@@ -72,27 +76,35 @@ export async function acquireAll(
   }
 }
 
+interface Progress {
+  readonly cancel: AbortSignal
+  readonly acquired: readonly Lease[]
+  readonly callSite: string | undefined
+}
+
 async function acquireOne(
   runtime: Runtime,
   { settings, ...request }: LockRequest,
   { timeoutMs, until, throughOutages = false }: AttemptLimits,
-  { cancel, isFirst }: { cancel: AbortSignal; isFirst: boolean },
+  { cancel, acquired, callSite }: Progress,
 ): Promise<Lease | Absent> {
   // `renew: false` and `maxHoldMs` apply only once all locks are held. Otherwise this lease could
   // end during the wait for the next lock.
   const policy = { ...settings, renew: true, maxHoldMs: Number.POSITIVE_INFINITY }
-  const entry = runtime.createEntry({ ...request, settings: policy })
+  const entry = runtime.createEntry({ ...request, settings: policy, callSite })
   const { name } = entry
   const remainingMs = Math.max(0, until - runtime.clock.now())
   try {
     const limits = { timeoutMs: remainingMs, signal: cancel, throughOutages }
-    return await acquire(runtime, { entry, policy, ...limits })
+    const anyIdentity = request.identity === undefined
+    return await acquire(runtime, { entry, policy, acquired, anyIdentity, ...limits })
   } catch (error) {
     if (error instanceof AcquireTimeoutError) {
       throw new AcquireTimeoutError(name, timeoutMs, error)
     }
     // Earlier locks left too little time for a reply. That is a timeout, not an engine failure.
-    const hadNoReply = !isFirst && error instanceof EngineError && error.cause === undefined
+    const hadNoReply =
+      acquired.length > 0 && error instanceof EngineError && error.cause === undefined
     if (hadNoReply && runtime.clock.now() >= until) {
       throw new AcquireTimeoutError(name, timeoutMs, {})
     }

@@ -244,7 +244,14 @@ export class Lock<Extra = unknown> {
     const runtime = this.#runtime
     const entry = runtime.createEntry({ name: this.name, shape: this.#shape, permits, settings })
     const throughOutages = parseThroughOutages(options)
-    const request = { entry, policy: settings, timeoutMs, signal, throughOutages }
+    const request = {
+      entry,
+      policy: settings,
+      timeoutMs,
+      signal,
+      throughOutages,
+      anyIdentity: true,
+    }
     // Handover needs a waiting caller, and a minimum hold must exclude local callers too.
     const useHandover = this.#handover !== undefined && timeoutMs > 0 && settings.minHoldMs === 0
     return useHandover

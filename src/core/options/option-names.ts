@@ -46,6 +46,8 @@ export const LEASE_OPTION_NAMES: Names<LeaseOptions> = {
   lockDelayMs: true,
   label: true,
   onWaiter: true,
+  onDeadlock: true,
+  recordCallSite: true,
 }
 
 export const ACQUIRE_OPTION_NAMES: Names<AcquireOptions> = {

@@ -40,6 +40,14 @@ export interface LeaseOptions {
    * becomes an `error` event. An engine without a queue rejects with `UnsupportedError`.
    */
   readonly onWaiter?: WaiterListener | undefined
+  /**
+   * What to do if a nested call is part of a deadlock. `warn` emits a warning and keeps waiting.
+   * With `reject`, one such call in the cycle fails with `DeadlockError`. Use it only if nested calls
+   * are awaited, because otherwise the cycle would end by itself. Default: `warn`.
+   */
+  readonly onDeadlock?: 'warn' | 'reject' | undefined
+  /** Stores the caller's file and line, at the cost of a stack trace per call. Default: `false`. */
+  readonly recordCallSite?: boolean | undefined
 }
 
 /** Limits how long a process may pass a mutex among its own callers. */
@@ -181,6 +189,8 @@ export interface LeaseSettings {
   readonly lockDelayMs: number
   readonly label: string | undefined
   readonly onWaiter?: WaiterListener | undefined
+  readonly onDeadlock?: 'warn' | 'reject' | undefined
+  readonly recordCallSite?: boolean | undefined
 }
 
 export const DEFAULT_LEASE: LeaseSettings = {
@@ -191,6 +201,8 @@ export const DEFAULT_LEASE: LeaseSettings = {
   lockDelayMs: 0,
   label: undefined,
   onWaiter: undefined,
+  onDeadlock: undefined,
+  recordCallSite: undefined,
 }
 
 /** Like `parseDuration`, for an option of at most `MAX_MS` that may be omitted. */
@@ -209,6 +221,11 @@ export function leaseSettings(
   checkOptionalBoolean('renew', renew)
   if (label !== undefined) checkLabel(label)
   if (options.onWaiter !== undefined) checkFunction('onWaiter', options.onWaiter)
+  const { onDeadlock, recordCallSite } = options
+  if (onDeadlock !== undefined && onDeadlock !== 'warn' && onDeadlock !== 'reject') {
+    throw new RangeError(`onDeadlock must be "warn" or "reject", got ${formatValue(onDeadlock)}.`)
+  }
+  checkOptionalBoolean('recordCallSite', recordCallSite)
   const settings = {
     ttlMs: optionalDuration('ttlMs', ttlMs, MIN_TTL_MS) ?? defaults.ttlMs,
     renew: renew ?? defaults.renew,
@@ -217,6 +234,8 @@ export function leaseSettings(
     lockDelayMs: optionalDuration('lockDelayMs', lockDelayMs, 0) ?? defaults.lockDelayMs,
     label: label ?? defaults.label,
     onWaiter: options.onWaiter ?? defaults.onWaiter,
+    onDeadlock: onDeadlock ?? defaults.onDeadlock,
+    recordCallSite: recordCallSite ?? defaults.recordCallSite,
   }
   // Engines store the sum as a single TTL.
   if (settings.ttlMs + settings.lockDelayMs > MAX_MS) {

@@ -4,6 +4,7 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
+  InspectOptions,
   ListQuery,
   LockPage,
   LockState,
@@ -88,9 +89,9 @@ export class MemoryEngine implements Engine {
     return released
   }
 
-  async inspect(name: string): Promise<LockState | null> {
+  async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
     this.#assertOpen(name)
-    return this.#store.inspect(name)
+    return this.#store.inspect(name, options)
   }
 
   async list(query: ListQuery): Promise<LockPage> {

@@ -1,6 +1,7 @@
 import type {
   Claim,
   HolderState,
+  InspectOptions,
   Kind,
   LockState,
   Occupant,
@@ -8,6 +9,7 @@ import type {
   Shape,
 } from '../../core/contract/engine.ts'
 import type { QueueStatus } from '../shared/queue-status.ts'
+import { waiterDetails } from '../shared/waiter-details.ts'
 import { type Waiter, WaiterList } from './waiter-list.ts'
 
 /** Everything that an operation needs from outside. The queue reads no clock and does no I/O. */
@@ -141,7 +143,11 @@ export class LockQueue {
   }
 
   /** Cooldowns are reported as holders with an empty identity. */
-  inspect(name: string, nowMs: number): LockState | null {
+  inspect(
+    name: string,
+    nowMs: number,
+    options?: InspectOptions & { nowMicros: number },
+  ): LockState | null {
     if (this.isEmpty) return null
     const describe = ({ entry, fence, grantedAt, expiresAt }: Holder): HolderState => ({
       identity: entry.identity,
@@ -156,9 +162,15 @@ export class LockQueue {
       ...Array.from(this.#holders.values(), describe),
       ...this.#cooldowns.map((cooldown) => ({ ...describe(cooldown), identity: '' })),
     ]
+    const { capacity } = this.shape
     const waiters = this.#waiters.all
-      .slice(0, MAX_WAITERS_REPORTED)
-      .map(({ entry: { identity, permits, about } }) => ({ identity, permits, about }))
+      .slice(0, options?.maxWaiters ?? MAX_WAITERS_REPORTED)
+      .map(({ entry: { identity, permits, about, shape }, ticket }) => ({
+        identity,
+        permits,
+        about,
+        ...(options && waiterDetails(ticket, options.nowMicros, shape.capacity, capacity)),
+      }))
     return { name, ...this.shape, holders, waiters, waiting: this.#waiters.all.length }
   }
 

@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
+  InspectOptions,
   Kind,
   ListQuery,
   LockPage,
@@ -148,12 +149,16 @@ export class MemoryStore {
   }
 
   /** See `Engine.inspect`. */
-  inspect(name: string): LockState | null {
+  inspect(name: string, options?: InspectOptions): LockState | null {
     const lock = this.#locks.get(name)
     if (lock === undefined) return null
     return this.#apply(name, lock, (context) => {
       lock.queue.advance(context)
-      return lock.queue.inspect(name, context.nowMs)
+      return lock.queue.inspect(
+        name,
+        context.nowMs,
+        options && { ...options, nowMicros: context.nowMicros },
+      )
     })
   }
 

@@ -4,6 +4,7 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
+  InspectOptions,
   Kind,
   ListQuery,
   LockPage,
@@ -313,8 +314,8 @@ export class PostgresEngine implements Engine {
     this.#inDoubt.add(identity)
   }
 
-  inspect(name: string): Promise<LockState | null> {
-    return inspectLock(this.#executor, name)
+  inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
+    return inspectLock(this.#executor, name, options)
   }
 
   list(query: ListQuery): Promise<LockPage> {

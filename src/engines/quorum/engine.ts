@@ -4,6 +4,7 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
+  InspectOptions,
   ListQuery,
   LockPage,
   LockState,
@@ -273,9 +274,9 @@ export class QuorumEngine implements Engine {
     return await release(this.#context, entry, record, options)
   }
 
-  async inspect(name: string): Promise<LockState | null> {
+  async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
     this.#assertOpen(name)
-    return await inspectLock(this.#context, name)
+    return await inspectLock(this.#context, name, options)
   }
 
   async list(query: ListQuery): Promise<LockPage> {

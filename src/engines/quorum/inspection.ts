@@ -1,4 +1,10 @@
-import type { HolderState, ListQuery, LockPage, LockState } from '../../core/contract/engine.ts'
+import type {
+  HolderState,
+  InspectOptions,
+  ListQuery,
+  LockPage,
+  LockState,
+} from '../../core/contract/engine.ts'
 import type { QuorumContext } from './context.ts'
 import { readError } from './errors.ts'
 import { majorityRecovery, withRecovery } from './recovery.ts'
@@ -6,10 +12,16 @@ import { countOk, resultOf } from './voting/replies.ts'
 import { collectReplies } from './voting/round.ts'
 import { majorityDeadline, majorityValue } from './voting/tally.ts'
 
-/** Reports the majority's holder and the longest queue of waiters. */
-export async function inspectLock(context: QuorumContext, name: string): Promise<LockState | null> {
+/** Reports the majority's holder and the longest queue, or with `options` all queues. */
+export async function inspectLock(
+  context: QuorumContext,
+  name: string,
+  options?: InspectOptions,
+): Promise<LockState | null> {
   const { nodes, majority } = context
-  const replies = await collectReplies(nodes, context, ({ engine }) => engine.inspect(name))
+  const replies = await collectReplies(nodes, context, ({ engine }) =>
+    engine.inspect(name, options),
+  )
   const okCount = countOk(replies)
   if (okCount < majority) throw readError(context, 'inspect', replies, name)
   const states = replies.flatMap((reply) => resultOf(reply) ?? [])
@@ -25,7 +37,26 @@ export async function inspectLock(context: QuorumContext, name: string): Promise
     return state.waiting > max.waiting || isTieWithPaused ? state : max
   })
   if (holder === undefined && longest.waiting === 0 && recovery === undefined) return null
-  return withRecovery({ ...longest, holders: holder === undefined ? [] : [holder] }, recovery)
+  const queue = options && mergeQueues(states, holder, options)
+  return withRecovery(
+    { ...longest, ...queue, holders: holder === undefined ? [] : [holder] },
+    recovery,
+  )
+}
+
+/** Each waiter queues on one node, and after an outage they may not all use the same one. */
+function mergeQueues(
+  states: readonly LockState[],
+  holder: HolderState | undefined,
+  { maxWaiters }: InspectOptions,
+): Pick<LockState, 'waiters' | 'waiting'> {
+  const listed = states.flatMap(({ waiters }) => waiters)
+  const distinct = new Map(listed.map((waiter) => [waiter.identity, waiter]))
+  // An entry that won without its queue node is briefly still queued there.
+  if (holder !== undefined) distinct.delete(holder.identity)
+  const unlisted = states.reduce((sum, { waiting }) => sum + waiting, 0) - listed.length
+  const waiters = [...distinct.values()].sort((a, b) => (b.waitedMs ?? 0) - (a.waitedMs ?? 0))
+  return { waiters: waiters.slice(0, maxWaiters), waiting: distinct.size + unlisted }
 }
 
 /** Unresponsive and paused nodes count towards the holder, because they may have granted it. */

@@ -3,6 +3,7 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
+  InspectOptions,
   ListQuery,
   LockPage,
   LockState,
@@ -514,8 +515,8 @@ export class RedisEngine implements Engine {
     }
   }
 
-  async inspect(name: string): Promise<LockState | null> {
-    const state = await this.#inspect(name)
+  async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
+    const state = await this.#inspect(name, options)
     if (this.#protection === undefined) return state
     const lock = state ?? { name, kind: 'mutex', capacity: 1, holders: [], waiters: [], waiting: 0 }
     if (lock.holders.reduce((sum, { permits }) => sum + permits, 0) >= lock.capacity) return state
@@ -555,14 +556,18 @@ export class RedisEngine implements Engine {
     )
   }
 
-  async #inspect(name: string): Promise<LockState | null> {
-    const call = { script: inspect, keys: allKeys(this.#keys(name)), args: [MAX_INSPECTED_WAITERS] }
+  async #inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
+    const call = {
+      script: inspect,
+      keys: allKeys(this.#keys(name)),
+      args: [options?.maxWaiters ?? MAX_INSPECTED_WAITERS],
+    }
     const { reply } = await this.#requests.run('inspect', call, name)
     if (reply[0] === 'free') return null
     if (reply[0] === 'occupied') {
       throw this.#wrongTypeError(name, { kind: 'mutex', capacity: 1 }, reply[1])
     }
-    return parseLockState(name, reply)
+    return parseLockState(name, reply, options !== undefined)
   }
 
   async list(query: ListQuery): Promise<LockPage> {

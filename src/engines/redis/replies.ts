@@ -7,6 +7,7 @@ import type {
   Shape,
 } from '../../core/contract/engine.ts'
 import { splitCapacity } from '../../core/contract/owner-info.ts'
+import { waiterDetails } from '../shared/waiter-details.ts'
 import type { Reply } from './clients/base/transport.ts'
 import { unexpectedReplyError } from './errors.ts'
 
@@ -131,8 +132,8 @@ export function parseShape(reply: Reply | undefined): Shape {
 }
 
 /** Parses the `taken` reply of inspect.lua. */
-export function parseLockState(name: string, reply: readonly Reply[]): LockState {
-  const [, shape, waiting, holders, waiters] = reply
+export function parseLockState(name: string, reply: readonly Reply[], detailed = false): LockState {
+  const [, shape, waiting, holders, waiters, nowUs] = reply
   const { kind, capacity } = parseShape(shape)
   // Prefer the holders' capacities: the one in the lock key may be from an entry that has left.
   const largest = rows(holders).reduce(
@@ -152,10 +153,12 @@ export function parseLockState(name: string, reply: readonly Reply[]): LockState
       ttlMs: Number(remainingMs) < 0 ? Number.POSITIVE_INFINITY : Number(remainingMs),
       heldMs: Math.max(0, Number(heldMs)),
     })),
-    waiters: rows(waiters).map(([identity, permits, about]) => ({
+    waiters: rows(waiters).map(([identity, permits, about, ticket, own]) => ({
       identity: asText(identity),
       permits: Number(permits),
       about: parseOwnerInfo(about),
+      ...(detailed &&
+        waiterDetails(Number(ticket), Number(nowUs), Number(own), largest || capacity)),
     })),
     waiting: Number(waiting),
   }

@@ -5,6 +5,7 @@ import type {
   EntryStatus,
   Guarantees,
   Held,
+  InspectOptions,
   ListQuery,
   LockPage,
   LockState,
@@ -138,7 +139,7 @@ export class SqliteEngine implements Engine {
     )
   }
 
-  inspect(name: string): Promise<LockState | null> {
+  inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
     return this.#database.run(
       'inspect',
       name,
@@ -147,7 +148,7 @@ export class SqliteEngine implements Engine {
         if (queue === undefined) return null
         queue.refresh()
         queue.save()
-        return queue.inspect()
+        return queue.inspect(options)
       },
       (state) => state,
     )

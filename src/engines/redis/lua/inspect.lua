@@ -4,9 +4,9 @@
 -- Returns one of:
 --   free
 --   occupied, key type
---   taken, shape, waiter count, all holders, first waiters
+--   taken, shape, waiter count, all holders, first waiters, now us
 -- Holder: identity (empty in cooldown), ours, permits, ms left, fence, ms held, owner info.
--- Waiter: identity, permits, owner info.
+-- Waiter: identity, permits, owner info, ticket, capacity.
 -- @include mutex
 -- @include permits
 
@@ -60,11 +60,13 @@ end
 local waiting = redis.call('ZCOUNT', keys.alive, '(' .. now, '+inf')
 if #holders == 0 and waiting == 0 then return { 'free' } end
 local waiters = {}
-for _, identity in ipairs(redis.call('ZRANGE', keys.queue, 0, max_waiters - 1)) do
+local queue = redis.call('ZRANGE', keys.queue, 0, max_waiters - 1, 'WITHSCORES')
+for i = 1, #queue, 2 do
+  local identity, ticket = queue[i], queue[i + 1]
   local entry = parse_entry(redis.call('HGET', keys.entries, identity))
   if entry and tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) > now then
     shape = shape or not value and entry.shape
-    waiters[#waiters + 1] = { identity, entry.permits, entry.owner_info }
+    waiters[#waiters + 1] = { identity, entry.permits, entry.owner_info, ticket, entry.capacity }
   end
 end
-return { 'taken', shape or 'mutex 1', waiting, holders, waiters }
+return { 'taken', shape or 'mutex 1', waiting, holders, waiters, now_us }

@@ -1,11 +1,13 @@
 import type {
   HolderState,
+  InspectOptions,
   LockState,
   Occupant,
   QueueEntry,
   Shape,
 } from '../../../core/contract/engine.ts'
 import { splitCapacity, withCapacity } from '../../../core/contract/owner-info.ts'
+import { waiterDetails } from '../../shared/waiter-details.ts'
 import { decode, encode } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
 import type { Holder } from './holders.ts'
@@ -17,17 +19,27 @@ type Occupancy = Pick<
   'identity' | 'about' | 'permits' | 'fence' | 'expiresUs' | 'grantedUs'
 >
 
-export function inspect(tx: Transaction, lock: LockRow): LockState {
+const DEFAULT_MAX_WAITERS = 100
+
+export function inspect(tx: Transaction, lock: LockRow, options?: InspectOptions): LockState {
+  const shape = shapeOf(tx, lock)
   return {
     name: lock.name,
-    ...shapeOf(tx, lock),
+    ...shape,
     holders: [...lock.holders.all(), ...readCooldowns(tx, lock)].map((occupancy) =>
       toHolderState(tx, occupancy),
     ),
-    waiters: tx.sql.waiters.all(lock.id).map((row) => ({
+    waiters: tx.sql.waiters.all(lock.id, options?.maxWaiters ?? DEFAULT_MAX_WAITERS).map((row) => ({
       identity: row['identity'] as string,
       permits: row['permits'] as number,
       about: decodeOwnerInfo(row['about'] as string),
+      ...(options &&
+        waiterDetails(
+          row['ticket'] as number,
+          tx.wallMicros,
+          splitCapacity(row['about'] as string).capacity,
+          shape.capacity,
+        )),
     })),
     waiting: lock.waiting,
   }
@@ -36,7 +48,7 @@ export function inspect(tx: Transaction, lock: LockRow): LockState {
 /** Reports the largest capacity among the holders and cooldowns, or else the first waiter's. */
 export function shapeOf(tx: Transaction, lock: LockRow): Shape {
   const occupancies = [...lock.holders.all(), ...readCooldowns(tx, lock)]
-  const [firstWaiter] = occupancies.length > 0 ? [] : tx.sql.waiters.all(lock.id)
+  const [firstWaiter] = occupancies.length > 0 ? [] : tx.sql.waiters.all(lock.id, 1)
   const ownerInfos =
     firstWaiter === undefined
       ? occupancies.map(({ about }) => about)

@@ -1,5 +1,6 @@
 import type {
   Claim,
+  InspectOptions,
   LockState,
   Occupant,
   QueueEntry,
@@ -141,8 +142,8 @@ export class Queue {
     this.#grantWaiters()
   }
 
-  inspect(): LockState | null {
-    return this.#lock.isEmpty ? null : inspect(this.#tx, this.#lock)
+  inspect(options?: InspectOptions): LockState | null {
+    return this.#lock.isEmpty ? null : inspect(this.#tx, this.#lock, options)
   }
 
   /** Adapts the lock to a claim of a different shape, or throws `ShapeError`. */

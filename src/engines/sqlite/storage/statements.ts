@@ -115,8 +115,8 @@ export const STATEMENTS = {
   firstWaiterByName: `SELECT identity, process FROM waiter
       WHERE lock = (SELECT id FROM lock WHERE name = ?) ORDER BY ticket, joined LIMIT 1`,
   expiredWaiters: 'SELECT identity FROM waiter WHERE lock = ? AND ends_us <= ?',
-  waiters: `SELECT identity, permits, about FROM waiter WHERE lock = ?
-      ORDER BY ticket, joined LIMIT 100`,
+  waiters: `SELECT identity, permits, about, ticket FROM waiter WHERE lock = ?
+      ORDER BY ticket, joined LIMIT ?`,
   countAhead: 'SELECT count(*) AS n FROM waiter WHERE lock = ? AND (ticket, joined) < (?, ?)',
 
   cooldowns:

@@ -1,4 +1,5 @@
--- Returns a lock's holders and first waiters as JSON, or '' if the lock is idle.
+-- Returns a lock's holders and first waiters as JSON, or '' if the lock is idle. The request is
+-- the name, optionally followed by the number of waiters to list.
 --
 -- Clients that predate `recovery` expect a pause as a cooldown, which they can release by force. It
 -- is the last of the holders, and newer clients drop it.
@@ -14,7 +15,10 @@ DECLARE
   lock_capacity bigint;
   pause_us bigint;
   pause_scope text;
+  waiter_limit int := coalesce(nullif(split_part(a_name, :FIELD_SEPARATOR, 2), '')::int,
+    :MAX_WAITERS);
 BEGIN
+  a_name := split_part(a_name, :FIELD_SEPARATOR, 1);
   PERFORM holdfast.verify_1();
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
   IF l.taken > 0 OR l.waiting > 0 OR :MAY_BE_PAUSED THEN
@@ -49,7 +53,8 @@ BEGIN
         UNION ALL SELECT true, '', lock_capacity, :PLACEHOLDER_FENCE, now_us + pause_us, now_us, '',
           :NEVER WHERE pause_us > 0) h),
     'waiters', (SELECT coalesce(json_agg(json_build_object('identity', identity, 'permits', permits,
-        'about', about) ORDER BY ticket, joined), '[]')
+        'about', about, 'ticket', ticket, 'nowUs', now_us, 'capacity', capacity)
+        ORDER BY ticket, joined), '[]')
       FROM (SELECT * FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
-        ORDER BY ticket, joined LIMIT :MAX_WAITERS) w)));
+        ORDER BY ticket, joined LIMIT waiter_limit) w)));
 END $inspect$;

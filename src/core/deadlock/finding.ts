@@ -1,0 +1,13 @@
+import type { Deadlock } from '../contract/deadlock.ts'
+import { DEADLOCK_ADVICE, describeDeadlock } from '../contract/errors.ts'
+import type { Finding } from '../contract/finding.ts'
+
+export function deadlockFinding(deadlock: Deadlock): Finding {
+  return {
+    code: 'deadlock',
+    severity: 'warning',
+    seen: `Deadlock: ${describeDeadlock(deadlock)}.`,
+    endangers: 'If the nested calls are awaited, they block until one times out or is cancelled.',
+    advice: `${DEADLOCK_ADVICE}. With onDeadlock: 'reject', one call fails and the others proceed.`,
+  }
+}
