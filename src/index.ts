@@ -1,8 +1,6 @@
 export { connect, createHoldfast } from './connect/connect.ts'
 export type { ConnectOptions, HoldfastOptions } from './connect/options.ts'
-export type { ContendedLock, RootBlocker, WaitEdge } from './core/admin/blockers.ts'
 export type { BreakReport } from './core/admin/inspection.ts'
-export type { StatusReport } from './core/admin/status.ts'
 export type { Clock, Random, Timer } from './core/contract/clock.ts'
 export type {
   Deadlock,
@@ -74,4 +72,6 @@ export type {
 } from './core/options/options.ts'
 export type { OwnedAcquireOptions, OwnedLock, OwnedOptions } from './core/owned/owned-lock.ts'
 export type { Ownership } from './core/owned/owner-entries.ts'
+export type { ContendedLock, RootBlocker, WaitEdge } from './core/status/blockers.ts'
+export type { StatusReport } from './core/status/status.ts'
 export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'

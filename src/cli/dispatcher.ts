@@ -14,6 +14,7 @@ type Command = (args: readonly string[], io: CommandStreams) => Promise<number>
 const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   run: async () => (await import('./commands/run.ts')).run,
   elect: async () => (await import('./commands/elect.ts')).elect,
+  status: async () => (await import('./commands/status/index.ts')).status,
   list: async () => (await import('./commands/list.ts')).list,
   show: async () => (await import('./commands/show.ts')).show,
   watch: async () => (await import('./commands/watch/index.ts')).watch,
@@ -29,7 +30,14 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
 }
 
 /** These commands have no reason to continue once stdout is closed. */
-const OUTPUT_ONLY_COMMANDS: readonly unknown[] = ['list', 'show', 'jobs', 'doctor', 'bench']
+const OUTPUT_ONLY_COMMANDS: readonly unknown[] = [
+  'status',
+  'list',
+  'show',
+  'jobs',
+  'doctor',
+  'bench',
+]
 
 /** Prints library warnings to stderr, each at most once a day. */
 export function logWarnings(args: readonly string[]): void {

@@ -10,7 +10,7 @@ import {
   names,
 } from './admin/inspection.ts'
 import { endRecovery, readRecovery } from './admin/recovery.ts'
-import { readDeadlocks, readStatus, type StatusReport } from './admin/status.ts'
+import { readDeadlocks, readLocks } from './admin/scan.ts'
 import { sleep } from './contract/clock.ts'
 import type { Deadlock } from './contract/deadlock.ts'
 import type { Engine, LockPage, Recovery } from './contract/engine.ts'
@@ -53,6 +53,7 @@ import {
   formatValue,
   parseDuration,
 } from './options/validation.ts'
+import { readStatus, type StatusReport } from './status/status.ts'
 import { onAbort } from './util/abort.ts'
 
 const EVENTS = [
@@ -103,6 +104,11 @@ export class Holdfast implements AsyncDisposable {
   /** @internal For `holdfast release`, which must end a pause without removing a new holder. */
   endLockRecovery(report: LockReport): Promise<boolean> {
     return endLockRecovery(this.#runtime, report)
+  }
+
+  /** @internal For `holdfast watch`, which already knows the names. */
+  async deadlocksOf(locks: readonly string[]): Promise<Deadlock[]> {
+    return (await readLocks(this.#runtime, locks)).deadlocks
   }
 
   /** The engine that stores the locks. */

@@ -17,7 +17,7 @@ interface Member {
 }
 
 /** For those who write an engine. */
-const others = ['ReleaseOptions']
+const others = ['InspectOptions', 'ReleaseOptions']
 
 /** Options that a strict compiler takes only where they have a value. */
 const refusing: string[] = []

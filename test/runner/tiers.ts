@@ -24,7 +24,7 @@ const EXTENDED = [
   'test/package/!(pack).test.ts',
   'test/engines/postgres/web-locks.test.ts',
   'test/cli/{compile-cache,completion,container,json,look,make,operator}.test.ts',
-  'test/cli/{readers,secrets,signals,terminal,users}.test.ts',
+  'test/cli/{readers,secrets,signals,status,terminal,users}.test.ts',
   'test/engines/sqlite/{container,copies,permissions}.test.ts',
   // Models and simulations
   'test/engines/model/**',

@@ -1,8 +1,11 @@
-import { parseArguments, readPositionals } from '../common/arguments.ts'
+import type { LockReport } from '../../index.ts'
+import { parseArguments, readPositionals, stringOption } from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
-import { EXIT } from '../common/exit.ts'
+import { explainEmpty } from '../common/empty-result.ts'
+import { EXIT, usageError } from '../common/exit.ts'
 import { inspectLocks, listLockNames } from '../common/inspection.ts'
 import { formatLockTable, lockToJson } from '../common/lock-format.ts'
+import { LOCK_ORDERS } from '../common/lock-order.ts'
 import { recoveryNotice, summarizeRecovery } from '../common/recovery-format.ts'
 import { LIST } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
@@ -14,15 +17,29 @@ export async function list(args: readonly string[], io: CommandStreams): Promise
   const parsed = parseArguments(LIST, args)
   const [prefix = ''] = readPositionals(LIST, parsed, 1)
   const json = parsed.options['json'] === true
-  const { stdout } = io
+  const onlyWaiting = parsed.options['waiting'] === true
+  const sort = stringOption(parsed, 'sort') ?? 'name'
+  const order = LOCK_ORDERS.get(sort)
+  if (order === undefined) {
+    const keys = [...LOCK_ORDERS.keys()].join(', ')
+    throw usageError(`--sort must be one of ${keys}, got ${JSON.stringify(sort)}.`)
+  }
+  const { stdout, stderr } = io
   return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
     const names = await listLockNames(holdfast, prefix)
+    const select = async (): Promise<LockReport[]> =>
+      (await inspectLocks(holdfast, names))
+        .filter(({ waiting }) => !onlyWaiting || waiting > 0)
+        .sort(order)
     if (parsed.options['names']) {
+      const selected =
+        onlyWaiting || sort !== 'name' ? (await select()).map(({ name }) => name) : names
+      if (selected.length === 0) explainEmpty(holdfast, stderr, true)
       // A single write keeps shell completion fast with thousands of names.
-      stdout.write(names.map((name) => formatName(name, json, stdout.isTTY)).join(''))
+      stdout.write(selected.map((name) => formatName(name, json, stdout.isTTY)).join(''))
       return EXIT.ok
     }
-    const reports = await inspectLocks(holdfast, names)
+    const reports = await select()
     const recovery = await holdfast.recovery()
     if (recovery !== null) {
       if (json) io.stderr.write(`${jsonLine(recoveryNotice(recovery))}\n`)
@@ -31,10 +48,12 @@ export async function list(args: readonly string[], io: CommandStreams): Promise
     if (json) {
       for (const report of reports) stdout.write(`${jsonLine(lockToJson(report.name, report))}\n`)
     } else if (reports.length === 0) {
-      stdout.write(prefix === '' ? 'No lock is held.\n' : `No lock ${visible(prefix)}… is held.\n`)
+      const subject = prefix === '' ? 'No lock' : `No lock ${visible(prefix)}…`
+      stdout.write(`${subject} ${onlyWaiting ? 'has waiters' : 'is held'}.\n`)
     } else {
       stdout.write(`${formatLockTable(reports, tableOptionsFor(io)).join('\n')}\n`)
     }
+    if (reports.length === 0) explainEmpty(holdfast, stderr, json)
     return EXIT.ok
   })
 }

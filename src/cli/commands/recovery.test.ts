@@ -80,7 +80,10 @@ describe('the CLI during a recovery pause', () => {
     const view = new LogView(io, false)
     for (let poll = 0; poll < 4; poll++) {
       const report = name && (await holdfast.inspect(name))
-      view.update(name, report ? [report] : [], name ? null : await holdfast.recovery())
+      view.update(name, report ? [report] : [], name ? null : await holdfast.recovery(), {
+        deadlocked: new Set(),
+        isScanning: false,
+      })
       await world.clock.advance(4000)
     }
     expect(io.read().out).toMatch(/^.*recovering, 8 s left.*\n.*(free|No recovery pause\.)\n$/)

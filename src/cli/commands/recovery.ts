@@ -1,6 +1,7 @@
 import { parseArguments, readPositionals } from '../common/arguments.ts'
 import { confirm, needsConfirmation } from '../common/confirm.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { explainEmpty } from '../common/empty-result.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import { recoveryField, summarizeRecovery } from '../common/recovery-format.ts'
 import { RECOVERY } from '../specs/locks.ts'
@@ -24,6 +25,7 @@ export async function recovery(args: readonly string[], io: CommandStreams): Pro
   return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
     const pause = await holdfast.recovery()
     const summary = summarizeRecovery(pause)
+    if (pause === null) explainEmpty(holdfast, io.stderr, parsed.options['json'] === true)
     if (action === undefined) {
       return print({ recovering: pause !== null, ...recoveryField(pause) }, summary)
     }

@@ -2,6 +2,7 @@ import type { BreakReport, HolderReport, Holdfast, LockReport } from '../../inde
 import { parseArguments, readLockName } from '../common/arguments.ts'
 import { confirm, needsConfirmation } from '../common/confirm.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { explainEmpty } from '../common/empty-result.ts'
 import { EXIT, usageError } from '../common/exit.ts'
 import { describeOwner, holderToJson } from '../common/lock-format.ts'
 import { formatRecovery, recoveryField, recoveryToJson } from '../common/recovery-format.ts'
@@ -41,6 +42,7 @@ async function forceRelease(
       stdout.write(
         json ? resultToJson(result) : formatResult(result) || `${visible(name)}: ${outcome}.\n`,
       )
+      if (report === null && attempt === 0) explainEmpty(holdfast, stderr, json)
       return EXIT.ok
     }
     if (interactive) {

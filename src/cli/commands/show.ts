@@ -1,5 +1,6 @@
 import { parseArguments, readLockName } from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
+import { explainEmpty } from '../common/empty-result.ts'
 import { EXIT } from '../common/exit.ts'
 import { formatLockDetails, lockToJson } from '../common/lock-format.ts'
 import { SHOW } from '../specs/locks.ts'
@@ -22,6 +23,7 @@ export async function show(args: readonly string[], io: CommandStreams): Promise
       const lines = formatLockDetails(report, tableOptionsFor(io))
       io.stdout.write(`${lines.join('\n')}\n`)
     }
+    if (report === null) explainEmpty(holdfast, io.stderr, parsed.options['json'] === true)
     return report === null ? EXIT.failed : EXIT.ok
   })
 }

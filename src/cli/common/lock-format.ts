@@ -2,6 +2,7 @@ import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
 import { count, duration, visible } from '../terminal/text.ts'
+import { longestWaitMs } from './lock-order.ts'
 import {
   explainRecovery,
   formatRecovery,
@@ -18,10 +19,12 @@ export function lockToJson(name: string, report: LockReport | null): object {
     held: holders.length > 0,
     ...(hasEntries(report) && { kind, capacity }),
     holders: holders.map(holderToJson),
-    waiters: waiters.map(({ identity, permits, about }) => ({
+    waiters: waiters.map(({ identity, permits, about, waitedMs, holds }) => ({
       ...about,
       holder: identity,
       permits,
+      waitedMs,
+      holds,
     })),
     waiting,
     ...recoveryField(report.recovery),
@@ -92,6 +95,7 @@ const LOCK_COLUMNS: readonly Column[] = [
   { title: 'HELD', alignRight: true, dropPriority: 4 },
   { title: 'LEFT', alignRight: true },
   { title: 'WAIT', alignRight: true },
+  { title: 'LONGEST', alignRight: true, dropPriority: 2 },
 ]
 
 /** One row per lock, showing its first holder. */
@@ -110,6 +114,7 @@ export function formatLockTable(reports: readonly LockReport[], style: TableOpti
         '',
         formatTimeLeft(recovery),
         String(waiting),
+        waitCell(longestWaitMs(report)),
       ]
     }
     const others = holders.length > 1 ? ` +${holders.length - 1}` : ''
@@ -122,6 +127,7 @@ export function formatLockTable(reports: readonly LockReport[], style: TableOpti
       first === undefined || first.heldMs === 0 ? '' : duration(first.heldMs),
       first === undefined ? '' : duration(first.ttlMs),
       String(waiting),
+      waitCell(longestWaitMs(report)),
     ]
   })
   const hasCooldown = reports.some(
@@ -131,6 +137,10 @@ export function formatLockTable(reports: readonly LockReport[], style: TableOpti
     ...formatTable(LOCK_COLUMNS, rows, style),
     ...(hasCooldown ? hardWrap(ENDED_NOTE, style.width) : []),
   ]
+}
+
+function waitCell(waitedMs: number | undefined): string {
+  return waitedMs === undefined ? '' : duration(waitedMs)
 }
 
 function isCooldown({ identity, ours }: HolderReport): boolean {
@@ -164,6 +174,8 @@ const WAITER_COLUMNS: readonly Column[] = [
   { title: 'LABEL', minWidth: 8 },
   { title: 'NOTE', minWidth: 12, dropPriority: 1 },
   { title: 'PERMITS', alignRight: true, dropPriority: 2 },
+  { title: 'WAITED', alignRight: true, dropPriority: 1 },
+  { title: 'HOLDS', minWidth: 8, dropPriority: 3 },
 ]
 
 /** A summary of one lock, followed by tables of its holders and waiters. */
@@ -188,13 +200,15 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
       fence === 0 ? '' : String(fence),
     ]
   })
-  const waiterRows = waiters.map(({ about, permits: requested }, index) => [
+  const waiterRows = waiters.map(({ about, permits: requested, waitedMs, holds = [] }, index) => [
     String(index + 1),
     visible(about.host ?? '?'),
     String(about.pid ?? ''),
     visible(about.label ?? ''),
     visible(about.note ?? ''),
     ...permits(requested),
+    waitCell(waitedMs),
+    visible(holds.map(({ name }) => name).join(', ')),
   ])
   const hidden = waiting - waiters.length
   const title =
@@ -211,7 +225,22 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
       ? []
       : ['', 'Waiting:', ...formatTable(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
     ...(hidden > 0 ? [`… and ${hidden} more`] : []),
+    ...[...formatCallSites('holder', holders), ...formatCallSites('waiter', waiters)].flatMap(
+      (line) => hardWrap(line, style.width),
+    ),
   ]
+}
+
+/** Paths are too long for a column, and most entries share a few of them. */
+function formatCallSites(
+  noun: string,
+  entries: readonly (HolderReport | WaiterReport)[],
+): string[] {
+  const counts = new Map<string, number>()
+  for (const { about } of entries) {
+    if (about.callSite) counts.set(about.callSite, (counts.get(about.callSite) ?? 0) + 1)
+  }
+  return [...counts].map(([site, n]) => `${count(n, noun)} at ${visible(site)}`)
 }
 
 function formatPause({ name, recovery }: LockReport): string[] {

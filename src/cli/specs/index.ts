@@ -2,7 +2,7 @@ import type { CommandSpec } from '../common/spec.ts'
 import { DEMO } from './demo.ts'
 import { BENCH, DOCTOR } from './diagnostics.ts'
 import { JOBS } from './jobs.ts'
-import { LIST, RECOVERY, RELEASE, SHOW, WATCH } from './locks.ts'
+import { LIST, RECOVERY, RELEASE, SHOW, STATUS, WATCH } from './locks.ts'
 import { ELECT, RUN } from './run.ts'
 import { COMPLETION, POSTGRES } from './setup.ts'
 import { UI } from './ui.ts'
@@ -11,6 +11,7 @@ import { UI } from './ui.ts'
 export const COMMAND_SPECS: readonly CommandSpec[] = [
   RUN,
   ELECT,
+  STATUS,
   LIST,
   SHOW,
   WATCH,

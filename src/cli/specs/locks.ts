@@ -1,5 +1,24 @@
 import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
 
+export const STATUS: CommandSpec = {
+  name: 'status',
+  summary: 'Show what is stuck and why.',
+  usage: ['status [prefix] [options]'],
+  description: [
+    'Prints the engine and namespace, the recovery state, deadlocks, the longest waits with their ' +
+      'root blockers, the oldest holds, and failed or overdue jobs. It changes nothing.',
+  ],
+  options: [...CONNECTION_OPTIONS, jsonOption('the report'), HELP_OPTION],
+  examples: [
+    { text: 'Find out why calls are waiting.', line: 'holdfast status' },
+    {
+      text: 'Count deadlocks in a script.',
+      line: "holdfast status --json | jq '.deadlocks | length'",
+    },
+  ],
+  firstArgument: 'lock',
+}
+
 export const LIST: CommandSpec = {
   name: 'list',
   summary: 'List the locks that are held.',
@@ -9,12 +28,19 @@ export const LIST: CommandSpec = {
   ],
   options: [
     { name: 'names', text: 'Print the names only, one per line.' },
+    { name: 'waiting', text: 'Only locks that have waiters.' },
+    {
+      name: 'sort',
+      value: 'key',
+      text: 'Sort by name (default), waiters (most first), wait or held (longest first).',
+    },
     ...CONNECTION_OPTIONS,
     jsonOption('each lock'),
     HELP_OPTION,
   ],
   examples: [
     { text: 'All that are held.', line: 'holdfast list' },
+    { text: 'The longest queues first.', line: 'holdfast list --waiting --sort waiters' },
     {
       text: 'Those whose names start with report:, as JSON.',
       line: 'holdfast list report: --json',
@@ -51,25 +77,28 @@ export const WATCH: CommandSpec = {
   summary: 'Watch holders and waiters come and go.',
   usage: ['watch [name] [options]'],
   description: [
-    'Redraws the locks, or one of them, until q or Ctrl-C. Where the output is no terminal, it ' +
-      'prints a line at each change.',
+    'Redraws the locks, or one of them, until q or Ctrl-C. Deadlocks and the longest waits come ' +
+      'first. If the output is not a terminal, it prints the differences between samples.',
+    'It samples, so it misses holds that are shorter than the interval, and is not an audit log. ' +
+      'On Redis it scans about 20,000 unrelated keys per second, so in a large database new locks ' +
+      'appear late.',
   ],
   options: [
     {
       name: 'interval',
       value: 'time',
-      text: 'Time between two looks: from 0.05 seconds, 0.5 by default.',
+      text: 'Time between samples: from 0.05 seconds, 0.5 by default.',
     },
     { name: 'prefix', value: 'text', text: 'Only locks whose names start with this.' },
     ...CONNECTION_OPTIONS.map((option) =>
       option.name === 'prefix' ? { ...option, name: 'key-prefix' } : option,
     ),
-    jsonOption('each lock at each change'),
+    jsonOption('each lock that differs from the last sample'),
     HELP_OPTION,
   ],
   examples: [
     { text: 'Everything that is held.', line: 'holdfast watch' },
-    { text: 'One lock, into a file.', line: 'holdfast watch report:daily >> report.log' },
+    { text: 'One lock.', line: 'holdfast watch report:daily' },
   ],
   firstArgument: 'lock',
 }

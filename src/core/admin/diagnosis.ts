@@ -5,7 +5,7 @@ import { deadlockFinding } from '../deadlock/finding.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 import { readRecovery, recoveryFinding } from './recovery.ts'
-import { readDeadlocks } from './status.ts'
+import { readDeadlocks } from './scan.ts'
 
 const TRIAL_TTL_MS = 10_000
 

@@ -354,12 +354,7 @@ export function describeDeadlock({ participants }: Deadlock): string {
   return `${shown.join('; ')}${hidden > 0 ? `; and ${hidden} more` : ''}`
 }
 
-export function describeParticipant({
-  about,
-  holds,
-  waitsFor,
-  behind,
-}: DeadlockParticipant): string {
+function describeParticipant({ about, holds, waitsFor, behind }: DeadlockParticipant): string {
   const held = holds.map(quote).join(', ')
   const site = about.callSite === undefined ? '' : ` at ${about.callSite}`
   const queue = behind === undefined ? '' : `, queued behind ${describeProcess(behind)}`

@@ -161,7 +161,7 @@ export interface ListOptions extends NamesOptions {
 export interface StatusOptions {
   /** Reads only locks with this prefix, and those that their waiters hold. Default: all locks. */
   readonly prefix?: string | undefined
-  /** Stops before the next request to the engine; the call rejects with the signal's reason. */
+  /** Cancels the scan of the locks between requests; the call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { formatLocation } from '../../../core/contract/location.ts'
 import {
   parseArguments,
   readDurationMs,
@@ -6,14 +7,18 @@ import {
   stringOption,
 } from '../../common/arguments.ts'
 import { openHoldfast, resolveUrl } from '../../common/connection.ts'
+import { lookedIn } from '../../common/empty-result.ts'
 import { toCliError } from '../../common/errors.ts'
 import { CliError, EXIT, usageError } from '../../common/exit.ts'
-import { inspectLocks, listLockNames } from '../../common/inspection.ts'
+import { inspectLocks } from '../../common/inspection.ts'
+import { troubledFirst } from '../../common/lock-order.ts'
 import { OutputMonitor } from '../../common/output-monitor.ts'
 import { WATCH } from '../../specs/locks.ts'
 import { Screen } from '../../terminal/screen.ts'
 import type { CommandStreams } from '../../terminal/streams.ts'
 import { isAnsiTerminal } from '../../terminal/style.ts'
+import { duration, visible } from '../../terminal/text.ts'
+import { Sampler } from './sampler.ts'
 import { LogView, ScreenView } from './views.ts'
 
 const QUIT_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
@@ -34,7 +39,15 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   const json = parsed.options['json'] === true
   const holdfast = await openHoldfast(url)
   const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)
-  const view = screen ? new ScreenView(screen, io) : new LogView(io, json)
+  const sampling = `samples every ${duration(intervalMs)}`
+  if (!screen && !json) {
+    const location = visible(formatLocation(holdfast.location))
+    io.stderr.write(`Watching ${location}: ${sampling}, and may miss shorter holds.\n`)
+  }
+  const sampler = new Sampler(holdfast, prefix ?? '', intervalMs)
+  const view = screen
+    ? new ScreenView(screen, io, { sampling, empty: lookedIn(holdfast) })
+    : new LogView(io, json)
 
   const controller = new AbortController()
   const quit = (): void => controller.abort()
@@ -46,9 +59,11 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   try {
     while (!controller.signal.aborted) {
       try {
-        const names = name === undefined ? await listLockNames(holdfast, prefix ?? '') : [name]
+        const locks = await (name === undefined ? sampler.locks() : inspectLocks(holdfast, [name]))
         const recovery = name === undefined ? await holdfast.recovery() : null
-        view.update(name, await inspectLocks(holdfast, names), recovery)
+        const deadlocked = json ? new Set<string>() : await sampler.deadlocked(locks)
+        const ordered = json ? locks : troubledFirst(locks, deadlocked)
+        view.update(name, ordered, recovery, { deadlocked, isScanning: sampler.isScanning })
       } catch (error) {
         const cliError = toCliError(error, url)
         if (!(cliError instanceof CliError)) throw cliError

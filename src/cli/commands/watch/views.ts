@@ -14,9 +14,25 @@ import type { CommandStreams } from '../../terminal/streams.ts'
 import { styleFor, tableOptionsFor, widthFor } from '../../terminal/style.ts'
 import { count, jsonLine, visible } from '../../terminal/text.ts'
 
+interface SampleNotes {
+  readonly deadlocked: ReadonlySet<string>
+  readonly isScanning: boolean
+}
+
+interface ScreenTexts {
+  readonly sampling: string
+  /** Shown below an empty result. */
+  readonly empty: string
+}
+
 interface WatchView {
   /** `name` is set if a single lock is being watched. Its pause is then in its report. */
-  update(name: string | undefined, reports: readonly LockReport[], recovery: Recovery | null): void
+  update(
+    name: string | undefined,
+    reports: readonly LockReport[],
+    recovery: Recovery | null,
+    notes: SampleNotes,
+  ): void
   showError(message: string): void
 }
 
@@ -24,8 +40,10 @@ interface WatchView {
 export class ScreenView implements WatchView {
   readonly #screen: Screen
   readonly #io: CommandStreams
+  readonly #texts: ScreenTexts
 
-  constructor(screen: Screen, io: CommandStreams) {
+  constructor(screen: Screen, io: CommandStreams, texts: ScreenTexts) {
+    this.#texts = texts
     this.#screen = screen
     this.#io = io
   }
@@ -34,17 +52,28 @@ export class ScreenView implements WatchView {
     name: string | undefined,
     reports: readonly LockReport[],
     recovery: Recovery | null,
+    { deadlocked, isScanning }: SampleNotes,
   ): void {
     const [report] = reports
     const style = tableOptionsFor(this.#io)
+    const wrapIf = (applies: boolean, text: string): string[] =>
+      applies ? hardWrap(text, style.width) : []
+    const empty = wrapIf(report === undefined, this.#texts.empty)
+    const alerts = [
+      ...wrapIf(deadlocked.size > 0, describeDeadlocked(deadlocked)).map(styleFor(this.#io).bad),
+      ...wrapIf(isScanning, 'Scanning a large database slowly: new locks appear late.'),
+    ]
     if (name === undefined) {
       const notice = recovery === null ? [] : hardWrap(summarizeRecovery(recovery), style.width)
       const table = reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style)
-      this.#draw([...notice, ...table])
+      this.#draw([...notice, ...alerts, ...table, ...empty])
     } else if (report === undefined) {
-      this.#draw(hardWrap(`${visible(name)}: nobody holds it or waits for it.`, style.width))
+      this.#draw([
+        ...hardWrap(`${visible(name)}: nobody holds it or waits for it.`, style.width),
+        ...empty,
+      ])
     } else {
-      this.#draw(formatLockDetails(report, style))
+      this.#draw([...alerts, ...formatLockDetails(report, style)])
     }
   }
 
@@ -54,7 +83,10 @@ export class ScreenView implements WatchView {
   }
 
   #draw(body: readonly string[]): void {
-    const header = truncate(`${formatStartTime(1)}  q or Ctrl-C ends`, widthFor(this.#io))
+    const header = truncate(
+      `${formatStartTime(1)}  q or Ctrl-C ends  ${this.#texts.sampling}`,
+      widthFor(this.#io),
+    )
     this.#screen.draw([styleFor(this.#io).dim(header), '', ...body])
   }
 }
@@ -65,6 +97,7 @@ export class LogView implements WatchView {
   readonly #json: boolean
   #previous = new Map<string, string>()
   #started = false
+  #deadlocked: ReadonlySet<string> = new Set()
   #recoveryScope: Recovery['scope'] | undefined
   /** Set during an outage, to avoid repeating the same error. */
   #lastError: string | undefined
@@ -78,8 +111,13 @@ export class LogView implements WatchView {
     name: string | undefined,
     reports: readonly LockReport[],
     recovery: Recovery | null,
+    { deadlocked }: SampleNotes,
   ): void {
     this.#updateRecovery(recovery)
+    if ([...deadlocked].some((lock) => !this.#deadlocked.has(lock))) {
+      this.#write(describeDeadlocked(deadlocked))
+    }
+    this.#deadlocked = deadlocked
     const current = new Map(reports.map((report) => [report.name, fingerprint(report)]))
     // Print every lock again after an outage, so that the log shows when it ended.
     const hasRecovered = this.#lastError !== undefined
@@ -120,6 +158,10 @@ export class LogView implements WatchView {
     const line = typeof text === 'string' ? `${at} ${text}` : jsonLine({ at, ...text })
     stream.write(`${line}\n`)
   }
+}
+
+function describeDeadlocked(names: ReadonlySet<string>): string {
+  return `Deadlock: ${truncate(visible([...names].join(', ')), 120)}. See holdfast status.`
 }
 
 /** Covers holders and waiters but not TTLs, so that renewals do not count as changes. */

@@ -31,7 +31,7 @@ export interface ContendedLock {
   readonly rootBlocker: RootBlocker | null
 }
 
-export function longestWaitMs({ waiters }: LockReport): number | null {
+function longestWaitMs({ waiters }: LockReport): number | null {
   const longest = waiters.reduce((max, { waitedMs = -1 }) => Math.max(max, waitedMs), -1)
   return longest < 0 ? null : longest
 }

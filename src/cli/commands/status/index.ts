@@ -1,0 +1,23 @@
+import { formatLocation } from '../../../core/contract/location.ts'
+import { parseArguments, readPositionals } from '../../common/arguments.ts'
+import { resolveUrl, withHoldfast } from '../../common/connection.ts'
+import { EXIT } from '../../common/exit.ts'
+import { STATUS } from '../../specs/locks.ts'
+import type { CommandStreams } from '../../terminal/streams.ts'
+import { jsonLine } from '../../terminal/text.ts'
+import { formatStatus, statusToJson } from './format.ts'
+
+/** `holdfast status`: prints what is stuck and why. */
+export async function status(args: readonly string[], io: CommandStreams): Promise<number> {
+  const parsed = parseArguments(STATUS, args)
+  const [prefix = ''] = readPositionals(STATUS, parsed, 1)
+  return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
+    const report = await holdfast.status({ prefix })
+    const filter = prefix === '' ? '' : `, names starting with ${JSON.stringify(prefix)}`
+    const lines = parsed.options['json']
+      ? [jsonLine(statusToJson(report))]
+      : formatStatus(report, formatLocation(holdfast.location) + filter, io)
+    io.stdout.write(`${lines.join('\n')}\n`)
+    return EXIT.ok
+  })
+}

@@ -1,0 +1,44 @@
+import type { Deadlock } from '../contract/deadlock.ts'
+import type { LockReport } from '../contract/report.ts'
+import { LockReader } from '../deadlock/lock-reader.ts'
+import { toDeadlock } from '../deadlock/wait-graph.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { parseSignal, type StatusOptions } from '../options/options.ts'
+import { checkObject } from '../options/validation.ts'
+import { list } from './inspection.ts'
+
+const CONCURRENT_READS = 32
+
+export async function readDeadlocks(runtime: Runtime, options: StatusOptions): Promise<Deadlock[]> {
+  return (await scan(runtime, options)).deadlocks
+}
+
+interface LocksAndDeadlocks {
+  readonly locks: LockReport[]
+  readonly deadlocks: Deadlock[]
+}
+
+export async function scan(runtime: Runtime, options: StatusOptions): Promise<LocksAndDeadlocks> {
+  checkObject('options', options)
+  const signal = parseSignal(options)
+  const pages: (readonly string[])[] = []
+  let cursor: string | undefined
+  do {
+    signal?.throwIfAborted()
+    const page = await list(runtime, { prefix: options.prefix, limit: 1000, cursor })
+    pages.push(page.names)
+    cursor = page.cursor
+  } while (cursor !== undefined)
+  return await readLocks(runtime, pages.flat(), signal)
+}
+
+/** Reads the named locks and those that their waiters hold, and finds the deadlocks among them. */
+export async function readLocks(
+  runtime: Runtime,
+  names: readonly string[],
+  signal?: AbortSignal,
+): Promise<LocksAndDeadlocks> {
+  const reader = new LockReader(runtime, CONCURRENT_READS, signal)
+  const locks = (await reader.readConnected(names)).sort((a, b) => (a.name < b.name ? -1 : 1))
+  return { locks, deadlocks: (await reader.confirmedCycles(locks)).map(toDeadlock) }
+}
