@@ -55,8 +55,8 @@ export interface AcquisitionListener {
   readonly inCriticalSection: boolean
   /** Whether the lease would renew automatically if it were granted now. */
   readonly renews: boolean
-  /** Whether the granted entry has since been released, by its first holder or a later one. */
-  isRelinquished(entry: QueueEntry): boolean
+  /** Whether the granted entry has since been released. Omitted if no grant is ever kept. */
+  isRelinquished?(entry: QueueEntry): boolean
   /** The release of the latest lease on this grant, once it has started. */
   readonly releasing: Promise<unknown> | undefined
   onGranted(grant: Grant): void
@@ -348,7 +348,7 @@ export class Acquisition implements Participant {
       return this.#runtime.releaseInBackground(this.entry, { force: true })
     }
     const isSameGrant = status?.state === 'held' && status.fence === this.#grantedFence
-    if (isSameGrant || !this.#listener.isRelinquished(this.entry)) return
+    if (isSameGrant || this.#listener.isRelinquished?.(this.entry) === false) return
     // If this overtook the holder's own release, that one would report the lease as lost.
     const released = Promise.allSettled([this.#listener.releasing])
     this.#runtime.trackBackground(

@@ -1,6 +1,7 @@
 import {
   AcquireTimeoutError,
   DeadlockError,
+  EngineError,
   type HoldfastOptions,
   type Lock,
   type RunOptions,
@@ -239,4 +240,34 @@ it('validates its options', () => {
   const { p } = world()
   expect(() => p.mutex('a', { onDeadlock: 'abort' as never })).toThrow('onDeadlock must be')
   expect(() => p.mutex('a', { recordCallSite: 1 as never })).toThrow('recordCallSite must be')
+})
+
+it('follows a cycle through once and an election', async () => {
+  const { clock, p, q } = world()
+  const calls = [
+    watch(p.once('key', () => sleep(clock, 10).then(() => p.election('e').campaign(REJECT)))),
+    watch(q.election('e').lead(() => sleep(clock, 10).then(() => q.once('key', () => 1)))),
+  ]
+  await clock.advance(1500)
+  expect(calls[0]!.error).toMatchObject({ deadlock: { locks: ['e', 'key'] } })
+})
+
+it('removes a probe of a large all() whose reply was lost', async () => {
+  const { clock, p, q } = world()
+  await q.mutex('z').acquire()
+  const release = vi.spyOn(p.engine, 'release')
+  const failure = { engine: 'memory', operation: 'acquire', transient: true, problem: 'no reply' }
+  watch(
+    p.all(Array.from({ length: 9 }, (_, index) => p.mutex(`a${index}`))).run(() => {
+      vi.spyOn(p.engine, 'acquire').mockRejectedValueOnce(
+        new EngineError({ ...failure, outcome: 'unknown' }),
+      )
+      return p.mutex('z').acquire()
+    }),
+  )
+  await clock.advance(500)
+  const [waiter] = (await p.inspect('z'))!.waiters
+  expect(waiter!.holds).toHaveLength(9)
+  expect(release).toHaveBeenCalledOnce()
+  expect(release.mock.calls[0]![0].identity).not.toBe(waiter!.identity)
 })

@@ -65,7 +65,6 @@ export class WaitMarkers {
         inCriticalSection: true,
         renews: true,
         releasing: undefined,
-        isRelinquished: () => true,
         onGranted: () => {
           remove()
           runtime.releaseInBackground(entry, { force: true })

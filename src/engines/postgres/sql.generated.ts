@@ -554,7 +554,10 @@ DECLARE
   lock_capacity bigint;
   pause_us bigint;
   pause_scope text;
+  waiter_limit int := coalesce(nullif(split_part(a_name, E'\\001;', 2), '')::int,
+    100);
 BEGIN
+  a_name := split_part(a_name, E'\\001;', 1);
   PERFORM holdfast.verify_1();
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
   IF l.taken > 0 OR l.waiting > 0 OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
@@ -589,9 +592,10 @@ BEGIN
         UNION ALL SELECT true, '', lock_capacity, 1, now_us + pause_us, now_us, '',
           9007199254740991 WHERE pause_us > 0) h),
     'waiters', (SELECT coalesce(json_agg(json_build_object('identity', identity, 'permits', permits,
-        'about', about) ORDER BY ticket, joined), '[]')
+        'about', about, 'ticket', ticket, 'nowUs', now_us, 'capacity', capacity)
+        ORDER BY ticket, joined), '[]')
       FROM (SELECT * FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
-        ORDER BY ticket, joined LIMIT 100) w)));
+        ORDER BY ticket, joined LIMIT waiter_limit) w)));
 END $inspect$;
 
 CREATE OR REPLACE FUNCTION holdfast.intact_1(here holdfast.origin) RETURNS boolean

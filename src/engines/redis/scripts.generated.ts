@@ -1011,7 +1011,7 @@ blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: '06fb3105185162429ea416e0d92d6a8647b09af6',
+  sha1: 'c0dc9e21fb808a4447b7fcc48a72c444f896d276',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
   source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
@@ -1060,14 +1060,16 @@ end
 local waiting = redis.call('ZCOUNT', keys.alive, '(' .. now, '+inf')
 if #holders == 0 and waiting == 0 then return { 'free' } end
 local waiters = {}
-for _, identity in ipairs(redis.call('ZRANGE', keys.queue, 0, max_waiters - 1)) do
+local queue = redis.call('ZRANGE', keys.queue, 0, max_waiters - 1, 'WITHSCORES')
+for i = 1, #queue, 2 do
+local identity, ticket = queue[i], queue[i + 1]
 local entry = parse_entry(redis.call('HGET', keys.entries, identity))
 if entry and tonumber(redis.call('ZSCORE', keys.alive, identity) or 0) > now then
 shape = shape or not value and entry.shape
-waiters[#waiters + 1] = { identity, entry.permits, entry.owner_info }
+waiters[#waiters + 1] = { identity, entry.permits, entry.owner_info, ticket, entry.capacity }
 end
 end
-return { 'taken', shape or 'mutex 1', waiting, holders, waiters }
+return { 'taken', shape or 'mutex 1', waiting, holders, waiters, now_us }
 `,
 }
 

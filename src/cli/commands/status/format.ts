@@ -45,7 +45,10 @@ export function statusToJson(report: StatusReport): object {
 export function formatStatus(report: StatusReport, location: string, io: CommandStreams): string[] {
   const { recovery, locks, deadlocks, contended, jobs, jobsError } = report
   const style = styleFor(io)
-  const wrap = (line: string): string[] => hardWrap(visible(line), widthFor(io))
+  const wrap = (line: string): string[] => {
+    const margin = ' '.repeat(Math.min(4, line.length - line.trimStart().length))
+    return hardWrap(visible(line), widthFor(io) - margin.length).map((part) => margin + part)
+  }
   const section = <T>(
     title: string,
     items: readonly T[],
