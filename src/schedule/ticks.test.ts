@@ -36,4 +36,5 @@ it('finds the latest of many missed ticks', () => {
     expect(latestTick(intervalTicks(7), 7, time)).toBe(time - (time % 7))
   }
   expect(latestTick(cronTicks('* * * * * *', 'UTC'), 1000, 1e12 + 999)).toBe(1e12)
+  expect(latestTick(cronTicks('0-2 0 * * *', 'UTC'), 0, 86_000_000)).toBe(120_000)
 })

@@ -15,7 +15,6 @@ import {
 import { untilAborted } from '../util/abort.ts'
 import { DelayedTick } from './delayed-tick.ts'
 import { Lock } from './lock.ts'
-import type { Mutex } from './mutex.ts'
 
 /** The result of one `oncePer` call. */
 export type OncePerOutcome<T> =
@@ -40,7 +39,7 @@ export type OncePerOutcome<T> =
  * ```
  */
 export async function oncePer<T>(
-  mutex: Mutex,
+  mutex: Lock,
   periodMs: number,
   job: (lease: Lease) => T | PromiseLike<T>,
   options: LeaseOptions & {
@@ -49,7 +48,7 @@ export async function oncePer<T>(
     readonly history?: boolean | undefined
   } = {},
 ): Promise<OncePerOutcome<T>> {
-  if (typeof (mutex as Partial<Mutex> | undefined)?.run !== 'function') {
+  if (typeof (mutex as Partial<Lock> | undefined)?.run !== 'function') {
     throw new TypeError(
       `mutex must be a mutex, as of holdfast.mutex(name), got ${formatValue(mutex)}.`,
     )
@@ -109,7 +108,7 @@ const retrying = new WeakMap<Runtime, Map<string, Promise<boolean>>>()
  * its run, or take over if it fails before the job starts.
  */
 async function coalesce<T>(
-  { runtime, name }: Mutex,
+  { runtime, name }: Lock,
   signal: AbortSignal | undefined,
   retry: () => Promise<OncePerOutcome<T>>,
   hasStarted: () => boolean,
