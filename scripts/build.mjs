@@ -52,7 +52,7 @@ const groups = [
   {
     name: 'cli/run/run',
     // What both engines need is in neither of their files.
-    test: /\/(core|system)\/|\/cli\/(dispatcher|commands\/(run|elect))\.js$/,
+    test: /\/(core|system|engines\/shared)\/|\/cli\/(dispatcher|commands\/(run|elect))\.js$/,
     priority: 2,
   },
   { name: 'cli/run/redis', test: /\/engines\/redis\/index\.js$/, priority: 1 },

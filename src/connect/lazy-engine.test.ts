@@ -60,5 +60,13 @@ it('closes an engine that is still loading', async () => {
 
 it('throws immediately for a missing or unsupported URL', () => {
   expect(() => createHoldfast({ url: undefined as never })).toThrow('url must be a string')
-  expect(() => createHoldfast({ url: '' })).toThrow('without a scheme')
+  expect(() => createHoldfast({ url: '' })).toThrow('is empty')
+})
+
+it('forwards the options of inspect, also in a namespace', async () => {
+  const { holdfast, clock, inner } = setUp()
+  const inspect = vi.spyOn(inner, 'inspect')
+  const { engine } = createHoldfast({ engine: holdfast.engine, namespace: 'a' })
+  await Promise.all([engine.inspect('b', { maxWaiters: 500 }), clock.advance(9000)])
+  expect(inspect).toHaveBeenCalledWith(expect.any(String), { maxWaiters: 500 })
 })

@@ -14,6 +14,7 @@ const POSTGRES_URL = 'postgres://user:password@host:5432/database?sslmode=verify
 
 /** What is often given instead of a URL. The advice never quotes it: it may contain a password. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^$/, 'is empty. Write a URL such as redis://host:6379'],
   [/^(\$[{(]?\w|%\w+%)/, 'is an unexpanded variable. Use its value, such as redis://host:6379'],
   [/^["'`“‘]/, 'has an unmatched quote, or text after the closing quote. Write only the URL'],
   [

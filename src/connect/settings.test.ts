@@ -90,6 +90,12 @@ describe('mistyped URLs', () => {
     ['./locks.db', 'sqlite:/'],
   ])('explains %s', (url, cause) => expectRejection(() => engineNameOf(url), cause))
 
+  it('recognizes a comment after a setting', () => {
+    const clean = (scheme: string) => splitSettings(`${scheme}://a/0?namespace=b # c`).url
+    expect(() => parseRedisUrl(clean('redis'))).toThrow('comment')
+    expect(() => checkUrl('URL', clean('postgres'))).toThrow('comment')
+  })
+
   const passwords = ['', '123', 'ab', 'a@b'].flatMap((start) =>
     ['/', '?', '#'].map((sign) => `${start}${sign}s3cret`),
   )

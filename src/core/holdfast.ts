@@ -328,7 +328,8 @@ export class Holdfast implements AsyncDisposable {
    * Rejects with `EngineError` if the engine is unreachable.
    *
    * A holder whose lease was lost can then overlap with a new one until its next renewal. Call it
-   * only if those holders have stopped, or if the resource checks fencing tokens.
+   * only if those holders have stopped, or if the resource checks fencing tokens. A pause covers
+   * all namespaces, so ending it from within one rejects with `UnsupportedError`.
    */
   endRecovery(): Promise<boolean>
   async endRecovery(...unused: readonly unknown[]): Promise<boolean> {

@@ -61,12 +61,12 @@ describe('completion for bash', () => {
     const script = `${out}
       ${SHOWS}
       try() { COMP_WORDS=(holdfast "$@"); COMP_CWORD=$#; _holdfast; echo "\${COMPREPLY[*]}"; }
-      try el; try run --no; try show 'report\\ '; try completion f; try run x -- ech
+      try el; try run --non; try show 'report\\ '; try completion f; try run x -- ech
       try run --wait ''
       # As bash breaks it: a word ends at a colon.
       COMP_LINE='holdfast show report:c'; try show report : c
       COMP_LINE='holdfast show report:'; try show report :
-      COMP_LINE='holdfast run report:c --no'; try run report : c --no
+      COMP_LINE='holdfast run report:c --non'; try run report : c --non
       COMP_LINE='holdfast show report:c '; try show report : c ''`
     writeFileSync(desk.file('try.sh'), script)
     const tried = await desk.run('bash', ['--norc', desk.file('try.sh')]).end()

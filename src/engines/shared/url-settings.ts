@@ -1,6 +1,6 @@
+import { existsSync } from 'node:fs'
 import { MAX_MS } from '../../core/options/options.ts'
 import { unquote } from '../../system/env.ts'
-import { loadPackage } from '../../system/packages.ts'
 
 export type SettingName =
   | 'namespace'
@@ -104,15 +104,12 @@ function isSqlite(url: string): boolean {
 
 /** Version 0.1 made the query part of the file name, and its processes may still use that file. */
 function isLiteralFile(url: string): boolean {
-  if (!isSqlite(url) || !url.includes('?')) return false
-  // A static import would slow down the start of every program.
-  const fs = loadPackage('node:fs') as { existsSync(path: string): boolean }
-  return fs.existsSync(url.slice('sqlite:'.length))
+  return isSqlite(url) && url.includes('?') && existsSync(url.slice('sqlite:'.length))
 }
 
 /** Moves the URL's settings into `settings`, and returns the rest of the URL. */
 function extract(url: string, settings: Record<string, string | number>): string {
-  const pattern = isSqlite(url) ? /^(.*)\?(.*)$/s : /^([^?#]*)\?([^#]*)(.*)$/s
+  const pattern = isSqlite(url) ? /^(.*)\?(.*)$/s : /^([^?#]*)\?([^#]*?)(\s*#.*)?$/s
   const [, base, query, fragment = ''] = pattern.exec(url) ?? []
   if (query === undefined) return url
   const others: string[] = []

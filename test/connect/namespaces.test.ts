@@ -1,0 +1,174 @@
+// @module-tag redis
+// @module-tag postgresql
+import { connect, createHoldfast, type Holdfast, oncePer } from 'holdfast'
+import { guard } from 'holdfast/postgres'
+import pg from 'pg'
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
+import { Desk, main } from '../cli/support.ts'
+import { exercises } from '../support/matrix.ts'
+import { startPostgres } from '../support/postgres.ts'
+import { type RunningServer, startServer } from '../support/servers.ts'
+import { until } from '../support/until.ts'
+
+const urls = { memory: 'memory:', sqlite: '', redis: '', postgres: '', quorum: '' }
+const OPTIONS = { ttlMs: 60_000, commandTimeoutMs: 10_000 }
+const desk = new Desk()
+let redis: RunningServer
+
+beforeAll(async () => {
+  const postgres = await startPostgres()
+  const nodes = await Promise.all([startServer(), startServer(), startServer()])
+  ;[redis] = nodes
+  urls.sqlite = `sqlite:${desk.file('locks.db')}`
+  urls.redis = redis.url
+  urls.postgres = postgres.url
+  urls.quorum = `quorum:${nodes.map(({ url }) => `${url}/1`).join(',')}`
+  return async () => {
+    desk.clear()
+    await Promise.all([postgres[Symbol.asyncDispose](), ...nodes.map((node) => node.stop())])
+  }
+})
+
+function open(engine: keyof typeof urls, namespace?: string): Holdfast {
+  const url = urls[engine] + (namespace === undefined ? '' : `?namespace=${namespace}`)
+  const nodeTimeoutMs = engine === 'quorum' ? 10_000 : undefined
+  const holdfast = createHoldfast({ url, nodeTimeoutMs, ...OPTIONS })
+  onTestFinished(() => holdfast.close())
+  return holdfast
+}
+
+async function namesOf(holdfast: Holdfast): Promise<string[]> {
+  const names: string[] = []
+  for await (const name of holdfast.names({ limit: 1 })) names.push(name)
+  return names.sort()
+}
+
+describe.each(['memory', 'sqlite', 'redis', 'postgres', 'quorum'] as const)('%s', (engine) => {
+  it('separates locks, even if namespace and name concatenate to the same text', async () => {
+    const users = [undefined, 'a', 'a:b', 'é'.repeat(50)].map((name) => open(engine, name))
+    const names = ['\0'.repeat(1024), 'a:b:c', 'b:c', 'c']
+    for (const holdfast of users) {
+      expect(await namesOf(holdfast)).toEqual([])
+      for (const name of names) await holdfast.mutex(name).acquire({ timeoutMs: 0 })
+    }
+    expect(await open(engine, 'a').mutex('c').tryAcquire()).toBeNull()
+    for (const holdfast of users) {
+      expect(await namesOf(holdfast)).toEqual(names)
+      expect(await holdfast.forceRelease('c')).toMatchObject({ name: 'c', broken: [{}] })
+    }
+  })
+
+  it('hands off between a lazy and an eager connection', async () => {
+    const lazy = open(engine, 'handoff')
+    await using eager = await connect(urls[engine], { ...OPTIONS, namespace: 'handoff' })
+    expect(lazy.engine.guarantees).toEqual(eager.engine.guarantees)
+    expect(typeof lazy.engine.records).toBe(typeof eager.engine.records)
+    for (const [kind, exercise] of exercises) {
+      if (engine !== 'quorum' || kind === 'mutex') await exercise(lazy, eager, kind)
+    }
+    expect(lazy.location).toEqual(eager.location)
+  })
+})
+
+describe.each(['memory', 'sqlite', 'redis', 'postgres'] as const)('features on %s', (engine) => {
+  it('separates results, jobs and owned locks', async () => {
+    for (const namespace of ['staging', undefined, 'production']) {
+      const holdfast = open(engine, namespace)
+      const result = String(namespace)
+      expect(await holdfast.once('key', () => result, { keepMs: 60_000 })).toBe(result)
+      expect(await holdfast.once('key', () => 'again', { keepMs: 60_000 })).toBe(result)
+      expect(await holdfast.jobs()).toEqual([])
+      expect(await oncePer(holdfast.mutex('job'), 600_000, () => {})).toMatchObject({ ran: true })
+      expect(await holdfast.jobs()).toMatchObject([{ name: 'job' }])
+      const owned = holdfast.mutex('page').ownedBy('ada')
+      expect(await owned.release()).toBe(false)
+      expect(await owned.tryAcquire({ ttlMs: 60_000 })).not.toBeNull()
+    }
+  })
+
+  it('reports errors and deadlocks with the names that callers use', async () => {
+    const holdfast = open(engine, 'stuck')
+    const mutex = holdfast.mutex('a')
+    void mutex.run(() => Promise.all([mutex.acquire(), mutex.acquire()])).catch(() => {})
+    await until(async () => (await holdfast.inspect('a'))?.waiting === 2, { what: 'the waiters' })
+    expect(await holdfast.deadlocks()).not.toEqual([])
+    expect(await open(engine).deadlocks()).toEqual([])
+    expect(JSON.stringify(await holdfast.status())).not.toContain('holdfast-ns')
+    await expect(holdfast.semaphore('a', { capacity: 2 }).acquire()).rejects.toMatchObject({
+      lock: 'a',
+      message: expect.stringContaining('Lock "a"'),
+    })
+  })
+})
+
+it('guards a transaction with the lock of its own namespace', async () => {
+  const [staging, operator] = [open('postgres', 'guard'), open('postgres', 'guard')]
+  const client = new pg.Client(urls.postgres)
+  await client.connect()
+  onTestFinished(() => client.end())
+  const lease = await staging.mutex('row').acquire()
+  await client.query('BEGIN')
+  await guard(lease, client)
+  await operator.forceRelease('row')
+  expect(await operator.mutex('row').tryAcquire()).toBeNull()
+  expect(await open('postgres').mutex('row').tryAcquire()).not.toBeNull()
+  await expect(guard(lease, client)).rejects.toThrow('of lock row ')
+})
+
+it.each(['schema', 'prefix'])('warns that ?%s= separates nothing on PostgreSQL', async (name) => {
+  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  await using holdfast = await connect(`${urls.postgres}?${name}=staging`, OPTIONS)
+  await holdfast.mutex(name).acquire()
+  expect(await open('postgres').mutex(name).tryAcquire()).toBeNull()
+  expect(JSON.stringify(warning.mock.calls)).toMatch(new RegExp(`${name}.*namespace`))
+})
+
+describe('the CLI', () => {
+  it('shares a lock with SET NX under an empty prefix', async () => {
+    await redis.call('set', 'report', 'other', 'nx', 'px', 600_000)
+    for (const args of [[redis.url, '--prefix', ''], [`"${redis.url}?prefix="`]]) {
+      const run = desk.holdfast(['run', '-n', '-E', '17', '--url', ...args, 'report', '--', 'true'])
+      expect(await run.end()).toMatchObject({ code: 17 })
+    }
+    const watch = desk.holdfast([
+      'watch',
+      '--url',
+      redis.url,
+      '--key-prefix',
+      '',
+      '--prefix',
+      'rep',
+    ])
+    await until(() => watch.out.includes('report'), { what: 'the lock' })
+    watch.kill('SIGKILL')
+  })
+
+  it.each(['default', 'password'])('passes flags to a nested command (%s)', async (kind) => {
+    await redis.call('acl', 'setuser', 'app', 'on', '>s3cret', 'allkeys', 'allchannels', '+@all')
+    const env = kind === 'default' ? {} : { HOLDFAST_URL: redis.url.replace('//', '//app:s3cret@') }
+    const flags = ['--namespace', 'nested', '--command-timeout', '10s']
+    const list = `"${process.execPath}" "${main}" list --names`
+    const script = `${list}; ${list} --namespace other`
+    const run = desk.holdfast(['run', ...flags, 'outer', '-c', script], env)
+    expect(await run.end()).toMatchObject({ code: 0, out: 'outer\n' })
+  })
+
+  it.each([
+    ['host=localhost password=s3cret', 'libpq'],
+    ['sqlite:~/locks.db', 'only a shell expands'],
+    ['sqlite:?namespace=', 'namespace must'],
+  ])('reports %s as a usage error', async (url, cause) => {
+    const { code, err } = await desk.holdfast(['list', '--url', url]).end()
+    expect({ code, err }).toEqual({ code: 64, err: expect.stringContaining(cause) })
+    expect(err).not.toContain('s3cret')
+  })
+
+  it('has the connection flags, once each, in every command with --url', () => {
+    for (const { name, options } of COMMAND_SPECS.filter((spec) => spec.name !== 'demo')) {
+      const flags = options.map((option) => option.name)
+      expect(flags.includes('namespace'), name).toBe(flags.includes('url'))
+      expect(flags, name).toEqual([...new Set(flags)])
+    }
+  })
+})
