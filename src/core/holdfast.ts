@@ -293,7 +293,7 @@ export class Holdfast implements AsyncDisposable {
    */
   async status(options: StatusOptions = {}): Promise<StatusReport> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.status)
-    return await readStatus(this.#runtime, this.location, options)
+    return await readStatus(this.#runtime, () => this.location, options)
   }
 
   /**

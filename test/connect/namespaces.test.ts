@@ -30,10 +30,12 @@ beforeAll(async () => {
   }
 })
 
+const optionsFor = (engine: string) =>
+  engine === 'quorum' ? { ...OPTIONS, nodeTimeoutMs: 10_000 } : OPTIONS
+
 function open(engine: keyof typeof urls, namespace?: string): Holdfast {
   const url = urls[engine] + (namespace === undefined ? '' : `?namespace=${namespace}`)
-  const nodeTimeoutMs = engine === 'quorum' ? 10_000 : undefined
-  const holdfast = createHoldfast({ url, nodeTimeoutMs, ...OPTIONS })
+  const holdfast = createHoldfast({ url, ...optionsFor(engine) })
   onTestFinished(() => holdfast.close())
   return holdfast
 }
@@ -61,13 +63,13 @@ describe.each(['memory', 'sqlite', 'redis', 'postgres', 'quorum'] as const)('%s'
 
   it('hands off between a lazy and an eager connection', async () => {
     const lazy = open(engine, 'handoff')
-    await using eager = await connect(urls[engine], { ...OPTIONS, namespace: 'handoff' })
+    await using eager = await connect(urls[engine], { ...optionsFor(engine), namespace: 'handoff' })
     expect(lazy.engine.guarantees).toEqual(eager.engine.guarantees)
     expect(typeof lazy.engine.records).toBe(typeof eager.engine.records)
+    expect((await lazy.status()).location).toEqual(eager.location)
     for (const [kind, exercise] of exercises) {
       if (engine !== 'quorum' || kind === 'mutex') await exercise(lazy, eager, kind)
     }
-    expect(lazy.location).toEqual(eager.location)
   })
 })
 

@@ -28,12 +28,13 @@ export interface StatusReport {
 
 export async function readStatus(
   runtime: Runtime,
-  location: StorageLocation,
+  location: () => StorageLocation,
   options: StatusOptions,
 ): Promise<StatusReport> {
   const { locks, deadlocks } = await scan(runtime, options)
   return {
-    location,
+    // A lazy engine knows its address only after the first call.
+    location: location(),
     recovery: await readRecovery(runtime),
     locks,
     deadlocks,
