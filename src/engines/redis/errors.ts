@@ -26,6 +26,10 @@ const CONNECT_ADVICE: readonly (readonly [RegExp, string])[] = [
     /^(WRONGPASS|ERR invalid password)/i,
     'the server does not accept the user or the password; check both, and the ACL rules',
   ],
+  [
+    /^ERR wrong number of arguments for (…|'auth')/i,
+    'the server does not accept a username; if it is Redis 5 or older, upgrade to Redis 6.0 or newer',
+  ],
   [/^DENIED/, 'the server takes no connections from other machines; it says why'],
   [/^ERR max number of clients/i, 'the server has no connection left; raise maxclients'],
 ]

@@ -7,10 +7,10 @@ describe('the version of a server', () => {
   it.each([
     ['redis_version:7.0.15', []],
     ['redis_version:8.4.0', []],
-    ['redis_version:6.2.14', ['server-version']],
+    ['redis_version:6.0.16', []],
     ['redis_version:5.0.0', ['server-version']],
     ['redis_version:7.2.4\r\nvalkey_version:8.1.0', []],
-    ['redis_version:7.2.4\r\nvalkey_version:7.2.9', ['server-version']],
+    ['redis_version:7.2.4\r\nvalkey_version:7.2.9', []],
     ['', []],
   ])('is judged: %j', (info, codes) => {
     const findings = serverFindings(parseInfo(`# Server\r\n${info}\r\n`), 'single')

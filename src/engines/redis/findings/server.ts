@@ -2,9 +2,8 @@ import type { Finding } from '../../../core/contract/finding.ts'
 import { SLOT_COUNT } from '../clients/base/slots.ts'
 import { type Info, numberField } from './info.ts'
 
-/** The oldest major versions that are tested. */
-const MIN_REDIS_VERSION = 7
-const MIN_VALKEY_VERSION = 8
+/** Every Valkey is supported, and reports itself as Redis 7.2. */
+const MIN_REDIS_VERSION = 6
 
 /** Warn when this fraction of a limit is used. */
 const NEARLY_FULL = 0.9
@@ -33,17 +32,14 @@ export function serverFindings(
 }
 
 function checkVersion(info: Info): Finding | undefined {
-  const valkey = info.get('valkey_version')
-  const redis = info.get('redis_version')
-  const version = valkey ?? redis
-  const minVersion = valkey === undefined ? MIN_REDIS_VERSION : MIN_VALKEY_VERSION
-  if (version === undefined || Number.parseInt(version, 10) >= minVersion) return undefined
+  const version = info.get('redis_version')
+  if (version === undefined || Number.parseInt(version, 10) >= MIN_REDIS_VERSION) return undefined
   return {
     code: 'server-version',
     severity: 'danger',
-    seen: `The server is ${valkey === undefined ? 'Redis' : 'Valkey'} ${version}.`,
+    seen: `The server is Redis ${version}.`,
     endangers: 'Scripts may fail or behave in another way than they were tested for.',
-    advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey ${MIN_VALKEY_VERSION} or newer.`,
+    advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey.`,
   }
 }
 

@@ -2,6 +2,7 @@ import { type Connection, request } from './connection.ts'
 import { NotSent } from './failure.ts'
 import { ErrorReply } from './reply-reader.ts'
 import type { Credentials, ServerTarget } from './target.ts'
+import { assertSupportedVersion } from './unsupported.ts'
 
 /**
  * HELLO is optional, because a proxy may reject it with any error. Only these errors mean that all
@@ -21,6 +22,7 @@ const VALID_CLIENT_NAME = /^[!-~]+$/
 export class Handshake {
   credentials: Credentials | undefined
   isSent = false
+  hasHelloReply = false
   /** A non-fatal error reply. It is reported only if the connection then fails. */
   toleratedError: Error | undefined
   readonly #connection: Connection
@@ -46,9 +48,16 @@ export class Handshake {
 
   async #hello(name: string | null | undefined): Promise<void> {
     const args = name && VALID_CLIENT_NAME.test(name) ? [2, 'setname', name] : [2]
-    if (await this.#tryCommand('hello', args)) return
+    const isAccepted = await this.#tryCommand('hello', args)
+    this.hasHelloReply = true
+    if (isAccepted) return
     // The server may be about to close the connection, so check that it still responds.
     await this.#tryCommand('ping')
+    // HELLO exists since Redis 6.0, so newer servers are spared this request.
+    const info = await request(this.#connection, 'info', ['server']).catch((error: unknown) => {
+      if (!(error instanceof ErrorReply)) throw error
+    })
+    assertSupportedVersion(String(info))
   }
 
   /** Resolves to whether the command succeeded. Rejects on authentication and connection errors. */

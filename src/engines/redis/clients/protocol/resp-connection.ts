@@ -1,6 +1,7 @@
 import { connect as connectTcp, type NetConnectOpts, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
+import { isWorkers } from '../../../../system/workers.ts'
 import type { AccessOptions, Reply } from '../base/transport.ts'
 import { withAccess } from './access.ts'
 import { type Destination, includesAny, lookupAddresses } from './address-lookup.ts'
@@ -18,6 +19,7 @@ import { ErrorWithAdvice, messageOf, NotSent } from './failure.ts'
 import { Handshake } from './handshake.ts'
 import { ErrorReply, ReplyReader } from './reply-reader.ts'
 import type { Authenticate, Login, ResolveTarget, ServerTarget } from './target.ts'
+import { ProxyDetector } from './unsupported.ts'
 
 /** Counts the commands sent on all connections, for `holdfast bench`. */
 export const traffic: { commands: number } = { commands: 0 }
@@ -35,7 +37,8 @@ const MAX_COMMANDS_PER_WRITE = 8
 /** `access` overrides the settings that `resolve` returns. */
 export function createDial(resolve: ResolveTarget, purpose: Purpose, access?: AccessOptions): Dial {
   const resolveTarget = withAccess(resolve, access)
-  return (listener) => new RespConnection(resolveTarget, listener, purpose)
+  const proxyDetector = new ProxyDetector()
+  return (listener) => new RespConnection(resolveTarget, listener, purpose, proxyDetector)
 }
 
 /**
@@ -46,11 +49,13 @@ class RespConnection implements Connection {
   readonly #resolveTarget: ResolveTarget
   readonly #listener: ConnectionListener
   readonly #purpose: Purpose
+  readonly #proxyDetector: ProxyDetector
   readonly #reader = new ReplyReader((reply) => this.#handleReply(reply))
   readonly #handshake = new Handshake(this)
   #target: ServerTarget | undefined
   #socket: Socket | undefined
   #destroyed = false
+  #detection: AbortController | undefined
   #socketError: unknown
   #login: Login | undefined
   #isFlushScheduled = false
@@ -66,10 +71,16 @@ class RespConnection implements Connection {
   /** The first element of a Pub/Sub message. Set by the first subscription. */
   #messageType: string | undefined
 
-  constructor(resolveTarget: ResolveTarget, listener: ConnectionListener, purpose: Purpose) {
+  constructor(
+    resolveTarget: ResolveTarget,
+    listener: ConnectionListener,
+    purpose: Purpose,
+    proxyDetector: ProxyDetector,
+  ) {
     this.#resolveTarget = resolveTarget
     this.#listener = listener
     this.#purpose = purpose
+    this.#proxyDetector = proxyDetector
   }
 
   get pendingStep(): string | undefined {
@@ -94,6 +105,7 @@ class RespConnection implements Connection {
     // second write would fail before the server's error was read.
     this.#writeImmediately = false
     await this.#handshake.run(target)
+    this.#proxyDetector.onConnected()
     this.#pendingStep = undefined
   }
 
@@ -132,7 +144,9 @@ class RespConnection implements Connection {
   }
 
   unsubscribe(channel: string): Promise<unknown> {
-    return request(this, this.#messageType === 'smessage' ? 'sunsubscribe' : 'unsubscribe', [channel])
+    return request(this, this.#messageType === 'smessage' ? 'sunsubscribe' : 'unsubscribe', [
+      channel,
+    ])
   }
 
   async hasAddressChanged(): Promise<boolean> {
@@ -152,6 +166,7 @@ class RespConnection implements Connection {
 
   destroy(): void {
     this.#destroyed = true
+    this.#detection?.abort()
     this.#dispose()
     this.#socket?.destroy()
   }
@@ -168,7 +183,8 @@ class RespConnection implements Connection {
   async #connect({ socket: destination, tls, createSocket }: ServerTarget): Promise<void> {
     let socket: Socket
     if (createSocket === undefined) {
-      readBuffer ??= Buffer.allocUnsafeSlow(READ_BUFFER_BYTES)
+      // A Worker's socket takes ownership of its buffer.
+      if (isWorkers || !readBuffer) readBuffer = Buffer.allocUnsafeSlow(READ_BUFFER_BYTES)
       const onread = { buffer: readBuffer, callback: this.#receive }
       const options: unknown = { ...destination, onread }
       socket = tls
@@ -202,7 +218,15 @@ class RespConnection implements Connection {
         }
         const reason = this.#handshake.toleratedError ?? explainClose(this.#socketError, progress)
         reject(reason)
-        this.#handleClose(reason)
+        const { isSent, hasHelloReply, toleratedError } = this.#handshake
+        if (!this.#target || !isSent || hasHelloReply || toleratedError) {
+          return this.#handleClose(reason)
+        }
+        this.#detection = new AbortController()
+        this.#proxyDetector.detect(this.#target, this.#detection.signal).then(
+          (failure) => this.#handleClose(failure ?? reason),
+          () => this.#handleClose(reason),
+        )
       })
     })
   }

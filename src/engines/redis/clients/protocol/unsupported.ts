@@ -1,0 +1,69 @@
+import { connect as connectTcp, type NetConnectOpts } from 'node:net'
+import { type ConnectionOptions, connect as connectTls } from 'node:tls'
+import { RedisFailure } from '../base/transport.ts'
+import { encodeCommand } from './encode.ts'
+import { ErrorWithAdvice } from './failure.ts'
+import type { ServerTarget } from './target.ts'
+
+/** Not a connection failure, because retrying cannot help. */
+function unsupported(problem: string, advice: string): RedisFailure {
+  return new RedisFailure('other', false, problem, new ErrorWithAdvice(problem, advice))
+}
+
+/** Throws if an INFO reply is from Redis 5 or older. An old Sentinel runs no scripts, and is fine. */
+export function assertSupportedVersion(info: string): void {
+  const version = /^redis_version:([1-5]\.\S+)/m.exec(info)?.[1]
+  if (version === undefined || info.includes('redis_mode:sentinel')) return
+  throw unsupported(
+    `the server is Redis ${version}`,
+    'this server version is not supported; upgrade to Redis 6.0 or newer, or to Valkey',
+  )
+}
+
+/**
+ * Explains why an address closes connections during the handshake. twemproxy does so for every
+ * command that it does not know, which looks like a TLS port or a proxy without a server.
+ */
+export class ProxyDetector {
+  #isDecided = false
+  #failure: RedisFailure | undefined
+
+  /** After a successful handshake, a closed connection is an ordinary outage. */
+  onConnected(): void {
+    this.#isDecided = true
+    this.#failure = undefined
+  }
+
+  /** Resolves to a failure if the address is such a proxy. Connects at most once. */
+  async detect(target: ServerTarget, signal: AbortSignal): Promise<RedisFailure | undefined> {
+    if (this.#isDecided || target.createSocket) return this.#failure
+    this.#isDecided = true
+    if (await disconnectsOnTime(target, signal)) {
+      this.#failure = unsupported(
+        'it replies to PING, but disconnects on HELLO and TIME',
+        'the address is twemproxy or a similar proxy, which is not supported; connect directly to ' +
+          'a Redis server, a Cluster or Sentinel',
+      )
+    }
+    return this.#failure
+  }
+}
+
+/** Needs no credentials, because an error counts as a reply. */
+function disconnectsOnTime(target: ServerTarget, signal: AbortSignal): Promise<boolean> {
+  const socket = target.tls
+    ? connectTls(target.socket as ConnectionOptions)
+    : connectTcp(target.socket as NetConnectOpts)
+  signal.addEventListener('abort', () => socket.destroy())
+  let isAwaitingTime = false
+  socket.on('data', (bytes: Buffer) => {
+    isAwaitingTime = !isAwaitingTime && /^(\+PONG|-NOAUTH)/.test(bytes.toString())
+    if (isAwaitingTime) socket.write(encodeCommand('time', []))
+    else socket.destroy()
+  })
+  socket.on('error', () => {})
+  socket.write(encodeCommand('ping', []))
+  return new Promise((resolve) => {
+    socket.once('close', () => resolve(isAwaitingTime && !signal.aborted))
+  })
+}
