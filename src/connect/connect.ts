@@ -11,6 +11,7 @@ import { connected } from '../engines/shared/connected.ts'
 import { splitSettings, withDefaults } from '../engines/shared/url-settings.ts'
 import { machineClock, programClock, systemClock } from '../system/clock.ts'
 import { warn } from '../system/warnings.ts'
+import { requestGuard } from '../system/workers.ts'
 import { lazyEngine } from './lazy-engine.ts'
 import { withNamespace } from './namespaced-engine.ts'
 import { connectClient, openEngine } from './open-engine.ts'
@@ -153,7 +154,12 @@ function assemble(
   options: HoldfastOptions,
 ): Holdfast {
   const clock = clockFor(engine, options)
-  return new Holdfast({ ...settings, engine: withNamespace(engine, options.namespace), clock })
+  return new Holdfast({
+    ...settings,
+    engine: withNamespace(engine, options.namespace),
+    clock,
+    usageError: requestGuard(engine),
+  })
 }
 
 /** Runs a quick diagnosis in the background and warns about dangerous findings. */

@@ -3,6 +3,7 @@ import type { Clock, Timer } from '../core/contract/clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
 import { SuspendDetector, type SuspendSources } from './suspends.ts'
 import { clearTimeout, monotonicMs, setTimeout, wallClockMs } from './timers.ts'
+import { isWorkers } from './workers.ts'
 
 /** Time sources in milliseconds, each with its own origin. */
 export interface ClockSources {
@@ -51,10 +52,11 @@ export function createClock(
   }
 }
 
+const unmonitoredClock = createClock({ monotonic: monotonicMs, wall: wallClockMs })
+
+// On Workers, the monitor's probe would end with its request, and all later time count as blocked.
 /** The default clock, for locks stored on a server. */
-export const systemClock: Clock = withLoopMonitor(
-  createClock({ monotonic: monotonicMs, wall: wallClockMs }),
-)
+export const systemClock: Clock = isWorkers ? unmonitoredClock : withLoopMonitor(unmonitoredClock)
 
 /** A substitute wall clock that cannot be set: it jumps only after a suspend. */
 export function steadyWallClock(sources: SuspendSources): () => number {

@@ -1,10 +1,14 @@
 import { debuglog } from 'node:util'
+import { readEnv } from './env.ts'
 import { monotonicMs } from './timers.ts'
+import { isWorkers } from './workers.ts'
 
 const log = debuglog('holdfast')
 
 /** Whether `NODE_DEBUG` includes `holdfast`. Check it before calling `logCommand`. */
-export const isLogging: boolean = log.enabled
+export const isLogging: boolean =
+  // Workers enable every debug log.
+  isWorkers ? /\bholdfast\b/i.test(readEnv('NODE_DEBUG') ?? '') : log.enabled
 
 export interface LoggedCommand {
   readonly engine: string

@@ -1,5 +1,6 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import type { Context } from '../core/contract/context.ts'
+import { captureRequest, isWorkers } from './workers.ts'
 
 const storage = new AsyncLocalStorage<unknown>()
 
@@ -16,7 +17,11 @@ export function asyncContext<T>(): Context<T> {
  * Runs `work` outside the caller's async context. Some database libraries store the current
  * transaction there, and would run Holdfast's queries inside it.
  */
-export const runOutsideContext = <R>(work: () => R): R => moduleScope.runInAsyncScope(work)
+export const runOutsideContext = <R>(work: () => R): R =>
+  isScopeUsable?.() === false ? work() : moduleScope.runInAsyncScope(work)
+
+/** If a Worker imports this module during a request, no other request can enter its scope. */
+const isScopeUsable = isWorkers ? captureRequest() : undefined
 
 const moduleScope = new AsyncResource('Holdfast', { requireManualDestroy: true })
 // The scope remains usable, and Jest no longer reports it as an open handle.

@@ -164,6 +164,8 @@ export class KeepAlive implements Participant {
   }
 
   get signal(): AbortSignal {
+    // Without a running timer, the signal would never call its listeners.
+    this.#runtime.assertUsable(this.#entry.name)
     this.#checkDeadline()
     if (this.#controller === undefined) {
       this.#controller = liveController(() => this.#checkDeadline())
@@ -196,6 +198,7 @@ export class KeepAlive implements Participant {
   }
 
   assertHeld(minMs: number): void {
+    this.#runtime.assertUsable(this.#entry.name)
     const remainingMs = this.remainingMs
     if (remainingMs > 0 && remainingMs >= minMs) return
     const ended = this.#state === 'released' ? 'released' : 'expired'
@@ -347,6 +350,8 @@ export class KeepAlive implements Participant {
   }
 
   release(options?: ReleaseOptions): Promise<boolean> {
+    const error = this.#runtime.usageError?.(this.#entry.name)
+    if (error !== undefined) return Promise.reject(error)
     this.#releasing ??= this.#release(options)
     return this.#releasing
   }

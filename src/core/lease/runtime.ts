@@ -40,6 +40,8 @@ export interface RuntimeOptions {
   readonly traces: Traces
   readonly warn: Warn
   readonly captureCallSite: () => string | undefined
+  /** Returns an error if the platform cannot keep leases alive for the current caller. */
+  readonly usageError?: ((lock?: string) => HoldfastError | undefined) | undefined
 }
 
 /** The dependencies and state shared by all locks and leases of one Holdfast. */
@@ -59,6 +61,7 @@ export class Runtime {
   readonly reentry: Reentry
   readonly traces: Traces
   readonly warn: Warn
+  readonly usageError: RuntimeOptions['usageError']
   /** Supplies the signals for `Engine.wait`. */
   readonly controllers: AbortControllerPool = new AbortControllerPool()
   /** Set by `close({ finishMs })`: running work may finish, but no new work starts. */
@@ -87,6 +90,7 @@ export class Runtime {
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
     this.warn = options.warn
+    this.usageError = options.usageError
     this.reentry = new Reentry(options.context)
     this.scheduler = new Scheduler(
       options.engine,
@@ -159,10 +163,11 @@ export class Runtime {
     throw new UnsupportedError(message, lock)
   }
 
-  /** The error for an acquisition during shutdown. Running work is exempt while draining. */
+  /** The error for an acquisition that may not start. Running work is exempt while draining. */
   closingError(lock: string): HoldfastError | undefined {
     if (this.closed) return closedError(lock)
-    return this.draining && !this.reentry.inCriticalSection ? drainingError(lock) : undefined
+    if (this.draining && !this.reentry.inCriticalSection) return drainingError(lock)
+    return this.usageError?.(lock)
   }
 
   onLeaseStart(): void {
@@ -185,6 +190,12 @@ export class Runtime {
 
   assertOpen(lock?: string): void {
     if (this.closed) throw closedError(lock)
+    this.assertUsable(lock)
+  }
+
+  assertUsable(lock?: string): void {
+    const error = this.usageError?.(lock)
+    if (error !== undefined) throw error
   }
 
   /** Creates a queue entry, with a new identity unless one is given. */

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../core/contract/clock.ts'
 import { backoffMs } from '../../core/timing/backoff.ts'
 import { startTimeout } from '../../core/timing/timeout.ts'
+import { isWorkers } from '../../system/workers.ts'
 import { type Connector, closeConnection, type PgConnection } from './clients/pg-connections.ts'
 import { onPrimary } from './clients/query.ts'
 import { shortMessage } from './errors.ts'
@@ -262,6 +263,8 @@ export function sharedListener(
   { address, clock }: Omit<CachedListener, 'listener'>,
   connector: Connector,
 ): Listener {
+  // Another request's socket is unusable.
+  if (isWorkers) return new Listener(connector, clock)
   const cached = listenersByClient.get(client) ?? []
   const found = cached.find(
     (candidate) => candidate.address === address && candidate.clock === clock,

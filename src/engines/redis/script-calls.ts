@@ -40,7 +40,10 @@ interface ReleaseContext extends CallContext {
 export interface LockScripts {
   acquire(keys: LockKeys, claim: Claim, context: AcquireContext): ScriptCall
   release(keys: LockKeys, entry: QueueEntry, context: ReleaseContext): ScriptCall
-  renew(entries: readonly { keys: LockKeys; entry: QueueEntry }[], context: RenewContext): ScriptCall
+  renew(
+    entries: readonly { keys: LockKeys; entry: QueueEntry }[],
+    context: RenewContext,
+  ): ScriptCall
 }
 
 /** A single holder, whose identity is the value of the lock key. */

@@ -1,12 +1,13 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
-import { EngineError } from '../../core/contract/errors.ts'
+import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject } from '../../core/options/validation.ts'
 import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
+import { isWorkers } from '../../system/workers.ts'
 import { readEngineUrl } from '../shared/url-settings.ts'
 import { loadBinding } from './driver/binding.ts'
 import { SqliteEngine } from './engine.ts'
@@ -101,6 +102,11 @@ export async function connectSqlite(
 }
 
 function createEngine(given: SqliteOptions, defaultClock: Clock): SqliteEngine {
+  if (isWorkers) {
+    throw new UnsupportedError(
+      'Cloudflare Workers share no file system for SQLite. Connect to Redis or PostgreSQL.',
+    )
+  }
   checkObject('options', given)
   const text = given.path ?? ''
   const isUrl = typeof text === 'string' && /^\s*["']?sqlite:/i.test(text)

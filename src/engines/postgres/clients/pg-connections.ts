@@ -1,6 +1,7 @@
 import { UnsupportedError } from '../../../core/contract/errors.ts'
 import { loadPackage } from '../../../system/packages.ts'
 import { clearTimeout, setTimeout } from '../../../system/timers.ts'
+import { isWorkers } from '../../../system/workers.ts'
 import type { PostgresRow } from './query.ts'
 
 /** The parts of `pg.Client` that Holdfast uses on its own connections. */
@@ -78,6 +79,12 @@ export async function closeConnection(connection: PgConnection): Promise<void> {
 }
 
 export function loadPg(): Pg {
+  if (isWorkers) {
+    throw new UnsupportedError(
+      'A PostgreSQL URL needs to load pg at run time, which Cloudflare Workers cannot do. ' +
+        'Import pg and pass a pool instead: connect(new pg.Pool({ connectionString })).',
+    )
+  }
   try {
     return loadPackage('pg') as Pg
   } catch (error) {

@@ -1,3 +1,4 @@
+import { isWorkers } from '../../../system/workers.ts'
 import { TransportEvents } from './base/events.ts'
 import type {
   Reply,
@@ -178,6 +179,8 @@ export class SharedTransport extends TransportEvents implements Transport {
       database,
       address,
       selected,
+      // Another request's sockets are unusable.
+      isWorkers && this,
       ...this.#extraKey,
     ]
   }
