@@ -20,7 +20,7 @@ interface WorkerOptions {
   readonly variables?: Readonly<Record<string, string>>
 }
 
-/** Bundles a Worker with the built package and runs it in workerd, which may only reach 127.0.0.1. */
+/** Bundles a Worker with the built package and runs it in workerd, restricted to 127.0.0.1. */
 export async function startWorkerd(
   source: string,
   { date = '2026-12-01', flags = [], variables = {} }: WorkerOptions = {},

@@ -146,7 +146,7 @@ describe('other Worker configurations', () => {
   })
 
   it('refuses a kept instance even if snapshots are not bound to requests', async () => {
-    const flags = ['do_not_bind_asynclocalstorage_snapshot_to_request']
+    const flags = ['do_not_bind_asynclocalstorage_snapshot_to-request']
     const options = { ...OLDEST, flags, variables: { REDIS_URL: redis.url } }
     await using own = await startWorkerd(read('worker.mjs'), options)
     expect(await own.request('globalInstance', queryFor('url'))).toEqual(EXCLUSIVE)

@@ -48,28 +48,32 @@ export class Handshake {
 
   async #hello(name: string | null | undefined): Promise<void> {
     const args = name && VALID_CLIENT_NAME.test(name) ? [2, 'setname', name] : [2]
-    const isAccepted = await this.#tryCommand('hello', args)
+    const refusal = await this.#tryCommand('hello', args)
     this.hasHelloReply = true
-    if (isAccepted) return
+    if (refusal === undefined) return
     // The server may be about to close the connection, so check that it still responds.
     await this.#tryCommand('ping')
-    // HELLO exists since Redis 6.0, so newer servers are spared this request.
+    // The wording of Redis 5, which lacks HELLO. A proxy might not tolerate INFO.
+    if (!refusal.message.startsWith('ERR unknown command `')) return
     const info = await request(this.#connection, 'info', ['server']).catch((error: unknown) => {
       if (!(error instanceof ErrorReply)) throw error
     })
     assertSupportedVersion(String(info))
   }
 
-  /** Resolves to whether the command succeeded. Rejects on authentication and connection errors. */
-  async #tryCommand(name: string, args: readonly (string | number)[] = []): Promise<boolean> {
+  /** Resolves to the error reply, if any. Rejects on authentication and connection errors. */
+  async #tryCommand(
+    name: string,
+    args: readonly (string | number)[] = [],
+  ): Promise<ErrorReply | undefined> {
     try {
       await request(this.#connection, name, args)
-      return true
+      return undefined
     } catch (error) {
       if (!(error instanceof ErrorReply)) throw error
       const previous = this.toleratedError?.message
       this.toleratedError ??= error
-      if (!AUTH_REQUIRED.test(error.message)) return false
+      if (!AUTH_REQUIRED.test(error.message)) return error
       if (previous === undefined) throw error
       throw new ErrorReply(`${error.message} (${previous})`)
     }

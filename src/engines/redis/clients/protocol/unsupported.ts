@@ -10,7 +10,7 @@ function unsupported(problem: string, advice: string): RedisFailure {
   return new RedisFailure('other', false, problem, new ErrorWithAdvice(problem, advice))
 }
 
-/** Throws if an INFO reply is from Redis 5 or older. An old Sentinel runs no scripts, and is fine. */
+/** Throws if an INFO reply is from Redis 5 or older. Sentinels run no scripts and are exempt. */
 export function assertSupportedVersion(info: string): void {
   const version = /^redis_version:([1-5]\.\S+)/m.exec(info)?.[1]
   if (version === undefined || info.includes('redis_mode:sentinel')) return
