@@ -40,7 +40,9 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   const holdfast = await openHoldfast(url)
   const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)
   const sampling = `samples every ${duration(intervalMs)}`
-  if (!screen && !json) {
+  // Scripts expect a quiet stderr, but a text log of all locks would otherwise start with nothing.
+  const isAttended = (io.stderr as Partial<NodeJS.WriteStream>).isTTY === true
+  if (!screen && (isAttended || (!json && name === undefined))) {
     const location = visible(formatLocation(holdfast.location))
     io.stderr.write(`Watching ${location}: ${sampling}, and may miss shorter holds.\n`)
   }
