@@ -288,7 +288,7 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Returns the data of `holdfast status`: all locks, what blocks their waiters, deadlocks, jobs and
+   * Returns the data of `holdfast status`: all locks, their root blockers, deadlocks, jobs and
    * the recovery state. The locks are not read atomically. Rejects like `deadlocks`.
    */
   async status(options: StatusOptions = {}): Promise<StatusReport> {

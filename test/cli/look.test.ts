@@ -92,7 +92,7 @@ describe('show', () => {
     expect(code).toBe(0)
     expect(out).toMatch(/^x: mutex, 1 holder, 1 waiter\n\nHOST +PID +SINCE +LEFT +FENCE\n/)
     expect(out).toContain(String(first.pid))
-    expect(out).toMatch(new RegExp(`Waiting:\n.*\n1 +\\S+ +${second.pid} +patient\n$`))
+    expect(out).toMatch(new RegExp(`Waiting:\n.*\n1 +\\S+ +${second.pid} +patient +\\d.*\n$`))
     const json = await desk.ask(['show', 'x', '--json'])
     expect(JSON.parse(json.out)).toMatchObject({
       name: 'x',

@@ -310,7 +310,7 @@ export class ShapeError extends HoldfastError {
 
 /**
  * The call would wait forever, and did not acquire the lock. Either `onDeadlock: 'reject'` chose it
- * to end a deadlock, or a reentrant `run` needs more permits than the enclosing `run` holds, such as
+ * to end a deadlock, or a reentrant `run` needs more permits than the enclosing one holds, such as
  * a write lock inside a read lock.
  */
 export class DeadlockError extends HoldfastError {

@@ -119,7 +119,7 @@ export class DeadlockMonitor {
     const cycles = await reader.confirmedCycles(await reader.readConnected(held))
     for (const watch of due) watch.deadlock = undefined
     for (const watch of stalled) {
-      // Only a new wait can close a cycle, and its own check reports that. So an old wait backs off,
+      // Only a new wait can close a cycle, and its own check reports that. An old wait backs off,
       // unless it has to find out that it is the victim.
       if (watch.wait.rejects) continue
       watch.dueAt = nextCheck(watch.wait, now, Math.min(now - watch.since, MAX_INTERVAL_MS))

@@ -87,7 +87,7 @@ function neverGranted(locks: LockReport[], fifo: boolean, awaited: WaiterReport[
   return [...left]
 }
 
-/** Tries every subset of the waiters, and keeps the largest that are stuck and mutually dependent. */
+/** Tries every subset of waiters and keeps the largest that are stuck and mutually dependent. */
 function bruteForce(locks: LockReport[], fifo: boolean): WaiterReport[][] {
   const all = locks.flatMap(({ waiters }) => waiters)
   const waitsFor = (a: WaiterReport, b: WaiterReport) =>

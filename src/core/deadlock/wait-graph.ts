@@ -61,7 +61,7 @@ function pinnedPermits(waits: readonly Wait[]): Map<LockReport, number> {
 }
 
 /**
- * Graph reduction: lets every task finish that can, and returns the waits that remain. A cycle alone
+ * Graph reduction: lets every task finish that can, and returns the remaining waits. A cycle alone
  * proves nothing for a semaphore, because a holder outside it may free enough permits.
  */
 export function stuckWaits(waits: readonly Wait[]): Wait[] {
@@ -118,7 +118,7 @@ function sortKey({ lock, waiter }: Wait): string {
 }
 
 /**
- * Chooses the call to reject among those that allow it, preferring one that ends the whole deadlock.
+ * Chooses the call to reject among those that allow it, preferring one that ends the deadlock.
  * The choice depends on no clock and on no order of reading, so every process makes the same one.
  */
 export function chooseVictim(cycle: Cycle, fifo: boolean): WaiterReport | undefined {

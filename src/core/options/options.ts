@@ -42,7 +42,7 @@ export interface LeaseOptions {
   readonly onWaiter?: WaiterListener | undefined
   /**
    * What to do if a nested call is part of a deadlock. `warn` emits a warning and keeps waiting.
-   * With `reject`, one such call in the cycle fails with `DeadlockError`. Use it only if nested calls
+   * With `reject`, one call in the cycle fails with `DeadlockError`. Use it only if nested calls
    * are awaited, because otherwise the cycle would end by itself. Default: `warn`.
    */
   readonly onDeadlock?: 'warn' | 'reject' | undefined

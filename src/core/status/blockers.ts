@@ -14,7 +14,7 @@ export interface WaitEdge {
 }
 
 /**
- * What a chain of waits ends at, and on which lock: a deadlock, a recovery pause, or else the oldest
+ * What a chain of waits ends at, and on which lock: a deadlock, a recovery pause, or the oldest
  * holder that is not waiting itself.
  */
 export type RootBlocker =

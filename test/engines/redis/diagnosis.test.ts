@@ -160,7 +160,8 @@ describeServers('a diagnosis', (name) => {
 
     await server.call('acl', 'setuser', 'blind', ...rules, '-info', '-config', '-cluster', '-scan')
     const blind = await diagnose(as('blind'), { prefix: '' })
-    expect(told(blind)).toEqual(['note not-checked'])
+    expect(told(blind)).toEqual(['note not-checked', 'note not-checked'])
+    expect(blind[1]?.endangers).toContain('deadlock')
     for (const question of ['INFO', 'CONFIG GET', 'SCAN']) {
       expect(blind[0]?.seen).toContain(question)
     }
