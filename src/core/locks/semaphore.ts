@@ -23,16 +23,10 @@ export class Semaphore extends Lock<PermitOptions> {
 
 function parsePermits(name: string, capacity: number, options: unknown): number {
   const permits: unknown = (options as PermitOptions | undefined)?.permits ?? 1
-  const semaphore = `the capacity of semaphore ${quote(name)} (${capacity})`
-  if (typeof permits !== 'number') {
-    throw new TypeError(
-      `permits must be a number from 1 to ${semaphore}, got ${formatValue(permits)}.`,
-    )
-  }
-  if (!Number.isInteger(permits) || permits < 1 || permits > capacity) {
-    throw new RangeError(
-      `permits must be a whole number from 1 to ${semaphore}, got ${formatValue(permits)}.`,
-    )
-  }
-  return permits
+  const isNumber = typeof permits === 'number'
+  if (isNumber && Number.isInteger(permits) && permits >= 1 && permits <= capacity) return permits
+  const range = `from 1 to the capacity of semaphore ${quote(name)} (${capacity})`
+  throw isNumber
+    ? new RangeError(`permits must be a whole number ${range}, got ${formatValue(permits)}.`)
+    : new TypeError(`permits must be a number ${range}, got ${formatValue(permits)}.`)
 }
