@@ -40,7 +40,7 @@ const everything = [
 ]
 const pages = [
   ...readdirSync(root).filter((file) => file.endsWith('.md')),
-  ...filesUnder('docs', /\.md$/),
+  ...filesUnder('docs', /^(?!docs\/site\/).*\.md$/),
 ]
 
 /** A word that may not be written, and what to write instead. */

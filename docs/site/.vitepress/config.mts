@@ -1,0 +1,42 @@
+import { slug } from 'github-slugger'
+import { defineConfig } from 'vitepress'
+import { checkLinks, repositoryLinks } from './links.mts'
+import { sidebar } from './sidebar.mts'
+
+export default defineConfig({
+  title: 'Holdfast',
+  description: 'Distributed locks for TypeScript',
+  srcDir: 'pages',
+  outDir: 'dist',
+  rewrites: { 'README.md': 'index.md' },
+  markdown: {
+    // The same anchors must work in the repository and on the site.
+    anchor: { slugify: slug },
+    attrs: { disable: true },
+    languages: ['shellscript'],
+    languageAlias: { acl: 'shellscript', crontab: 'shellscript' },
+    config: repositoryLinks,
+  },
+  buildEnd: ({ outDir }) => checkLinks(outDir),
+  themeConfig: {
+    nav: [
+      { text: 'Guides', link: '/docs/guides/getting-started' },
+      { text: 'API', link: '/api/' },
+    ],
+    sidebar,
+    outline: [2, 3],
+    search: {
+      provider: 'local',
+      options: {
+        detailedView: true,
+        miniSearch: {
+          searchOptions: {
+            combineWith: 'AND',
+            // Rank the manual above the internals and the generated pages.
+            boostDocument: (id: string) => (/^\/docs\/(?!internals)/.test(id) ? 1 : 0.1),
+          },
+        },
+      },
+    },
+  },
+})

@@ -1,0 +1,36 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import type { DefaultTheme } from 'vitepress'
+
+const pages = new URL('../pages/', import.meta.url)
+const read = (path: string): string => readFileSync(new URL(path, pages), 'utf8')
+
+function page(path: string): DefaultTheme.SidebarItem {
+  const title = /^# (.+)$/m.exec(read(path))?.[1] ?? path
+  return { text: title.replaceAll('`', ''), link: `/${path}` }
+}
+
+/** Lists the pages of a folder in the order of the README's table of pages. */
+function folder(path: string): DefaultTheme.SidebarItem[] {
+  const readme = read('README.md')
+  return readdirSync(new URL(path, pages))
+    .map((name) => `${path}/${name}`)
+    .sort((a, b) => readme.lastIndexOf(a) - readme.lastIndexOf(b))
+    .map(page)
+}
+
+export const sidebar: DefaultTheme.SidebarItem[] = [
+  { items: [{ text: 'Overview', link: '/' }, page('docs/guarantees.md')] },
+  { text: 'Guides', collapsed: false, items: folder('docs/guides') },
+  { text: 'Engines', collapsed: false, items: folder('docs/engines') },
+  {
+    text: 'Reference',
+    collapsed: false,
+    items: [...folder('docs/reference'), page('bench/README.md'), page('CHANGELOG.md')],
+  },
+  { text: 'API', collapsed: true, items: [page('api/holdfast.md'), ...folder('api/holdfast')] },
+  {
+    text: 'Internals',
+    collapsed: true,
+    items: [page('ARCHITECTURE.md'), page('CONTRIBUTING.md'), ...folder('docs/internals')],
+  },
+]

@@ -1,0 +1,57 @@
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { Converter, ReflectionKind } from 'typedoc'
+
+const { paths } = JSON.parse(readFileSync('../../tsconfig.json', 'utf8')).compilerOptions
+
+/** @type {Map<string, string>} The import path of each entry point, by source file. */
+const importPaths = new Map(
+  Object.entries(paths).map(([name, [source]]) => [resolve('../..', source), name]),
+)
+
+/**
+ * Names each module by its import path instead of its source folder.
+ * @param {import('typedoc').Application} app
+ */
+function nameModules(app) {
+  app.converter.on(Converter.EVENT_RESOLVE_BEGIN, (context) => {
+    for (const module of context.project.getChildrenByKind(ReflectionKind.Module)) {
+      module.name = importPaths.get(
+        resolve(context.getSymbolFromReflection(module).valueDeclaration.fileName),
+      )
+    }
+  })
+}
+
+export default {
+  entryPoints: [...importPaths.keys()],
+  name: 'API reference',
+  tsconfig: '../../tsconfig.build.json',
+  readme: 'none',
+  out: 'pages/api',
+  sort: ['source-order'],
+  disableGit: true,
+  disableSources: true,
+  excludeInternal: true,
+  excludePrivate: true,
+  validation: {
+    notExported: false,
+    invalidLink: true,
+    notDocumented: true,
+  },
+  requiredToBeDocumented: ['Class', 'Interface', 'Function', 'TypeAlias', 'Variable', 'Method'],
+  skipErrorChecking: true,
+  treatWarningsAsErrors: true,
+  plugin: ['typedoc-plugin-markdown', nameModules],
+  router: 'module',
+  entryFileName: 'index',
+  modulesFileName: 'index',
+  hidePageHeader: true,
+  hideBreadcrumbs: true,
+  useCodeBlocks: true,
+  parametersFormat: 'table',
+  interfacePropertiesFormat: 'table',
+  classPropertiesFormat: 'table',
+  sanitizeComments: true,
+  excludeExternals: true,
+}
