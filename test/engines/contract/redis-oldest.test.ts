@@ -10,6 +10,7 @@ describe('the oldest supported Redis', { tags: ['redis-6.0'] }, () => {
   })
   afterAll(() => server.stop())
   engineContract({
+    records: true,
     describe,
     it: it.concurrent,
     name: 'redis (6.0)',

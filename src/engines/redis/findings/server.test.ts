@@ -18,6 +18,14 @@ describe('the version of a server', () => {
   })
 })
 
+it.each([
+  ['6.2.6', ['second-primary']],
+  ['7.0.15', []],
+])('relies on min-replicas-to-write only if scripts obey it: %s', (version, codes) => {
+  const info = parseInfo(`redis_version:${version}\r\nrole:master\r\nmin_slaves_good_slaves:1\r\n`)
+  expect(serverFindings(info, 'sentinel').map(({ code }) => code)).toEqual(codes)
+})
+
 describe('permissions.lua', () => {
   it('tries every command that a script calls', () => {
     const folder = new URL('../lua/', import.meta.url)

@@ -137,8 +137,7 @@ function checkReplicas(
     }
   }
   // If all replicas confirm each grant, any of them can be promoted safely.
-  if (connected <= required || waitsAfterFailover || info.has('min_slaves_good_slaves'))
-    return undefined
+  if (connected <= required || waitsAfterFailover || enforcesMinReplicas(info)) return undefined
   return {
     code: 'asynchronous-replicas',
     severity: 'note',
@@ -152,18 +151,26 @@ function checkReplicas(
   }
 }
 
+/** Redis 6 lets scripts write regardless of `min-replicas-to-write`. */
+function enforcesMinReplicas(info: Info): boolean {
+  return info.has('min_slaves_good_slaves') && !info.get('redis_version')?.startsWith('6.')
+}
+
 /** Either setting stops an old primary from granting once its replicas have left. */
 function checkSplitBrain(info: Info, topology: string, required: number): Finding | undefined {
   if (topology !== 'sentinel' || info.get('role') !== 'master') return undefined
-  if (required > 0 || info.has('min_slaves_good_slaves')) return undefined
+  if (required > 0 || enforcesMinReplicas(info)) return undefined
   return {
     code: 'second-primary',
     severity: 'warning',
-    seen: 'min-replicas-to-write is 0, and replicas.min is not set.',
+    seen: info.has('min_slaves_good_slaves')
+      ? 'Redis 6 ignores min-replicas-to-write in scripts, and replicas.min is not set.'
+      : 'min-replicas-to-write is 0, and replicas.min is not set.',
     endangers:
       'A primary that comes back after a failover grants locks beside the new one, until the ' +
       'Sentinels make it a replica: two holders at once.',
-    advice: 'Set replicas.min, or min-replicas-to-write on every server; check fences.',
+    advice:
+      'Set replicas.min, or min-replicas-to-write on every server (Redis 7 or newer); check fences.',
   }
 }
 
