@@ -131,3 +131,25 @@ it('validates its arguments even on a hit', async () => {
   await expect(mutex.getOrCreate({ get } as never)).rejects.toThrow('create must be a function')
   await expect(mutex.getOrCreate({ get, create: get }, { ttlMs: 1 })).rejects.toThrow(RangeError)
 })
+
+it('falls back in an outage or after a timeout', async () => {
+  const { clock, process, mutex, source } = setUp()
+  const withFallback = { ...source, fallback: (error: Error) => error.name }
+  const offline = process({ plan: [{ refuse: 1 }] }).holdfast.mutex('m')
+  await mutex.acquire()
+  const calls = [
+    offline.getOrCreate(withFallback),
+    offline.getOrCreate(withFallback, { timeoutMs: 50 }),
+    mutex.getOrCreate(withFallback, { timeoutMs: 50 }),
+  ]
+  await clock.advance(20_000)
+  expect(await Promise.all(calls)).toEqual(['EngineError', 'EngineError', 'AcquireTimeoutError'])
+  expect(source.create).not.toHaveBeenCalled()
+})
+
+it('does not fall back once create has started', async () => {
+  const { mutex } = setUp()
+  const create = () => mutex.run(() => 'nested', { timeoutMs: 0 })
+  const call = mutex.getOrCreate({ get: () => undefined, create, fallback: () => 'fallback' })
+  await expect(call).rejects.toMatchObject(TIMEOUT)
+})

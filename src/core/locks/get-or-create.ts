@@ -1,6 +1,6 @@
 import { Acquisition } from '../acquire/acquire.ts'
 import type { Timer } from '../contract/clock.ts'
-import { AcquireTimeoutError } from '../contract/errors.ts'
+import { AcquireTimeoutError, EngineError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
@@ -21,6 +21,11 @@ export interface ValueSource<T> {
   readonly get: () => T | null | undefined | PromiseLike<T | null | undefined>
   /** Creates the value under the lock, stores it where `get` finds it, and returns it. */
   readonly create: (lease: Lease) => T | PromiseLike<T>
+  /**
+   * Supplies the value without the lock, if the wait times out or the engine fails. Each caller
+   * runs its own, so it suits a cache fill but not a token refresh. By default, the call rejects.
+   */
+  readonly fallback?: ((error: Error) => T | PromiseLike<T>) | undefined
 }
 
 /** The calls in progress, by lock name. */
@@ -35,6 +40,7 @@ export async function getOrCreate<T>(
   checkObject('source', source)
   checkFunction('get', source.get)
   checkFunction('create', source.create)
+  if (source.fallback !== undefined) checkFunction('fallback', source.fallback)
   // Invalid options must not go unnoticed until the first miss.
   leaseSettings(options, runtime.defaults)
   runtime.warnUnknownOptions(options, OPTIONS.acquire)
@@ -48,6 +54,7 @@ export async function getOrCreate<T>(
     timeoutMs === 0 ? new CallGroup(lock, () => undefined) : sharedGroup(lock, throughOutages)
   // Joining before the read lets a slow read share a value that is created in the meantime.
   group.join()
+  let failure: Error
   try {
     const get = () => abortable(signal, () => source.get())
     const stored = await get()
@@ -56,10 +63,14 @@ export async function getOrCreate<T>(
     if ('value' in outcome) return outcome.value as T
     const late = await get()
     if (isPresent(late)) return late
-    throw outcome.timeout
+    failure = outcome.failure
   } finally {
     group.leave()
   }
+  // The group has been left, so later calls try the lock again during a slow fallback.
+  const { fallback } = source
+  if (fallback === undefined) throw failure
+  return await abortable(signal, () => fallback.call(source, failure))
 }
 
 function sharedGroup(lock: Lock, throughOutages: boolean): CallGroup {
@@ -76,7 +87,7 @@ function isPresent<T>(value: T | null | undefined): value is T {
   return value !== undefined && value !== null
 }
 
-type Outcome = { readonly value: unknown } | { readonly timeout: Error }
+type Outcome = { readonly value: unknown } | { readonly failure: Error }
 
 interface Waiter {
   readonly source: ValueSource<unknown>
@@ -119,7 +130,7 @@ class CallGroup {
       if (timeoutMs === 0 || timeoutMs === Number.POSITIVE_INFINITY) return
       timer = this.#lock.runtime.clock.setTimer(
         () => {
-          if (this.#creator !== waiter) resolve({ timeout: this.#timeoutError(timeoutMs) })
+          if (this.#creator !== waiter) resolve({ failure: this.#timeoutError(timeoutMs) })
         },
         timeoutMs,
         true,
@@ -152,8 +163,9 @@ class CallGroup {
     try {
       return { value: await this.#lock.run(work, asChecked({ ...options, timeoutMs, signal })) }
     } catch (error) {
-      if (this.#creator !== undefined || !(error instanceof AcquireTimeoutError)) throw error
-      return { timeout: error }
+      const isUnavailable = error instanceof AcquireTimeoutError || error instanceof EngineError
+      if (this.#creator !== undefined || !isUnavailable) throw error
+      return { failure: error }
     }
   }
 

@@ -136,7 +136,7 @@ class RespConnection implements Connection {
         return await request(this, 'ssubscribe', [channel])
       } catch (error) {
         // A Redis 6 Cluster has no sharded channels, and its scripts use PUBLISH.
-        if (!/^ERR unknown command/.test(messageOf(error))) throw error
+        if (!messageOf(error).startsWith('ERR unknown command')) throw error
         this.#messageType = 'message'
       }
     }
