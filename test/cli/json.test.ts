@@ -42,10 +42,12 @@ async function holder(...args: string[]): Promise<Run> {
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   run: ['run', 'x', '-v', '--json', '--', 'true'],
   elect: ['elect', 'boss', '-v', '--json', '--', 'true'],
+  status: ['status', '--json'],
   list: ['list', '--json'],
   show: ['show', 'held', '--json'],
   watch: ['watch', '--json'],
   ui: ['ui', '--json'],
+  jobs: ['jobs', '--json'],
   release: ['release', 'held', '--force', '--yes', '--json'],
   recovery: ['recovery', '--json'],
   doctor: ['doctor', '--json'],
@@ -67,7 +69,9 @@ describe('--json', () => {
     for (const name of names.filter((one) => !['watch', 'ui', 'release'].includes(one))) {
       const { code, out, err } = await desk.holdfast(CALLS[name] ?? []).end()
       expect({ name, code }).toEqual({ name, code: 0 })
-      expect(objects(out).length + objects(err).length).toBeGreaterThan(name === 'doctor' ? -1 : 0)
+      expect(objects(out).length + objects(err).length).toBeGreaterThan(
+        ['doctor', 'jobs'].includes(name) ? -1 : 0,
+      )
     }
     const watch = desk.holdfast([...(CALLS['watch'] ?? [])])
     await until(() => watch.out.includes('held'), { what: 'the lock to be told' })
@@ -131,7 +135,8 @@ describe('--json', () => {
 
   it('tells an engine that cannot be reached as an object', async () => {
     desk.url = `redis://127.0.0.1:${await freePort()}`
-    for (const name of names) {
+    // ui keeps serving, and shows the outage on its page.
+    for (const name of names.filter((one) => one !== 'ui')) {
       const call = CALLS[name] ?? []
       // These write to the very descriptors of their process.
       const isOwn = name === 'run' || name === 'elect'
