@@ -197,6 +197,7 @@ class Laboratory {
       const fault = open[Math.floor(this.#random() * open.length)]
       if (fault === undefined) return
       this.#left.set(fault, (this.#left.get(fault) ?? 0) - 1)
+      if (waits(this.#scenario) && this.#strikes.length % 2 === 0) await this.#serveQueues(locks)
       const called = moment()
       const struck = await fault.strike(this.#scene(locks))
       if (struck === undefined) {
@@ -212,6 +213,13 @@ class Laboratory {
       // Most faults find the locks at work; some come while others are being got over.
       if (this.#random() < 0.8) await this.#recovered(locks, until)
       await wait(this.#random() * this.#scenario.gapMs)
+    }
+  }
+
+  /** Recovery pauses in a row would outlast the workers' timeout, so allow each worker a turn. */
+  async #serveQueues(locks: readonly string[]): Promise<void> {
+    for (let turn = 0; turn < this.#scenario.processes; turn++) {
+      await this.#recovered(locks, moment())
     }
   }
 
