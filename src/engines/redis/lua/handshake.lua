@@ -62,7 +62,7 @@ local function is_continuous(other_replid, other_run_id)
   return other_replid == replid or other_run_id == run_id and not previous_replid
 end
 
--- A restart from a snapshot also restores a previous ID. Since Redis 7.0, the statistics show if the
+-- A restart from a snapshot also restores a previous ID. Since Redis 7.0, statistics show if the
 -- server has neither replicated nor changed its role. A Cluster node can do that without a command.
 local function may_be_promoted()
   if not previous_replid then return false end
