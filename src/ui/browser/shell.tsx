@@ -1,5 +1,5 @@
 import type { ComponentChildren, VNode } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useLocation } from 'wouter-preact'
 import type { Counts, Meta } from '../protocol/views.ts'
 import { Icon, type IconName } from './components/icon.tsx'
@@ -25,7 +25,7 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
   const [failure, setFailure] = useState<string>()
   const [isPaused, setPaused] = useState(false)
   const main = useRef<HTMLElement>(null)
-  useEffect(() => {
+  useLayoutEffect(() => {
     // The shell lives as long as the document, so the listeners are never removed.
     addEventListener('keydown', focusSearch)
     addEventListener('hashchange', () => {

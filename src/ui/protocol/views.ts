@@ -163,7 +163,7 @@ export interface Risk {
 /** The data of each page. */
 export interface Views {
   readonly overview: {
-    readonly deadlocks: Page<readonly DeadlockStep[]>
+    readonly deadlocks: Page<Page<DeadlockStep>>
     readonly longWaits: Page<LockSummary>
     readonly jobs: Page<Job>
     readonly recovery: { readonly remainingMs: number; readonly scope: string } | null

@@ -43,7 +43,11 @@ export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query
     )
     return {
       recovery: snapshot.recovery,
-      deadlocks: page(snapshot.deadlocks, '0', OVERVIEW_SIZE),
+      deadlocks: page(
+        snapshot.deadlocks.map((steps) => page(steps, '0', OVERVIEW_SIZE)),
+        '0',
+        OVERVIEW_SIZE,
+      ),
       longWaits: page(queues.filter(isLongWait), '0', OVERVIEW_SIZE),
       jobs: page(snapshot.jobs.filter(isUnhealthy), '0', OVERVIEW_SIZE),
       queues: queues.slice(0, OVERVIEW_SIZE),

@@ -26,7 +26,8 @@ describe('examples/ui', () => {
   async function signInAndRelease(file: string, url: string, suffix = ''): Promise<void> {
     await using holdfast = await connect(url, { ttlMs: 600_000, requestTimeoutMs: 60_000 })
     const { fence } = await holdfast.mutex('report').acquire()
-    await using program = new Program(file, [url, '0'], { ADMIN_PASSWORD: 'sesame' })
+    const args = [`${url}?requestTimeoutMs=60000&commandTimeoutMs=30000`, '0']
+    await using program = new Program(file, args, { ADMIN_PASSWORD: 'sesame' })
     const [, link = ''] = await program.said(/^listening on (\S+)/, 90_000)
     const post = { method: 'POST', headers: { origin: new URL(link).origin } }
     expect((await fetch(`${link}?resource=locks`)).status).toBe(401)

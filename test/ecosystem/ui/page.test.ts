@@ -3,12 +3,12 @@
 // @module-tag redis
 import { fileURLToPath } from 'node:url'
 import { connect, type Holdfast } from 'holdfast'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, assert, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Desk, type Run, until } from '../../cli/support.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { forceRelease, see, useBrowser, violations, visit } from './browser.ts'
 
-const PATIENT = { ttlMs: 600_000, requestTimeoutMs: 60_000 }
+const LONG_TIMEOUTS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
 const open = useBrowser()
 const desk = new Desk()
 let server: RunningServer
@@ -22,7 +22,10 @@ afterAll(async () => {
 })
 
 async function startUi(url: string, ...flags: string[]): Promise<{ run: Run; link: string }> {
-  const run = desk.holdfast(['ui', '--interval=300ms', ...flags], { HOLDFAST_URL: url })
+  const timeouts = ['--request-timeout=60s', '--command-timeout=30s']
+  const run = desk.holdfast(['ui', '--interval=300ms', ...timeouts, ...flags], {
+    HOLDFAST_URL: url,
+  })
   return { run, link: await until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' }) }
 }
 
@@ -31,7 +34,7 @@ async function setUp(
   url: string,
   ...flags: string[]
 ): Promise<{ holdfast: Holdfast; link: string }> {
-  const holdfast = await connect(url, PATIENT)
+  const holdfast = await connect(url, LONG_TIMEOUTS)
   const { run, link } = await startUi(url, ...flags)
   onTestFinished(async () => {
     run.kill('SIGTERM')
@@ -47,12 +50,7 @@ describe('an incident in three processes', () => {
   beforeAll(async () => {
     const script = fileURLToPath(new URL('incident.mjs', import.meta.url))
     const start = (label: string) => desk.run(process.execPath, [script, server.url, label])
-    const ui = await startUi(
-      server.url,
-      '--allow-force-release',
-      '--long-wait=1s',
-      '--request-timeout=60s',
-    )
+    const ui = await startUi(server.url, '--allow-force-release', '--long-wait=1s')
     runs = {
       reporting: start('reporting'),
       billing: start('billing'),
@@ -178,11 +176,7 @@ describe('an incident in three processes', () => {
 })
 
 it('spares a holder that acquired the lock while the confirmation was open', async () => {
-  const { holdfast, link } = await setUp(
-    `${server.url}/1`,
-    '--allow-force-release',
-    '--request-timeout=60s',
-  )
+  const { holdfast, link } = await setUp(`${server.url}/1`, '--allow-force-release')
   const first = await holdfast.mutex('report').acquire()
   const page = await open(`${link}#/locks/report`)
   await page.getByRole('button', { name: 'Force release…' }).click()
@@ -195,6 +189,19 @@ it('spares a holder that acquired the lock while the confirmation was open', asy
   expect((await holdfast.inspect('report'))?.holders).toMatchObject([{ fence: second.fence }])
   await forceRelease(page)
   expect(await holdfast.inspect('report')).toBeNull()
+})
+
+it('draws a task that waits for its own lock as a loop', async () => {
+  const { holdfast, link } = await setUp(`${server.url}/4`)
+  const pool = holdfast.semaphore('pool', { capacity: 1 })
+  pool.run(() => pool.acquire()).catch(() => {})
+  const page = await open(`${link}#/blocking`)
+  const loop = await page.locator('g.danger .edge').boundingBox()
+  const node = await page.locator('.node').boundingBox()
+  assert(loop && node)
+  expect(loop.x).toBeGreaterThan(node.x)
+  expect(loop.x + loop.width).toBeLessThan(node.x + node.width)
+  expect(loop.y + loop.height).toBeGreaterThan(node.y + node.height + 20)
 })
 
 it('shows any name or label as text, and is read-only by default', async () => {
@@ -254,7 +261,7 @@ it('sends no password, identity, foreign value or stored result, and nothing wit
 it('shows outages of the engine and of its own server', async () => {
   await using own = await startServer()
   await own.kill()
-  const { run, link } = await startUi(own.url, '--request-timeout=1s')
+  const { run, link } = await startUi(own.url, '--request-timeout=1s', '--command-timeout=1s')
   const page = await open(link)
   await see(page, 'Engine unreachable', '[role=alert]')
   await see(page, 'No data yet')
@@ -275,7 +282,7 @@ it('shows outages of the engine and of its own server', async () => {
 })
 
 it('searches 10,000 locks with small replies and a small document', async () => {
-  const { holdfast, link } = await setUp(`${server.url}/3`, '--request-timeout=60s')
+  const { holdfast, link } = await setUp(`${server.url}/3`)
   for (let tenant = 0; tenant < 100; tenant++) {
     await Promise.all(
       Array.from({ length: 100 }, (_, n) => holdfast.mutex(`t${tenant}:${n}`).acquire()),

@@ -152,7 +152,21 @@ function place({ locks, waits }: Graph, rankdir: 'LR' | 'TB') {
     placed.setEdge(sourceId(wait), lockId(wait.to), { ...LABEL_SIZE, labelpos: 'c' })
   }
   layout(placed)
+  for (const { v, w } of placed.edges()) {
+    if (v === w) placed.edge(v, w).points = loop(placed.node(v), placed.edge(v, w), rankdir)
+  }
   return placed
+}
+
+/** For a task that waits for its own lock. dagre places the label, but misplaces the points. */
+function loop({ x, y }: Point, label: Point, rankdir: 'LR' | 'TB'): Point[] {
+  const [bottom, right] = [y + LOCK_SIZE.height / 2, x + LOCK_SIZE.width / 2]
+  return [-1, -1, 1, 1].map((side, index) => {
+    const isEnd = index === 0 || index === 3
+    return rankdir === 'LR'
+      ? { x: x + 80 * side, y: isEnd ? bottom : label.y }
+      : { x: isEnd ? right : label.x, y: y + 26 * side }
+  })
 }
 
 /** Rounds the corners of a polyline. */

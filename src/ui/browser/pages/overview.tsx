@@ -142,10 +142,11 @@ function More({
   )
 }
 
-function Deadlock({ steps }: { steps: readonly DeadlockStep[] }): VNode {
+function Deadlock({ steps }: { steps: Page<DeadlockStep> }): VNode {
+  const hidden = steps.total - steps.items.length
   return (
     <Notice tone="danger" icon="cycle" title="Deadlock">
-      {steps.map((step, index) => (
+      {steps.items.map((step, index) => (
         <p key={index}>
           <OwnerLink owner={step} />{' '}
           {step.holds.length > 0 && (
@@ -156,6 +157,7 @@ function Deadlock({ steps }: { steps: readonly DeadlockStep[] }): VNode {
           waits for <LockLink name={step.waitsFor} /> <CallSite owner={step} />
         </p>
       ))}
+      {hidden > 0 && <p class="muted">and {count(hidden, 'more task')}</p>}
     </Notice>
   )
 }

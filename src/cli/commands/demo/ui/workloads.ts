@@ -16,6 +16,11 @@ const work =
 
 const times = (count: number, task: Task): Task[] => Array.from({ length: count }, () => task)
 
+async function thenRest(problem: Promise<void>): Promise<void> {
+  await Promise.allSettled([problem])
+  await sleep(CALM_MS)
+}
+
 const lead: Task = async (holdfast) => {
   await holdfast.election('leader:scheduler').campaign()
   await sleep(2 ** 31 - 1)
@@ -28,19 +33,18 @@ function transfer(from: string, to: string): Task {
       while ((await holdfast.inspect(to)) === null) await sleep(200, undefined, { signal })
       await holdfast.mutex(to).run(work(300), { signal })
     }
-    await holdfast
-      .mutex(from)
-      .run(nested, { maxHoldMs: PROBLEM_MS })
-      .finally(() => sleep(CALM_MS))
+    await thenRest(holdfast.mutex(from).run(nested, { maxHoldMs: PROBLEM_MS }))
   }
 }
 
 function job(name: string, periodMs: number, failureRate: number): Task {
-  return (holdfast) =>
-    oncePer(holdfast.mutex(name), periodMs, async (lease) => {
+  return async (holdfast) => {
+    await sleep(periodMs - (Date.now() % periodMs))
+    await oncePer(holdfast.mutex(name), periodMs, async (lease) => {
       await work(400)(lease)
       if (Math.random() < failureRate) throw new Error('The rates API replied with status 502.')
-    }).finally(() => sleep(periodMs - (Date.now() % periodMs)))
+    })
+  }
 }
 
 /** The processes of an imaginary shop, by label. Each runs its tasks concurrently, in a loop. */
@@ -62,11 +66,7 @@ export const WORKLOADS: Readonly<Record<string, readonly Task[]>> = {
     lead,
   ],
   reporting: [
-    (holdfast) =>
-      holdfast
-        .mutex('ledger:export')
-        .run(work(PROBLEM_MS))
-        .finally(() => sleep(CALM_MS)),
+    (holdfast) => thenRest(holdfast.mutex('ledger:export').run(work(PROBLEM_MS))),
     (holdfast) => holdfast.readWriteLock('catalog:products').write.run(work(500)),
     job('job:sync-rates', 8000, 0.4),
     lead,
