@@ -44,7 +44,9 @@ describe('the packed package', () => {
     const strange = packed.filter(
       (path) => !/^dist\/.+\.([cm]?js|d\.[cm]ts|1|sh)$/.test(path) && !pages.test(path),
     )
-    expect(strange).toEqual(['dist/cli/THIRD-PARTY-LICENSES.md'])
+    expect(strange).toEqual(
+      ['cli', 'schedule', 'ui'].map((part) => `dist/${part}/THIRD-PARTY-LICENSES.md`),
+    )
     expect(packed).toEqual(
       expect.arrayContaining([
         'README.md',
