@@ -58,7 +58,7 @@ const otherwise: Readonly<Record<string, string>> = {
   'docs/internals/postgres.md sh': 'the campaign in test/engines/postgres/recovery',
   'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
-  'README.zh-CN.md python': 'run by recipes.test.ts',
+  'docs/guides/migrating.zh-CN.md python': 'run by recipes.test.ts',
   'CONTRIBUTING.md sh': 'the scripts of package.json; the test below knows their names',
   'bench/README.md sh': 'the scripts of package.json; the test below knows their names',
   'docs/engines/redis-permissions.md acl':

@@ -16,7 +16,12 @@ const LATER = 'try again later'
 const programs = [
   { page: 'docs/guides/migrating.md', language: 'sh', mine: MINE, later: LATER },
   { page: 'docs/guides/migrating.md', language: 'python', mine: MINE, later: LATER },
-  { page: 'README.zh-CN.md', language: 'python', mine: '轮到我了', later: '别人正在做' },
+  {
+    page: 'docs/guides/migrating.zh-CN.md',
+    language: 'python',
+    mine: '轮到我了',
+    later: '别人正在做',
+  },
 ] as const
 
 type Program = (typeof programs)[number]

@@ -4,9 +4,9 @@ import { dirname, join } from 'node:path'
 import { expect } from 'vitest'
 import { cleanEnvironment, doors, root, run } from './packed.ts'
 
-/** Every TypeScript block of the README, in both languages, is a module of its own. */
+/** Every TypeScript block of the READMEs and the first guide is a module of its own. */
 function readmeExamples(): string[] {
-  return ['README.md', 'README.zh-CN.md'].flatMap((name) => {
+  return ['README.md', 'README.zh-CN.md', 'docs/guides/getting-started.md'].flatMap((name) => {
     const readme = readFileSync(join(root, name), 'utf8').replaceAll('\r\n', '\n')
     return [...readme.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code]) => code ?? '')
   })
