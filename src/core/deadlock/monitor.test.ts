@@ -271,3 +271,10 @@ it('removes a probe of a large all() whose reply was lost', async () => {
   expect(release).toHaveBeenCalledOnce()
   expect(release.mock.calls[0]![0].identity).not.toBe(waiter!.identity)
 })
+
+it('judges a waiter by its own capacity', async () => {
+  const { clock, p, nest } = world(REJECT)
+  const call = nest(p.semaphore('api', { capacity: 2 }), p.semaphore('api', { capacity: 1 }))
+  await clock.advance(1500)
+  expect(call.error).toBeInstanceOf(DeadlockError)
+})

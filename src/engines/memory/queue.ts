@@ -9,7 +9,6 @@ import type {
   Shape,
 } from '../../core/contract/engine.ts'
 import type { QueueStatus } from '../shared/queue-status.ts'
-import { waiterDetails } from '../shared/waiter-details.ts'
 import { type Waiter, WaiterList } from './waiter-list.ts'
 
 /** Everything that an operation needs from outside. The queue reads no clock and does no I/O. */
@@ -143,11 +142,7 @@ export class LockQueue {
   }
 
   /** Cooldowns are reported as holders with an empty identity. */
-  inspect(
-    name: string,
-    nowMs: number,
-    options?: InspectOptions & { nowMicros: number },
-  ): LockState | null {
+  inspect(name: string, nowMs: number, options?: InspectOptions): LockState | null {
     if (this.isEmpty) return null
     const describe = ({ entry, fence, grantedAt, expiresAt }: Holder): HolderState => ({
       identity: entry.identity,
@@ -165,11 +160,12 @@ export class LockQueue {
     const { capacity } = this.shape
     const waiters = this.#waiters.all
       .slice(0, options?.maxWaiters ?? MAX_WAITERS_REPORTED)
-      .map(({ entry: { identity, permits, about, shape }, ticket }) => ({
+      .map(({ entry: { identity, permits, about, shape }, joinedAt }) => ({
         identity,
         permits,
         about,
-        ...(options && waiterDetails(ticket, options.nowMicros, shape.capacity, capacity)),
+        ...(options && { waitedMs: Math.round(nowMs - joinedAt) }),
+        ...(options && shape.capacity !== capacity && { capacity: shape.capacity }),
       }))
     return { name, ...this.shape, holders, waiters, waiting: this.#waiters.all.length }
   }
@@ -213,7 +209,7 @@ export class LockQueue {
     const ticket = claim.ticket ?? Math.max(this.#lastTicket + 1, nowMicros)
     this.#lastTicket = Math.max(this.#lastTicket, ticket)
     const expiresAt = nowMs + claim.waitTtlMs
-    this.#waiters.add({ entry: claim, ticket, expiresAt })
+    this.#waiters.add({ entry: claim, ticket, joinedAt: nowMs, expiresAt })
     this.#trackExpiry(expiresAt)
   }
 

@@ -154,11 +154,7 @@ export class MemoryStore {
     if (lock === undefined) return null
     return this.#apply(name, lock, (context) => {
       lock.queue.advance(context)
-      return lock.queue.inspect(
-        name,
-        context.nowMs,
-        options && { ...options, nowMicros: context.nowMicros },
-      )
+      return lock.queue.inspect(name, context.nowMs, options)
     })
   }
 

@@ -3,6 +3,8 @@ import type { QueueEntry } from '../../core/contract/engine.ts'
 export interface Waiter {
   readonly entry: QueueEntry
   readonly ticket: number
+  /** On the engine's clock. Tickets follow the wall clock even if that one is simulated. */
+  readonly joinedAt: number
   expiresAt: number
 }
 
