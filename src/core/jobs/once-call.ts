@@ -29,6 +29,8 @@ export interface OnceRequest {
   readonly keepMs: number
   readonly fingerprint: string | undefined
   readonly settings: LeaseSettings
+  /** Captured early, because the entry is created after the caller's stack is gone. */
+  readonly callSite: string | undefined
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly throughOutages: boolean
@@ -121,8 +123,8 @@ export class OnceCall implements Contender {
   /** Resolves to the stored result, or to a lease under which there is none. */
   async #acquire(timeoutMs: number): Promise<string | Lease> {
     const runtime = this.#runtime
-    const { key, settings, signal, throughOutages } = this.#request
-    const entry = runtime.createEntry({ name: key, shape: SHAPE, permits: 1, settings })
+    const { key, settings, callSite, signal, throughOutages } = this.#request
+    const entry = runtime.createEntry({ name: key, shape: SHAPE, permits: 1, settings, callSite })
     const onStart = (acquisition: Contender): void => {
       this.#acquisition = acquisition
     }

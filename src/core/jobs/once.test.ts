@@ -74,6 +74,14 @@ describe('once', () => {
     expect(work).not.toHaveBeenCalled()
   })
 
+  it('records its call site while the caller is on the stack', async () => {
+    const { a } = setUp()
+    const capture = vi.spyOn(a.runtime, 'captureCallSite').mockReturnValue('app.ts:1:1')
+    const call = a.once('k', () => a.inspect('k'), { recordCallSite: true })
+    capture.mockReturnValue(undefined)
+    expect((await call)?.holders[0]?.about.callSite).toBe('app.ts:1:1')
+  })
+
   it('nests for other keys, and rejects instead of waiting for itself', async () => {
     const { a } = setUp()
     expect(await a.once('outer', () => a.once('inner', () => 1))).toBe(1)
