@@ -14,7 +14,7 @@ const LATER = 'try again later'
 
 /** Programs that stay on the recipe, and what they say when they have the lock and when not. */
 const programs = [
-  { page: 'docs/guides/migrating.md', language: 'sh', mine: MINE, later: LATER },
+  { page: 'docs/internals/compatibility-layers.md', language: 'sh', mine: MINE, later: LATER },
   { page: 'docs/guides/migrating.md', language: 'python', mine: MINE, later: LATER },
   {
     page: 'docs/guides/migrating.zh-CN.md',

@@ -26,7 +26,7 @@ interface QuittableClient {
 
 /**
  * The API of `redlock` 5, on one client or a quorum of 3, 5, 7 or 9. It uses the same keys as the
- * original library, so the two exclude each other. docs/guides/migrating.md lists the differences.
+ * original library, so the two exclude each other. The migration guide covers the differences.
  *
  * @example
  * ```ts
