@@ -34,9 +34,28 @@ export function writePage(folder, names) {
 }
 
 function page(results) {
-  const lines = ['# Results', '', ...summary(results), '']
+  const lines = ['# Results', '', introduction(results), '']
   for (const result of results) lines.push(...section(result))
+  lines.push('## Targets', '', ...summary(results))
   return `${lines.join('\n').trimEnd()}\n`
+}
+
+function introduction(results) {
+  const verdicts = results.flatMap((result) => result.verdicts)
+  const met = verdicts.filter((verdict) => verdict.met)
+  return (
+    'This page shows the latest recorded run of each scenario. Its figures, including sizes, ' +
+    'describe the commit named below it; "with changes" marks an uncommitted tree. ' +
+    `The runs meet ${met.length} of the project's ${verdicts.length} [targets](#targets).\n\n` +
+    'Holdfast uses its own Redis connections: "holdfast, ioredis" connects by URL and is ' +
+    'compared with raw commands on ioredis.'
+  )
+}
+
+/** Adds digits if rounding would make a missed target look met. */
+function measured(got, target, met) {
+  const bound = Number(/[\d.]+/.exec(target)?.[0])
+  return !met && Number(precise(got)) === bound ? got.toPrecision(5) : precise(got)
 }
 
 function summary(results) {
@@ -45,15 +64,16 @@ function summary(results) {
       `[${result.name}](#${result.name})`,
       what,
       reach,
-      precise(got),
+      measured(got, reach, met),
       met ? 'yes' : '**no**',
     ]),
   )
-  return markdownTable([['row', 'what', 'reach', 'got', 'reached'], ...lines])
+  return markdownTable([['scenario', 'measurement', 'target', 'result', 'met'], ...lines])
 }
 
 function section(result) {
   const { cpu, memoryGiB, system, node, server } = result.machine
+  const redis = /^(postgres|sqlite)-/.test(result.name) ? '' : `${server}, `
   return [
     `## ${result.name}`,
     '',
@@ -65,7 +85,7 @@ function section(result) {
     `![${result.title}](${result.name}.svg)`,
     '',
     `${result.date}, ${cpu}${result.cores ? ` (${result.cores})` : ''}, ${memoryGiB} GiB, ` +
-      `${system}, Node ${node}, ${server}, ` +
+      `${system}, Node ${node}, ${redis}` +
       `commit ${result.commit}, \`npm run bench -- ${result.options}--row ${result.name}\`.`,
     '',
   ]
