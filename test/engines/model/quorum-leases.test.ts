@@ -3,7 +3,7 @@ import { randomFrom, seed } from '../../support/until.ts'
 import { exploreLeases, walkLeases } from './leases-explore.ts'
 import { type LeaseConfig, type LeaseVariant, QuorumLeases } from './quorum-leases.ts'
 
-/** Two clients, three nodes. docs/engines/quorum.md names the counts for 0 and 1 faults. */
+/** Two clients, three nodes. RECORD.md names the counts for 0 and 1 faults. */
 const SMALL = { clients: 2, nodes: 3, identities: 1, variant: 'holdfast' } as const
 const FAULTS = Number(process.env['HOLDFAST_QUORUM_FAULTS'] ?? 0)
 

@@ -5,7 +5,7 @@ import type { Config, Variant } from './quorum-protocol.ts'
 
 const TWO = { clients: 2, attempts: 1, proposals: [0, 0] } as const
 
-/** What is explored to the end. docs/engines/quorum.md names these and their counts. */
+/** What is explored to the end. RECORD.md names these and their counts. */
 const CASES: Readonly<Record<string, Omit<Config, 'variant'>>> = {
   'two grants each, counters that agree': { ...TWO, attempts: 2, counters: [1, 1, 1], late: false },
   'one grant each, counters apart': { ...TWO, counters: [1, 2, 4] },

@@ -41,7 +41,9 @@ function waiting(strikes: number): Row[] {
       on
         .slice(0, 1)
         .map((each) =>
-          row(`${kind}-wait`, `${title}; waited for`, each, [kind], strikes, { options }),
+          row(`${kind}-wait`, `${title}, with a recovery pause`, each, [kind], strikes, {
+            options,
+          }),
         ),
     )
 }
@@ -95,7 +97,7 @@ function switches(kind: string, title: string, on: GroundSpec['on'], strikes: nu
  */
 function jepsen(strikes: number): Row[] {
   const more = { work: { ...work, careless: true, longShare: 0 } }
-  const title = 'read, sleep, write without looking at the lease, under stops and blocks'
+  const title = 'read, sleep, write without checking the lease, while suspended or blocked'
   return MAIN.map((on) =>
     row('read-sleep-write', title, on, ['pause-holder', 'block-holder'], strikes, more),
   )
@@ -115,18 +117,32 @@ function soaks(strikes: number): Row[] {
     (kind) => kind !== 'server-clock-back',
   )
   return [
-    row('soak', 'all that keep the data, mixed', on, strict, 2 * strikes, two),
-    row('soak-semaphore', 'the same on semaphores of 3', on, strict, 2 * strikes, shares),
+    row('soak', 'mixed faults that preserve data', on, strict, 2 * strikes, two),
+    row(
+      'soak-semaphore',
+      'mixed faults on semaphores of capacity 3',
+      on,
+      strict,
+      2 * strikes,
+      shares,
+    ),
     row(
       'soak-breaking',
-      'everything but a clock set back, mixed',
+      'all faults except a backward server clock step',
       on,
       everything,
       2 * strikes,
       two,
     ),
-    row('soak', 'all that keep the data, mixed', 'quorum', kindsOn('quorum', false), strikes, two),
-    row('soak', 'all there are, mixed', 'sqlite', kindsOn('sqlite', false), strikes, two),
-    row('soak', 'all there are, mixed', 'postgres', kindsOn('postgres', false), strikes, two),
+    row(
+      'soak',
+      'mixed faults that preserve data',
+      'quorum',
+      kindsOn('quorum', false),
+      strikes,
+      two,
+    ),
+    row('soak', 'all faults, mixed', 'sqlite', kindsOn('sqlite', false), strikes, two),
+    row('soak', 'all faults, mixed', 'postgres', kindsOn('postgres', false), strikes, two),
   ]
 }

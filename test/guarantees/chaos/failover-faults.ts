@@ -144,7 +144,7 @@ export const failoverFaults: readonly Fault[] = [
   },
   {
     kind: 'takeover',
-    title: 'replica takes over a shard without asking (CLUSTER FAILOVER TAKEOVER)',
+    title: 'replica takes over a shard without an election (CLUSTER FAILOVER TAKEOVER)',
     on: ['cluster'],
     scope: 'all',
     breaksExclusion: true,

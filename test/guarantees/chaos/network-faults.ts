@@ -112,13 +112,13 @@ export const networkFaults: readonly Fault[] = [
   {
     ...common,
     kind: 'black-hole-requests',
-    title: 'requests of a process swallowed, later delivered or dropped',
+    title: 'requests of a process held back, later delivered or dropped',
     strike: blackHole('requests'),
   },
   {
     ...common,
     kind: 'black-hole-replies',
-    title: 'replies to a process swallowed, later delivered or dropped',
+    title: 'replies to a process held back, later delivered or dropped',
     strike: blackHole('replies'),
   },
   {

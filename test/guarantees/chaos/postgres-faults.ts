@@ -111,7 +111,7 @@ export const postgresFaults: readonly Fault[] = [
   {
     ...all,
     kind: 'postgres-restart',
-    title: 'PostgreSQL is restarted in order',
+    title: 'PostgreSQL is restarted cleanly',
     furtherMs: START_MS + RECONNECT_MS,
     strike: restart('in order'),
   },
@@ -139,7 +139,7 @@ export const postgresFaults: readonly Fault[] = [
   {
     ...all,
     kind: 'endless-transaction',
-    title: 'a guarded transaction goes on for up to three leases',
+    title: 'a guarded transaction stays open for up to three TTLs',
     furtherMs: RECONNECT_MS,
     strike: endlessTransaction,
   },

@@ -88,7 +88,7 @@ export const processFaults: readonly Fault[] = [
   },
   {
     kind: 'worker-clock-ahead',
-    title: "holder's calendar clock set ahead, up to an hour",
+    title: "holder's wall clock set ahead, up to an hour",
     on: ANYWHERE,
     scope: 'group',
     needs: 'workers with clocks',
@@ -96,7 +96,7 @@ export const processFaults: readonly Fault[] = [
   },
   {
     kind: 'worker-clock-back',
-    title: "holder's calendar clock set back, up to an hour",
+    title: "holder's wall clock set back, up to an hour",
     on: ANYWHERE,
     scope: 'group',
     needs: 'workers with clocks',

@@ -45,7 +45,7 @@ const sum = (all: readonly Figures[], key: NumberKey): number =>
 
 type NumberKey = { [K in keyof Figures]: Figures[K] extends number ? K : never }[keyof Figures]
 
-const TITLE = ['fault', 'on'] as const
+const TITLE = ['fault', 'topology'] as const
 const titleOf = ({ fault, title }: Row, outcomes: readonly Outcome[]): readonly string[] => [
   `${fault}: ${title}`,
   [...new Set(outcomes.map((outcome) => outcome.title))].join(', '),
@@ -62,31 +62,31 @@ export const tables: Readonly<Record<string, Table>> = {
     head: [
       ...TITLE,
       'faults',
-      'turns',
-      'told of a loss',
-      'overlaps untold (longest)',
-      'others in, holder asleep / told',
-      'lost by the lock alone (late writes)',
-      'refused by the fence',
-      'lost behind the fence',
-      'fence falls',
+      'grants',
+      'losses reported',
+      'overlaps (longest)',
+      'takeovers: holder suspended / notified',
+      'unfenced updates lost (late writes)',
+      'rejected by fencing',
+      'fenced updates lost',
+      'token regressions',
       'leaks, hangs, crashes, unhandled, unserved',
       'seed',
-      'since',
+      'version',
     ],
     rowOf: faultsRow,
   },
   recovery: {
     head: [
       ...TITLE,
-      'measured',
+      'samples',
       'median',
-      '9 of 10',
-      'most',
-      'promised',
-      'stood still',
+      'p90',
+      'maximum',
+      'limit',
+      'longest stall',
       'seed',
-      'since',
+      'version',
     ],
     rowOf: recoveryRow,
   },
@@ -104,9 +104,9 @@ function faultsRow(row: Row, outcomes: readonly Outcome[]): RecordRow {
   return [
     ...titleOf(row, outcomes),
     String(add('strikes')),
-    String(add('turns')),
+    String(add('grants')),
     String(add('told')),
-    `${add('overlaps')}${longest}${mayOverlap ? ', may' : ''}`,
+    `${add('overlaps')}${longest}${mayOverlap ? ', allowed' : ''}`,
     `${add('overlapsAsleep')} / ${add('overlapsTold')}`,
     `${add('lostUpdates')} (${add('lateWrites')})`,
     String(add('fencedRefusals')),

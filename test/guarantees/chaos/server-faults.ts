@@ -197,7 +197,7 @@ export const serverFaults: readonly Fault[] = [
   {
     ...many,
     kind: 'permissions',
-    title: 'permission to run scripts taken away (ACL)',
+    title: 'permission to run scripts revoked (ACL)',
     strike: forAWhile(
       (connection, { random }) => {
         const rights = random() < 0.5 ? ['-evalsha', '-eval'] : ['-publish', '-@write']
