@@ -5,17 +5,17 @@ import { formatDefinitions, wrap } from './terminal/layout.ts'
 
 /** Variables that the CLI reads. */
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [
-  ['HOLDFAST_URL', 'Where the locks are, as --url. Better than --url for a URL with a password.'],
-  ['NO_COLOR', 'Write no colours, whatever its value.'],
+  ['HOLDFAST_URL', 'The default for --url. Use it to keep passwords out of the process list.'],
+  ['NO_COLOR', 'Disables colours if set to a non-empty value.'],
 ]
 
 /** Variables that `run` and `elect` set for the child process. */
 export const CHILD_ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [
   ['HOLDFAST_LOCK', 'Name of the lock.'],
-  ['HOLDFAST_HOLDER', 'Unique value of the lease, 32 hex digits.'],
-  ['HOLDFAST_FENCE', 'The fence: larger than that of every earlier holder.'],
-  ['HOLDFAST_ENGINE', 'Kind of engine, such as redis or sqlite.'],
-  ['HOLDFAST_WITHIN', 'The holders of all holdfast run around the command, outermost first.'],
+  ['HOLDFAST_HOLDER', 'Unique ID of the lease, 32 hex digits.'],
+  ['HOLDFAST_FENCE', 'Fencing token, larger than that of every earlier holder.'],
+  ['HOLDFAST_ENGINE', 'Engine name, such as redis or sqlite.'],
+  ['HOLDFAST_WITHIN', 'Lease IDs of all enclosing runs, outermost first.'],
 ]
 
 /** For example, `-w, --wait <time>`. */
@@ -27,7 +27,7 @@ function formatOption({ name, short, value }: OptionSpec): string {
 export function generalHelp(width: number): string {
   const commands = COMMAND_SPECS.map(({ name, summary }) => [name, summary] as const)
   return joinLines([
-    ...wrap('Distributed locks: leases that renew themselves, waiters in line, fences.', width),
+    ...wrap('Distributed locks with automatic renewal, queues and fencing tokens.', width),
     '',
     'Usage: holdfast <command> [options]',
     '',
@@ -37,7 +37,7 @@ export function generalHelp(width: number): string {
     'Options:',
     ...formatDefinitions(
       [
-        ['-h, --help', 'Show this help; holdfast <command> --help shows that of a command.'],
+        ['-h, --help', 'Show this help. For a command, use holdfast <command> --help.'],
         ['-v, --version', 'Show the version.'],
       ],
       width,
@@ -58,7 +58,7 @@ export function commandHelp(spec: CommandSpec, width: number): string {
     `    ${line}`,
   ])
   const environment = spec.takesCommand
-    ? ['Environment of the command:', ...formatDefinitions(CHILD_ENVIRONMENT, width), '']
+    ? ['Variables passed to the command:', ...formatDefinitions(CHILD_ENVIRONMENT, width), '']
     : []
   return joinLines([
     ...wrap(spec.summary, width),
@@ -70,7 +70,7 @@ export function commandHelp(spec: CommandSpec, width: number): string {
     ...formatDefinitions(optionRows, width),
     '',
     ...(spec.options.some(({ value }) => value === 'time')
-      ? [...wrap('A time is in seconds, or says its unit: 500ms, 30s, 5m, 1h, 1d.', width), '']
+      ? [...wrap('Times are in seconds unless they have a unit: ms, s, m, h or d.', width), '']
       : []),
     ...(spec.notes ?? []).flatMap((paragraph) => [...wrap(paragraph, width), '']),
     ...environment,
@@ -87,7 +87,7 @@ const COMMON_EXIT_CODES = ['64', '69', '70', '74']
 
 /** A command's own exit codes, merged with the general ones that apply to it. */
 export function exitCodesFor(spec: CommandSpec): readonly (readonly [string, string])[] {
-  const own = spec.exitCodes ?? (spec.takesCommand ? [] : [['0', 'Done.'] as const])
+  const own = spec.exitCodes ?? (spec.takesCommand ? [] : [['0', 'Success.'] as const])
   const isOwn = (code: string): boolean => own.some(([ownCode]) => ownCode === code)
   const common = EXIT_TABLE.filter(([code]) => {
     const applies = spec.takesCommand

@@ -8,19 +8,19 @@ export function manPage(version: string): string {
   const lines = [
     `.TH HOLDFAST 1 "" "holdfast ${roff(version)}" "Holdfast"`,
     '.SH NAME',
-    'holdfast \\- distributed locks: leases that renew themselves, waiters in line, fences',
+    'holdfast \\- distributed locks with automatic renewal, queues and fencing tokens',
     '.SH SYNOPSIS',
     ...COMMAND_SPECS.flatMap(({ usage }) => usage.map((form) => `.B holdfast ${roff(form)}\n.br`)),
     '.SH COMMANDS',
     ...COMMAND_SPECS.flatMap(commandSection),
     '.SH TIMES',
-    'A time is in seconds, or says its unit: 500ms, 30s, 5m, 1h, 1d.',
+    'Times are in seconds unless they have a unit: ms, s, m, h or d.',
     '.SH "EXIT STATUS"',
     ...EXIT_TABLE.flatMap(([code, meaning]) => item(bold(code), meaning)),
     '.SH ENVIRONMENT',
     ...ENVIRONMENT.flatMap(([name, meaning]) => item(bold(name), meaning)),
     '.PP',
-    'A command under a lock finds:',
+    'run and elect pass these variables to the command:',
     ...CHILD_ENVIRONMENT.flatMap(([name, meaning]) => item(bold(name), meaning)),
     '.SH EXAMPLES',
     ...COMMAND_SPECS.flatMap(({ examples }) => examples).flatMap(({ text, line }) => [
@@ -35,8 +35,8 @@ export function manPage(version: string): string {
     ]),
     '.SH CRON',
     roff(
-      'cron knows neither the PATH nor the profile of its user: name the folders of holdfast and ' +
-        'of node. A % ends the command there, unless a backslash stands in front of it.',
+      'cron does not load your profile, so set PATH to include the directories of holdfast ' +
+        'and node. Escape each % with a backslash, or cron ends the command there.',
     ),
     '.PP',
     '.nf',

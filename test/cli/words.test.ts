@@ -83,7 +83,7 @@ describe('the exit codes', () => {
       const words = out.slice(out.indexOf('Exit codes:')).replace(/\s+/g, ' ')
       for (const [code, meaning] of exitCodesFor(spec))
         expect(words).toContain(` ${code} ${meaning}`)
-      const own = spec.exitCodes ?? [['0', 'Done.']]
+      const own = spec.exitCodes ?? [['0', 'Success.']]
       const known = [...EXIT_TABLE, ...own].map((row) => row.join(' '))
       for (const row of exitCodesFor(spec)) expect(known).toContain(row.join(' '))
     }
@@ -95,7 +95,7 @@ describe('docs/reference/cli.md', () => {
 
   it('has the table of exit codes, and no other code', () => {
     const [table = ''] =
-      /(?<=\| code +\| meaning +\|\n\|[ -]+\|[ -]+\|\n)(\|.*\n)+/.exec(page) ?? []
+      /(?<=\| Code +\| Meaning +\|\n\|[ -]+\|[ -]+\|\n)(\|.*\n)+/.exec(page) ?? []
     const rows = table
       .trimEnd()
       .split('\n')

@@ -211,7 +211,7 @@ describe('docs/reference/diagnose.md', () => {
       return [...source.matchAll(given)].map(([, code]) => code)
     })
     const page = readFileSync(join(root, 'docs/reference/diagnose.md'), 'utf8')
-    const headings = [...page.matchAll(/^## (\S+)$/gm)].map(([, code]) => code)
+    const headings = [...page.matchAll(/^### (\S+)$/gm)].map(([, code]) => code)
     expect(new Set(headings)).toEqual(new Set(codes))
     expect(headings).toHaveLength(new Set(headings).size)
   })

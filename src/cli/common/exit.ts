@@ -18,23 +18,23 @@ export const EXIT = {
 
 /** Shown in `holdfast --help`, the man page and docs/reference/cli.md. */
 export const EXIT_TABLE: readonly (readonly [code: string, meaning: string])[] = [
-  ['0', 'Done. With run and elect: the command ended with 0.'],
+  ['0', 'Success.'],
   [
     '1',
-    'run: the lock is taken and --nonblock was given (-E changes it). show: nobody holds it or ' +
-      'waits for it. release and recovery end: you said no. jobs, doctor and demo: something is wrong.',
+    'The lock is unavailable (run --nonblock) or free (show), confirmation was declined ' +
+      '(release, recovery end), or a check failed (jobs, doctor, demo).',
   ],
-  ['64', 'Wrong usage.'],
-  ['65', 'The name is in use by another kind of lock, or by something that is no lock.'],
-  ['69', 'The engine cannot be reached or cannot be used.'],
-  ['70', 'An error inside holdfast.'],
-  ['74', 'The output of holdfast cannot be written.'],
-  ['75', 'Not granted within --wait (-E changes it).'],
-  ['79', 'The lease was lost while the command ran; the command was stopped.'],
-  ['126', 'The command cannot be executed.'],
+  ['64', 'Invalid usage.'],
+  ['65', 'The name belongs to another kind of lock or to unrelated data.'],
+  ['69', 'The engine is unreachable or unusable.'],
+  ['70', 'Internal error.'],
+  ['74', 'Output could not be written.'],
+  ['75', 'The lock was not granted within --wait.'],
+  ['79', 'The lease was lost while the command ran.'],
+  ['126', 'The command could not be executed.'],
   ['127', 'The command was not found.'],
-  ['128+n', 'Signal n ended the command, or holdfast while it waited.'],
-  ['other', "With run and elect: the command's own exit code."],
+  ['128+n', 'Signal n terminated the command or the wait.'],
+  ['other', "The command's own exit code (run, elect)."],
 ]
 
 /** An expected failure, reported as one line on stderr without a stack trace. */

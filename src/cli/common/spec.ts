@@ -41,10 +41,10 @@ const URL_OPTION: OptionSpec = {
   name: 'url',
   value: 'url',
   text:
-    'Where the locks are: redis://, valkey://, with s for TLS, with +sentinel or +cluster; ' +
-    'unix://<socket>; postgres://; sqlite:<file>; quorum:<url>,<url>,<url>. HOLDFAST_URL by ' +
-    'default; without either, a file of this user on this machine: root and others have their ' +
-    'own. sqlite://machine is one for all.',
+    'Engine URL: redis:// or valkey:// (add s for TLS, +sentinel or +cluster), ' +
+    'unix://<socket>, postgres://, sqlite:<file> or quorum:<url>,<url>,<url>. The default ' +
+    'is HOLDFAST_URL, or else a SQLite file private to this user. Use sqlite://machine to ' +
+    'share locks between all users of this machine.',
 }
 
 /** The options of every command that connects. `resolveUrl` reads them. */

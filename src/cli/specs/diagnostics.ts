@@ -2,45 +2,45 @@ import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '.
 
 export const DOCTOR: CommandSpec = {
   name: 'doctor',
-  summary: 'Check whether the engine can keep its promises.',
+  summary: 'Check the engine for configuration problems.',
   usage: ['doctor [options]'],
   description: [
-    'Looks at the settings, version, permissions, clock and speed of the engine. Each finding ' +
-      'says what it endangers and what to do.',
+    "Checks the engine's settings, version, permissions, clock and latency. Each finding " +
+      'explains the risk and how to fix it.',
   ],
   options: [...CONNECTION_OPTIONS, jsonOption('each finding'), HELP_OPTION],
   examples: [
-    { text: 'The file on this machine.', line: 'holdfast doctor' },
+    { text: 'Use the default engine.', line: 'holdfast doctor' },
     {
-      text: 'A Redis; the password stays out of the list of processes.',
+      text: 'Check Redis without exposing the password in the process list.',
       line: 'HOLDFAST_URL="rediss://app:$PASSWORD@redis.example:6379" holdfast doctor',
     },
   ],
   exitCodes: [
-    ['0', 'Nothing endangers a promise.'],
-    ['1', 'Something does.'],
+    ['0', 'No guarantee is at risk.'],
+    ['1', 'A guarantee is at risk.'],
   ],
 }
 
 export const BENCH: CommandSpec = {
   name: 'bench',
-  summary: 'Measure this engine from this machine.',
+  summary: 'Measure lock latency and throughput.',
   usage: ['bench [options]'],
   description: [
-    'Takes and releases a lock of its own, first from one process, then handed over between ' +
-      'two, and tells how long each takes and what it costs. Meant for a first impression: it ' +
-      'takes some seconds, and other work on the machine shows.',
+    'Acquires and releases a temporary lock, first in one process and then with two ' +
+      'competing. The results are a quick estimate, and are affected by other load on the ' +
+      'machine.',
   ],
   options: [
-    { name: 'seconds', value: 'n', text: 'How long each part lasts: 1 to 60, 2 by default.' },
+    { name: 'seconds', value: 'n', text: 'Duration of each scenario: 1 to 60, 2 by default.' },
     ...CONNECTION_OPTIONS,
     jsonOption('the result'),
     HELP_OPTION,
   ],
   examples: [
-    { text: 'The file on this machine.', line: 'holdfast bench' },
+    { text: 'Use the default engine.', line: 'holdfast bench' },
     {
-      text: 'A Redis, as JSON.',
+      text: 'Measure Redis and print JSON.',
       line: 'holdfast bench --url redis://localhost:6379 --json',
     },
   ],

@@ -24,11 +24,12 @@ export const LIST: CommandSpec = {
   summary: 'List the locks that are held.',
   usage: ['list [prefix] [options]'],
   description: [
-    'Prints each held lock with its holder. Locks that come and go meanwhile may be missing.',
+    'Prints each held lock with its holder. Locks acquired or released during the scan ' +
+      'may be missing.',
   ],
   options: [
     { name: 'names', text: 'Print the names only, one per line.' },
-    { name: 'waiting', text: 'Only locks that have waiters.' },
+    { name: 'waiting', text: 'List only locks that have waiters.' },
     {
       name: 'sort',
       value: 'key',
@@ -39,10 +40,10 @@ export const LIST: CommandSpec = {
     HELP_OPTION,
   ],
   examples: [
-    { text: 'All that are held.', line: 'holdfast list' },
-    { text: 'The longest queues first.', line: 'holdfast list --waiting --sort waiters' },
+    { text: 'List all held locks.', line: 'holdfast list' },
+    { text: 'List the longest queues first.', line: 'holdfast list --waiting --sort waiters' },
     {
-      text: 'Those whose names start with report:, as JSON.',
+      text: 'Filter by prefix and print JSON.',
       line: 'holdfast list report: --json',
     },
   ],
@@ -51,22 +52,22 @@ export const LIST: CommandSpec = {
 
 export const SHOW: CommandSpec = {
   name: 'show',
-  summary: 'Show who holds a lock and who waits for it.',
+  summary: 'Show the holders and waiters of a lock.',
   usage: ['show <name> [options]'],
   description: [
-    'Prints the holders with host, process, time, fence and the life left of the lease, and the ' +
-      'line of waiters. It changes nothing.',
+    "Prints each holder's host, process, hold time, fencing token and remaining TTL, " +
+      'followed by the queue of waiters. It changes nothing.',
   ],
   options: [...CONNECTION_OPTIONS, jsonOption('the lock'), HELP_OPTION],
   examples: [
-    { text: 'Who is it?', line: 'holdfast show report:daily' },
+    { text: 'Find the holder of a lock.', line: 'holdfast show report:daily' },
     {
-      text: 'The fence of the holder, in a script.',
+      text: "Read the holder's fencing token in a script.",
       line: "holdfast show report:daily --json | jq '.holders[0].fence'",
     },
   ],
   exitCodes: [
-    ['0', 'Somebody holds the lock or waits for it, or it is recovering.'],
+    ['0', 'The lock has holders or waiters, or is recovering.'],
     ['1', 'The lock is free.'],
   ],
   firstArgument: 'lock',
@@ -74,7 +75,7 @@ export const SHOW: CommandSpec = {
 
 export const WATCH: CommandSpec = {
   name: 'watch',
-  summary: 'Watch holders and waiters come and go.',
+  summary: 'Monitor holders and waiters.',
   usage: ['watch [name] [options]'],
   description: [
     'Redraws the locks, or one of them, until q or Ctrl-C. Deadlocks and the longest waits come ' +
@@ -87,9 +88,9 @@ export const WATCH: CommandSpec = {
     {
       name: 'interval',
       value: 'time',
-      text: 'Time between samples: from 0.05 seconds, 0.5 by default.',
+      text: 'Time between samples: at least 0.05 seconds, 0.5 by default.',
     },
-    { name: 'prefix', value: 'text', text: 'Only locks whose names start with this.' },
+    { name: 'prefix', value: 'text', text: 'Show only locks whose names have this prefix.' },
     ...CONNECTION_OPTIONS.map((option) =>
       option.name === 'prefix' ? { ...option, name: 'key-prefix' } : option,
     ),
@@ -97,36 +98,37 @@ export const WATCH: CommandSpec = {
     HELP_OPTION,
   ],
   examples: [
-    { text: 'Everything that is held.', line: 'holdfast watch' },
-    { text: 'One lock.', line: 'holdfast watch report:daily' },
+    { text: 'Watch all locks.', line: 'holdfast watch' },
+    { text: 'Watch one lock.', line: 'holdfast watch report:daily' },
   ],
   firstArgument: 'lock',
 }
 
 export const RELEASE: CommandSpec = {
   name: 'release',
-  summary: 'Take a lock away from its holder.',
+  summary: 'Force-release a lock.',
   usage: ['release <name> --force [options]'],
   description: [
-    'Ends the leases of all holders and lets the next in line in. It says whose leases they ' +
-      'are, and asks first; a holder who gets the lock meanwhile keeps it. The holders learn it at their next renewal; until then they work on, ' +
-      'so a resource should check the fence.',
+    'Lists the current holders, asks for confirmation, and ends their leases so that the ' +
+      'next waiters can proceed. A holder that acquires the lock in the meantime keeps it. ' +
+      'Removed holders keep working until their next renewal, so protect the resource with ' +
+      'fencing tokens.',
     'It also ends the recovery pause of a lost long lease, but not a server-wide pause.',
   ],
   options: [
-    { name: 'force', short: 'f', text: 'Needed: say that you mean it.' },
-    { name: 'yes', short: 'y', text: 'Do not ask.' },
+    { name: 'force', short: 'f', text: 'Required, because the holders may still be working.' },
+    { name: 'yes', short: 'y', text: 'Skip the confirmation prompt.' },
     ...CONNECTION_OPTIONS,
     jsonOption('what was released'),
     HELP_OPTION,
   ],
   examples: [
-    { text: 'After a look at who holds it.', line: 'holdfast release report:daily --force' },
-    { text: 'In a script.', line: 'holdfast release report:daily --force --yes' },
+    { text: 'Review the holders, then confirm.', line: 'holdfast release report:daily --force' },
+    { text: 'Release without a prompt.', line: 'holdfast release report:daily --force --yes' },
   ],
   exitCodes: [
-    ['0', 'The lock was released, or nobody held it.'],
-    ['1', 'You said no.'],
+    ['0', 'The lock was released or was already free.'],
+    ['1', 'The confirmation was declined.'],
   ],
   firstArgument: 'lock',
 }
@@ -154,7 +156,7 @@ export const RECOVERY: CommandSpec = {
   ],
   exitCodes: [
     ['0', 'The state was shown, the pause was ended, or there was none.'],
-    ['1', 'You said no.'],
+    ['1', 'The confirmation was declined.'],
   ],
   firstArgument: ['end'],
 }

@@ -10,33 +10,34 @@ const LEASE_OPTIONS: readonly OptionSpec[] = [
     name: 'ttl',
     value: 'time',
     text:
-      'Life of the lease, renewed while the command runs: from 1 second, 30 by default. ' +
-      'A holder whose machine died keeps the lock for this long.',
+      'Lease TTL: at least 1 second, 30 by default. The lease is renewed while the command ' +
+      'runs, and expires within this time if the machine fails.',
   },
   {
     name: 'grace',
     value: 'time',
     text:
-      'Between SIGTERM and SIGKILL when the command has to be stopped: at most half of ' +
-      '--ttl plus --lock-delay; 5 seconds or a quarter of --ttl by default.',
+      'Time between SIGTERM and SIGKILL when stopping the command. The default is 5 ' +
+      'seconds, or a quarter of --ttl if shorter. The maximum is --lock-delay plus half of ' +
+      '--ttl.',
   },
   {
     name: 'lock-delay',
     value: 'time',
-    text: 'Keep others out for this long after a holder vanished without releasing.',
+    text: 'Delay the next grant by this long if the holder disappears without releasing.',
   },
 ]
 
 const COMMAND_OPTIONS: readonly OptionSpec[] = [
-  { name: 'command', short: 'c', value: 'line', text: 'Run a line of shell (/bin/sh) instead.' },
-  { name: 'verbose', short: 'v', text: 'Tell on stderr when it waits, starts and ends.' },
+  { name: 'command', short: 'c', value: 'line', text: 'Run a command line with /bin/sh.' },
+  { name: 'verbose', short: 'v', text: 'Log progress to stderr.' },
   {
     name: 'quiet',
     short: 'q',
-    text: 'Tell errors only: not that the lock is taken, and no warning but with --json.',
+    text: 'Log only errors. Hides lock conflicts and, unless --json is set, warnings.',
   },
   ...CONNECTION_OPTIONS,
-  { name: 'json', text: 'Tell what it tells on stderr as JSON, one object per line.' },
+  { name: 'json', text: 'Write status messages to stderr as JSON, one object per line.' },
   HELP_OPTION,
 ]
 
@@ -45,48 +46,49 @@ export const RUN: CommandSpec = {
   summary: 'Run a command while holding a lock.',
   usage: ['run <name> [options] -- <command> [args]', "run <name> [options] -c '<shell line>'"],
   description: [
-    'Waits in line for the lock, runs the command, releases the lock, and exits as the command ' +
-      'did. Standard input, output and error are the command\u2019s own, as are other ' +
-      'descriptors on Linux; signals are forwarded to it.',
-    'The lease is renewed while the command runs. When it cannot be, a line on stderr says so, ' +
-      'and the command and all processes it started are stopped before the lock can be ' +
-      'anybody else\u2019s: SIGTERM, --grace, SIGKILL. A guardian process does the same when ' +
-      'holdfast itself is killed or stopped.',
-    'The command finds HOLDFAST_LOCK, HOLDFAST_HOLDER, HOLDFAST_FENCE and HOLDFAST_ENGINE in ' +
-      'its environment.',
+    'Waits for the lock, runs the command, releases the lock, and exits with the ' +
+      "command's exit code. The command inherits the standard streams and, on Linux, other " +
+      'open descriptors. Signals are forwarded to it.',
+    'The lease is renewed while the command runs. If renewals keep failing, holdfast ' +
+      'stops the command and its descendants before the lease expires: it sends SIGTERM, ' +
+      'then SIGKILL after --grace. A watchdog process does the same if holdfast is killed ' +
+      'or suspended.',
+    'A forced release is noticed only at the next renewal. To guard against that, have ' +
+      'the resource check the fencing token in HOLDFAST_FENCE.',
   ],
   options: [
-    { name: 'nonblock', short: 'n', text: 'Do not wait: exit with 1 when the lock is taken.' },
+    { name: 'nonblock', short: 'n', text: 'Exit with 1 instead of waiting for the lock.' },
     {
       name: 'wait',
       short: 'w',
       value: 'time',
-      text: 'Wait at most this long, then exit with 75. Without it, as long as it takes.',
+      text: 'Wait at most this long, then exit with 75. There is no limit by default.',
     },
     {
       name: 'conflict-exit-code',
       short: 'E',
       value: 'n',
-      text: 'Exit with this code, 0 to 255, when --nonblock or --wait gave up.',
+      text: 'Exit code, 0 to 255, if --nonblock, --wait or --once-per does not get the lock.',
     },
-    { name: 'shared', short: 's', text: 'Take the lock for reading: many may at a time.' },
+    { name: 'shared', short: 's', text: 'Acquire a read lock, shared with other readers.' },
     {
       name: 'exclusive',
       short: 'x',
-      text: 'Take the lock for writing, against --shared. Without either: a plain mutex.',
+      text:
+        'Acquire a write lock, which excludes readers and other writers. Without -s or -x, ' +
+        'the lock is a mutex, which cannot share a name with a read-write lock.',
     },
-    { name: 'capacity', value: 'n', text: 'Make it a semaphore of n permits: n at a time.' },
-    { name: 'permits', value: 'n', text: 'How many of them to take: 1 by default.' },
+    { name: 'capacity', value: 'n', text: 'Use a semaphore with n permits.' },
+    { name: 'permits', value: 'n', text: 'Number of permits to acquire; 1 by default.' },
     ...LEASE_OPTIONS,
     {
       name: 'once-per',
       value: 'time',
       text:
-        'For a job that many machines start once in this time, each by its own cron: one of them ' +
-        'runs it, the others leave in silence with 0 (-E changes it). It takes the lock without ' +
-        'waiting and keeps it for half of the time at least, so that clocks may differ. Use 24d ' +
-        'for a monthly job. holdfast jobs lists the runs. During a recovery pause it waits, ' +
-        'and then one machine runs the job.',
+        'Run a cron job on only one machine per period. The others exit with 0 (see -E). The ' +
+        'lock is kept for at least half the period to allow for clock skew. Use 24d for a ' +
+        'monthly job, and holdfast jobs to list the runs. During a recovery pause, the job ' +
+        'waits and then runs on one machine.',
     },
     {
       name: 'retry-failed',
@@ -97,18 +99,19 @@ export const RUN: CommandSpec = {
     {
       name: 'min-hold',
       value: 'time',
-      text: 'Keep the lock for at least this long, also after the command ended.',
+      text: 'Keep the lock for at least this long, even if the command exits sooner.',
     },
     {
       name: 'label',
       value: 'text',
-      text: 'What others see of this holder; the name of the command by default.',
+      text: 'Describe this holder in reports. The default is the command name.',
     },
     ...COMMAND_OPTIONS,
   ],
   notes: [
-    'For scripts that use flock: -e is -x, --nb and --nonblocking are -n, --timeout is --wait, and ' +
-      '-o changes nothing, since no command gets a descriptor of the lock.',
+    'For compatibility with flock, -e means -x, --nb and --nonblocking mean -n, and ' +
+      '--timeout means --wait. -o is ignored, because the command inherits no lock ' +
+      'descriptor.',
   ],
   aliases: {
     e: 'exclusive',
@@ -120,60 +123,57 @@ export const RUN: CommandSpec = {
     // The child never inherits a lock descriptor, so there is nothing to close.
     o: '',
     close: '',
-    F: 'holdfast cannot give way to its command, because it renews the lease. Leave it out.',
-    'no-fork':
-      'holdfast cannot give way to its command, because it renews the lease. Leave it out.',
-    u: 'the lock is released when the command ends. For one of somebody else: holdfast release.',
-    unlock:
-      'the lock is released when the command ends. For one of somebody else: holdfast release.',
+    F: 'holdfast must keep running to renew the lease. Remove this option.',
+    'no-fork': 'holdfast must keep running to renew the lease. Remove this option.',
+    u: 'the lock is released when the command ends. To force a release, use holdfast release.',
+    unlock: 'the lock is released when the command ends. To force a release, use holdfast release.',
   },
   examples: [
     {
-      text: 'A nightly report on whichever machine comes first; the others leave at once.',
+      text: 'Run a nightly report on the first machine that starts it.',
       line: 'holdfast run --once-per 1d report:daily -- ./report.sh',
     },
     {
-      text: 'One deployment at a time, waiting for ten minutes at most.',
+      text: 'Run one deployment at a time, waiting up to ten minutes.',
       line: 'holdfast run -w 10m "deploy production" -- make deploy',
     },
     {
-      text: 'Four encoders at a time over all machines.',
+      text: 'Run at most four encoders across all machines.',
       line: "holdfast run --capacity 4 encode -c 'ffmpeg -i in.mkv out.mp4 && rm in.mkv'",
     },
   ],
-  exitCodes: [['1', 'The lock is taken and --nonblock was given (-E changes it).']],
+  exitCodes: [['1', 'The lock is unavailable and --nonblock is set (see -E).']],
   firstArgument: 'lock',
   takesCommand: true,
 }
 
 export const ELECT: CommandSpec = {
   name: 'elect',
-  summary: 'Run a command while being the leader.',
+  summary: 'Run a command as the elected leader.',
   usage: ['elect <name> [options] -- <command> [args]', "elect <name> [options] -c '<shell line>'"],
   description: [
-    'Campaigns in the election, and runs the command once it leads. When the command ends, it ' +
-      'resigns and exits as the command did. When leadership is lost, the command is stopped as ' +
-      'with holdfast run; --again then campaigns anew.',
+    "Waits to become the leader, runs the command, resigns, and exits with the command's " +
+      'exit code. If leadership is lost, the command is stopped as in holdfast run.',
   ],
   options: [
-    { name: 'note', value: 'text', text: 'What others learn of this leader, such as its address.' },
-    { name: 'again', short: 'a', text: 'Campaign again after leadership was lost.' },
+    { name: 'note', value: 'text', text: "Text to publish, such as the leader's address." },
+    { name: 'again', short: 'a', text: 'Campaign again after losing leadership.' },
     {
       name: 'wait',
       short: 'w',
       value: 'time',
-      text: 'Campaign at most this long, then exit with 75. Without it, as long as it takes.',
+      text: 'Campaign at most this long, then exit with 75. There is no limit by default.',
     },
     ...LEASE_OPTIONS,
     ...COMMAND_OPTIONS,
   ],
   examples: [
     {
-      text: 'One scheduler at a time; the others stand by.',
+      text: 'Run one scheduler while the others stand by.',
       line: 'holdfast elect scheduler --note "$(hostname):8080" -- node scheduler.js',
     },
     {
-      text: 'Stand for election for ever.',
+      text: 'Rejoin the election after every loss.',
       line: 'holdfast elect --again primary -- ./serve --as-primary',
     },
   ],

@@ -2,32 +2,36 @@ import { type CommandSpec, HELP_OPTION } from '../common/spec.ts'
 
 export const POSTGRES: CommandSpec = {
   name: 'postgres',
-  summary: 'Print the schema of the locks in PostgreSQL.',
+  summary: 'Print the PostgreSQL schema.',
   usage: ['postgres schema'],
   description: [
-    'Prints the SQL that makes the schema. It is needed only where programs may not make it ' +
-      'themselves, or where migrations are kept.',
+    'Prints the SQL that creates the schema. Use it if your application lacks the ' +
+      'privileges to create the schema, or if you manage it with migrations.',
   ],
   options: [HELP_OPTION],
   examples: [
-    { text: 'As the owner of the database.', line: 'holdfast postgres schema | psql "$DATABASE"' },
-    { text: 'As a migration.', line: 'holdfast postgres schema > migrations/0042_holdfast.sql' },
+    {
+      text: 'Apply it as the database owner.',
+      line: 'holdfast postgres schema | psql "$DATABASE"',
+    },
+    {
+      text: 'Save it as a migration.',
+      line: 'holdfast postgres schema > migrations/0042_holdfast.sql',
+    },
   ],
   firstArgument: ['schema'],
 }
 
 export const COMPLETION: CommandSpec = {
   name: 'completion',
-  summary: 'Print the completions for a shell.',
+  summary: 'Print a shell completion script.',
   usage: ['completion <bash|zsh|fish>'],
-  description: [
-    'Prints a script that lets the shell complete commands, options and names of locks.',
-  ],
+  description: ['Prints a script that completes commands, options and lock names.'],
   options: [HELP_OPTION],
   examples: [
-    { text: 'In ~/.bashrc.', line: 'source <(holdfast completion bash)' },
+    { text: 'For bash, add this to ~/.bashrc.', line: 'source <(holdfast completion bash)' },
     {
-      text: 'For fish.',
+      text: 'Install the completions for fish.',
       line: 'holdfast completion fish > ~/.config/fish/completions/holdfast.fish',
     },
   ],

@@ -31,9 +31,9 @@ export const UI: CommandSpec = {
     HELP_OPTION,
   ],
   examples: [
-    { text: 'A read-only page.', line: 'holdfast ui' },
+    { text: 'Serve a read-only page.', line: 'holdfast ui' },
     {
-      text: 'With force release, on a fixed port.',
+      text: 'Allow force release, and use a fixed port.',
       line: 'holdfast ui --allow-force-release --port 4300',
     },
   ],
