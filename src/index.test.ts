@@ -55,7 +55,7 @@ describe('connect without a URL', () => {
 
   it.each(['', ' \n'])('refuses a HOLDFAST_URL that is %j', async (url) => {
     vi.stubEnv('HOLDFAST_URL', url)
-    await expect(connect()).rejects.toThrow(/^HOLDFAST_URL must name an engine, and is empty/)
+    await expect(connect()).rejects.toThrow(/^HOLDFAST_URL must not be empty/)
     expect(existsSync(defaultPath())).toBe(false)
   })
 
@@ -138,7 +138,7 @@ describe('connect without a URL', () => {
     const client = { call: () => undefined } as never
     await expect(connect(client)).rejects.toThrow('redis() was given an object of class Object')
     const pool = { execute: () => undefined, hGet: () => undefined, isOpen: true } as never
-    await expect(connect(pool)).rejects.toThrow('a pool of node-redis')
+    await expect(connect(pool)).rejects.toThrow('a node-redis pool')
     await expect(connect(Promise.resolve(client) as never)).rejects.toThrow(
       'a promise: await it first',
     )
@@ -201,7 +201,7 @@ describe('createHoldfast', () => {
     for (const given of [undefined, 'postgres://app:tops3cret@db/shop', memory(), { engine: {} }]) {
       const make = (): unknown => createHoldfast(given as never)
       expect(make).toThrow(
-        /^engine must be an engine, got .*; or hand a URL or a client to connect/,
+        /^engine must be an engine, got .* Alternatively, pass a URL or a client to connect/,
       )
       expect(make).not.toThrow(/tops3cret/)
     }

@@ -109,9 +109,9 @@ export function createHoldfast(
   // Checked first, for a helpful error if an engine or URL was passed instead of the options.
   if (typeof engine?.acquire !== 'function') {
     throw new TypeError(
-      `engine must be an engine, got ${formatValue(engine)}. Make it of a client, as in ` +
-        'createHoldfast({ engine: postgres(pool) }) with postgres from "holdfast/postgres" or redis ' +
-        'from "holdfast/redis"; or hand a URL or a client to connect().',
+      `engine must be an engine, got ${formatValue(engine)}. Create one from a client, as in ` +
+        'createHoldfast({ engine: postgres(pool) }), with postgres from "holdfast/postgres" or ' +
+        'redis from "holdfast/redis". Alternatively, pass a URL or a client to connect().',
     )
   }
   const settings = resolveOptions(options)

@@ -42,8 +42,8 @@ it('tells once of each option that PostgreSQL does not know', async () => {
   // All but connectTimeoutMs.
   expect(warned).toHaveLength(Object.keys(options).length - 1)
   expect(warned[0]).toBe(
-    'PostgreSQL does not know the option "prefix". It has no effect: programs with another one ' +
-      'meet at the same locks. To separate locks, set namespace in every process, as an option ' +
+    'PostgreSQL does not support the option "prefix". It has no effect: applications with different prefixes ' +
+      'will share locks. To separate locks, set namespace in every process, as an option ' +
       'or as ?namespace=staging.',
   )
   expect(warned.join()).not.toContain('secret')
@@ -52,20 +52,16 @@ it('tells once of each option that PostgreSQL does not know', async () => {
 it('tells of what a PostgreSQL URL asks for in vain', async () => {
   const vain = '&replicas=1&afterFailover=wait&ca=ca.pem&ttlMs=5000&direct=x'
   await expect(connect(postgresUrl(vain))).rejects.toThrow('failed on postgres')
-  expect(warned.map((text) => /^\w+ does not know the parameter "(\w+)"/.exec(text)?.[1])).toEqual([
-    'replicas',
-    'afterFailover',
-    'ca',
-    'ttlMs',
-    'direct',
-  ])
+  expect(
+    warned.map((text) => /^\w+ does not support the URL parameter "(\w+)"/.exec(text)?.[1]),
+  ).toEqual(['replicas', 'afterFailover', 'ca', 'ttlMs', 'direct'])
 })
 
 it('tells of each option that SQLite does not know, and connects', async () => {
   await using holdfast = await connect(`sqlite:${folder}/locks.db`, { ...FOR_REDIS, direct: 'x' })
   expect(holdfast.engine.name).toBe('sqlite')
   expect(warned).toHaveLength(Object.keys(FOR_REDIS).length + 1)
-  expect(warned[0]).toMatch(/^SQLite does not know the option "prefix"\. .* namespace /)
+  expect(warned[0]).toMatch(/^SQLite does not support the option "prefix"\. .* namespace /)
 })
 
 it('says nothing of them in memory, where tests stand in for a server', async () => {
@@ -79,8 +75,8 @@ it('tells of what belongs to other engines than Redis', async () => {
   const options = { direct: false, nodeTimeoutMs: 5, connectTimeoutMs: 50 } as const
   await expect(connect(url, options)).rejects.toThrow('failed on redis')
   expect(warned).toEqual([
-    expect.stringContaining('Redis does not know the option "direct"'),
-    expect.stringContaining('Redis does not know the option "nodeTimeoutMs"'),
+    expect.stringContaining('Redis does not support the option "direct"'),
+    expect.stringContaining('Redis does not support the option "nodeTimeoutMs"'),
   ])
 })
 

@@ -29,18 +29,18 @@ const REDIS_ADVICE: AdviceByOption = {
   database: undefined,
   address: undefined,
   tls: undefined,
-  direct: 'It belongs to postgres: URLs.',
-  nodeTimeoutMs: 'It belongs to quorum: URLs; commandTimeoutMs limits a command.',
+  direct: 'It applies only to postgres: URLs.',
+  nodeTimeoutMs: 'It applies only to quorum: URLs. Use commandTimeoutMs instead.',
 }
 
 const IN_URL =
-  'Put it into the URL, as in postgres://user:password@host:5432/database, or hand in a pool with ' +
-  'postgres(pool) from "holdfast/postgres".'
+  'Set it in the URL, as in postgres://user:password@host:5432/database, or pass ' +
+  'a pool to postgres(pool) from "holdfast/postgres".'
 const BUILT_IN =
-  'Leave it out: after a failover nobody is let in there before the leases that were lost are over.'
+  'Remove it: after a failover, this engine always pauses grants until lost leases have expired.'
 const USE_NAMESPACE =
   'To separate locks, set namespace in every process, as an option or as ?namespace=staging.'
-const NO_SERVER = 'Leave it out, or name a server in the URL if one was meant.'
+const NO_SERVER = 'Remove it, or use a server URL if you meant to connect to a server.'
 
 const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
   redis: REDIS_ADVICE,
@@ -49,7 +49,7 @@ const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
     prefix: USE_NAMESPACE,
     commandTimeoutMs: undefined,
     connectTimeoutMs: undefined,
-    fenceTtlMs: 'Leave it out: there it is always a day.',
+    fenceTtlMs: 'Remove it: this engine always stores fencing tokens for one day.',
     replicas: BUILT_IN,
     afterFailover: BUILT_IN,
     username: IN_URL,
@@ -57,21 +57,21 @@ const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
     database: IN_URL,
     address: IN_URL,
     tls:
-      'Put it into the URL, as in ?sslmode=verify-full&sslrootcert=/path/of/ca.pem, or hand in a ' +
-      'pool with postgres(pool) from "holdfast/postgres".',
+      'Set it in the URL, as in ?sslmode=verify-full&sslrootcert=/path/to/ca.pem, or ' +
+      'pass a pool to postgres(pool) from "holdfast/postgres".',
     direct: undefined,
-    nodeTimeoutMs: 'There commandTimeoutMs limits a command.',
+    nodeTimeoutMs: 'Use commandTimeoutMs instead.',
   },
   sqlite: {
     prefix: USE_NAMESPACE,
     commandTimeoutMs: undefined,
-    connectTimeoutMs: 'There commandTimeoutMs limits the opening too.',
+    connectTimeoutMs: 'Use commandTimeoutMs, which also applies to opening the file.',
     fenceTtlMs: undefined,
     replicas: NO_SERVER,
     afterFailover: NO_SERVER,
     username: NO_SERVER,
     password: NO_SERVER,
-    database: 'Name another file in the URL, as in sqlite:./shop.db.',
+    database: 'Set the file in the URL, as in sqlite:./shop.db.',
     address: NO_SERVER,
     tls: NO_SERVER,
     direct: NO_SERVER,
@@ -121,10 +121,10 @@ export function warnIgnoredParameters(
     if (name === undefined || !optionNames.has(name) || name === 'password') continue
     const advice =
       (ADVICE.postgres as Readonly<Record<string, string | undefined>>)[name] ??
-      'Give it to connect as an option.'
+      'Pass it to connect() as an option.'
     warnIgnored(
       'postgres',
-      { subject: `parameter ${JSON.stringify(parameter)} of a URL`, name, advice },
+      { subject: `URL parameter ${JSON.stringify(parameter)}`, name, advice },
       warn,
     )
   }
@@ -151,11 +151,12 @@ function warnIgnored(
   }: { readonly subject: string; readonly name: string; readonly advice: string },
   warn: Warn,
 ): void {
-  const consequence = name === 'prefix' ? ': programs with another one meet at the same locks' : ''
+  const consequence =
+    name === 'prefix' ? ': applications with different prefixes will share locks' : ''
   warn({
     code: 'unknown-option',
     severity: 'warning',
-    seen: `${TITLES[engine]} does not know the ${subject}.`,
+    seen: `${TITLES[engine]} does not support the ${subject}.`,
     endangers: `It has no effect${consequence}.`,
     advice,
   })

@@ -47,8 +47,9 @@ export function engineNameOf(url: string): EngineName {
   const scheme = /^([a-z][a-z0-9+.-]*):/i.exec(url)?.[1]?.toLowerCase()
   const suggestion = /^[\w.-]+(:\d+)?$/.test(url) ? ` Did you mean redis://${url}?` : ''
   throw new UnsupportedError(
-    `No engine serves ${scheme === undefined ? 'a URL without a scheme' : `${scheme}: URLs`}. ` +
-      'Give connect, or HOLDFAST_URL where connect gets none, a redis://, rediss://, ' +
-      `valkey://, valkeys://, unix://, postgres://, sqlite:, quorum: or memory: URL.${suggestion}`,
+    'No engine supports ' +
+      `${scheme === undefined ? 'a URL without a scheme' : `${scheme}: URLs`}. Pass connect() ` +
+      'a redis://, rediss://, valkey://, valkeys://, unix://, postgres://, sqlite:, quorum: or ' +
+      `memory: URL, or set one in HOLDFAST_URL.${suggestion}`,
   )
 }

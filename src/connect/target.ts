@@ -58,8 +58,8 @@ export function defaultUrl(options: unknown): string {
   const url = readEnv('HOLDFAST_URL')
   if (url === '') {
     throw new TypeError(
-      'HOLDFAST_URL must name an engine, and is empty. Give it a URL; or unset it, for locks in a ' +
-        'file of this user on this machine.',
+      'HOLDFAST_URL must not be empty. Set it to a URL, or unset it to ' +
+        "use this user's default SQLite file.",
     )
   }
   const given = (options ?? {}) as Readonly<Record<string, unknown>>
@@ -67,8 +67,8 @@ export function defaultUrl(options: unknown): string {
   // The caller meant a server, so the local default would not exclude other machines.
   if (url === undefined && address !== undefined) {
     throw new TypeError(
-      `connect takes no option ${address}: its first argument says where, as in ` +
-        "connect('redis://localhost:6379', options).",
+      `connect() has no option ${address}. Pass the address as the first argument, ` +
+        "as in connect('redis://localhost:6379', options).",
     )
   }
   return url ?? 'sqlite:'

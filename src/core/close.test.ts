@@ -29,7 +29,7 @@ describe('close({ finishMs })', () => {
     await clock.advance(1)
     expect(waiting.error).toMatchObject({ code: 'HOLDFAST_CLOSED', lock: 'm' })
     await expect(holdfast.mutex('new').tryAcquire()).rejects.toThrow(
-      'The Holdfast of lock "new" is being closed: work under way may end',
+      'The Holdfast instance for lock "new" is closing: running work may finish',
     )
     await clock.advance(4_990)
     expect([work.settled, closed.settled, next.settled]).toEqual([false, false, false])

@@ -101,7 +101,7 @@ describe('close', () => {
     expect(waiter.error).toMatchObject({ code: 'HOLDFAST_CLOSED', lock: 'm' })
     expect(store.size.locks).toBe(0)
     expect(clock.timers).toBe(0)
-    await expect(mutex.acquire()).rejects.toThrow('The Holdfast of lock "m" was closed')
+    await expect(mutex.acquire()).rejects.toThrow('The Holdfast instance for lock "m" was closed')
     await expect(holdfast.list()).rejects.toThrow('This Holdfast was closed')
     await expect(holdfast.inspect('m')).rejects.toBeInstanceOf(HoldfastError)
     await clock.advance(10)

@@ -83,7 +83,7 @@ function listen<T>(name: string, listener: (traced: T) => void): () => void {
       listener(message as T)
     } catch (error) {
       // Node treats an error from a subscriber as an uncaught exception.
-      diag.error(`holdfast: a report on ${name} failed`, error)
+      diag.error(`holdfast: recording telemetry for ${name} failed`, error)
     }
   }
   subscribe(name, onMessage)

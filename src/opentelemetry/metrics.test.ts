@@ -291,8 +291,8 @@ describe('the reports', () => {
     await holdfast.mutex('m').run(async () => {})
     diag.disable()
     expect(said).toEqual([
-      'holdfast: a report on tracing:holdfast:acquire:start failed',
-      'holdfast: a report on tracing:holdfast:hold:start failed',
+      'holdfast: recording telemetry for tracing:holdfast:acquire:start failed',
+      'holdfast: recording telemetry for tracing:holdfast:hold:start failed',
     ])
   })
 

@@ -61,18 +61,20 @@ function openFfiClock(ffi: Ffi): () => number {
     }
   }
   const error = new UnsupportedError(
-    `${runtimeName()} cannot read the clock that all processes of a machine share, which locks in ` +
-      `a file go by. ${adviceFor(platform)}`,
+    `${runtimeName()} cannot read the system-wide monotonic clock, which the ` +
+      `SQLite engine requires. ${adviceFor(platform)}`,
   )
   error.cause = cause
   throw error
 }
 
 function adviceFor(platform: string): string {
-  if (C_LIBRARIES[platform] === undefined) return 'On this system use Node, or a Redis.'
+  if (C_LIBRARIES[platform] === undefined)
+    return 'On this platform, use Node, or connect to Redis or PostgreSQL.'
   return 'Deno' in globalThis
-    ? 'Allow Deno to ask the C library for it (--allow-ffi, or -A), or use Node or a Redis.'
-    : 'Use Node, or a Redis.'
+    ? 'Run Deno with FFI permission (--allow-ffi, or -A), use Node, ' +
+        'or connect to Redis or PostgreSQL.'
+    : 'Use Node, or connect to Redis or PostgreSQL.'
 }
 
 function runtimeName(): string {

@@ -206,7 +206,7 @@ class FaultyEngine implements Engine {
 
   #error(operation: Operation, outcome: Outcome, lock?: string): EngineError {
     const problem =
-      outcome === 'none' ? 'refused by the fault plan' : 'no answer, by the fault plan'
+      outcome === 'none' ? 'refused by the fault plan' : 'no reply (injected by the fault plan)'
     return new EngineError({
       engine: this.name,
       operation,

@@ -5,7 +5,7 @@ import { begin, install } from './kit.mjs'
 const older = (
   /** @type {string} */ client,
   /** @type {string} */ make,
-  says = /redis\(\) was given .+ (Hand in|Use) /,
+  says = /redis\(\) was given .+ (Pass|Use) /,
 ) => ({
   name: `beside ${client}`,
   steps: [begin, `${install} ${client}`, `${install} $TARBALL`, 'files', 'node try.cjs'],

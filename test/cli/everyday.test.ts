@@ -35,8 +35,8 @@ describe('a wrong URL', () => {
       64,
       'replicas.timeoutMs must be a whole number',
     ],
-    ['@', 69, 'the server asks for a password, and none was given'],
-    ['user:wrong@', 69, 'the server does not accept the user or the password'],
+    ['@', 69, 'the server requires a password, but none was given'],
+    ['user:wrong@', 69, 'the server rejected the username or password'],
   ])('is told with what to do: %s', async (url, exit, words) => {
     const given = url.endsWith('@')
       ? `redis://${url}127.0.0.1:${server.port}`.replace('//@', '//')

@@ -32,7 +32,7 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     desk.url = `${server.url}${server.url.includes('?') ? '&' : '?'}${parameters}`
     for (const args of [['run', 'x', '--', 'true'], ['doctor']]) {
       const { code, err } = await desk.holdfast(args).end()
-      const told = [...err.matchAll(/ does not know the parameter "(\w+)"/g)].map(
+      const told = [...err.matchAll(/ does not support the URL parameter "(\w+)"/g)].map(
         ([, name]) => name,
       )
       expect({ code, told }).toEqual({ code: 0, told: ['replicas', 'afterFailover'] })

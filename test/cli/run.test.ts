@@ -115,7 +115,10 @@ describe('exit codes of run', () => {
   it('tell a lock of another kind', async () => {
     const first = await holder('--capacity', '2', 'x')
     const other = await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()
-    expect(other).toMatchObject({ code: 65, err: expect.stringContaining('a semaphore of 2') })
+    expect(other).toMatchObject({
+      code: 65,
+      err: expect.stringContaining('a semaphore of capacity 2'),
+    })
     first.type('\n')
     await first.end()
   })

@@ -115,7 +115,7 @@ it('guards a transaction with the lock of its own namespace', async () => {
   await operator.forceRelease('row')
   expect(await operator.mutex('row').tryAcquire()).toBeNull()
   expect(await open('postgres').mutex('row').tryAcquire()).not.toBeNull()
-  await expect(guard(lease, client)).rejects.toThrow('of lock row ')
+  await expect(guard(lease, client)).rejects.toThrow('on lock row ')
 })
 
 it.each(['schema', 'prefix'])('warns that ?%s= separates nothing on PostgreSQL', async (name) => {

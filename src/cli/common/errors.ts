@@ -18,12 +18,12 @@ const MISSING_SCHEME = 'the URL has no scheme, such as redis://, rediss:// or sq
 /** Replaces messages written for API users with advice that applies to the CLI. */
 const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: string) => string])[] = [
   [
-    /^No engine serves /,
+    /^No engine supports /,
     (message, url) => {
       // "host:6379" parses as a URL with the scheme "host:".
       const isHost = /^[\w.-]+(:\d+)?(\/\d*)?$/.test(url)
       if (isHost) return `${MISSING_SCHEME} Did you mean redis://${url}?`
-      const scheme = /^No engine serves ([^ ]+:) URLs/.exec(message)?.[1]
+      const scheme = /^No engine supports ([^ ]+:) URLs/.exec(message)?.[1]
       if (scheme === undefined) return MISSING_SCHEME
       return `nothing here serves ${scheme} URLs. See --url in holdfast run --help.`
     },
@@ -43,7 +43,7 @@ const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: strin
       `beside a global holdfast: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}.`,
   ],
   [
-    /^connect failed on sqlite: .*(cannot be made|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,
+    /^connect failed on sqlite: .*(cannot be created|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,
     (message, url) => {
       if (url !== '') return redactSecrets(message, url)
       const path = /'([^']+)'|"([^"]+)"/.exec(message)
@@ -71,7 +71,7 @@ function exitCodeFor(error: unknown): number | undefined {
   const { code } = error as { code?: unknown }
   if (
     code === 'HOLDFAST_UNSUPPORTED' &&
-    /^(No engine serves|The connection URL)/.test(error.message)
+    /^(No engine supports|The connection URL)/.test(error.message)
   ) {
     return EXIT.usage
   }

@@ -35,9 +35,9 @@ export interface Target {
 const SHARED_OBJECT: Finding = {
   code: 'semaphore-object',
   severity: 'warning',
-  seen: 'A semaphore of holdfast/redis-semaphore was acquired again while it was held.',
-  endangers: 'One object holds once, so that calls which share it are not limited by it.',
-  advice: 'Make an object for each call, or use holdfast.semaphore(name, { capacity }).run().',
+  seen: 'A holdfast/redis-semaphore semaphore was acquired again while it was held.',
+  endangers: 'Each object counts as one holder, so it does not limit the calls that share it.',
+  advice: 'Create an object for each call, or use holdfast.semaphore(name, { capacity }).run().',
 }
 
 /** The base class of all `redis-semaphore` locks. */

@@ -39,9 +39,9 @@ export function requireSingleClient(
   const given = requireClients(clients)
   if (given.length === 1) return given
   throw new UnsupportedError(
-    `A ${kind} on ${given.length} independent servers lets in more holders than its limit: each ` +
-      'server counts to the limit by itself, and no majority of them counts all holders. ' +
-      'Use a Semaphore on one server, or a RedlockMutex.',
+    `A ${kind} on ${given.length} independent servers can admit more holders ` +
+      'than its limit, because each server counts only its own holders. Use a ' +
+      'Semaphore on one server, or a RedlockMutex.',
   )
 }
 

@@ -57,8 +57,8 @@ export class Redlock extends EventEmitter {
     const customScript = Object.keys(scripts).find((name) => scripts[name] !== undefined)
     if (customScript !== undefined) {
       throw new TypeError(
-        `${customScript} cannot be replaced: the locks are kept by Holdfast's own scripts. ` +
-          `Leave the third argument out, got ${formatValue(scripts)}.`,
+        `${customScript} cannot be replaced: Holdfast uses its own scripts. Omit ` +
+          `the third argument, got ${formatValue(scripts)}.`,
       )
     }
     this.settings = readSettings(settings)
@@ -258,6 +258,6 @@ async function runWith<T>(
 }
 
 function lostError(cause: unknown): ExecutionError {
-  const event = cause instanceof LeaseLostError ? 'was lost' : 'was given up'
+  const event = cause instanceof LeaseLostError ? 'was lost' : 'was released'
   return new ExecutionError(`The lock ${event} while the routine ran.`, [], { cause })
 }

@@ -134,7 +134,7 @@ export class ClientEngine implements Engine {
       operation,
       outcome: 'none',
       transient: false,
-      problem: 'the client that was handed in has ended',
+      problem: 'the supplied client was closed',
       lock,
       cause,
     })

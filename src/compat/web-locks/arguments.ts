@@ -3,7 +3,7 @@ import { formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import type { LockGrantedCallback, LockMode, LockOptions } from './types.ts'
 
-const OPTION_NAMES = optionNames<LockOptions>('request of Web Locks', {
+const OPTION_NAMES = optionNames<LockOptions>('LockManager.request', {
   ifAvailable: true,
   mode: true,
   signal: true,

@@ -48,7 +48,7 @@ const OPTION_NAMES = optionNames<WebLocksOptions>('webLocks', {
 export function webLocks(holdfast: Holdfast, options: WebLocksOptions = {}): LockManager {
   if (!(holdfast instanceof Holdfast)) {
     throw new TypeError(
-      `holdfast must be a Holdfast, got ${formatValue(holdfast)}. Make one with connect().`,
+      `holdfast must be a Holdfast, got ${formatValue(holdfast)}. Create one with connect().`,
     )
   }
   checkObject('options', options)

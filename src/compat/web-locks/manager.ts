@@ -107,7 +107,11 @@ export class LockManager {
       })
     } catch (error) {
       if (hasStarted || !isClosed(error)) throw error
-      throw exception('AbortError', 'The Holdfast was closed while the request waited.', error)
+      throw exception(
+        'AbortError',
+        'The Holdfast instance was closed while the request was waiting.',
+        error,
+      )
     } finally {
       slot.done()
     }
@@ -149,7 +153,7 @@ export class LockManager {
 
   #assertOpen(): void {
     if (!this.#holdfast.runtime.closed) return
-    throw exception('InvalidStateError', 'The Holdfast of this LockManager was closed.')
+    throw exception('InvalidStateError', 'The Holdfast instance of this LockManager was closed.')
   }
 }
 
@@ -162,11 +166,11 @@ function assertSupported({ name, mode, ifAvailable, steal, signal }: RequestArgu
   const problem = name.startsWith('-')
     ? 'name must not start with "-".'
     : steal && ifAvailable
-      ? 'steal and ifAvailable exclude each other.'
+      ? 'steal and ifAvailable cannot be used together.'
       : steal && mode !== 'exclusive'
-        ? 'steal takes exclusive locks only.'
+        ? 'steal requires mode "exclusive".'
         : signal !== undefined && (steal || ifAvailable)
-          ? `signal and ${steal ? 'steal' : 'ifAvailable'} exclude each other.`
+          ? `signal and ${steal ? 'steal' : 'ifAvailable'} cannot be used together.`
           : undefined
   if (problem !== undefined) throw exception('NotSupportedError', problem)
 }

@@ -183,7 +183,7 @@ describe('acquire', () => {
     const failed = watch(holdfast.mutex('m').acquire({ timeoutMs: 1010 }))
     await clock.advance(300)
     expect(silent.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', outcome: 'unknown' })
-    expect((silent.error as Error).message).toContain('no answer within timeoutMs (300 ms)')
+    expect((silent.error as Error).message).toContain('no reply within timeoutMs (300 ms)')
     await clock.advance(2000)
     expect(failed.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })

@@ -43,7 +43,7 @@ export const MAX_UNUSED_GRANTS = 10
 const MAX_EAGER_HOLDS = 8
 
 /** A shared abort reason, which saves creating an error for every wait that ends. */
-const SETTLED: Error = new Error('The call is over')
+const SETTLED: Error = new Error('The call has ended')
 
 /** The `Caller` or `Handover` behind an acquisition. It receives exactly one outcome. */
 export interface AcquisitionListener {
@@ -284,7 +284,7 @@ export class Acquisition implements Participant {
   ): Error {
     const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
     if (!this.#hasReply && (blockedMs === 0 || this.#lastError !== undefined)) {
-      return this.#lastError ?? this.#engineError(`no answer within timeoutMs (${timeoutMs} ms)`)
+      return this.#lastError ?? this.#engineError(`no reply within timeoutMs (${timeoutMs} ms)`)
     }
     const ahead = this.#lastWaiting?.ahead ?? this.#initialAhead
     const deadlock = this.#runtime.deadlocks.deadlockOf(call)
@@ -362,11 +362,11 @@ export class Acquisition implements Participant {
     if (!ambiguous || !(error instanceof EngineError) || error.outcome === 'unknown') return error
     // Prefer a specific error: a QuorumError carries the votes of the nodes.
     if (ambiguous.code !== 'HOLDFAST_ENGINE_FAILED') return ambiguous
-    return this.#engineError('requests stayed without an answer, and the last one failed')
+    return this.#engineError('earlier requests received no reply, and the last one failed')
   }
 
   #sendClaim(claim: Claim): Promise<EntryStatus> {
-    if (this.#settled) throw this.#engineError('the call was over before it was sent', 'none')
+    if (this.#settled) throw this.#engineError('the call ended before it was sent', 'none')
     return this.#runtime.engine.acquire(claim)
   }
 
@@ -427,7 +427,7 @@ export class Acquisition implements Participant {
     } else {
       this.#expiredGrantsSince ??= now
       if (now >= this.#expiredGrantsSince + requestTimeoutMs) {
-        return this.fail(this.#engineError('answers take longer than the lease (ttlMs) lasts'))
+        return this.fail(this.#engineError('replies take longer than the lease lasts; raise ttlMs'))
       }
     }
     if (this.#hasCooldown) this.#restart()

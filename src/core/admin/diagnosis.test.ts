@@ -142,7 +142,9 @@ describe('a diagnosis', () => {
         return standing.state === 'held' ? { ...standing, fence: 7 } : standing
       },
     }))
-    expect(await run()).toMatchObject([{ code: 'fence', seen: 'The fence went from 7 to 7.' }])
+    expect(await run()).toMatchObject([
+      { code: 'fence', seen: 'The fencing token went from 7 to 7.' },
+    ])
   })
 
   it('notices a waiter that is not told', async () => {

@@ -95,8 +95,8 @@ function notSharedFinding(engine: string): Finding {
     code: 'not-shared',
     severity: 'note',
     seen: `The ${engine} engine keeps its locks in this process.`,
-    endangers: 'Other processes take the same locks at the same time.',
-    advice: 'Use sqlite: for the processes of one machine, Redis for more than one machine.',
+    endangers: 'Other processes can acquire the same locks at the same time.',
+    advice: 'Use SQLite for processes on one machine, or Redis or PostgreSQL for several machines.',
   }
 }
 
@@ -105,8 +105,8 @@ function unreachableFinding(error: unknown): Finding {
     code: 'unreachable',
     severity: 'danger',
     seen: messageOf(error),
-    endangers: 'No lock can be taken, and leases that cannot be renewed are lost.',
-    advice: 'Check that the engine runs and can be reached from here.',
+    endangers: 'No lock can be acquired, and leases that cannot be renewed are lost.',
+    advice: 'Check that the server is running and reachable from this machine.',
   }
 }
 
@@ -144,8 +144,8 @@ function trialFailedFinding(error: unknown): Finding {
     code: 'trial-failed',
     severity: 'danger',
     seen: messageOf(error),
-    endangers: 'Locks cannot be taken, renewed or released.',
-    advice: 'Do what the message says; other findings may tell why.',
+    endangers: 'Locks cannot be acquired, renewed or released.',
+    advice: 'Fix the reported error. Other findings may show its cause.',
   }
 }
 
@@ -157,8 +157,8 @@ function checkGranted(status: EntryStatus): number {
   if (status.state === 'held') return status.fence
   throw new TrialFailure(
     'trial-failed',
-    'A lock with a new name could not be taken at once.',
-    'Locks cannot be taken now.',
+    'An unused lock could not be acquired immediately.',
+    'Locks cannot be acquired now.',
     'Run the check again. If it still fails, report it as a bug in the engine.',
   )
 }
@@ -174,9 +174,9 @@ async function checkExclusion(runtime: Runtime, entry: QueueEntry): Promise<void
   throw new TrialFailure(
     'exclusion',
     'A lock that was held was granted a second time.',
-    'Two holders work at once.',
-    'Stop using this engine: look who deletes or overwrites its data, and whether all of its ' +
-      'clients reach the same primary.',
+    'A lock can have two holders at once.',
+    'Stop using this engine. Find out what deletes or overwrites its data, and ' +
+      'check that all clients connect to the same primary.',
   )
 }
 
@@ -204,9 +204,10 @@ async function checkRelease(runtime: Runtime, entry: QueueEntry): Promise<void> 
 function vanishedFailure(): TrialFailure {
   return new TrialFailure(
     'lock-vanished',
-    'A lock that was held was gone a moment later.',
-    'Leases end early, and another holder works at the same time until it is told.',
-    'Look who deletes keys or flushes the data, and whether reads go to a replica.',
+    'A lock disappeared while it was held.',
+    'Leases end early, so a second holder can start before the first detects the loss.',
+    'Find out what deletes keys or flushes the data, and check ' +
+      'that reads do not go to a replica.',
   )
 }
 
@@ -222,9 +223,10 @@ async function checkHandoff(
   if (runtime.engine.guarantees.fence && status.fence <= fence) {
     throw new TrialFailure(
       'fence',
-      `The fence went from ${fence} to ${status.fence}.`,
-      'A resource that checks fences refuses the right holder and takes late writes.',
-      'Report it with the clock and the version of the engine.',
+      `The fencing token went from ${fence} to ${status.fence}.`,
+      'A resource that checks fencing tokens may reject the ' +
+        'current holder and accept stale writes.',
+      "Report this as a bug, with the server's version and clock settings.",
     )
   }
   return wasNotified ? [] : [missedNotificationFinding()]
@@ -248,9 +250,11 @@ function missedNotificationFinding(): Finding {
   return {
     code: 'handoff',
     severity: 'warning',
-    seen: 'A waiter was not told that it got the lock.',
-    endangers: 'A released lock stays unused until its waiter looks for itself.',
-    advice: 'Check that this process may subscribe, and that its connections are not cut.',
+    seen: 'A waiter was not notified of its grant.',
+    endangers: 'A released lock stays unused until the next waiter polls.',
+    advice:
+      'Check that this process has permission to subscribe and that ' +
+      'its connections are not being dropped.',
   }
 }
 
@@ -270,7 +274,7 @@ function checkLatency(runtime: Runtime, slowestMs: number): Finding[] {
         `The slowest of ${ROUND_TRIPS} renewals took ${Math.ceil(slowestMs)} ms; ttlMs is ` +
         `${ttlMs}, requestTimeoutMs ${requestTimeoutMs}.`,
       endangers: 'Leases are lost because their renewal is not confirmed in time.',
-      advice: `Use a ttlMs of at least ${safeTtlMs}, or a nearer engine.`,
+      advice: `Use a ttlMs of at least ${safeTtlMs}, or a server with lower latency.`,
     },
   ]
 }

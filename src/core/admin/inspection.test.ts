@@ -131,7 +131,7 @@ describe('forceRelease', () => {
     expect((await holdfast.forceRelease('pool', { only: [] })).broken).toEqual([])
     for (const wrong of ['', 0, 1.5, null]) {
       await expect(holdfast.forceRelease('pool', { only: [wrong as never] })).rejects.toThrow(
-        'only must hold identities and fences, got',
+        'only must contain identities or fencing tokens, got',
       )
     }
     await expect(holdfast.forceRelease('pool', { only: 'x' as never })).rejects.toThrow('an array')

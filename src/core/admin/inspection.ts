@@ -103,7 +103,9 @@ function parseOnlyOption(options: ForceReleaseOptions): ReadonlySet<string | num
   for (const selector of only as unknown[]) {
     if (typeof selector === 'string' && selector !== '') continue
     if (typeof selector === 'number' && Number.isSafeInteger(selector) && selector > 0) continue
-    throw new TypeError(`only must hold identities and fences, got ${formatValue(selector)}.`)
+    throw new TypeError(
+      `only must contain identities or fencing tokens, got ${formatValue(selector)}.`,
+    )
   }
   return new Set(only as (string | number)[])
 }

@@ -39,7 +39,7 @@ describe('errors', () => {
     expect(failed.message).toContain('unknown whether the call took effect')
     expect(new EngineError({ ...engine, outcome: 'none' }).message).not.toContain('unknown')
     expect(new UnsupportedError('no', 'm').lock).toBe('m')
-    expect(closedError('m').message).toContain('of lock "m"')
+    expect(closedError('m').message).toContain('for lock "m"')
   })
 
   it('say who holds a lock, as far as it is known', () => {
@@ -49,7 +49,7 @@ describe('errors', () => {
     expect(held('abc', true)).toContain('held by abc; 2 ahead')
     expect(held('abc', true, '{"pid":7}')).toContain('held by process 7;')
     expect(held('abc', true, '{"pid":7,"host":"h","label":"l"}')).toContain('process 7 on h (l)')
-    expect(held('', true)).toContain('nobody')
+    expect(held('', true)).toContain('held by a minimum hold')
     expect(new AcquireTimeoutError('m', 5, {}).message).not.toContain('held by')
   })
 
@@ -81,8 +81,8 @@ describe('errors', () => {
 
   it('name both shapes', () => {
     const other = { kind: 'semaphore', capacity: 3 } as const
-    expect(new ShapeError('m', mutex, other).message).toContain('a semaphore of 3')
-    expect(new ShapeError('m', mutex, null, ' (a list)').message).toContain('no lock (a list)')
+    expect(new ShapeError('m', mutex, other).message).toContain('a semaphore of capacity 3')
+    expect(new ShapeError('m', mutex, null, ' (a list)').message).toContain('not a lock (a list)')
   })
 
   it('quote names so that they stay on one line, and short', () => {

@@ -66,7 +66,7 @@ export class AcquireTimeoutError extends HoldfastError {
   ) {
     const blockedMs = Math.round(details.blockedMs ?? 0)
     const holder = details.occupant ? `; held by ${describeOccupant(details.occupant)}` : ''
-    const position = details.ahead === undefined ? '' : `; ${details.ahead} ahead in the line`
+    const position = details.ahead === undefined ? '' : `; ${details.ahead} ahead in the queue`
     const blocked = blockedMs > 0 ? `; ${describeBlock(blockedMs)}` : ''
     const { recovery } = details
     const pause = recovery ? `; ${describeRecovery(recovery)}` : ''
@@ -92,8 +92,8 @@ function timeoutAdvice(timeoutMs: number, blockedMs: number, recovery?: Recovery
   if (recovery) return 'Grants are paused after possible data loss: retry later, or raise timeoutMs'
   if (blockedMs > 0) return 'Move blocking work to a worker thread, or raise timeoutMs'
   return timeoutMs === 0
-    ? 'Try later, or wait with a larger timeoutMs'
-    : 'Raise timeoutMs, or inspect the lock to see who keeps it'
+    ? 'Retry later, or raise timeoutMs'
+    : 'Raise timeoutMs, or inspect the lock to see who holds it'
 }
 
 function describeBlock(blockedMs: number): string {
@@ -129,19 +129,19 @@ export class LeaseLostError extends HoldfastError {
           'work, raise ttlMs, or move that work to a worker thread'
         : ''
     const explanation = {
-      expired: 'ended before a renewal was confirmed',
-      overdue: 'was held for all of its maxHoldMs',
+      expired: 'expired before a renewal was confirmed',
+      overdue: 'reached its maxHoldMs limit',
       refused:
         cause instanceof Error
-          ? `is gone from its engine (${cause.message.replace(/\.$/, '')})`
-          : 'was released, taken over or deleted by somebody else, or lost with the data of its engine',
-      short: 'has less time left than asked for',
-      released: 'was released before',
+          ? `no longer exists in the engine (${cause.message.replace(/\.$/, '')})`
+          : 'was force-released, taken over or deleted, or the engine lost its data',
+      short: 'has less time left than required',
+      released: 'was already released',
     }[reason]
     super(
       'HOLDFAST_LEASE_LOST',
-      `The lease of lock ${quote(lock)} (fence ${fence}) ${explanation}${blocked}. ` +
-        'Stop writing; a resource that checks the fence refuses late writes.',
+      `The lease on lock ${quote(lock)} (fencing token ${fence}) ` +
+        `${explanation}${blocked}. Stop writing to the protected resource.`,
       cause === undefined ? { lock } : { lock, cause },
     )
     this.reason = reason
@@ -163,8 +163,9 @@ export class StaleFenceError extends HoldfastError {
   constructor(resource: string, fence: number, later: number) {
     super(
       'HOLDFAST_STALE_FENCE',
-      `A write to ${quote(resource)} with fence ${fence} was refused, because fence ${later} was ` +
-        'seen there. The lease is lost and another holder has written since: stop.',
+      `A write to ${quote(resource)} with fencing token ${fence} was rejected, because ` +
+        `another holder has already written with token ${later}. The lease is lost: stop ` +
+        'writing.',
     )
     this.resource = resource
     this.fence = fence
@@ -238,8 +239,8 @@ export class ReplicaError extends EngineError {
   }) {
     const { min, confirmed, timeoutMs } = details
     const problem =
-      `${confirmed} of ${min} replicas confirmed it within ${timeoutMs} ms; ` +
-      'check the replicas, or ask for fewer or for longer with the option replicas'
+      `${confirmed} of ${min} replicas confirmed it within ${timeoutMs} ms; check the ` +
+      'replicas, lower replicas.min or raise replicas.timeoutMs'
     super({ ...details, transient: false, problem }, 'HOLDFAST_TOO_FEW_REPLICAS')
     this.min = min
     this.confirmed = confirmed
@@ -278,8 +279,8 @@ export class QuorumError extends EngineError {
         ...details,
         transient: true,
         problem:
-          `${replied.length} of ${votes.length} nodes answered and ${majority} are needed ` +
-          `(${listed}); bring the others back`,
+          `${replied.length} of ${votes.length} nodes replied and ${majority} are ` +
+          `needed (${listed}); restore the unavailable nodes`,
       },
       'HOLDFAST_NO_QUORUM',
     )
@@ -295,12 +296,11 @@ export class ShapeError extends HoldfastError {
   readonly found: Shape | null
 
   constructor(lock: string, wanted: Shape, found: Shape | null, detail = '') {
-    const existing = found === null ? `something that is no lock${detail}` : describeShape(found)
+    const existing = found === null ? `data that is not a lock${detail}` : describeShape(found)
     super(
       'HOLDFAST_SHAPE_MISMATCH',
-      `Lock ${quote(lock)} was asked for as ${describeShape(wanted)}, ` +
-        `but the name is in use by ${existing}. ` +
-        'Use another name, or the same shape everywhere.',
+      `Lock ${quote(lock)} was requested as ${describeShape(wanted)}, but the name is in use ` +
+        `by ${existing}. Use another name, or the same kind of lock everywhere.`,
       { lock },
     )
     this.wanted = wanted
@@ -332,15 +332,12 @@ export class DeadlockError extends HoldfastError {
 }
 
 function describeUpgrade(lock: string, shape: Shape, wanted: number, held: number): string {
-  const [wantedText, heldText] =
-    shape.kind === 'read-write'
-      ? ['write', 'reads']
-      : [`take ${wanted} permits`, `holds ${held} of them`]
-  return (
-    `A reentrant run wants to ${wantedText} under lock ${quote(lock)}, but the work around it ` +
-    `only ${heldText}, and would wait for itself. Take the larger right first, or end the ` +
-    'smaller one before.'
-  )
+  const problem = `A reentrant run on lock ${quote(lock)} would wait for itself`
+  return shape.kind === 'read-write'
+    ? `${problem}: it needs the write lock, but the enclosing run holds the read lock. ` +
+        'Acquire the write lock first, or release the read lock before requesting it.'
+    : `${problem}: it needs ${wanted} permits, but the enclosing run holds only ${held}. ` +
+        'Acquire all permits in the outer run, or release them before requesting more.'
 }
 
 export const DEADLOCK_ADVICE =
@@ -410,10 +407,11 @@ export class UnsupportedError extends HoldfastError {
 
 /** The `HOLDFAST_CLOSED` error for a call after `close`. */
 export function closedError(lock?: string): HoldfastError {
-  const subject = lock === undefined ? 'This Holdfast' : `The Holdfast of lock ${quote(lock)}`
+  const subject =
+    lock === undefined ? 'This Holdfast' : `The Holdfast instance for lock ${quote(lock)}`
   return new HoldfastError(
     'HOLDFAST_CLOSED',
-    `${subject} was closed. Make a new one with connect() or createHoldfast().`,
+    `${subject} was closed. Create a new one with connect() or createHoldfast().`,
     lock === undefined ? {} : { lock },
   )
 }
@@ -422,8 +420,8 @@ export function closedError(lock?: string): HoldfastError {
 export function drainingError(lock: string): HoldfastError {
   return new HoldfastError(
     'HOLDFAST_CLOSED',
-    `The Holdfast of lock ${quote(lock)} is being closed: work under way may end, and nothing new ` +
-      'begins. Stop what asks for locks before you call close({ finishMs }).',
+    `The Holdfast instance for lock ${quote(lock)} is closing: running work may finish, but ` +
+      'new calls are rejected. Stop acquiring locks before you call close({ finishMs }).',
     { lock },
   )
 }
@@ -437,7 +435,7 @@ export function quote(name: string): string {
 function describeShape(shape: Shape): string {
   return {
     mutex: 'a mutex',
-    semaphore: `a semaphore of ${shape.capacity}`,
+    semaphore: `a semaphore of capacity ${shape.capacity}`,
     'read-write': 'a read-write lock',
     election: 'an election',
   }[shape.kind]

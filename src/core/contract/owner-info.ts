@@ -66,7 +66,7 @@ export function splitCapacity(text: string): { about: string; capacity: number |
 export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
   if (occupant.identity === '') {
-    return 'nobody, but kept for a minimum hold, a lock delay or a guarded transaction'
+    return 'a minimum hold, a lock delay or a guarded transaction'
   }
   return describeProcess(parseOwnerInfo(occupant.about), occupant.identity)
 }

@@ -248,7 +248,9 @@ describe('a reentrant run that wants more than the work around holds', () => {
         name: 'DeadlockError',
         code: 'HOLDFAST_DEADLOCK',
         lock: 'config',
-        message: expect.stringMatching(/wants to write .* only reads, and would wait for itself/),
+        message: expect.stringMatching(
+          /would wait for itself: it needs the write lock, .* holds the read lock/,
+        ),
       })
       expect(reader.held).toBe(true)
       expect((await holdfast.inspect('config'))?.waiting).toBe(0)
@@ -261,10 +263,10 @@ describe('a reentrant run that wants more than the work around holds', () => {
     const most = { ...REENTRANT, permits: 3 }
     const inner = () => pool.run(() => pool.run(() => 1, most), { permits: 1 })
     await expect(pool.run(inner, { permits: 2 })).rejects.toThrow(
-      'wants to take 3 permits under lock "pool", but the work around it only holds 2 of them',
+      'lock "pool" would wait for itself: it needs 3 permits, but the enclosing run holds only 2.',
     )
     const outer = () => pool.run(() => pool.run(() => 1, most), { permits: 2 })
-    await expect(pool.run(outer, { permits: 1 })).rejects.toThrow('only holds 2 of them')
+    await expect(pool.run(outer, { permits: 1 })).rejects.toThrow('holds only 2.')
   })
 
   it('belongs to one Holdfast, also where work of another runs inside', async () => {

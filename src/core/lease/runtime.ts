@@ -149,8 +149,8 @@ export class Runtime {
     if (guarantees.kinds.includes(kind)) return
     const reason = guarantees.withoutKinds
     throw new UnsupportedError(
-      `The ${name} engine serves no lock of kind ${kind}, only ${guarantees.kinds.join(', ')}` +
-        `${reason === undefined ? '' : `: ${reason.replace(/\.$/, '')}`}.`,
+      `The ${name} engine does not support ${kind} locks, only ` +
+        `${guarantees.kinds.join(', ')}${reason === undefined ? '' : `: ${reason.replace(/\.$/, '')}`}.`,
       lock,
     )
   }

@@ -429,7 +429,7 @@ describe('what all refuses', () => {
     const { holdfast, a } = several(rig())
     const reentrant = { reentrant: true } as never
     await expect(holdfast.all([a]).run(() => 1, reentrant)).rejects.toThrow(
-      'reentrant is for single locks',
+      'all() does not support reentrant',
     )
     await expect(holdfast.all([a]).run(7 as never)).rejects.toThrow('work must be a function')
   })

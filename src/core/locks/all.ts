@@ -82,7 +82,7 @@ export class AllLocks {
   ): Promise<T> {
     checkFunction('work', work)
     if (parseReentrant(options)) {
-      throw new TypeError('reentrant is for single locks: all() cannot share their leases.')
+      throw new TypeError('all() does not support reentrant. Set it only on single locks.')
     }
     this.#runtime.warnUnknownOptions(options, OPTIONS.run)
     const timeoutMs = parseTimeout(options)

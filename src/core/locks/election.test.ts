@@ -191,7 +191,7 @@ describe('an observer', () => {
     const election = process().holdfast.election('e', { minHoldMs: 5000 })
     await (await election.campaign()).resign()
     expect(await election.leader()).toBeNull()
-    await expect(election.campaign({ timeoutMs: 0 })).rejects.toThrow('kept for a minimum hold')
+    await expect(election.campaign({ timeoutMs: 0 })).rejects.toThrow('held by a minimum hold')
   })
 
   it('goes on through an outage, and tells it once', async () => {

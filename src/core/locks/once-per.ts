@@ -50,7 +50,7 @@ export async function oncePer<T>(
 ): Promise<OncePerOutcome<T>> {
   if (typeof (mutex as Partial<Lock> | undefined)?.run !== 'function') {
     throw new TypeError(
-      `mutex must be a mutex, as of holdfast.mutex(name), got ${formatValue(mutex)}.`,
+      `mutex must be a mutex from holdfast.mutex(name), got ${formatValue(mutex)}.`,
     )
   }
   periodMs = parseDuration('periodMs', periodMs, 2, MAX_MS)

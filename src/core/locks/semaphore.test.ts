@@ -150,12 +150,12 @@ describe('a name in use by a lock of another kind', () => {
           wanted: { capacity },
           found: { kind: 'semaphore', capacity: 5 },
           message: expect.stringContaining(
-            `asked for as ${title}, but the name is in use by a sem`,
+            `requested as ${title}, but the name is in use by a sem`,
           ),
         })
       }
     }
-    await expect(holdfast.election('s').campaign()).rejects.toThrow('asked for as an election')
+    await expect(holdfast.election('s').campaign()).rejects.toThrow('requested as an election')
     await expect(holdfast.election('s').leader()).rejects.toMatchObject({
       code: 'HOLDFAST_SHAPE_MISMATCH',
       found: { kind: 'semaphore', capacity: 5 },
@@ -186,12 +186,12 @@ describe('an engine without a kind of lock', () => {
       },
     })
     const why =
-      'The faulty memory engine serves no lock of kind semaphore, only mutex: independent servers'
+      'The faulty memory engine does not support semaphore locks, only mutex: independent servers'
     expect(() => holdfast.semaphore('s', { capacity: 2 })).toThrow(why)
     expect(() => holdfast.readWriteLock('s')).toThrow(
       expect.objectContaining({ code: 'HOLDFAST_UNSUPPORTED', lock: 's' }),
     )
-    expect(() => holdfast.election('s')).toThrow('kind election')
+    expect(() => holdfast.election('s')).toThrow('support election locks')
     Object.assign(engine, { guarantees: { ...engine.guarantees, withoutKinds: undefined } })
     expect(() => holdfast.election('s')).toThrow(/only mutex\.$/)
     expect(holdfast.mutex('s').name).toBe('s')

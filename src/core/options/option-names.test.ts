@@ -26,10 +26,10 @@ it.each<[string, OptionNames, string]>([
   ['timoutMs', OPTIONS.acquire, 'Did you mean timeoutMs, in milliseconds?'],
   ['singal', OPTIONS.acquire, 'Did you mean signal?'],
   ['time_out', OPTIONS.mutex, 'Did you mean timeoutMs of acquire and run, in milliseconds?'],
-  ['timeoutMs', OPTIONS.mutex, 'It belongs to acquire and run.'],
+  ['timeoutMs', OPTIONS.mutex, 'It is an option of acquire and run.'],
   ['limit', OPTIONS.semaphore, 'Did you mean capacity?'],
   ['concurrency', OPTIONS.semaphore, 'Did you mean capacity?'],
-  ['colour', OPTIONS.close, 'Known are finishMs.'],
+  ['colour', OPTIONS.close, 'Valid options: finishMs.'],
 ])('tells %s', (name, names, advice) => {
   const told: Finding[] = []
   // Reported once per process and kind of call.
@@ -96,7 +96,7 @@ it('warns of options that only another call honors', async () => {
   await holdfast.mutex('a').acquire({ reentrant: true } as object)
   await oncePer(holdfast.mutex('b'), 10, () => 1, { throughOutages: true } as object)
   expect(warned).toEqual([
-    expect.stringMatching(/"reentrant".* acquire\..*belongs to run/),
+    expect.stringMatching(/"reentrant".* acquire\..*an option of run/),
     expect.stringMatching(/"throughOutages".* oncePer\./),
   ])
 })

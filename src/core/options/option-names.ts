@@ -86,12 +86,12 @@ type CallName =
 /** Order matters: a warning about a misplaced option names the first call that accepts it. */
 export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
   acquire: optionNames<AcquireOptions>('acquire', ACQUIRE_OPTION_NAMES),
-  acquirePermits: optionNames<AcquireOptions & PermitOptions>('acquire of a semaphore', {
+  acquirePermits: optionNames<AcquireOptions & PermitOptions>('semaphore.acquire', {
     ...ACQUIRE_OPTION_NAMES,
     permits: true,
   }),
   run: optionNames<RunOptions>('run', { ...ACQUIRE_OPTION_NAMES, reentrant: true }),
-  runPermits: optionNames<RunOptions & PermitOptions>('run of a semaphore', {
+  runPermits: optionNames<RunOptions & PermitOptions>('semaphore.run', {
     ...ACQUIRE_OPTION_NAMES,
     reentrant: true,
     permits: true,
@@ -100,10 +100,11 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
     ...LEASE_OPTION_NAMES,
     signal: true,
   }),
-  tryPermits: optionNames<LeaseOptions & PermitOptions & { signal: true }>(
-    'tryAcquire of a semaphore',
-    { ...LEASE_OPTION_NAMES, signal: true, permits: true },
-  ),
+  tryPermits: optionNames<LeaseOptions & PermitOptions & { signal: true }>('semaphore.tryAcquire', {
+    ...LEASE_OPTION_NAMES,
+    signal: true,
+    permits: true,
+  }),
   campaign: optionNames<CampaignOptions>('campaign', { ...ACQUIRE_OPTION_NAMES, note: true }),
   lead: optionNames<LeadOptions>('lead', { ...LEASE_OPTION_NAMES, signal: true, note: true }),
   observe: optionNames<ObserveOptions>('observe', { signal: true, intervalMs: true }),
@@ -123,7 +124,7 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
     permits: true,
   }),
   renew: optionNames<RenewOptions>('renew', { ttlMs: true }),
-  member: optionNames<PermitOptions & { lock: true }>('a member of all', {
+  member: optionNames<PermitOptions & { lock: true }>('a member of all()', {
     lock: true,
     permits: true,
   }),
@@ -182,7 +183,7 @@ function adviceFor(name: string, names: OptionNames): string {
   const elsewhere = others.find((candidate) => candidate.all.has(name))
   const ownSuggestion = suggestOption(name, names.all)
   if (ownSuggestion === undefined && elsewhere !== undefined) {
-    return `It belongs to ${describeCall(elsewhere)}.`
+    return `It is an option of ${describeCall(elsewhere)}.`
   }
   for (const candidate of [names, ...others]) {
     const suggestion = suggestOption(name, candidate.all)
@@ -191,7 +192,7 @@ function adviceFor(name: string, names: OptionNames): string {
     const owner = candidate === names ? '' : ` of ${describeCall(candidate)}`
     return `Did you mean ${suggestion}${owner}${unit}?`
   }
-  return `Known are ${[...names.all].join(', ')}.`
+  return `Valid options: ${[...names.all].join(', ')}.`
 }
 
 /** `run` takes every option of `acquire`. */

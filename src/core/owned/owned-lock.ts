@@ -35,17 +35,17 @@ export type OwnedAcquireOptions = Pick<
   'ttlMs' | 'signal' | 'timeoutMs' | 'throughOutages'
 >
 
-const ACQUIRE = optionNames<OwnedAcquireOptions>('acquire of an owned lock', {
+const ACQUIRE = optionNames<OwnedAcquireOptions>('ownedBy().acquire', {
   ttlMs: true,
   signal: true,
   timeoutMs: true,
   throughOutages: true,
 })
-const EXTEND = optionNames<OwnedOptions>('tryAcquire and extend of an owned lock', {
+const EXTEND = optionNames<OwnedOptions>('ownedBy().tryAcquire and extend', {
   ttlMs: true,
   signal: true,
 })
-const RELEASE = optionNames<Pick<OwnedOptions, 'signal'>>('release of an owned lock', {
+const RELEASE = optionNames<Pick<OwnedOptions, 'signal'>>('ownedBy().release', {
   signal: true,
 })
 

@@ -52,8 +52,8 @@ export async function diagnoseServer(
 const NOT_CHECKED: Finding = {
   code: 'not-checked',
   severity: 'note',
-  seen: 'This user does not see how long transactions of others are open, nor how far replicas are.',
-  endangers: 'Nothing; but both can endanger locks, and could not be checked.',
+  seen: "This user cannot see other users' transactions or replication lag.",
+  endangers: 'Long transactions and lagging replicas can affect locks, and could not be checked.',
   advice: 'Grant it pg_read_all_stats, or run the diagnosis as another user.',
 }
 
@@ -62,9 +62,9 @@ const AURORA: Finding = {
   severity: 'warning',
   seen: 'The server is Amazon Aurora, which keeps unlogged tables through a failover.',
   endangers:
-    'How Holdfast notices that locks were lost by a crash was not tested there: two holders may ' +
-    'work at once after a failover.',
-  advice: 'Let the resource check the fence, or keep the locks on another server.',
+    'Detection of lost locks is untested on Aurora: a lock may ' +
+    'have two holders after a failover.',
+  advice: 'Check fencing tokens at the resource, or store the locks on another server.',
 }
 
 function checkListener(state: EngineState): Finding[] {
@@ -74,16 +74,18 @@ function checkListener(state: EngineState): Finding[] {
       code: 'not-listening',
       severity: 'note',
       seen: describeListenerProblem(state),
-      endangers: 'Nothing: while this process waits, it looks 50 times a second instead.',
-      advice: 'Give the address of the server itself with the option direct.',
+      endangers:
+        'No guarantee is affected, but this process polls 50 times a second while it waits.',
+      advice: 'Set the option direct to the URL of the server itself.',
     },
   ]
 }
 
 function describeListenerProblem({ isPooled, isMisdirected, failure }: EngineState): string {
-  const connection = 'The connection that should listen for grants'
-  if (isPooled) return `${connection} leads through a pooler.`
-  if (isMisdirected) return `${connection} leads to another server or database than the locks.`
+  const connection = 'The LISTEN connection'
+  if (isPooled) return `${connection} goes through a pooler.`
+  if (isMisdirected)
+    return `${connection} goes to a different server or database than the one that stores the locks.`
   if (failure !== undefined) return `${connection} failed: ${failure}.`
   return 'No connection listens for grants.'
 }
@@ -96,8 +98,11 @@ function checkOldestTransaction(oldestS: number): Finding[] {
       severity: 'warning',
       seen: `A transaction has been open for ${oldestS} s.`,
       endangers:
-        'PostgreSQL keeps every old version of a row for it: locks that are taken often get slower.',
-      advice: 'Find it in pg_stat_activity, and let idle_in_transaction_session_timeout end such.',
+        'PostgreSQL cannot vacuum old row versions until it ends, so ' +
+        'frequently used locks get slower.',
+      advice:
+        'Find it in pg_stat_activity, and set ' +
+        'idle_in_transaction_session_timeout to end idle transactions.',
     },
   ]
 }
@@ -147,8 +152,8 @@ function checkIsolation(level: string): Finding[] {
       severity: 'warning',
       seen: `default_transaction_isolation is ${level}.`,
       endangers:
-        'Calls that meet on one lock are repeated. Where dozens wait for it, some find no way ' +
-        'through in time, and fail.',
+        'Concurrent calls on the same lock are retried. With dozens ' +
+        'of waiters, some calls time out.',
       advice: 'Set it to read committed for the connections that Holdfast uses.',
     },
   ]

@@ -150,7 +150,7 @@ export class PostgresEngine implements Engine {
     const connecting = this.#executor.reconnect(task)
     if (connecting !== undefined) await connecting
     if (claim.isOver?.()) {
-      throw transientError(task, 'none', 'the call was over before its turn came')
+      throw transientError(task, 'none', 'the call ended before it was sent')
     }
     this.#mailboxes.beforePoll(claim)
     if (!serverClock.known) await this.#ensureHandshake(task)
@@ -174,7 +174,11 @@ export class PostgresEngine implements Engine {
       }
       if (state !== 'late') return this.#readStatus(claim, reply, sentAt, pid)
       if (attempt > 1 || claim.isOver?.()) {
-        throw transientError(task, 'none', 'requests reach the server later than commandTimeoutMs')
+        throw transientError(
+          task,
+          'none',
+          'requests take longer than commandTimeoutMs to reach the server',
+        )
       }
     }
   }
@@ -376,7 +380,11 @@ export class PostgresEngine implements Engine {
       unsentError: () =>
         this.#closed
           ? closedError(task.lock)
-          : transientError(task, 'none', 'it was not sent, since calls before it have no answer'),
+          : transientError(
+              task,
+              'none',
+              'it was not sent, because earlier calls have received no reply',
+            ),
     })
   }
 }

@@ -10,26 +10,26 @@ const engine = 'postgres'
 
 const MAX_CAUSE_DEPTH = 5
 
-const UNREACHABLE = 'the connection failed; check that the server runs and can be reached'
+const UNREACHABLE = 'the connection failed; check that the server is running and reachable'
 
 const INCOMPLETE_SCHEMA =
-  'a part of the schema holdfast is missing; unless a restore is under way, drop it, and the next ' +
-  'call makes it anew: DROP SCHEMA holdfast CASCADE'
+  'part of the schema holdfast is missing; unless a restore is in progress, drop the schema ' +
+  'so that the next call recreates it: DROP SCHEMA holdfast CASCADE'
 
 const TLS_REQUIRED =
-  'the server does not let this user in without encryption; add ?sslmode=verify-full to the URL, ' +
-  'or ssl to the options of the client; where that is refused too, check pg_hba.conf'
+  'the server rejects unencrypted connections for this user; add ?sslmode=verify-full to the ' +
+  'URL, or ssl to the client options; if that also fails, check pg_hba.conf'
 
 const UNTRUSTED_CERTIFICATE =
-  "the server's certificate was not accepted; check the name that it is for, and give its " +
-  'authority: sslrootcert=/path/of/ca.pem in the URL, or ssl.ca in the options of the client'
+  "the server's certificate was not accepted; check its host name, and provide the CA: " +
+  'sslrootcert=/path/to/ca.pem in the URL, or ssl.ca in the client options'
 
 /** The SQLSTATE for an exceeded lock_timeout. */
 export const LOCK_NOT_AVAILABLE = '55P03'
 
 const CANNOT_CREATE_SCHEMA =
-  'the user may not make the schema holdfast; the owner of the database does, with: ' +
-  'npx holdfast postgres schema | psql'
+  'the user lacks permission to create the schema holdfast; as the database ' +
+  'owner, run: npx holdfast postgres schema | psql'
 
 const CLIENT_CLOSED_MESSAGES = [
   'after calling end', // pg
@@ -48,54 +48,54 @@ const CLIENT_CLOSED_MESSAGES = [
 const CLIENT_ADVICE: readonly (readonly [RegExp, string])[] = [
   [
     /password must be a/,
-    'the server asks for a password, and the client has none; put it into the URL, as in ' +
-      'postgres://user:password@host:5432/database, or into the options of the client',
+    'the server requires a password, but none was given; set it in the URL, as in ' +
+      'postgres://user:password@host:5432/database, or in the client options',
   ],
   [
     /not support SSL/,
-    'the server takes no encrypted connections; turn them on there, or leave sslmode out of the ' +
-      'URL and ssl out of the options of the client',
+    'the server does not accept encrypted connections; enable TLS on the server, or ' +
+      'remove sslmode from the URL and ssl from the client options',
   ],
   [/^the ssl\w+ file /, 'a TLS file in the URL is not valid'],
-  [/^(ENOENT|EACCES): .*, open /, 'a file that the URL or the client names cannot be read'],
+  [/^(ENOENT|EACCES): .*, open /, 'a file named in the URL or the client options cannot be read'],
   [
     new RegExp(CLIENT_CLOSED_MESSAGES.join('|')),
-    'the client was closed; close the Holdfast first, and the client after it',
+    'the client was closed; close Holdfast before closing the client',
   ],
 ]
 
 /** Advice by SQLSTATE prefix. The first match wins. */
 const SERVER_ADVICE: readonly (readonly [string, string])[] = [
-  ['28', 'the server does not accept the user or the password; check both, and pg_hba.conf'],
+  ['28', 'the server rejected the username or password; check both, and pg_hba.conf'],
   ['3D000', 'there is no such database'],
   [
     '42501',
-    'the user lacks a right; the owner of the schema grants it: GRANT USAGE ON SCHEMA holdfast ' +
-      'TO app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO app; ' +
+    'the user lacks a privilege; as the schema owner, run: GRANT USAGE ON SCHEMA holdfast TO ' +
+      'app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO app; ' +
       'GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO app',
   ],
   // duplicate_table: the installer ran because another table is missing.
   ['42P07', INCOMPLETE_SCHEMA],
   [
     '25P02',
-    'the client gave a connection with a transaction that has failed; end each by ROLLBACK ' +
-      'before its connection goes back to the pool',
+    'the client used a connection with an aborted transaction; run ' +
+      'ROLLBACK before returning a connection to the pool',
   ],
-  ['25006', 'the server takes no writes: it is a replica, or default_transaction_read_only is on'],
+  ['25006', 'the server is read-only: it is a replica, or default_transaction_read_only is on'],
   // Replicas cannot read unlogged tables, and wire-compatible databases lack other features.
-  ['0A000', 'the server is a replica, or no whole PostgreSQL'],
+  ['0A000', 'the server is a replica, or is not fully compatible with PostgreSQL'],
   ['57P03', 'the server is starting or stopping'],
   ['57P0', 'the server ended the connection'],
   ['57014', 'the server cancelled the statement; statement_timeout is too short'],
   [
     LOCK_NOT_AVAILABLE,
-    'another transaction keeps the tables of holdfast locked, such as a migration that goes on; ' +
-      'once it has ended, the next call succeeds',
+    'another transaction, such as a running migration, has locked ' +
+      'the holdfast tables; retry after it ends',
   ],
-  ['53300', 'the server has no connection left; raise max_connections or use a pooler'],
-  ['53100', 'the disk of the server is full'],
-  ['53', 'the server is short of memory or room'],
-  ['40', 'other calls on the same locks were in the way'],
+  ['53300', 'the server has too many connections; raise max_connections or use a pooler'],
+  ['53100', "the server's disk is full"],
+  ['53', 'the server is low on memory or another resource'],
+  ['40', 'the call conflicted with concurrent calls on the same locks'],
   ['08', UNREACHABLE],
 ]
 

@@ -223,8 +223,8 @@ export class Executor {
         }
         this.#lastTimedOut = true
         const problem =
-          `there was no answer within ${Math.ceil(timeoutMs + delayMs)} ms: the server is slow or away, or ` +
-          'all connections of the client are in use'
+          `there was no reply within ${Math.ceil(timeoutMs + delayMs)} ms: the server is ` +
+          "slow or unreachable, or all of the client's connections are in use"
         fail(transientError(task, 'unknown', problem))
       }
       let timer = statementTimeout(onTimeout, timeoutMs + delayMs, sentAt)

@@ -92,8 +92,8 @@ async function guardLease(lease: Lease, query: Query): Promise<void> {
     if (state === LEASE_LOST_STATE) throw new LeaseLostError(name, fence, 'refused', cause)
     if (!MISSING_OBJECT.test(state)) throw error
     throw new TypeError(
-      `transaction must be one of the database that keeps lock ${quote(name)}: this one has no ` +
-        'locks of Holdfast.',
+      'transaction must belong to the database that stores lock ' +
+        `${quote(name)}, but this database has no Holdfast schema.`,
       { cause },
     )
   }

@@ -131,6 +131,8 @@ it('takes a server that lacks something for no replica alone', async () => {
     },
   }
   const engine = postgres(client)
-  await expect(engine.inspect('job')).rejects.toThrow(/is a replica, or no whole PostgreSQL/)
+  await expect(engine.inspect('job')).rejects.toThrow(
+    /is a replica, or is not fully compatible with PostgreSQL/,
+  )
   await engine.close()
 })

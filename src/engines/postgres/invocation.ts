@@ -37,9 +37,9 @@ const TRANSACTION_STATUS = onPrimary('SELECT pg_catalog.txid_status($1::text::bi
 const TEXT_OID = 25
 
 const OPEN_TRANSACTION =
-  'the client used a connection with a transaction that has begun and not ended, whose ROLLBACK ' +
-  'would undo the lock; pass Holdfast the pool rather than a transaction, and start transactions ' +
-  "with your library's transaction API rather than a raw BEGIN on the pool"
+  'the client used a connection with an open transaction, whose ROLLBACK would undo the ' +
+  'lock; pass Holdfast the pool rather than a transaction, and start transactions with your ' +
+  "library's transaction API rather than a raw BEGIN on the pool"
 
 /** For a pool that only Holdfast uses. */
 export function invokeOnOwnPool(query: Query): Invoke {

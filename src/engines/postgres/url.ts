@@ -26,8 +26,8 @@ export function checkUrl(label: string, url: string): void {
   }
   // The message omits the URL, which may contain a password.
   throw new TypeError(
-    `${label} cannot be read. Write postgres://user:password@host:5432/database, with one host, and ` +
-      'with / ? # @ : % in the password as %2F %3F %23 %40 %3A %25.',
+    `${label} cannot be parsed. Write postgres://user:password@host:5432/database, with one ` +
+      'host, and percent-encode / ? # @ : % in the password as %2F %3F %23 %40 %3A %25.',
   )
 }
 

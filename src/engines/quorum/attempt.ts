@@ -133,7 +133,7 @@ export class Attempt {
         operation: 'acquire',
         outcome: 'none',
         transient: true,
-        problem: 'what an earlier try may have left there is not cleaned up yet',
+        problem: 'an earlier attempt on this node has not been cleaned up yet',
         lock: claim.name,
       })
     }
@@ -337,7 +337,7 @@ function recoveryOf(replies: StatusReplies): Recovery | undefined {
 
 /** Unwraps the reply to a renewal of one entry. */
 function singleStatus([status]: readonly (EntryStatus | Unknown)[]): EntryStatus {
-  if (status === undefined) throw new Error('a node answered nothing')
+  if (status === undefined) throw new Error('a node returned an empty reply')
   if (status.state === 'unknown') throw status.error
   return status
 }

@@ -320,7 +320,10 @@ export class QuorumEngine implements Engine {
   #assertSupported({ name, shape }: QueueEntry): void {
     if (this.guarantees.kinds.includes(shape.kind)) return
     const { withoutKinds = '' } = this.guarantees
-    throw new UnsupportedError(`The quorum engine serves no ${shape.kind}. ${withoutKinds}`, name)
+    throw new UnsupportedError(
+      `The quorum engine does not support ${shape.kind} locks. ${withoutKinds}`,
+      name,
+    )
   }
 }
 

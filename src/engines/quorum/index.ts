@@ -88,16 +88,17 @@ function checkEngines(engines: readonly Engine[]): void {
   }
   for (const engine of engines as readonly (Engine | undefined)[]) {
     if (typeof engine === 'object' && 'acquire' in engine) continue
-    throw new TypeError(`engines must hold engines, got ${formatValue(engine)} among them.`)
+    throw new TypeError(`engines must contain only engines, got ${formatValue(engine)}.`)
   }
   if (!SIZES.includes(engines.length)) {
     throw new RangeError(
-      `A quorum has ${SIZES.join(', ')} nodes, got ${engines.length}. An even number survives no ` +
-        'more failures than one less, and fewer than three survive none.',
+      `A quorum has ${SIZES.join(', ')} nodes, got ${engines.length}. An even ` +
+        'count tolerates no more failures than the odd count below it, and fewer ' +
+        'than three nodes tolerate none.',
     )
   }
   if (new Set(engines).size < engines.length) {
-    throw new RangeError('engines must be different ones, got the same twice.')
+    throw new RangeError('engines must be distinct, got the same engine twice.')
   }
 }
 

@@ -132,11 +132,11 @@ export class NodeListCheck {
         `Two lists of nodes are in use for the same locks: this process has ${nodes.length} ` +
         `nodes, and ${by} has a list of ${ids.length}${suffix}.`,
       endangers:
-        'A majority of the one need not meet a majority of the other: both can grant one lock at ' +
-        'the same time, and fences are drawn apart.',
+        'Majorities of the two lists may not overlap: both can grant the same lock ' +
+        'at once, and their fencing tokens can diverge.',
       advice:
-        'Give every process the same nodes. To change the list, stop all processes that have the ' +
-        'old one before the first starts with the new one (docs/engines/quorum.md).',
+        'Give every process the same nodes. To change the list, stop all processes that ' +
+        'use the old list before starting any with the new one.',
     }
   }
 }

@@ -79,7 +79,7 @@ export class OriginCheck {
 
 function duplicateServerError(a: Node, b: Node): UnsupportedError {
   return new UnsupportedError(
-    `The nodes ${a.name} and ${b.name} of this quorum are one server, whose failure would ` +
-      'count twice. List each server once.',
+    `The nodes ${a.name} and ${b.name} of this quorum are the same server, whose ` +
+      'failure would count twice. List each server once.',
   )
 }

@@ -20,9 +20,7 @@ export function withAclHint(failure: unknown, script: Script, keys: readonly str
 /** Prefixes an error message with the missing ACL rule, if that can be determined. */
 export function describeAclError(message: string, script: Script, keys: readonly string[]): string {
   const missing = missingRule(message, script, keys)
-  return missing === undefined
-    ? message
-    : `missing is ${missing}, see docs/engines/redis-permissions.md: ${message}`
+  return missing === undefined ? message : `the ACL is missing ${missing}: ${message}`
 }
 
 function missingRule(

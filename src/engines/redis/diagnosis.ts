@@ -81,8 +81,8 @@ function unreachableFinding(failure: unknown): Finding {
     code: 'unreachable',
     severity: 'danger',
     seen: failure.message,
-    endangers: 'Its locks cannot be taken, and leases that cannot be renewed there are lost.',
-    advice: 'Check that this primary runs and can be reached from here.',
+    endangers: 'Its locks cannot be acquired, and leases that cannot be renewed there are lost.',
+    advice: 'Check that this primary is running and reachable from this machine.',
   }
 }
 
@@ -149,9 +149,11 @@ class Probe {
       {
         code: 'not-checked',
         severity: 'note',
-        seen: `The server does not answer ${this.#refused.join(', ')}.`,
-        endangers: 'Some dangers cannot be seen from here.',
-        advice: 'Run diagnose() as a user that may ask, or check the settings by hand.',
+        seen: `The server rejects ${this.#refused.join(', ')}.`,
+        endangers: 'Some checks were skipped, so problems may be missing from these findings.',
+        advice:
+          'Run diagnose() as a user with permission for these ' +
+          'commands, or check the settings manually.',
       },
     ]
   }
@@ -183,9 +185,9 @@ async function clockFindings(probe: Probe): Promise<Finding[]> {
       severity: 'warning',
       seen: `The clocks of the server and of this machine are ${Math.round(skewMs)} ms apart.`,
       endangers:
-        'When the clock of the server is set right, leases end early or last longer, and a fence ' +
-        'that was forgotten may be drawn again.',
-      advice: 'Let both keep their time by NTP.',
+        "When the server's clock is corrected, leases expire early or late, and a " +
+        'fencing token that is no longer stored may be issued again.',
+      advice: 'Synchronize both clocks with NTP.',
     },
   ]
 }
@@ -227,21 +229,21 @@ function commandFindings(replies: readonly string[]): Finding[] {
   const missing = pairs.filter(([, message]) => /unknown/i.test(message))
   const denied = pairs.filter((pair) => !missing.includes(pair))
   const names = (subset: typeof pairs): string => subset.map(([command]) => command).join(', ')
-  const endangers = 'Locks cannot be taken, handed over or released.'
+  const endangers = 'Locks cannot be acquired, handed off or released.'
   return [
     ...findingIfAny(denied, {
       code: 'permission',
       severity: 'danger',
-      seen: `The user may not call ${names(denied)} (${denied[0]?.[1]}).`,
+      seen: `The user lacks permission to run ${names(denied)} (${denied[0]?.[1]}).`,
       endangers,
-      advice: 'Add them to the ACL rules of the user, for all keys of locks and for its channel.',
+      advice: "Add them to the user's ACL rules, for all lock keys and the notification channel.",
     }),
     ...findingIfAny(missing, {
       code: 'missing-command',
       severity: 'danger',
-      seen: `The server does not know ${names(missing)}.`,
+      seen: `The server does not support ${names(missing)}.`,
       endangers,
-      advice: 'Undo the rename-command of the server, or use a server that has them.',
+      advice: 'Remove the rename-command directives, or use a server that supports these commands.',
     }),
   ]
 }
@@ -266,9 +268,12 @@ async function keyspaceFindings(probe: Probe, { transport }: ServerContext): Pro
   return findingIfAny(foreign, {
     code: 'shared-keyspace',
     severity: 'note',
-    seen: `prefix is empty, and the database holds keys that are no locks, such as ${JSON.stringify(foreign[0])}.`,
-    endangers: 'A lock of that name cannot be taken; another program may overwrite a lock.',
-    advice: 'Use a prefix, or a database for locks alone.',
+    seen:
+      'prefix is empty, and the database contains keys that are not ' +
+      `locks, such as ${JSON.stringify(foreign[0])}.`,
+    endangers:
+      'A lock with that name cannot be acquired, and another program may overwrite a lock.',
+    advice: 'Use a prefix, or a dedicated database for locks.',
   })
 }
 
@@ -279,7 +284,7 @@ function latencyFindings(slowestMs: number, { commandTimeoutMs }: ServerContext)
       code: 'command-latency',
       severity: 'warning',
       seen: `A command took ${Math.ceil(slowestMs)} ms; commandTimeoutMs is ${commandTimeoutMs}.`,
-      endangers: 'Commands are given up although the server works, and are sent again.',
+      endangers: 'Commands time out and are retried even though the server is healthy.',
       advice: 'Raise commandTimeoutMs, and ttlMs with it.',
     },
   ]

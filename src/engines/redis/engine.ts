@@ -279,7 +279,7 @@ export class RedisEngine implements Engine {
       } else if (reply[0] === 'late') {
         // The request was slow, or the server's clock jumped. Resynchronize and retry once.
         serverClock.record(sentAt, Number(reply[1]))
-        const problem = 'requests reach the server later than commandTimeoutMs'
+        const problem = 'requests take longer than commandTimeoutMs to reach the server'
         if (resynced) throw transientError('acquire', claim.name, 'none', problem)
         resynced = true
       } else if (reply[0] === 'held' && this.#replicas.areTooFew(replicas)) {
@@ -345,7 +345,7 @@ export class RedisEngine implements Engine {
     retries: number,
   ): Promise<void> {
     if (retries === MAX_HANDSHAKE_RETRIES) {
-      const problem = 'commands reach one server after the other, each with other data'
+      const problem = 'successive commands reach different servers that do not share their data'
       throw transientError(operation, lock, 'none', problem)
     }
     await this.#handshakes.perform(server, operation, lock)

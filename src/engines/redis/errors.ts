@@ -4,11 +4,11 @@ import { type FailureKind, RedisFailure, type Reply } from './clients/base/trans
 const engine = 'redis'
 
 const ADVICE: Record<FailureKind, string> = {
-  noscript: 'the server lost its script cache again and again',
-  timeout: 'the server did not answer in time',
-  connection: 'the connection failed; check that the server runs and can be reached',
-  unavailable: 'the server cannot take writes now',
-  memory: 'the server is out of memory; raise maxmemory or free some',
+  noscript: 'the server repeatedly lost its script cache',
+  timeout: 'the server did not reply in time',
+  connection: 'the connection failed; check that the server is running and reachable',
+  unavailable: 'the server cannot accept writes now',
+  memory: 'the server is out of memory; raise maxmemory or remove data',
   permission: 'the user lacks a permission; check the ACL rules',
   other: 'the server refused the command',
 }
@@ -17,21 +17,21 @@ const TRANSIENT: readonly FailureKind[] = ['noscript', 'timeout', 'connection', 
 
 /** Advice for the errors with which a server rejects a new connection. */
 const CONNECT_ADVICE: readonly (readonly [RegExp, string])[] = [
-  [/^NOAUTH.*AUTH was refused/, 'the server asks for a password, and did not take the one it got'],
+  [/^NOAUTH.*AUTH was refused/, 'the server requires a password, and rejected the one given'],
   [
     /^NOAUTH/,
-    'the server asks for a password, and none was given; name it in the URL or the client',
+    'the server requires a password, but none was given; set it in the URL or the client options',
   ],
   [
     /^(WRONGPASS|ERR invalid password)/i,
-    'the server does not accept the user or the password; check both, and the ACL rules',
+    'the server rejected the username or password; check both, and the ACL rules',
   ],
   [
     /^ERR wrong number of arguments for (…|'auth')/i,
     'the server does not accept a username; if it is Redis 5 or older, upgrade to Redis 6.0 or newer',
   ],
-  [/^DENIED/, 'the server takes no connections from other machines; it says why'],
-  [/^ERR max number of clients/i, 'the server has no connection left; raise maxclients'],
+  [/^DENIED/, 'the server does not accept remote connections; check its protected-mode setting'],
+  [/^ERR max number of clients/i, 'the server has too many connections; raise maxclients'],
 ]
 
 /** Matches Node's certificate verification errors. */
@@ -43,7 +43,10 @@ function adviceFor(failure: RedisFailure): string {
   const refusal = CONNECT_ADVICE.find(([pattern]) => pattern.test(failure.message))
   if (refusal) return refusal[1]
   if (failure.kind === 'connection' && CERTIFICATE_ERROR.test(`${code} ${failure.message}`)) {
-    return "the server's certificate was not accepted; check the CA (ca) and the name it is for"
+    return (
+      "the server's certificate was not accepted; check the CA " +
+      "(ca) and the certificate's host name"
+    )
   }
   return ADVICE[failure.kind]
 }
@@ -74,7 +77,7 @@ export function transientError(
 }
 
 export function unexpectedReplyError(operation: string, lock: string, reply: Reply): EngineError {
-  const problem = `the answer ${JSON.stringify(reply)} is none of this version`
+  const problem = `unexpected reply ${JSON.stringify(reply)} from the server`
   const outcome = 'unknown'
   return new EngineError({ engine, operation, outcome, transient: false, problem, lock })
 }

@@ -44,7 +44,7 @@ export async function fencedSet(
 ): Promise<void> {
   const evaluator = evaluatorFor(client, 'fencedSet')
   if (typeof key !== 'string' || key === '') {
-    throw new TypeError(`key must be a string that is not empty, got ${formatValue(key)}.`)
+    throw new TypeError(`key must be a non-empty string, got ${formatValue(key)}.`)
   }
   if (typeof value !== 'string' && !(value instanceof Uint8Array)) {
     throw new TypeError(`value must be a string or a Uint8Array, got ${formatValue(value)}.`)

@@ -111,7 +111,9 @@ export async function connectRedis(
 function openFromClient(client: RedisClient, options: RedisUrlOptions): RedisEngine {
   warnUnknownOptions(options, CONNECT_OPTIONS, warn)
   if (options.tls === undefined) return engineFromClient(client, options)
-  throw new TypeError('The option tls is for URLs: give the certificates to the client.')
+  throw new TypeError(
+    'The option tls applies only to URLs. Set the certificates on the client instead.',
+  )
 }
 
 /** Ignoring the option would leave the user believing that the connection is encrypted. */
@@ -121,9 +123,7 @@ function rejectUnusedTls(
   tlsOptions: TlsOptions | undefined,
 ): void {
   if (tls || tlsOptions === undefined) return
-  throw new TypeError(
-    `The option tls is for URLs that begin with rediss or valkeys, but it came with ${maskUrl(url)}`,
-  )
+  throw new TypeError(`The option tls requires a rediss or valkeys URL, got ${maskUrl(url)}`)
 }
 
 /**

@@ -41,8 +41,9 @@ export function lockKeys(prefix: string, name: string, clientPrefix: string): Lo
   const lock = prefix + name
   if (isAuxiliaryKey(lock)) {
     throw new RangeError(
-      `name must not make the key ${JSON.stringify(lock)}: Holdfast keeps a part of another lock ` +
-        'in keys of this form. Use another name, or a prefix such as "holdfast:".',
+      `name must not produce the key ${JSON.stringify(lock)}: keys of this ` +
+        'form are reserved for the internal data of other locks. Use another ' +
+        'name, or a prefix such as "holdfast:".',
     )
   }
   const tag = tagFor(clientPrefix, lock)

@@ -122,7 +122,7 @@ function resolveAccessOptions(options: RedisOptions): AccessOptions {
     if (typeof password !== 'string') {
       throw new TypeError(`password must be a string or a function, got a ${typeof password}`)
     }
-    if (password === '') throw new RangeError('password must not be empty. Leave it out instead.')
+    if (password === '') throw new RangeError('password must not be empty. Omit it instead.')
   }
   if (database !== undefined) checkInteger('database', database, 0, MAX_MS)
   if (address !== undefined && typeof address !== 'function') {

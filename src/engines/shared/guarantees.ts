@@ -20,6 +20,6 @@ export const QUORUM_GUARANTEES: Guarantees = {
   // Overlapping majorities can enforce a single holder, but no larger limit.
   kinds: ['mutex', 'election'],
   withoutKinds:
-    'A majority of independent nodes bounds no count of holders but one: with more permits ' +
-    'than one, each majority admits its own and together they are too many.',
+    'A quorum can enforce only a single holder, because different majorities could together ' +
+    'exceed the capacity. Use the Redis, PostgreSQL or SQLite engine.',
 }

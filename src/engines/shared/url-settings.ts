@@ -143,7 +143,7 @@ function parseValue({ name, minMs }: Setting, text: string): string | number {
   try {
     return decodeURIComponent(unquote(text))
   } catch {
-    throw invalid(`has an incomplete % escape in ${name}. Write %25 for the sign itself`)
+    throw invalid(`has an incomplete % escape in ${name}. Write %25 for a literal %`)
   }
 }
 

@@ -100,11 +100,11 @@ function checkPermissions({
     code: 'file-rights',
     severity: isWorldWritable ? 'danger' : 'note',
     seen: `${isWorldWritable ? 'Every user' : 'The group'} may write to ${JSON.stringify(path)} or replace it.`,
-    endangers: 'Users who may write there can take away locks that are held, or forge leases.',
+    endangers: 'Users with write access can remove held locks or forge leases.',
     advice: isWorldWritable
-      ? 'Allow it to this user only: chmod 600 for the file, 700 for its folder.'
-      : 'Nothing, where the users of this group are to share the locks. Otherwise: chmod 600 for ' +
-        'the file, 700 for its folder.',
+      ? 'Restrict access to this user: chmod 600 for the file, 700 for its folder.'
+      : 'No action is needed if the group is meant to share the locks. ' +
+        'Otherwise: chmod 600 for the file, 700 for its folder.',
   }
 }
 
@@ -114,9 +114,9 @@ function checkOwner({ path, foreignOwnerUid, fileMode = 0 }: ObservedFile): Find
   return {
     code: 'file-owner',
     severity: 'danger',
-    seen: `${JSON.stringify(path)} belongs to the user with the number ${foreignOwnerUid}.`,
-    endangers: 'That user can take away locks that are held, forge leases, or stop everybody.',
-    advice: 'Use a file in a folder of your own, or give this one to the user who uses it.',
+    seen: `${JSON.stringify(path)} is owned by another user (UID ${foreignOwnerUid}).`,
+    endangers: 'That user can remove held locks, forge leases or block every process.',
+    advice: 'Use a file in a folder that you own, or change the owner of this file with chown.',
   }
 }
 
@@ -127,7 +127,8 @@ function checkFileSystem({ path, fileSystem: type }: ObservedFile): Finding | un
     code: 'file-system',
     severity: 'warning',
     seen: `${JSON.stringify(path)} is on a file system of type ${type}.`,
-    endangers: 'File locks that such a file system does not keep let two holders in at once.',
+    endangers:
+      'If this file system does not enforce file locks, a lock can have two holders at once.',
     advice: 'Use a path on a local disk.',
   }
 }
@@ -139,23 +140,25 @@ function checkDefaultPath({
   isContainerLocal,
 }: ObservedFile): Finding | undefined {
   if (!isDefault) return undefined
-  const seen = `No engine was chosen, and the locks are in ${JSON.stringify(path)}`
+  const seen = `No engine is configured, so locks are stored in ${JSON.stringify(path)}`
   if (isContainerLocal) {
     return {
       code: 'container-file',
       severity: 'danger',
       seen: `${seen}, inside this container.`,
       endangers:
-        'Other containers have a file of their own: all of them get the same lock at once.',
+        'Each container has its own file, so several containers can hold the same lock at once.',
       advice: 'Set HOLDFAST_URL to a server, or to a file on a volume that they share.',
     }
   }
   return {
     code: 'user-file',
     severity: 'note',
-    seen: `${seen}, of this user.`,
-    endangers: "No promise; but other users, as root's cron is one, have a file of their own.",
-    advice: 'For one file of all users of this machine set HOLDFAST_URL=sqlite://machine.',
+    seen: `${seen}, this user's default file.`,
+    endangers:
+      'Other users, including cron jobs run as root, have their own ' +
+      'files and do not share these locks.',
+    advice: 'To share locks among all users of this machine, set HOLDFAST_URL=sqlite://machine.',
   }
 }
 
@@ -164,8 +167,8 @@ function checkFreeSpace({ path, freeBytes }: ObservedFile): Finding | undefined 
   return {
     code: 'disk-space',
     severity: 'warning',
-    seen: `${freeBytes} bytes are free where ${JSON.stringify(path)} is.`,
-    endangers: 'When the disk is full, no new locks can be made; those that are held go on.',
+    seen: `${freeBytes} bytes are free on the disk that contains ${JSON.stringify(path)}.`,
+    endangers: 'When the disk is full, new locks cannot be created. Held locks keep working.',
     advice: 'Free some space, or use a path on another disk.',
   }
 }
@@ -178,7 +181,7 @@ function checkBlockSize({ path, blockBytes }: ObservedFile): Finding | undefined
     severity: 'warning',
     seen: `${JSON.stringify(path)} is on a file system with blocks of ${blockBytes} bytes.`,
     endangers: 'When the disk is full, the system may kill a process that uses the file (SIGBUS).',
-    advice: 'Use a path on a disk with blocks of 4096 bytes, as all but very small ones have.',
+    advice: 'Use a file system with 4096-byte blocks, the default on all but very small disks.',
   }
 }
 
@@ -190,8 +193,8 @@ function checkVersion({ sqliteVersion }: ObservedFile): Finding | undefined {
     code: 'sqlite-version',
     severity: 'warning',
     seen: `SQLite is ${sqliteVersion}.`,
-    endangers: 'In rare cases two processes that tidy up its log at one instant damage the file.',
-    advice: 'Use a Node or an @photostructure/sqlite with SQLite 3.51.3 or newer.',
+    endangers: 'In rare cases, concurrent WAL checkpoints can corrupt the file.',
+    advice: 'Upgrade Node or @photostructure/sqlite to a version with SQLite 3.51.3 or newer.',
   }
 }
 
@@ -200,8 +203,8 @@ function checkWatch({ watched }: ObservedFile): Finding | undefined {
   return {
     code: 'no-watch',
     severity: 'note',
-    seen: 'The system does not tell this process of changes to files.',
-    endangers: 'No promise; waiters look every 20 ms, which costs processor time.',
+    seen: 'File change notifications are not available to this process.',
+    endangers: 'No guarantee is affected, but waiters poll every 20 ms, which uses CPU time.',
     advice: 'On Linux, raise fs.inotify.max_user_instances and max_user_watches.',
   }
 }

@@ -31,7 +31,7 @@ describe('a home directory', () => {
   })
 
   it('is asked for where nobody knows one', () => {
-    const problem = /this user has no home directory; give the path of a file.*or set HOME/
+    const problem = /this user has no home directory; use an explicit path.*or set HOME/
     for (const homes of [[none, none], [() => '']]) {
       expect(() => defaultPath('linux', {}, homes)).toThrow(problem)
     }
@@ -55,11 +55,11 @@ describe('a path', () => {
   it.each([
     [7, TypeError, 'path must be a string, got 7.'],
     [undefined, TypeError, 'path must be a string, got undefined.'],
-    ['a\0b', RangeError, 'path must not hold NUL'],
-    [':memory:', RangeError, 'use memory:'],
-    ['sqlite::memory:', RangeError, 'use memory:'],
-    ['file:locks.db', RangeError, 'path must be a path'],
-    ['sqlite://host/locks.db', RangeError, 'path must be a path'],
+    ['a\0b', RangeError, 'path must not contain NUL'],
+    [':memory:', RangeError, "use connect('memory:')"],
+    ['sqlite::memory:', RangeError, "use connect('memory:')"],
+    ['file:locks.db', RangeError, 'path must be a file path'],
+    ['sqlite://host/locks.db', RangeError, 'path must be a file path'],
   ])('is not %j', (given, kind, message) => {
     expect(() => resolvePath(given)).toThrow(kind)
     expect(() => resolvePath(given)).toThrow(message)

@@ -45,8 +45,8 @@ function findHome(homeSources: readonly (() => string)[]): string {
   }
   throw fileError(
     'connect',
-    'no path was given, and this user has no home directory; give the path of a file, such as ' +
-      'sqlite:/var/lib/jobs/locks.db, or set HOME',
+    'no path was given, and this user has no home directory; use an explicit path, ' +
+      'such as sqlite:/var/lib/jobs/locks.db, or set HOME',
     { cause },
   )
 }
@@ -62,12 +62,12 @@ export function resolvePath(input: unknown): string {
   const path = url.replace(/^sqlite:(\/\/(?=\/|$))?/i, '')
   if (path === '') return defaultPath()
   if (path.includes('\0')) {
-    throw new RangeError(`path must not hold NUL, got ${formatValue(input)}.`)
+    throw new RangeError(`path must not contain NUL, got ${formatValue(input)}.`)
   }
   if (path === ':memory:' || /^(file|sqlite):/i.test(path) || path.startsWith('//')) {
     throw new RangeError(
-      `path must be a path of a file such as ./locks.db, got ${formatValue(input)}. ` +
-        'For locks within one process use memory:.',
+      `path must be a file path such as ./locks.db, got ${formatValue(input)}. For ` +
+        "locks within one process, use connect('memory:').",
     )
   }
   return resolve(path)

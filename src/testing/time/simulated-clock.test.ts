@@ -61,7 +61,7 @@ describe('a simulated clock', () => {
     const clock = new SimulatedClock()
     const again = () => void clock.setTimer(again, 0)
     again()
-    await expect(clock.advance(1)).rejects.toThrow('without end')
+    await expect(clock.advance(1)).rejects.toThrow('infinite loop')
   })
 })
 

@@ -70,7 +70,7 @@ export class SimulatedClock implements Clock {
       if (next.dueMs > untilMs) break
       firedAtInstant = next.dueMs > this.#nowMs ? 0 : firedAtInstant + 1
       if (firedAtInstant > MAX_TIMERS_PER_INSTANT)
-        throw new Error('Timers set each other without end.')
+        throw new Error('Timers keep scheduling each other in an infinite loop.')
       this.#timers.pop()
       this.#nowMs = Math.max(this.#nowMs, next.dueMs)
       next.action()

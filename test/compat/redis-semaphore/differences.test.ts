@@ -28,7 +28,7 @@ describe('holdfast/redis-semaphore differs:', () => {
     ]) {
       const [name, message] = thrown(make)
       expect(name).toBe('UnsupportedError')
-      expect(message).toContain('lets in more holders than its limit')
+      expect(message).toContain('can admit more holders than its limit')
     }
   })
 

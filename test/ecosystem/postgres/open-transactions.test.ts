@@ -54,7 +54,7 @@ const extended: Record<string, Open> = {
   })),
 }
 
-const REFUSED = /a transaction that has begun and not ended/
+const REFUSED = /a connection with an open transaction/
 
 describe('a transaction left open on a shared client', { tags: ['postgresql'] }, () => {
   const { database } = databases()

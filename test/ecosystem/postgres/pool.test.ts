@@ -70,7 +70,7 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     await holdfast.mutex('a').run(() => undefined)
     await pool.query('BEGIN')
     await expect(holdfast.mutex('a').acquire({ timeoutMs: 100 })).rejects.toThrow(
-      /a transaction that has begun and not ended/,
+      /a connection with an open transaction/,
     )
     const next = holdfast.mutex('a').run(() => 'goes on')
     await pool.query('COMMIT')
@@ -118,7 +118,9 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
       const refused = {
         outcome: 'none',
         transient: false,
-        message: expect.stringContaining('the client was closed; close the Holdfast first'),
+        message: expect.stringContaining(
+          'the client was closed; close Holdfast before closing the client',
+        ),
       }
       await expect(lease.release()).rejects.toMatchObject(refused)
       await expect(holdfast.mutex('a').acquire()).rejects.toMatchObject(refused)

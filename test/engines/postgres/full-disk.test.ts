@@ -52,7 +52,7 @@ it('a full disk costs no lease, refuses new locks with the reason, and leaves no
     await one?.release()
   }
   expect(refused).toBeInstanceOf(EngineError)
-  expect((refused as Error).message).toContain('the disk of the server is full')
+  expect((refused as Error).message).toContain("the server's disk is full")
   await lease.renew()
   expect(lease.held).toBe(true)
   expect(await holdfast.mutex('held').tryAcquire()).toBeNull()

@@ -139,11 +139,13 @@ describe('guard', { tags: ['postgresql'] }, () => {
     const other = new pg.Client(elsewhere())
     await other.connect()
     await other.query('BEGIN')
-    await expect(guard(lease, other)).rejects.toThrow(/must be one of the database that keeps lock/)
+    await expect(guard(lease, other)).rejects.toThrow(
+      /must belong to the database that stores lock/,
+    )
     await other.query('ROLLBACK')
     await other.query(postgresSchema())
     await other.query('BEGIN')
-    await expect(guard(lease, other)).rejects.toThrow(/or is one of another database/)
+    await expect(guard(lease, other)).rejects.toThrow(/or belongs to another database/)
     await other.end()
     expect(await lease.release()).toBe(true)
   })
@@ -156,7 +158,7 @@ describe('guard', { tags: ['postgresql'] }, () => {
     await pool.end()
     await expect(guard({} as never, transaction)).rejects.toThrow(/must be a lease/)
     await expect(guard(lease, {} as never)).rejects.toThrow(
-      /given an object. Hand in a client of pg after/,
+      /given an object. Pass a pg client after/,
     )
     await lease.release()
     await expect(guard(lease, transaction)).rejects.toBeInstanceOf(LeaseLostError)

@@ -26,7 +26,7 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     const engine = postgres({ query })
     await pool.query(postgresSchema())
     const claim = queueEntry(freshName())
-    await expect(enqueue(engine, claim)).rejects.toThrow(/no answer within 1000 ms/)
+    await expect(enqueue(engine, claim)).rejects.toThrow(/no reply within 1000 ms/)
     const end = performance.now() + 1000
     await until(() => performance.now() > end, { what: 'the request to be late' })
     expect(waiting).toHaveLength(1)
@@ -52,7 +52,7 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     // Kept by whoever notes that locks are in use, until that is on the disk.
     await admin.query('BEGIN; SELECT 1 FROM holdfast.meta FOR UPDATE')
     const acquiring = holdfast.mutex('a').acquire({ ttlMs: 600_000, timeoutMs: 1100 })
-    await expect(acquiring).rejects.toThrow(/no answer/)
+    await expect(acquiring).rejects.toThrow(/no reply/)
     // It finds nothing: the row of the lock is not there for others yet.
     await until(() => releases > 0, { what: 'a release' })
     await admin.query('COMMIT')
@@ -130,7 +130,9 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     // The server gives up after three quarters of the timeout.
     await inStallWindow(200, async (scale) => {
       const connecting = connect(url(), { commandTimeoutMs: 1000 * scale })
-      await expect(connecting).rejects.toThrow(/another transaction keeps the tables/)
+      await expect(connecting).rejects.toThrow(
+        /another transaction, .* has locked the holdfast tables/,
+      )
     })
     expect(await waiting()).toBeLessThan(2)
     await admin.query('COMMIT')

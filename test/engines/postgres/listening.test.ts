@@ -91,7 +91,7 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     const astray = await connect(here(), { direct: elsewhere() })
     const warm = await right.mutex('warm').acquire()
     const waiting = astray.mutex('warm').acquire()
-    const isFound = async () => (await astray.diagnose())[0]?.seen.includes('another server')
+    const isFound = async () => (await astray.diagnose())[0]?.seen.includes('a different server')
     await until(async () => (await isFound()) === true, { what: 'a misled connection' })
     await warm.release()
     await (await waiting).release()
@@ -109,7 +109,7 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all(waits)
     expect(served).toEqual(['astray', 'right'])
     expect(await astray.diagnose()).toMatchObject([
-      { code: 'not-listening', seen: expect.stringContaining('another server or database') },
+      { code: 'not-listening', seen: expect.stringContaining('a different server or database') },
     ])
     await Promise.all([astray.close(), right.close()])
   })

@@ -180,7 +180,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     // What `schema.update()` of MikroORM does with tables that no entity names.
     await client.query(`DROP TABLE holdfast.epoch, holdfast.holder, holdfast.lock, holdfast.meta,
       holdfast.waiter CASCADE`)
-    await expect(lease.renew()).rejects.toThrow(/lease of lock "a"/)
+    await expect(lease.renew()).rejects.toThrow(/lease on lock "a"/)
     const next = await holdfast.mutex('a').acquire()
     expect(next.fence).toBeGreaterThan(lease.fence)
     await next.release()

@@ -122,7 +122,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     for (const url of [...unreadable, 'postgres://u:secret@a,b/c']) {
       const error = await connect(url).catch((reason: Error) => reason)
       expect(error).toBeInstanceOf(TypeError)
-      expect((error as Error).message).toMatch(/postgres URL cannot be read/)
+      expect((error as Error).message).toMatch(/postgres URL cannot be parsed/)
       expect((error as Error).message).not.toContain('secret')
     }
     // The password needs an escape; a socket needs no host.
@@ -139,14 +139,14 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     const checked = `${here.server.url}?sslmode=verify-full`
     const once = { outcome: 'none', transient: false }
     for (const [url, message] of [
-      [checked, /takes no encrypted connections; .* leave sslmode out/],
+      [checked, /does not accept encrypted connections; .* remove sslmode/],
       [`${checked}&sslrootcert=/nowhere.pem`, /a file .* cannot be read \(.*nowhere\.pem/],
     ] as const) {
       const refused = { ...once, message: expect.stringMatching(message) }
       await expect(connect(url)).rejects.toMatchObject(refused)
     }
-    expect(() => postgres({} as never)).toThrow(/pool of pg/)
-    expect(() => postgres('postgres://a' as never)).toThrow(/a text; connect\(\) takes a URL/)
+    expect(() => postgres({} as never)).toThrow(/a pg pool/)
+    expect(() => postgres('postgres://a' as never)).toThrow(/a string; use connect\(\) for a URL/)
     expect(() => postgres(new pg.Pool(), { direct: 5 as never })).toThrow(/direct must be a URL/)
     expect(() => postgres(new pg.Pool(), { commandTimeoutMs: 0 })).toThrow(RangeError)
   })
@@ -166,7 +166,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(await answer()).toMatchObject({
       outcome: 'none',
       transient: false,
-      message: expect.stringMatching(/asks for a password, and the client has none/),
+      message: expect.stringMatching(/requires a password, but none was given/),
     })
   })
 
@@ -196,7 +196,9 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await until(isRefused, { what: 'the new rules' })
 
     // What it says is the same where encryption would not help.
-    await expect(connect(url())).rejects.toThrow(/without encryption; add \?sslmode=.*pg_hba.conf/)
+    await expect(connect(url())).rejects.toThrow(
+      /unencrypted connections for this user; add \?sslmode=.*pg_hba.conf/,
+    )
     const checked = `${url()}?sslmode=verify-full`
     await expect(connect(checked)).rejects.toMatchObject({
       outcome: 'none',

@@ -93,7 +93,7 @@ describe('what a quorum sends', () => {
       connect(`quorum:${first!.url},${second!.url},${again}`, LONG_TIMEOUTS),
     ).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
-      message: expect.stringContaining('are one server'),
+      message: expect.stringContaining('are the same server'),
     })
     const engines = await Promise.all(
       [first!.url, second!.url, again].map((each) => openRedis(each, { commandTimeoutMs: 10_000 })),

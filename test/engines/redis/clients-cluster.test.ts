@@ -268,5 +268,5 @@ it.each(clientKinds)('$title for one node of a Cluster says what is wrong', asyn
   await using port = await openPort(kind, { port: server.port })
   const { failure } = await failureOf(port.run('get', 'k'))
   expect(failure).toMatchObject({ kind: 'unavailable', mayHaveRun: false })
-  expect(failure.message).toMatch(/hand in a Cluster client/)
+  expect(failure.message).toMatch(/use a Cluster client/)
 })

@@ -43,23 +43,26 @@ it.each(accepted)('%s, %s', async (client, topology, make) => {
 const legacy = createClient().legacy()
 const refused: readonly (readonly [unknown, RegExp])[] = [
   [undefined, /was given a undefined\b/],
-  [null, /was given null\. Hand in a Redis or Cluster of ioredis 5 or 6/],
+  [null, /was given null\. Pass a Redis or Cluster from ioredis 5 or 6/],
   ['redis://:tops3cret@localhost', /was given a string\. /],
   [{}, /was given an object of class Object/],
   [Object.create(null), /was given an object of class unknown/],
   [Redis, /was given the function Redis/],
   [Promise.resolve(), /was given a promise; await it first/],
-  [createClientPool(), /was given a pool of node-redis/],
-  [new Redis({ lazyConnect: true }).pipeline(), /was given a pipeline or transaction of ioredis/],
-  [legacy, /was given (a client of node-redis 4|an object of class)/],
+  [createClientPool(), /was given a node-redis pool/],
+  [new Redis({ lazyConnect: true }).pipeline(), /was given an ioredis pipeline or transaction/],
+  [legacy, /was given (a client from node-redis 4|an object of class)/],
   [{ sendCommand() {}, quit() {}, duplicate() {}, isOpen: true }, /node-redis 4 or older/],
   [
     // As ioredis-mock 8 makes it.
     { keyData: 'localhost:6379/0', customCommands: {}, call() {}, defineCommand() {}, options: {} },
-    /a client of ioredis-mock, which leads to no server.*connect\('memory:'\)/,
+    /an ioredis-mock client, which has no server.*connect\('memory:'\)/,
   ],
-  [{ customCommand() {}, close() {} }, /GLIDE whose configuration cannot be read/],
-  [{ customCommand() {}, close() {}, config: { addresses: [] } }, /GLIDE that cannot subscribe/],
+  [{ customCommand() {}, close() {} }, /GLIDE client whose configuration cannot be read/],
+  [
+    { customCommand() {}, close() {}, config: { addresses: [] } },
+    /GLIDE client that does not support dynamic subscriptions/,
+  ],
 ]
 
 it.each(refused)('refuses what is no client (%#)', (given, message) => {

@@ -66,8 +66,12 @@ describe('a password function', () => {
 
   it.each([
     ['fails', () => Promise.reject(new Error('the vault is shut')), /the vault is shut/],
-    ['gives nothing', (() => undefined) as never, /password\(\) gave undefined/],
-    ['does not answer', () => new Promise<string>(() => {}), /were asked for and have not come/],
+    ['gives nothing', (() => undefined) as never, /password\(\) returned undefined/],
+    [
+      'does not answer',
+      () => new Promise<string>(() => {}),
+      /credentials provider has not returned yet/,
+    ],
   ])('that %s is told as such', async (_, password, words) => {
     const url = `redis://app@127.0.0.1:${server.port}`
     const options = { password, requestTimeoutMs: 300, commandTimeoutMs: 200 }

@@ -183,7 +183,7 @@ describe('a Cluster', () => {
 
   it('has one database', () => {
     const client = new Cluster6([{ host: '127.0.0.1', port: nodes[0].port }], { lazyConnect: true })
-    expect(() => redis(client, { database: 1 })).toThrow(/one database/)
+    expect(() => redis(client, { database: 1 })).toThrow(/Cluster has only database 0/)
   })
 })
 
@@ -267,7 +267,7 @@ describe('one server', () => {
     await server.call('acl', 'setuser', 'app', 'resetpass', '>next')
     await client.updateConnectionPassword('next', true)
     const refused = holdfastOn(client).mutex('a').tryAcquire()
-    await expect(refused).rejects.toThrow(/give redis\(\) the option password/)
+    await expect(refused).rejects.toThrow(/pass redis\(\) the option password/)
     await use(holdfastOn(client, { password: 'next' }))
   })
 

@@ -141,12 +141,12 @@ describeServers('a diagnosis', (name) => {
     await server.call('acl', 'setuser', 'limited', ...rules, '-publish', '-zrank')
     const [finding] = await diagnose(as('limited'), { requestTimeoutMs: 300 })
     expect(finding).toMatchObject({ code: 'permission', severity: 'danger' })
-    expect(finding?.seen).toContain('may not call ZRANK, PUBLISH (')
+    expect(finding?.seen).toContain('lacks permission to run ZRANK, PUBLISH (')
 
     await server.call('acl', 'setuser', 'elsewhere', ...rules, 'resetkeys', '~other:*')
     const keys = await diagnose(as('elsewhere'), { requestTimeoutMs: 300 })
     expect(told(keys)).toEqual(['danger permission', 'danger trial-failed'])
-    expect(keys[0]?.seen).toContain('may not call EVAL (')
+    expect(keys[0]?.seen).toContain('lacks permission to run EVAL (')
 
     // All that a mutex needs, but not what a semaphore needs.
     const parts = ['fence', 'line', 'alive', 'places'].map((part) => `~{holdfast:*}~${part}`)
@@ -172,7 +172,7 @@ describeServers('a diagnosis', (name) => {
     await using server = await startServer({ server: name, args })
     const [finding] = await diagnose(server.url, { requestTimeoutMs: 300 })
     expect(finding).toMatchObject({ code: 'missing-command', severity: 'danger' })
-    expect(finding?.seen).toBe('The server does not know ZRANK, PUBLISH.')
+    expect(finding?.seen).toBe('The server does not support ZRANK, PUBLISH.')
   })
 })
 

@@ -130,8 +130,8 @@ describeServers('permits', (name) => {
 
   describe('of a key that holds something else', () => {
     it.each([
-      ['a string', ['set', KEY, 'theirs'], /is no lock.*"holdfast:job", a string/],
-      ['a list', ['rpush', KEY, 'theirs'], /is no lock.*"holdfast:job", a list/],
+      ['a string', ['set', KEY, 'theirs'], /is not a lock.*"holdfast:job", a string/],
+      ['a list', ['rpush', KEY, 'theirs'], /is not a lock.*"holdfast:job", a list/],
     ])('are refused, and it is left: %s', async (_, command, message) => {
       const a = process()
       await server.call(...command)

@@ -51,7 +51,7 @@ describe('the file', () => {
     const connection = loadBinding()(files.path)
     connection.exec(`PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = 99`)
     connection.close()
-    await expect(open(files.path)).rejects.toThrow(/newer Holdfast \(version 99 .* update/)
+    await expect(open(files.path)).rejects.toThrow(/newer Holdfast \(file version 99, .* upgrade/)
   })
 
   it('is refused when it belongs to another program', async () => {
@@ -59,12 +59,12 @@ describe('the file', () => {
     const connection = loadBinding()(files.path)
     connection.exec('CREATE TABLE mine (text)')
     connection.close()
-    await expect(open(files.path)).rejects.toThrow(/another program/)
+    await expect(open(files.path)).rejects.toThrow(/another application's database/)
     writeFileSync(
       join(files.folder, 'text'),
       'no database at all, but long enough to be read '.repeat(20),
     )
-    await expect(open(join(files.folder, 'text'))).rejects.toThrow(/no SQLite database/)
+    await expect(open(join(files.folder, 'text'))).rejects.toThrow(/not a SQLite database/)
     await expect(open(files.folder)).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })
 

@@ -10,30 +10,22 @@ const TTL_MS = 120_000
 
 /** What may happen to the files of running processes, and what the lease is told of it. */
 const blows: readonly (readonly [string, (path: string, folder: string) => void, RegExp])[] = [
-  ['deleted', (path) => rmSync(path), /was deleted or moved away while in use/],
-  [
-    'deleted with its companions',
-    (path) => removeAll(path),
-    /was deleted or moved away while in use/,
-  ],
+  ['deleted', (path) => rmSync(path), /was deleted or moved while in use/],
+  ['deleted with its companions', (path) => removeAll(path), /was deleted or moved while in use/],
   ['deleted with its folder', (_, folder) => rmSync(folder, { recursive: true }), /was deleted/],
-  [
-    'moved away',
-    (path) => renameSync(path, `${path}.old`),
-    /was deleted or moved away while in use/,
-  ],
+  ['moved away', (path) => renameSync(path, `${path}.old`), /was deleted or moved while in use/],
   ['moved away with its folder', (_, folder) => renameSync(folder, `${folder}.old`), /was deleted/],
   ['replaced by another', (path) => replace(path), /was replaced while in use/],
-  ['emptied', (path) => truncateSync(path), /was (cut short|deleted or moved away) while in use/],
-  ['robbed of its -wal', (path) => rmSync(`${path}-wal`), /lost its companion ".*-wal"/],
-  ['robbed of its -shm', (path) => rmSync(`${path}-shm`), /lost its companion ".*-shm"/],
+  ['emptied', (path) => truncateSync(path), /was (truncated|deleted or moved) while in use/],
+  ['robbed of its -wal', (path) => rmSync(`${path}-wal`), /lost its sidecar file ".*-wal"/],
+  ['robbed of its -shm', (path) => rmSync(`${path}-shm`), /lost its sidecar file ".*-shm"/],
   [
     'robbed of both companions',
     (path) => {
       rmSync(`${path}-wal`)
       rmSync(`${path}-shm`)
     },
-    /lost its companion/,
+    /lost its sidecar file/,
   ],
 ]
 
@@ -136,7 +128,7 @@ describe('a file that is new in the place of a deleted one', () => {
     expect(after.fence).toBeGreaterThan(fence)
     const told = holder.call<{ message: string }>('lost', { lock: 'a' })
     holder.child.kill('SIGCONT')
-    expect((await told).message).toMatch(/was (deleted or moved away|replaced)/)
+    expect((await told).message).toMatch(/was (deleted or moved|replaced)/)
     expect(existsSync(`${files.path}-wal`)).toBe(true)
     expect(await newcomer.call('release', { lock: 'a' })).toBe(true)
   })
@@ -172,8 +164,8 @@ describe('a file that becomes smaller', () => {
     const lease = await holdfast.mutex('a').acquire({ ttlMs: TTL_MS, renew: false })
     truncateSync(files.path, 4096)
     await until(() => !lease.held, { what: 'the lease to be told' })
-    expect(String(lease.signal.reason)).toMatch(/was cut short while in use/)
-    await expect(holdfast.mutex('b').acquire()).rejects.toThrow(/damaged; stop every process/)
+    expect(String(lease.signal.reason)).toMatch(/was truncated while in use/)
+    await expect(holdfast.mutex('b').acquire()).rejects.toThrow(/corrupt; stop every process/)
   })
 
   it('keeps its leases when somebody has only tidied it up', async () => {

@@ -49,17 +49,23 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     await new Promise<void>((resolve) => server.listen(at('socket'), resolve))
     try {
       expect(await refusal(at('folder'))).toMatch(/is a folder; .*folder\/locks\.db/)
-      expect(await refusal(at('pipe'))).toMatch(/is a named pipe; locks need a file of their own/)
-      expect(await refusal(at('socket'))).toMatch(/is a socket; locks need a file of their own/)
-      expect(await refusal('/dev/null')).toMatch(/is a device; locks need a file of their own/)
-      expect(await refusal(at('dangling'))).toMatch(/is a link to ".*nowhere", where nothing is/)
+      expect(await refusal(at('pipe'))).toMatch(/is a named pipe; use the path of a regular file/)
+      expect(await refusal(at('socket'))).toMatch(/is a socket; use the path of a regular file/)
+      expect(await refusal('/dev/null')).toMatch(/is a device; use the path of a regular file/)
+      expect(await refusal(at('dangling'))).toMatch(/is a broken symbolic link to ".*nowhere"/)
       expect(await refusal(at('loop'))).toMatch(/cannot be opened.*ELOOP/)
-      expect(await refusal(at('short'))).toMatch(/no SQLite database; give the path of a new file/)
-      expect(await refusal(at('long'))).toMatch(/no SQLite database; give the path of a new file/)
-      expect(await refusal(join(at('long'), 'locks.db'))).toMatch(/long" is not a folder/)
-      expect(await refusal(join(at('long'), 'deep', 'locks.db'))).toMatch(/is not a folder or/)
+      expect(await refusal(at('short'))).toMatch(/not a SQLite database; use another path/)
+      expect(await refusal(at('long'))).toMatch(/not a SQLite database; use another path/)
+      expect(await refusal(join(at('long'), 'locks.db'))).toMatch(
+        /long" or one of its parents is not a folder/,
+      )
+      expect(await refusal(join(at('long'), 'deep', 'locks.db'))).toMatch(
+        /or one of its parents is not a folder/,
+      )
       expect(await refusal(at('logs.db'))).toMatch(/logs\.db-wal" is a folder/)
-      expect(await refusal(at('rung.db'))).toMatch(/rung\.db-bells" is in the way; remove it/)
+      expect(await refusal(at('rung.db'))).toMatch(
+        /rung\.db-bells" is reserved for the folder of wake-up files; remove/,
+      )
       expect(await refusal(at('n'.repeat(300)))).toMatch(/cannot be opened.*ENAMETOOLONG/)
     } finally {
       server.close()
@@ -82,8 +88,8 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     const other = join(files.folder, 'other.db')
     await (await connect(`sqlite:${files.path}`)).close()
     linkSync(files.path, other)
-    expect(await refusal(files.path)).toMatch(/has other names \(hard links\), .* remove them/)
-    expect(await refusal(other)).toMatch(/has other names/)
+    expect(await refusal(files.path)).toMatch(/has hard links, .* remove them/)
+    expect(await refusal(other)).toMatch(/has hard links/)
     rmSync(other)
     // What a process leaves that is killed while it makes the file.
     linkSync(files.path, `${files.path}-0123456789ab`)
@@ -101,7 +107,9 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     writeFileSync(mounted, '')
     expect(spawnSync('mount', ['--bind', files.path, mounted]).status).toBe(0)
     try {
-      expect(await refusal(mounted)).toMatch(/is mounted by itself, .* mount its folder instead/)
+      expect(await refusal(mounted)).toMatch(
+        /is mounted as a single file, .* mount its folder instead/,
+      )
     } finally {
       spawnSync('umount', ['-l', mounted])
     }

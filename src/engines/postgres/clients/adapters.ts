@@ -4,10 +4,10 @@ import { createPoolQuery } from './pg-pool.ts'
 import { inlineParameters, lastRows, type PostgresRow, type Query, type Result } from './query.ts'
 
 const EXPECTED_CLIENT =
-  'a pool of pg, sql of postgres.js, or an instance of Knex, Kysely, Drizzle, Prisma, TypeORM, ' +
-  'Sequelize or PGlite'
+  'a pg pool, a postgres.js sql object, or an instance of Knex, Kysely, ' +
+  'Drizzle, Prisma, TypeORM, Sequelize or PGlite'
 const EXPECTED_TRANSACTION =
-  'a client of pg after BEGIN, or what your library hands to the function that runs in a transaction'
+  'a pg client after BEGIN, or the object that your library passes to its transaction callback'
 
 /**
  * Adapts a client to `Query`, or throws TypeError. `timeoutMs` applies only to a `pg` pool, which
@@ -21,7 +21,7 @@ export function createQuery(client: unknown, caller: string, timeoutMs?: number)
     : adaptClient(client)
   if (call === undefined) {
     const expected = caller === 'guard' ? EXPECTED_TRANSACTION : EXPECTED_CLIENT
-    throw new TypeError(`${caller}() was given ${describeClient(client)}. Hand in ${expected}.`)
+    throw new TypeError(`${caller}() was given ${describeClient(client)}. Pass ${expected}.`)
   }
   return async (text, values) => {
     const result = await call(text, values)
@@ -84,7 +84,7 @@ function toKyselyQuery(sql: unknown, parameters: unknown): object {
 }
 
 function describeClient(given: unknown): string {
-  if (typeof given === 'string') return 'a text; connect() takes a URL'
+  if (typeof given === 'string') return 'a string; use connect() for a URL'
   if (typeof given === 'object' && given !== null && 'then' in given) {
     return 'a promise; await it first'
   }

@@ -84,9 +84,9 @@ export function assertNotTransaction(client: PostgresClient): void {
   // `connectionParameters` identifies a `pg.Client`.
   if (!isTransaction && !('connectionParameters' in inner)) return
   throw new TypeError(
-    'postgres() was given a single connection or a transaction: a ROLLBACK of yours would undo ' +
-      'what Holdfast wrote there, and let a second holder in. Hand in the pool, or the instance ' +
-      'that begins your transactions.',
+    'postgres() was given a single connection or a transaction, where a ' +
+      'ROLLBACK would undo the lock and admit a second holder. Pass the pool, or ' +
+      'the instance that starts your transactions.',
   )
 }
 

@@ -90,8 +90,8 @@ export function loadPg(): Pg {
   } catch (error) {
     if ((error as { code?: unknown }).code !== 'MODULE_NOT_FOUND') throw error
     throw new UnsupportedError(
-      'PostgreSQL is reached by the package pg, which is not installed here: npm install pg. ' +
-        'Another client will do with postgres(client) from "holdfast/postgres".',
+      'PostgreSQL URLs are handled by the package pg, which is not installed: npm install ' +
+        'pg. To use another client, call postgres(client) from "holdfast/postgres".',
     )
   }
 }

@@ -7,8 +7,8 @@ import { type NodeRedisClient, nodeRedisTransport } from './libraries/node-redis
 export type RedisClient = IoredisClient | NodeRedisClient | GlideLikeClient
 
 const SUPPORTED_CLIENTS =
-  'Hand in a Redis or Cluster of ioredis 5 or 6, what createClient, createCluster or ' +
-  'createSentinel of node-redis 5 or 6 returns, or a client of Valkey GLIDE'
+  'Pass a Redis or Cluster from ioredis 5 or 6, the result of createClient, createCluster or ' +
+  'createSentinel from node-redis 5 or 6, or a Valkey GLIDE client'
 
 export type DetectedClient =
   | { readonly library: 'ioredis'; readonly client: IoredisClient }
@@ -34,8 +34,9 @@ export function transportFor(client: RedisClient, options: TransportOptions): Tr
 export function detect(value: unknown, caller: string): DetectedClient {
   if (isIoredisMock(value)) {
     throw new TypeError(
-      `${caller}() was given a client of ioredis-mock, which leads to no server. In tests, keep ` +
-        `locks in memory: connect('memory:'), or memory() from "holdfast/memory" as the engine.`,
+      `${caller}() was given an ioredis-mock client, which has no server to ` +
+        "connect to. In tests, keep locks in memory: connect('memory:'), or " +
+        'memory() from "holdfast/memory" as the engine.',
     )
   }
   if (isIoredis(value)) return { library: 'ioredis', client: value }
@@ -76,13 +77,13 @@ function describe(value: unknown): string {
   if (typeof value !== 'object') return `a ${typeof value}`
   if ('then' in value) return 'a promise; await it first'
   if (has(value, 'execute', 'function') && has(value, 'isOpen', 'boolean')) {
-    return 'a pool of node-redis; Holdfast needs no pool, only the client it is made of'
+    return 'a node-redis pool instead of a client'
   }
   if (has(value, 'exec', 'function') && has(value, 'redis', 'object')) {
-    return 'a pipeline or transaction of ioredis, not its client'
+    return 'an ioredis pipeline or transaction instead of a client'
   }
   if (has(value, 'sendCommand', 'function') && has(value, 'quit', 'function')) {
-    return 'a client of node-redis 4 or older, or one in legacy mode'
+    return 'a client from node-redis 4 or older, or one in legacy mode'
   }
   return `an object of class ${value.constructor?.name ?? 'unknown'}`
 }

@@ -163,7 +163,7 @@ async function loadPem(
   try {
     return { [name]: await readFile(file) }
   } catch (cause) {
-    const { code = 'it is no file' } = cause as NodeJS.ErrnoException
+    const { code = 'not a regular file' } = cause as NodeJS.ErrnoException
     const problem = `The file that the Redis URL names as "${name}" cannot be read (${code}): check its path.`
     throw new TypeError(problem, { cause })
   }

@@ -17,12 +17,12 @@ function checkPersistence(config: Info, info: Info): Finding | undefined {
     severity: 'warning',
     seen: `appendonly is no, save is ${points === '' ? 'empty' : `"${points}"`}.`,
     endangers:
-      'A restart of the server forgets ' +
-      (points === '' ? 'every lock' : 'the locks since the last save') +
-      ': another holder may start before the first one is told.',
+      'A server restart loses ' +
+      (points === '' ? 'every lock' : 'the locks acquired since the last save') +
+      ': a second holder may start before the first detects the loss.',
     advice:
-      'Set appendonly to yes and appendfsync to always, or start the server again only after ' +
-      'the longest ttl is over.',
+      'Set appendonly to yes and appendfsync to always, or keep the ' +
+      'server down until the longest TTL has passed.',
   }
 }
 
@@ -34,9 +34,10 @@ function checkFsync(config: Info): Finding | undefined {
     severity: policy === 'no' ? 'warning' : 'note',
     seen: `appendfsync is ${policy}.`,
     endangers:
-      `A crash of the machine forgets the locks of the last ${policy === 'no' ? 'half minute' : 'second'}` +
-      ': another holder may start before the first one is told.',
-    advice: 'Set appendfsync to always where that is not acceptable.',
+      'A machine crash loses the locks acquired in the last ' +
+      `${policy === 'no' ? 'half minute' : 'second'}: a second holder may start before the ` +
+      'first detects the loss.',
+    advice: 'Set appendfsync to always if that is not acceptable.',
   }
 }
 
@@ -47,8 +48,8 @@ function checkMinReplicas(config: Info, info: Info): Finding | undefined {
   return {
     code: 'too-few-replicas',
     severity: 'danger',
-    seen: `min-replicas-to-write is ${required}, and ${good} replicas are in step.`,
-    endangers: 'The server refuses every write: no lock can be taken or renewed.',
-    advice: 'Bring the replicas back, or lower min-replicas-to-write.',
+    seen: `min-replicas-to-write is ${required}, and ${good} replicas are in sync.`,
+    endangers: 'The server rejects every write: no lock can be acquired or renewed.',
+    advice: 'Restore the replicas, or lower min-replicas-to-write.',
   }
 }

@@ -38,7 +38,7 @@ function checkVersion(info: Info): Finding | undefined {
     code: 'server-version',
     severity: 'danger',
     seen: `The server is Redis ${version}.`,
-    endangers: 'Scripts may fail or behave in another way than they were tested for.',
+    endangers: 'This version is untested: scripts may fail or behave differently.',
     advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey.`,
   }
 }
@@ -51,7 +51,8 @@ function checkRole(info: Info): Finding | undefined {
     severity: 'danger',
     seen: `The server is a replica of ${primary}.`,
     endangers:
-      'It takes no locks, or if it can be written to, others take the same on the primary.',
+      'A read-only replica cannot grant locks. A writable one can ' +
+      'grant locks that are held on the primary.',
     advice: `Connect to the primary, or through Sentinel or a Cluster client that finds it.`,
   }
 }
@@ -64,8 +65,9 @@ function checkEviction(info: Info): Finding | undefined {
     code: 'eviction',
     severity: limit > 0 ? 'danger' : 'note',
     seen: `maxmemory-policy is ${policy}, maxmemory is ${limit}.`,
-    endangers: 'When memory is full the server drops locks that are held: two holders at once.',
-    advice: 'Set maxmemory-policy to noeviction, or keep locks on a server of their own.',
+    endangers:
+      'When memory is full, the server evicts held locks, which allows two holders at once.',
+    advice: 'Set maxmemory-policy to noeviction, or use a dedicated server for locks.',
   }
 }
 
@@ -77,7 +79,7 @@ function checkMemory(info: Info): Finding | undefined {
     code: 'memory',
     severity: 'warning',
     seen: `${used} of ${limit} bytes (maxmemory) are used.`,
-    endangers: 'When memory is full, no lock can be taken, or locks that are held are dropped.',
+    endangers: 'When memory is full, no lock can be acquired, or held locks are evicted.',
     advice: 'Raise maxmemory, or remove data.',
   }
 }
@@ -90,8 +92,8 @@ function checkConnections(info: Info): Finding | undefined {
     code: 'connections',
     severity: 'warning',
     seen: `${open} of ${limit} connections (maxclients) are open.`,
-    endangers: 'A process that has to connect again is refused, and its leases end.',
-    advice: 'Raise maxclients, or close connections that nobody needs.',
+    endangers: 'A process that has to reconnect may be rejected and lose its leases.',
+    advice: 'Raise maxclients, or close unused connections.',
   }
 }
 
@@ -104,8 +106,8 @@ function checkSaving(info: Info): Finding | undefined {
     code: 'saving-fails',
     severity: 'danger',
     seen: `The last ${isSaved ? 'write of the append-only file' : 'background save'} failed.`,
-    endangers: 'The server may refuse every write; after a restart it has forgotten its locks.',
-    advice: 'Look into the log of the server; often its disk is full or not writable.',
+    endangers: 'The server may reject every write, and loses its locks if it restarts.',
+    advice: 'Check the server log. The usual cause is a full or read-only disk.',
   }
 }
 
@@ -132,8 +134,8 @@ function checkReplicas(
       code: 'replica-target',
       severity: 'danger',
       seen: `replicas.min is ${required}, and ${online} replicas are connected to the server.`,
-      endangers: 'Every lock is given back as soon as it is granted, and every lease is lost.',
-      advice: 'Bring the replicas back, or lower replicas.min.',
+      endangers: 'Every lock is released as soon as it is granted, and every lease is lost.',
+      advice: 'Restore the replicas, or lower replicas.min.',
     }
   }
   // If all replicas confirm each grant, any of them can be promoted safely.
@@ -144,10 +146,9 @@ function checkReplicas(
     seen:
       required > 0
         ? `Holdfast waits for ${required} of the ${connected} replicas of the server.`
-        : `The server answers before its replicas (${connected}) have what it wrote.`,
-    endangers: 'A replica that is promoted may lack the newest locks: two holders at once.',
-    advice:
-      "Set afterFailover: 'wait', and let the resource refuse smaller fences than the largest it saw.",
+        : `The server acknowledges writes before its replicas (${connected}) have received them.`,
+    endangers: 'A promoted replica may lack the newest locks, which allows two holders at once.',
+    advice: "Set afterFailover: 'wait', and check fencing tokens at the resource.",
   }
 }
 
@@ -167,10 +168,11 @@ function checkSplitBrain(info: Info, topology: string, required: number): Findin
       ? 'Redis 6 ignores min-replicas-to-write in scripts, and replicas.min is not set.'
       : 'min-replicas-to-write is 0, and replicas.min is not set.',
     endangers:
-      'A primary that comes back after a failover grants locks beside the new one, until the ' +
-      'Sentinels make it a replica: two holders at once.',
+      'An old primary that returns after a failover grants locks until the ' +
+      'Sentinels demote it, which allows two holders at once.',
     advice:
-      'Set replicas.min, or min-replicas-to-write on every server (Redis 7 or newer); check fences.',
+      'Set replicas.min, or min-replicas-to-write on every server (Redis ' +
+      '7 or newer), and check fencing tokens.',
   }
 }
 
@@ -184,8 +186,8 @@ function checkClusterClient(info: Info, topology: string): Finding | undefined {
   return {
     code: 'cluster-node',
     severity: 'danger',
-    seen: 'The server is a node of a Cluster, and the client is not a Cluster client.',
-    endangers: 'Locks whose slot is on another node cannot be taken.',
+    seen: 'The server is a Cluster node, but the client is not a Cluster client.',
+    endangers: 'Locks whose slot is on another node cannot be acquired.',
     advice: 'Use the Cluster client of your library.',
   }
 }
@@ -202,8 +204,10 @@ export function clusterFindings(info: Info): Finding[] {
       code: 'cluster-down',
       severity: 'danger',
       seen: `cluster_state is ${state}; ${served} of ${SLOT_COUNT} slots are served.`,
-      endangers: `${isUp ? 'Some locks cannot' : 'No lock can'} be taken, and leases that cannot be renewed are lost.`,
-      advice: 'Bring the missing nodes back, or give their slots to others.',
+      endangers:
+        `${isUp ? 'Some locks cannot' : 'No lock can'} be acquired, and ` +
+        'leases that cannot be renewed are lost.',
+      advice: 'Restore the missing nodes, or reassign their slots.',
     },
   ]
 }

@@ -69,7 +69,7 @@ export class ReplicaWrites {
     const found = this.#transport.serverOf(key)
     // A WAIT sent to an arbitrary node would confirm nothing.
     if (found !== '') return found
-    const problem = 'no node of the Cluster serves the slot of the key'
+    const problem = "no Cluster node serves the key's slot"
     throw new RedisFailure('unavailable', false, problem)
   }
 }

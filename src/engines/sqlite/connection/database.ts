@@ -184,8 +184,8 @@ export class Database {
       this.#lossPending = false
       if (this.#closed) return
       const problem =
-        `${JSON.stringify(path)} ${loss} while in use, and all that was held in it is lost; let ` +
-        'nothing delete, replace or cut it, or a file beside it, as long as programs use its locks'
+        `${JSON.stringify(path)} ${loss} while in use, and all of its leases are lost; do ` +
+        'not delete, replace or truncate it or its sidecar files while processes use it'
       this.#options.onLoss(fileError('look', problem))
       // Reopening ends this engine's leases in the surviving database.
       if (databaseSurvived) this.#reopen()

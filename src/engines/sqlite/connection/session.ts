@@ -127,7 +127,9 @@ export function openSession(options: SessionOptions): Session {
 }
 
 function replacedError(): Error {
-  return fileError('connect', 'the file was replaced meanwhile', { transient: true })
+  return fileError('connect', 'the file was replaced while it was being opened', {
+    transient: true,
+  })
 }
 
 function configure(connection: SqliteConnection, path: string): void {
@@ -135,7 +137,10 @@ function configure(connection: SqliteConnection, path: string): void {
   connection.exec('PRAGMA busy_timeout = 0; PRAGMA page_size = 1024')
   const mode = pragma(connection, 'journal_mode = WAL')
   if (mode !== 'wal') {
-    throw fileError('connect', `${JSON.stringify(path)} takes no write-ahead log (${mode})`)
+    throw fileError(
+      'connect',
+      `${JSON.stringify(path)} does not support write-ahead logging (journal mode ${mode})`,
+    )
   }
   // A power failure may lose the last commits, but it also ends every holder. The file stays
   // consistent, and fencing tokens still increase because they follow the wall clock.

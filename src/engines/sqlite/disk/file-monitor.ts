@@ -27,7 +27,7 @@ export function statIfExists(path: string): Stats | undefined {
 const SAFE_WATCH_PLATFORMS: readonly string[] = ['linux', 'android', 'win32']
 
 const MISSING = 'missing'
-const GONE = 'was deleted or moved away'
+const GONE = 'was deleted or moved'
 
 /** The device and inode number that a path currently resolves to. */
 export function readFileId(path: string): string {
@@ -88,7 +88,7 @@ export class FileMonitor {
     if (current.ino !== this.#inode.ino || current.dev !== this.#inode.dev) return 'was replaced'
     // VACUUM also shrinks the file, but leaves it valid.
     if (current.size < this.#size && (current.size === 0 || !this.#passesIntegrityCheck())) {
-      return 'was cut short'
+      return 'was truncated'
     }
     this.#size = current.size
     return undefined
@@ -100,7 +100,7 @@ export class FileMonitor {
     if (loss !== undefined) return loss
     try {
       const gone = this.#sidecars.find(({ path, inode }) => !isSameInode(statIfExists(path), inode))
-      return gone && `lost its companion ${JSON.stringify(gone.path)}`
+      return gone && `lost its sidecar file ${JSON.stringify(gone.path)}`
     } catch {
       return undefined
     }

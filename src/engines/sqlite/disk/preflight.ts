@@ -62,7 +62,11 @@ export class Preflight {
     const path = resolveSymlinks(this.#configuredPath)
     for (const sidecar of sidecarsOf(path)) assertRegularFile(sidecar)
     if (statIfExists(wakeFolderOf(path))?.isDirectory() === false) {
-      throw fileError('connect', `${JSON.stringify(wakeFolderOf(path))} is in the way; remove it`)
+      throw fileError(
+        'connect',
+        `${JSON.stringify(wakeFolderOf(path))} is reserved for the folder of ` +
+          'wake-up files; remove what is at that path',
+      )
     }
     if (existsSync(path)) {
       assertSingleName(path)
@@ -99,7 +103,8 @@ export class Preflight {
     if ((names.length === 0 && !this.#wakeFilesLost) || !this.#wakeUsers(path, names)) return
     throw fileError(
       'connect',
-      `${JSON.stringify(path)} was deleted or replaced, and others have not left it yet`,
+      `${JSON.stringify(path)} was deleted or replaced, and other ` +
+        'processes still have the old file open',
       { transient: true },
     )
   }
@@ -123,8 +128,8 @@ export class Preflight {
       const sidecars = sidecarsOf(basename(path)).join(' or ')
       throw fileError(
         'connect',
-        `${JSON.stringify(path)} is in use by a process that ${sidecars} was taken from, or that ` +
-          'opens or closes it in this moment; end it if this goes on',
+        `${JSON.stringify(path)} is in use by a process whose ${sidecars} was deleted, or ` +
+          'that is opening or closing it; stop that process if the error persists',
         { transient: true, cause },
       )
     } finally {
@@ -199,8 +204,8 @@ function createParentFolder(path: string): void {
     if (code !== 'EEXIST' && code !== 'ENOTDIR') throw cause
     throw fileError(
       'connect',
-      `${JSON.stringify(path)} cannot be made, because ${JSON.stringify(folder)} is not a folder ` +
-        'or is below something that is none',
+      `${JSON.stringify(path)} cannot be created, because ` +
+        `${JSON.stringify(folder)} or one of its parents is not a folder`,
       { cause },
     )
   }
@@ -224,13 +229,13 @@ function assertRegularFile(path: string): void {
   const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true
   if (stats === undefined && !isLink) return
   const advice = stats?.isDirectory()
-    ? `; give the path of a file in it, such as ${JSON.stringify(join(path, 'locks.db'))}`
-    : '; locks need a file of their own'
+    ? `; use the path of a file in it, such as ${JSON.stringify(join(path, 'locks.db'))}`
+    : '; use the path of a regular file'
   throw fileError(
     'connect',
     stats === undefined
-      ? `${JSON.stringify(path)} is a link to ${JSON.stringify(readlinkSync(path))}, where nothing ` +
-          'is; remove the link, or give the path of a file'
+      ? `${JSON.stringify(path)} is a broken symbolic link to ` +
+          `${JSON.stringify(readlinkSync(path))}; remove the link, or use the path of a file`
       : `${JSON.stringify(path)} is ${describeFileType(stats)}${advice}`,
   )
 }
@@ -241,11 +246,11 @@ function assertRegularFile(path: string): void {
  */
 function assertSingleName(path: string): void {
   const problem = isMountPoint(path)
-    ? 'is mounted by itself, so that its log would lie elsewhere than that of others who use it; ' +
-      'mount its folder instead'
+    ? 'is mounted as a single file, so other processes would not share its ' +
+      'write-ahead log; mount its folder instead'
     : countHardLinks(path) > 1
-      ? 'has other names (hard links), under which others would not see its log; remove them, or ' +
-        'use symbolic links'
+      ? 'has hard links, and processes that open them would not share its ' +
+        'write-ahead log; remove them, or use symbolic links'
       : undefined
   if (problem !== undefined) throw fileError('connect', `${JSON.stringify(path)} ${problem}`)
 }

@@ -104,8 +104,9 @@ function requirePeer(peer: () => unknown): unknown {
     return peer()
   } catch (cause) {
     const error = new UnsupportedError(
-      `This Node (${process.version}) has no node:sqlite, and the package ${PEER} does not load. ` +
-        `Use Node 22.13 or newer, or run: npm install ${PEER}${isBeforeNode22() ? '@1' : ''}`,
+      `This Node (${process.version}) has no node:sqlite, and the package ` +
+        `${PEER} could not be loaded. Use Node 22.13 or newer, or run: npm ` +
+        `install ${PEER}${isBeforeNode22() ? '@1' : ''}`,
     )
     error.cause = cause
     throw error

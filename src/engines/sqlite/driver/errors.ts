@@ -17,30 +17,33 @@ const CODE = {
 } as const
 
 const BUSY_ADVICE =
-  'other processes were in the file all the time; look for one that is stopped, or for a program ' +
-  'that keeps the file locked'
+  'the file stayed locked by other processes; check for a suspended ' +
+  'process or a program that keeps it locked'
 
-const OTHER_URL_ADVICE = 'or name another file or a server in the URL or in HOLDFAST_URL'
+const OTHER_URL_ADVICE = 'or set another file or a server in the URL or in HOLDFAST_URL'
 
 const ADVICE: Readonly<Record<number, string>> = {
-  [CODE.perm]: `access was denied; let this user read and write the file and its folder, ${OTHER_URL_ADVICE}`,
+  [CODE.perm]:
+    'access was denied; give this user read and write permission on the ' +
+    `file and its folder, ${OTHER_URL_ADVICE}`,
   [CODE.busy]: BUSY_ADVICE,
   [CODE.locked]: BUSY_ADVICE,
   [CODE.readonly]: `the file or its folder cannot be written; check permissions and the mount, ${OTHER_URL_ADVICE}`,
   [CODE.ioErr]: 'the disk failed or is full, or something else wrote to the file',
-  [CODE.corrupt]: 'the file is damaged; stop every process that uses it and delete it',
+  [CODE.corrupt]: 'the file is corrupt; stop every process that uses it, then delete it',
   [CODE.full]: 'the disk is full; free some space',
   [CODE.cantOpen]:
-    'the file cannot be opened; check that this user may read and write it and its folder, and ' +
-    'that this process may open more files',
+    'the file cannot be opened; check the permissions of the file and its ' +
+    "folder, and this process's open file limit",
   [CODE.protocol]: BUSY_ADVICE,
-  [CODE.notADb]: 'the file is no SQLite database; give the path of a new file, or remove this one',
+  [CODE.notADb]: 'the file is not a SQLite database; use another path, or remove this file',
 }
 
 const MACHINE_ADVICE =
-  "this user may not use the machine's file; let root give its folder to a group that all of them " +
-  `are in: install -d -m 2770 -g GROUP ${dirname(machinePath())}. Files that are there already ` +
-  `need the same, while nobody uses them: chgrp GROUP ${machinePath()}*; chmod 660 ${machinePath()}*`
+  'this user cannot access the machine-wide file; as root, assign its folder to a group ' +
+  'that contains all of its users: install -d -m 2770 -g GROUP ' +
+  `${dirname(machinePath())}. Update existing files too, while they are not in use: ` +
+  `chgrp GROUP ${machinePath()}*; chmod 660 ${machinePath()}*`
 
 const CODE_BY_ERRNO: Readonly<Record<string, number>> = {
   EACCES: CODE.perm,
@@ -112,7 +115,7 @@ export class ReserveExhaustedError extends Error {
   readonly pages: number | undefined
 
   constructor(pages?: number) {
-    super(`no room is left for ${pages === undefined ? 'more locks' : 'the record'}`)
+    super(`no space is left for ${pages === undefined ? 'more locks' : 'the record'}`)
     this.pages = pages
   }
 }
@@ -122,7 +125,7 @@ export class ReserveBusyError extends Error {
   readonly errcode: number = CODE.busy
 
   constructor() {
-    super('another process is making room')
+    super('another process is reserving disk space')
   }
 }
 

@@ -63,7 +63,8 @@ export class Meta {
     if (row['version'] !== this.#version) {
       throw fileError(
         'connect',
-        `${JSON.stringify(this.#path)} was upgraded by a newer Holdfast; restart`,
+        `${JSON.stringify(this.#path)} was upgraded by a newer Holdfast; ` +
+          'restart this process with that version',
       )
     }
     if (row['boot'] !== boot) throw otherMachineError(this.#path)
@@ -95,7 +96,7 @@ export class Meta {
 export function otherMachineError(path: string): Error {
   return fileError(
     'connect',
-    `${JSON.stringify(path)} is in use on another machine too, which has a clock of its own; ` +
-      'use Redis for more than one machine',
+    `${JSON.stringify(path)} is also in use on another machine, which has a different ` +
+      'clock; use Redis or PostgreSQL for more than one machine',
   )
 }

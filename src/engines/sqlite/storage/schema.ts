@@ -150,15 +150,18 @@ export function migrate(
   if (application !== APPLICATION_ID) {
     const tables = connection.prepare('SELECT count(*) AS n FROM sqlite_schema').get()
     if (application !== 0 || version !== 0 || tables?.['n'] !== 0) {
-      throw fileError('connect', `${JSON.stringify(path)} is a database of another program`)
+      throw fileError(
+        'connect',
+        `${JSON.stringify(path)} is another application's database; use a separate file for locks`,
+      )
     }
     connection.exec(`PRAGMA application_id = ${APPLICATION_ID}`)
   }
   if (version > latest) {
     throw fileError(
       'connect',
-      `${JSON.stringify(path)} was made by a newer Holdfast (version ${version} of the file, ` +
-        `this one knows ${latest}); update holdfast in this program`,
+      `${JSON.stringify(path)} was created by a newer Holdfast (file version ${version}, ` +
+        `supported up to ${latest}); upgrade holdfast in this application`,
     )
   }
   if (version === latest) return false

@@ -46,7 +46,7 @@ describe('what a quorum is made of', () => {
     for (const count of [0, 1, 2, 4, 6]) {
       expect(() => quorum(all.slice(0, count))).toThrow(RangeError)
     }
-    expect(() => quorum([all[0]!, all[1]!, all[0]!])).toThrow(/same twice/)
+    expect(() => quorum([all[0]!, all[1]!, all[0]!])).toThrow(/same engine twice/)
     expect(() => quorum('redis://a' as never)).toThrow(TypeError)
     expect(() => quorum([all[0]!, all[1]!, {} as never])).toThrow(TypeError)
     expect(() => quorum(all.slice(0, 3), { nodeTimeoutMs: 0 })).toThrow(RangeError)
@@ -78,7 +78,7 @@ describe('what a quorum is made of', () => {
     const shape = { kind: 'semaphore', capacity: 2 } as const
     await expect(engine.acquire(now(queueEntry('lock', { shape })))).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
-      message: expect.stringMatching(/serves no semaphore.*majority/),
+      message: expect.stringMatching(/does not support semaphore locks.*majorities/),
     })
   })
 })

@@ -182,7 +182,7 @@ describeServers('a user with few rights', (name) => {
   it.each(['+eval'])('is told that a script cannot be loaded without %s', async (right) => {
     await server.call('script', 'flush')
     const told = await failures(rules.filter((rule) => rule !== right))
-    expect(told[0]).toMatch(/missing is \+eval,/)
+    expect(told[0]).toMatch(/the ACL is missing \+eval:/)
   })
 
   const others = needed.filter((right) => right !== '+eval')

@@ -206,7 +206,7 @@ describeTwoServers('a Cluster', (name) => {
         await until(() => b.told.length > 0, { what: 'the next to wait' })
         const end = await begin(`holdfast:${lock}`)
         // After the first answer the map may say so too.
-        const message = expect.stringMatching(`${word}|no node of the Cluster serves the slot`)
+        const message = expect.stringMatching(`${word}|no Cluster node serves the key's slot`)
         const refused = { code: 'HOLDFAST_ENGINE_FAILED', message }
         await expect(lease.renew()).rejects.toMatchObject(refused)
         await expect(b.holdfast.mutex(lock).tryAcquire()).rejects.toMatchObject(refused)

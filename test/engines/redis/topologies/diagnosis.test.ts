@@ -61,7 +61,7 @@ describe('a diagnosis of a Cluster', () => {
     const findings = (await holdfast.diagnose()).filter(({ code }) => code === 'permission')
     expect(findings).toHaveLength(1)
     expect(findings[0]?.seen).toMatch(
-      new RegExp(`^On ${addresses()[1]}: The user may not call ZRANK, SPUBLISH \\(`),
+      new RegExp(`^On ${addresses()[1]}: The user lacks permission to run ZRANK, SPUBLISH \\(`),
     )
   })
 

@@ -188,7 +188,7 @@ describe('Sentinels and servers that speak TLS', () => {
     const made = connect(urlOf(certificates.otherCa), { requestTimeoutMs: 500 })
     await expect(made).rejects.toMatchObject({
       code: 'HOLDFAST_ENGINE_FAILED',
-      message: expect.stringMatching(/no Sentinel names the primary: .*certificate/),
+      message: expect.stringMatching(/no Sentinel reported the primary: .*certificate/),
     })
   })
 })

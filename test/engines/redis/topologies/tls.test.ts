@@ -114,7 +114,7 @@ describeServers('a server that speaks TLS', (name) => {
     expect((await one.mutex('job').tryAcquire())?.held).toBe(true)
     await one.close()
     const { message } = await refusal(`rediss://127.0.0.1:${strictPort}?ca=${ca}`)
-    expect(message).toMatch(/client's own certificate/)
+    expect(message).toMatch(/requires? a client certificate/)
   })
 
   it('is asked with the certificates that there are now', async () => {
@@ -143,13 +143,13 @@ describeServers('a server that speaks TLS', (name) => {
 
   it('is not reached by a URL without TLS, and the error says so', async () => {
     const { message } = await refusal(`redis://127.0.0.1:${port}`)
-    expect(message).toMatch(/closed it without a word: it may speak TLS \(then use rediss:/)
+    expect(message).toMatch(/closed it without replying: it may require TLS \(use rediss:/)
   })
 
   it('is missed by TLS at its plain port, and the error says so', async () => {
     const options = { commandTimeoutMs: 200, tls: { rejectUnauthorized: false } }
     const { message } = await refusal(`rediss://127.0.0.1:${server.port}`, options)
-    expect(message).toMatch(/has not answered in TLS: does it speak it\?/)
+    expect(message).toMatch(/has not completed the TLS handshake; check that it uses TLS/)
   })
 
   it('is taken with any certificate where the user wants that', async () => {
@@ -184,7 +184,7 @@ describeServers('a server that speaks TLS', (name) => {
         tls: { ca: SECRET },
       })
       await expect(made).rejects.toThrow(TypeError)
-      await expect(made).rejects.toThrow(/The option tls is for URLs that begin with rediss/)
+      await expect(made).rejects.toThrow(/The option tls requires a rediss/)
       await expect(made).rejects.not.toThrow(new RegExp(SECRET))
     },
   )

@@ -31,9 +31,9 @@ BEGIN
     is_held := holdfast.intact_1(holdfast.origin_1());
   END IF;
   IF NOT is_held THEN
-    RAISE EXCEPTION 'the lease with fence % of lock % is over, or is one of another database',
+    RAISE EXCEPTION 'the lease with fencing token % on lock % has ended, or belongs to another database',
       a_fence, a_name
-      USING ERRCODE = :LEASE_LOST_STATE, HINT = 'Somebody else may hold the lock. Roll back.';
+      USING ERRCODE = :LEASE_LOST_STATE, HINT = 'Another process may hold the lock. Roll back.';
   END IF;
   -- The setting is local to the transaction, so the client can verify that it is in one.
   RETURN set_config('holdfast.guarded', a_identity, true);

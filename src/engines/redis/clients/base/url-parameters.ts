@@ -72,16 +72,16 @@ export function parseParameters(
     const value = rest.join('=')
     if (!Object.hasOwn(READERS, name)) {
       const known = [...Object.keys(READERS), ...SETTINGS.map((setting) => setting.name)].join(', ')
-      throw invalid(`has a parameter that is not known. Known are ${known}`)
+      throw invalid(`has an unknown parameter. Valid parameters: ${known}`)
     }
     const key = name as keyof UrlParameters
     const [read, expected] = READERS[key]
     values[key] = read(value)
-    if (values[key] === undefined) throw invalid(`has a wrong ${key}. It must be ${expected}`)
+    if (values[key] === undefined) throw invalid(`has an invalid ${key}. It must be ${expected}`)
   }
   const needsTls = TLS_PARAMETERS.find((name) => !tls && values[name] !== undefined)
   if (needsTls !== undefined)
-    throw invalid(`has ${needsTls}, which only rediss:// and valkeys:// know`)
+    throw invalid(`has ${needsTls}, which requires rediss:// or valkeys://`)
   const defaults = Object.fromEntries(Object.keys(READERS).map((name) => [name, undefined]))
   return { ...defaults, ...values } as unknown as UrlParameters
 }

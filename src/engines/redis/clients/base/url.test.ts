@@ -99,29 +99,29 @@ describe('parseRedisUrl', () => {
   })
 
   it.each([
-    ['redis://tops3cret:x@localhost:port', /cannot be read|no valid port/],
+    ['redis://tops3cret:x@localhost:port', /cannot be parsed|no valid port/],
     ['redis://:tops3cret@localhost:0', /no valid port/],
     ['redis://:tops3cret@localhost:65536', /no valid port/],
     ['redis://:tops3cret@localhost/main', /no valid database/],
     ['redis://:tops3cret@localhost/-1', /no valid database/],
     ['redis://:tops3cret@localhost/1/2', /no valid database/],
-    ['redis://:tops3cret@localhost?db=x', /wrong db/],
-    ['redis://:tops3cret@localhost?family=5', /wrong family/],
-    ['redis://localhost?replicas=tops3cret', /wrong replicas/],
-    ['redis://localhost?toString=tops3cret', /parameter that is not known/],
-    ['rediss://:tops3cret@localhost?ca=', /wrong ca/],
-    ['redis://:tops3cret@localhost?ca=/tops3cret.pem', /has ca, which only rediss:\/\//],
-    ['redis+cluster://localhost?serverName=tops3cret', /has serverName, which only rediss/],
-    ['unix:///tops3cret?key=/tops3cret.pem', /has key, which only rediss/],
+    ['redis://:tops3cret@localhost?db=x', /invalid db/],
+    ['redis://:tops3cret@localhost?family=5', /invalid family/],
+    ['redis://localhost?replicas=tops3cret', /invalid replicas/],
+    ['redis://localhost?toString=tops3cret', /has an unknown parameter/],
+    ['rediss://:tops3cret@localhost?ca=', /invalid ca/],
+    ['redis://:tops3cret@localhost?ca=/tops3cret.pem', /has ca, which requires rediss:\/\//],
+    ['redis+cluster://localhost?serverName=tops3cret', /has serverName, which requires rediss/],
+    ['unix:///tops3cret?key=/tops3cret.pem', /has key, which requires rediss/],
     ['redis://localhost?db=%tops3cret', /two hex digits/],
     ['redis://:tops3cret@a,b', /several hosts/],
     ['redis+sentinel://:tops3cret@a,b', /name of the primary/],
     ['redis+sentinel://:tops3cret@a,b//1', /name of the primary/],
     ['redis+sentinel://:tops3cret@a/main/x', /no valid database/],
     ['redis+sentinel://a,tops3cret:x/main', /no valid port/],
-    ['redis+cluster://:tops3cret@a/1', /a Cluster has one/],
-    ['redis+cluster://:tops3cret@a?db=1', /a Cluster has one/],
-    ['redis://:tops3cret@localhost?name=tops3cret', /parameter that is not known/],
+    ['redis+cluster://:tops3cret@a/1', /Cluster has only database 0/],
+    ['redis+cluster://:tops3cret@a?db=1', /Cluster has only database 0/],
+    ['redis://:tops3cret@localhost?name=tops3cret', /has an unknown parameter/],
     ['redis://:tops3cret#1@localhost', /Percent-encode/],
     ['redis://user:12#tops3cret@localhost', /Percent-encode/],
     ['redis://user:12/tops3cret@localhost', /Percent-encode/],
@@ -130,10 +130,10 @@ describe('parseRedisUrl', () => {
     ['redis://:tops3cret%zz@localhost', /two hex digits/],
     ['redis://:tops3cret@[::zz]', /no valid IPv6/],
     ['redis://:tops3cret@[::1', /no valid IPv6/],
-    ['redis:tops3cret', /begins with one of redis, redis\+sentinel, .*, unix/],
-    ['http://:tops3cret@localhost', /begins with one of/],
-    ['tops3cret', /begins with one of/],
-    ['', /begins with one of/],
+    ['redis:tops3cret', /must start with one of redis, redis\+sentinel, .*, unix/],
+    ['http://:tops3cret@localhost', /must start with one of/],
+    ['tops3cret', /must start with one of/],
+    ['', /must start with one of/],
     ['unix://tops3cret', /absolute path/],
     ['unix://', /absolute path/],
   ])('refuses %s and shows none of its secrets', (text, message) => {
@@ -149,7 +149,7 @@ describe('parseRedisUrl', () => {
   })
 
   it('refuses what is no string', () => {
-    expect(() => parseRedisUrl(7 as unknown as string)).toThrow(/is a string, not number/)
+    expect(() => parseRedisUrl(7 as unknown as string)).toThrow(/must be a string, got number/)
   })
 })
 

@@ -54,13 +54,14 @@ const HOST = /^(\[[^\]]*]|[^:]*)(?::(.*))?$/
  * other part.
  */
 export function parseRedisUrl(text: string): ParsedRedisUrl {
-  if (typeof text !== 'string') throw new TypeError(`A Redis URL is a string, not ${typeof text}`)
+  if (typeof text !== 'string')
+    throw new TypeError(`A Redis URL must be a string, got ${typeof text}`)
   const name = schemeOf(text)
   if (SOCKET_SCHEMES.has(name)) return parseSocketUrl(text)
   const scheme = NETWORK_SCHEMES.get(name)
   if (scheme === undefined) {
     const known = [...NETWORK_SCHEMES.keys(), ...SOCKET_SCHEMES].join(', ')
-    throw new TypeError(`A Redis URL begins with one of ${known} and "://"`)
+    throw new TypeError(`A Redis URL must start with one of ${known}, followed by "://"`)
   }
   const match = NETWORK_URL.exec(text)
   if (/\s#[^@]*$/.test(text)) throw invalidUrl(text, 'ends with a comment. Remove it')
@@ -75,8 +76,8 @@ export function parseRedisUrl(text: string): ParsedRedisUrl {
 }
 
 const UNESCAPED =
-  'cannot be read. Percent-encode / ? # @ in the user and password as %2F %3F %23 %40, ' +
-  'as in redis://user:pass%2Fword@host:6379'
+  'cannot be parsed. Percent-encode / ? # @ in the user and password as %2F %3F ' +
+  '%23 %40, as in redis://user:pass%2Fword@host:6379'
 
 function parseNetworkUrl(text: string, match: RegExpExecArray, scheme: Scheme): ParsedRedisUrl {
   const [, , user, hosts = '', path = '', query = ''] = match
@@ -160,7 +161,7 @@ function parseHosts(text: string, hosts: string, { topology }: Scheme): [Address
   if (rest.length > 0 && topology === 'single') {
     throw invalidUrl(
       text,
-      'names several hosts. Use redis+sentinel:// or redis+cluster:// for that',
+      'lists several hosts, which requires redis+sentinel:// or redis+cluster://',
     )
   }
   const defaultPort = topology === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT
@@ -170,7 +171,7 @@ function parseHosts(text: string, hosts: string, { topology }: Scheme): [Address
 
 function parseAddress(text: string, address: string, defaultPort: number): Address {
   const match = HOST.exec(address)
-  if (!match) throw invalidUrl(text, 'has a host that cannot be read')
+  if (!match) throw invalidUrl(text, 'has an invalid host')
   const [, host = '', port = ''] = match
   return {
     host: host === '' ? 'localhost' : parseHost(text, host),
@@ -207,7 +208,7 @@ function parsePath(
   const dbText = segments.join('/')
   const database = dbText === '' ? db : parseDb(text, dbText)
   if (topology === 'cluster' && database !== 0)
-    throw invalidUrl(text, 'names a database; a Cluster has one')
+    throw invalidUrl(text, 'selects a database, but a Cluster has only database 0')
   return { primaryName: name, db: database }
 }
 
@@ -232,7 +233,7 @@ function decode(text: string, part: string): string {
   } catch {
     throw invalidUrl(
       text,
-      'has a % that is not followed by two hex digits. Write %25 for the sign itself',
+      'has a % that is not followed by two hex digits. Write %25 for a literal %',
     )
   }
 }

@@ -16,7 +16,7 @@ export function hedgedRequest<T, R>(
     let next = 0
     let pending = 0
     let timer: Timer | undefined
-    let failure: unknown = new RedisFailure('connection', false, 'no node of the Cluster is known')
+    let failure: unknown = new RedisFailure('connection', false, 'no Cluster node is known')
     const startNext = (): void => {
       timer?.cancel()
       const server = servers[next]

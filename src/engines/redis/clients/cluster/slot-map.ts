@@ -72,7 +72,7 @@ function hostOf([host, , , details]: readonly Reply[], queried: Address): string
 
 function expectArray(reply: Reply): readonly Reply[] {
   if (Array.isArray(reply)) return reply as readonly Reply[]
-  const problem = `the answer to CLUSTER SLOTS is not understood: ${JSON.stringify(reply)}`
+  const problem = `unexpected reply to CLUSTER SLOTS: ${JSON.stringify(reply)}`
   throw new RedisFailure('other', false, problem)
 }
 

@@ -35,7 +35,7 @@ export class Topology {
   /** Returns the cached map or fetches the first one. Rejects with `RedisFailure`. */
   async load(timeoutMs: number): Promise<SlotMap> {
     if (this.map) return this.map
-    const problem = `no node of the Cluster said within ${timeoutMs} ms who serves what`
+    const problem = `no Cluster node returned the slot map within ${timeoutMs} ms`
     await this.#withTimeout(() => this.refresh(), timeoutMs, problem)
     if (this.map) return this.map
     throw closedFailure()
@@ -92,7 +92,7 @@ export class Topology {
     const reply = await querySlots(name, options.connectTimeoutMs)
     const map = parseSlots(reply, parseAddress(name), translate)
     if (map.primaries.size > 0) return map
-    throw new RedisFailure('unavailable', false, `${name} knows no node that serves slots`)
+    throw new RedisFailure('unavailable', false, `${name} reports no assigned slots`)
   }
 
   async #fetchFromSeeds(queried: ReadonlySet<string>): Promise<SlotMap> {
@@ -105,7 +105,7 @@ export class Topology {
   /** Needs a timeout, because a lookup that hangs would block every later refresh. */
   async #resolveSeeds(): Promise<readonly Address[]> {
     const { options, seeds } = this.#context
-    const problem = `no name of the Cluster was looked up within ${options.connectTimeoutMs} ms`
+    const problem = `no Cluster host name was resolved within ${options.connectTimeoutMs} ms`
     try {
       return await this.#withTimeout(seeds, options.connectTimeoutMs, problem)
     } catch (error) {

@@ -79,7 +79,7 @@ export class ClusterTransport extends TransportEvents implements Transport {
     super()
     validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
-      throw new TypeError('A Cluster has one database: leave out database')
+      throw new TypeError('A Cluster has only database 0: remove the database option')
     this.client = profile.client
     this.keyPrefix = profile.keyPrefix
     this.reconnectsSilently = profile.reconnectsSilently ?? false
@@ -218,11 +218,7 @@ export class ClusterTransport extends TransportEvents implements Transport {
     const node = this.#ownerOf(options)
     if (node !== undefined) return node
     this.#topology.scheduleRefresh()
-    throw new RedisFailure(
-      'unavailable',
-      false,
-      'no node of the Cluster serves the slot of the key',
-    )
+    throw new RedisFailure('unavailable', false, "no Cluster node serves the key's slot")
   }
 
   #ownerOf({ key }: Routing): string | undefined {
@@ -329,7 +325,11 @@ export class ClusterTransport extends TransportEvents implements Transport {
 /** Replaces the default MOVED failure, whose advice to use a Cluster client does not apply. */
 function redirectionFailure({ ask, slot, to }: Redirection): RedisFailure {
   const reply = `${ask ? 'ASK' : 'MOVED'} ${slot} ${formatAddress(to)}`
-  return new RedisFailure('unavailable', false, `${reply} (the nodes do not agree who serves it)`)
+  return new RedisFailure(
+    'unavailable',
+    false,
+    `${reply} (the nodes disagree about which one serves the slot)`,
+  )
 }
 
 /**
@@ -340,8 +340,8 @@ function validateKeyPrefix(prefix: string): void {
   const open = prefix.indexOf('{')
   if (open === -1 || prefix.indexOf('}', open) > open + 1) return
   throw new TypeError(
-    `keyPrefix ${JSON.stringify(prefix)} of the Cluster client has an opening brace without a ` +
-      'hash tag, so the keys of one lock would not share a slot. Close it, as in "{app}:", or ' +
-      'leave it out.',
+    `keyPrefix ${JSON.stringify(prefix)} of the Cluster client has an opening ` +
+      'brace without a hash tag, so the keys of one lock would not share a slot. ' +
+      'Close it, as in "{app}:", or remove it.',
   )
 }

@@ -167,7 +167,7 @@ export class ServerConnections {
       const isOtherServer = (await this.#probeForOtherServer()) ?? hasMoved
       if (hasMoved && !isOtherServer) this.#aliasedConnection = live
       if (!isOtherServer || live !== this.commands.live) return
-      const problem = 'the address leads to another server now'
+      const problem = 'the address now points to a different server'
       this.commands.reconnect(new RedisFailure('connection', true, problem))
     } catch {
       // The probe failed. Keep the connection until a later check succeeds.

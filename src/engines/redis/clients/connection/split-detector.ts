@@ -71,7 +71,7 @@ export class SplitDetector {
       return
     }
     this.#reconnects += 1
-    const problem = 'commands and messages came from two servers'
+    const problem = 'the command and subscriber connections reached different servers'
     this.#options.reconnect(new RedisFailure('connection', true, problem))
   }
 

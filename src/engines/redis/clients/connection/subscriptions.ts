@@ -174,7 +174,7 @@ export class Subscriptions {
     const timer = startIoTimeout(
       clock,
       () => {
-        const problem = `no answer on the subscription within ${connectTimeoutMs} ms`
+        const problem = `no reply on the subscriber connection within ${connectTimeoutMs} ms`
         this.#reconnector.drop(connection, new RedisFailure('timeout', true, problem))
       },
       connectTimeoutMs,

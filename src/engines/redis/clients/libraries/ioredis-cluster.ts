@@ -101,7 +101,8 @@ function awaitLookup<T>(start: (done: Callback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, resolved) => {
       if (error) reject(error)
-      else if (resolved === undefined) reject(new NotSent('a name of the Cluster leads nowhere'))
+      else if (resolved === undefined)
+        reject(new NotSent('a Cluster host name could not be resolved'))
       else resolve(resolved)
     })
   })
@@ -121,7 +122,7 @@ function parseSeedText(text: string): Partial<Address> & IoredisOptions {
   if (/^\d+$/.test(text)) return { port: Number(text) }
   const url = /^rediss?:\/\//i.test(text) ? text : `redis://${text.replace(/^\/\//, '')}`
   // The error from `new URL` would include the password.
-  if (!URL.canParse(url)) throw new NotSent('a startup node of the Cluster client cannot be read')
+  if (!URL.canParse(url)) throw new NotSent('the Cluster client has an invalid startup node')
   const { protocol, hostname, port, username, password, searchParams } = new URL(url)
   return {
     ...Object.fromEntries(searchParams),
@@ -154,6 +155,6 @@ function expandTlsProfile(
   const nodeClient = connectionPool?.findOrCreate({ host, port, tls, lazyConnect })
   if (nodeClient) return nodeClient.options.tls
   throw new NotSent(
-    'the TLS profile of the Cluster client cannot be read: give it the certificate by tls: { ca }',
+    'the TLS profile of the Cluster client cannot be read: pass the certificate with tls: { ca }',
   )
 }

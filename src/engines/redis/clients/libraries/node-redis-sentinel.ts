@@ -73,8 +73,8 @@ export class SentinelClientProvider<Client> {
     if (!this.#duplicate) {
       if (!this.#userClient.duplicate) {
         throw new NotSent(
-          'a Sentinel client of node-redis 5 cannot be duplicated: connect it before its first ' +
-            'use by Holdfast, and keep it open',
+          'a node-redis 5 Sentinel client cannot be duplicated: connect it ' +
+            'before Holdfast first uses it, and keep it open',
         )
       }
       const client = this.#userClient.duplicate({ commandOptions: undefined })
@@ -113,7 +113,7 @@ export function watchPrimary(
 ): () => void {
   const onChange = ({ type }: TopologyChange): void => {
     if (type === 'MASTER_CHANGE')
-      listener.onLost(new Error('the Sentinels have another primary now'))
+      listener.onLost(new Error('the Sentinels now report a different primary'))
   }
   client.on('topology-change', onChange)
   return () => void client.off('topology-change', onChange)

@@ -193,7 +193,7 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
 
 function primaryOf(client: SentinelClient<Client>): Address {
   const primary = client.getMasterNode()
-  if (!primary) throw new NotSent('the Sentinels know no primary')
+  if (!primary) throw new NotSent('the Sentinels report no primary')
   return primary
 }
 
@@ -266,7 +266,7 @@ function credentialsOf({
       )
     const [credentials, subscription] = await provider.subscribe({
       onNext: (next) => void authenticate(next).catch(report('the server refused new credentials')),
-      onError: report('no new credentials came'),
+      onError: report('the credentials could not be refreshed'),
     })
     return { ...credentials, dispose: () => subscription.dispose() }
   }

@@ -4,8 +4,7 @@ import type { AccessOptions, Address } from '../base/transport.ts'
 import { ErrorWithAdvice, messageOf } from './failure.ts'
 import type { Credentials, Login, ResolveTarget, ServerTarget } from './target.ts'
 
-const CALLBACK_ADVICE =
-  'one of the functions that redis() or connect() was given for its connections failed'
+const CALLBACK_ADVICE = 'a connection callback passed to redis() or connect() failed'
 
 /** Applies the access options on top of the settings from the client or URL. */
 export function withAccess(
@@ -48,7 +47,7 @@ export async function resolvePassword({ password }: AccessOptions): Promise<stri
   const result: unknown = await callOption('password', password)
   if (typeof result === 'string' && result !== '') return result
   throw new ErrorWithAdvice(
-    `password() gave ${result === '' ? 'an empty text' : typeof result}`,
+    `password() returned ${result === '' ? 'an empty string' : typeof result}`,
     CALLBACK_ADVICE,
   )
 }
@@ -60,7 +59,7 @@ export async function mapAddress(
   const { host, port } = await callOption('address', () => address(announced))
   if (typeof host === 'string' && host !== '' && Number.isInteger(port)) return { host, port }
   throw new ErrorWithAdvice(
-    `address() gave no { host, port } for ${announced.host}:${announced.port}`,
+    `address() did not return { host, port } for ${announced.host}:${announced.port}`,
     CALLBACK_ADVICE,
   )
 }

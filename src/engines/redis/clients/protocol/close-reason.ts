@@ -29,18 +29,18 @@ function adviceFor(
 ): string | undefined {
   const { code = '' } = (socketError ?? {}) as NodeJS.ErrnoException
   if (CERTIFICATE_REQUIRED.test(code)) {
-    return "the server asks for the client's own certificate; give it one (cert and key)"
+    return 'the server requires a client certificate; set cert and key'
   }
   if (NO_TLS.test(code)) {
-    return 'the server does not speak TLS at this port; use redis:// or leave out tls'
+    return 'the server does not use TLS on this port; use redis:// or remove tls'
   }
   if (socketError !== undefined && !CLOSED.test(code)) return undefined
-  const closed = 'the server took the connection and closed it without a word'
+  const closed = 'the server accepted the connection and closed it without replying'
   if (!tls) {
     if (!handshakeSent) return undefined
-    return `${closed}: it may speak TLS (then use rediss:// or the client's tls), ${OR_PROXY}`
+    return `${closed}: it may require TLS (use rediss:// or the client's tls option), ${OR_PROXY}`
   }
   return handshakeSent
-    ? `${closed}: it may want the client's own certificate (cert and key), ${OR_PROXY}`
-    : `${closed}: it may not speak TLS at this port, ${OR_PROXY}`
+    ? `${closed}: it may require a client certificate (cert and key), ${OR_PROXY}`
+    : `${closed}: it may not use TLS on this port, ${OR_PROXY}`
 }

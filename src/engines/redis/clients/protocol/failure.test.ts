@@ -65,7 +65,7 @@ describe('what a server said', () => {
 
   it('a client for one server on a node of a Cluster is told so', () => {
     const { message } = toFailure(new ReplyError('MOVED 1 h:1'), true)
-    expect(message).toMatch(/hand in a Cluster client/)
+    expect(message).toMatch(/use a Cluster client/)
   })
 })
 

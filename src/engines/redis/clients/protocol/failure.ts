@@ -75,7 +75,7 @@ export function closedFailure(): RedisFailure {
 }
 
 export function timeoutFailure(name: string, timeoutMs: number): RedisFailure {
-  return new RedisFailure('timeout', true, `no answer to ${name} within ${timeoutMs} ms`)
+  return new RedisFailure('timeout', true, `no reply to ${name} within ${timeoutMs} ms`)
 }
 
 /** Copies a failure for a command that was never sent. */
@@ -100,7 +100,7 @@ function serverFailure(text: string): RedisFailure {
   // A rejected command has no effect. Only a script can fail partway through.
   const mayHaveRun = fromScript && (kind === 'other' || kind === 'permission')
   const hint = text.startsWith('MOVED ')
-    ? ' (the server is a node of a Cluster: hand in a Cluster client)'
+    ? ' (the server is a Cluster node: use a Cluster client)'
     : ''
   return new RedisFailure(kind, mayHaveRun, text + hint)
 }

@@ -49,12 +49,12 @@ describe('the answers of a server', () => {
   })
 
   it('are nothing else, which is told at the first byte', () => {
-    expect(() => read('HTTP/1.1 400 Bad Request\r\n')).toThrow('not of its protocol')
-    expect(() => read('H')).toThrow('not of its protocol')
-    expect(() => read('+OK\r\nH')).toThrow('not of its protocol')
+    expect(() => read('HTTP/1.1 400 Bad Request\r\n')).toThrow('not valid RESP')
+    expect(() => read('H')).toThrow('not valid RESP')
+    expect(() => read('+OK\r\nH')).toThrow('not valid RESP')
   })
 
   it('end, or are not read for ever', () => {
-    expect(() => read('+'.padEnd(70_000, 'x'), 1000)).toThrow('not of its protocol')
+    expect(() => read('+'.padEnd(70_000, 'x'), 1000)).toThrow('not valid RESP')
   })
 })

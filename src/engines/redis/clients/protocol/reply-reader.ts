@@ -118,9 +118,9 @@ export class ReplyReader {
 function protocolError(type?: number): Error {
   const advice =
     type === TLS_ALERT
-      ? "the server speaks TLS at this port; use rediss:// or the client's tls"
-      : 'what answers there is no Redis or Valkey; check host and port'
-  return new ErrorWithAdvice('the server answered with bytes that are not of its protocol', advice)
+      ? "the server requires TLS on this port; use rediss:// or the client's tls option"
+      : 'the server is not Redis or Valkey; check the host and port'
+  return new ErrorWithAdvice("the server's reply is not valid RESP", advice)
 }
 
 function parseLength(head: string): number {

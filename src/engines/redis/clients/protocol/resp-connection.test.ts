@@ -150,22 +150,24 @@ describe('a connection that is not made says why, and shows no password:', () =>
     const hello = '-NOAUTH HELLO must be called with the client already authenticated'
     const { port } = await scripted({ auth: '-WRONGPASS invalid username-password pair', hello })
     for (let run = 0; run < 20; run += 1) {
-      expect(await told(at(port, { credentials }))).toMatch(/does not accept.*\(WRONGPASS/)
+      expect(await told(at(port, { credentials }))).toMatch(
+        /rejected the username or password.*\(WRONGPASS/,
+      )
     }
     const none = await scripted({ hello })
-    expect(await told(at(none.port))).toMatch(/asks for a password, and none was given/)
+    expect(await told(at(none.port))).toMatch(/requires a password, but none was given/)
   })
 
   it('a password that was sent in vain', async () => {
     // Cut off in the middle, as servers do with long arguments.
     const auth = "-ERR unknown command 'auth', with args beginning with: 'hunter2-and"
     const { port } = await scripted({ auth, hello: '-NOAUTH Authentication required.' })
-    expect(await told(at(port, { credentials }))).toMatch(/did not take the one it got/)
+    expect(await told(at(port, { credentials }))).toMatch(/rejected the one given/)
   })
 
   it('a proxy that takes connections and has no server', async () => {
     const port = await blurting('', 'data')
-    expect(await told(at(port))).toMatch(/without a word: it may speak TLS.*or be a proxy/)
+    expect(await told(at(port))).toMatch(/without replying: it may require TLS.*or be a proxy/)
   })
 
   it('a server without a connection to spare, which closes this one at once', async () => {
@@ -177,15 +179,17 @@ describe('a connection that is not made says why, and shows no password:', () =>
 
   it('something that speaks TLS, or no Redis at all', async () => {
     const alert = await blurting(Buffer.from([21, 3, 1, 0, 2, 2, 70]), 'data')
-    expect(await told(at(alert))).toMatch(/speaks TLS at this port/)
+    expect(await told(at(alert))).toMatch(/requires TLS on this port/)
     const web = await blurting(`HTTP/1.1 400 Bad Request ${SECRET}`, 'data')
-    expect(await told(at(web))).toMatch(/no Redis or Valkey; check host and port/)
+    expect(await told(at(web))).toMatch(/not Redis or Valkey; check the host and port/)
   })
 
   it('credentials that could not be had', async () => {
     const { port, told: heard } = await scripted({})
     const failing = () => Promise.reject(new Error('AWS said no'))
-    expect(await told(at(port, { credentials: failing }))).toMatch(/could not be had.*AWS said no/)
+    expect(await told(at(port, { credentials: failing }))).toMatch(
+      /could not be obtained.*AWS said no/,
+    )
     expect(heard).toEqual([])
   })
 })
@@ -208,7 +212,7 @@ it('a connection says what it waits for', async () => {
   const { connection } = open(() => at(1, { credentials: () => new Promise(() => {}) }))
   connection.open().catch(() => {})
   await new Promise((resolve) => setImmediate(resolve))
-  expect(connection.pendingStep).toMatch(/credentials for it were asked for/)
+  expect(connection.pendingStep).toMatch(/credentials provider has not returned yet/)
 })
 
 it('a connection ends when an answer cannot be read, and tells everybody who waits', async () => {
@@ -217,7 +221,7 @@ it('a connection ends when an answer cannot be read, and tells everybody who wai
   await connection.open()
   const answers = await Promise.allSettled([1, 2].map(() => request(connection, 'get', ['x'])))
   expect(answers.map(({ status }) => status)).toEqual(['rejected', 'rejected'])
-  expect(lost).toEqual([expect.stringContaining('not of its protocol')])
+  expect(lost).toEqual([expect.stringContaining('not valid RESP')])
   await expect(request(connection, 'get', ['x'])).rejects.toThrow('the connection is closed')
 })
 

@@ -92,7 +92,7 @@ class RespConnection implements Connection {
     this.#target = target
     this.#throwIfDestroyed()
     if (target.credentials) {
-      this.#pendingStep = 'the credentials for it were asked for and have not come'
+      this.#pendingStep = 'the credentials provider has not returned yet'
       this.#login = await fetchCredentials(target.credentials, this.#authenticate)
       // The provider may already have pushed newer credentials.
       this.#handshake.credentials ??= this.#login
@@ -100,7 +100,7 @@ class RespConnection implements Connection {
     }
     this.#pendingStep = undefined
     await this.#connect(target)
-    this.#pendingStep = 'the server took the connection and has not answered'
+    this.#pendingStep = 'the server accepted the connection but has not replied'
     // Send the handshake in one write. If the server rejects this client and closes the socket, a
     // second write would fail before the server's error was read.
     this.#writeImmediately = false
@@ -112,7 +112,7 @@ class RespConnection implements Connection {
   #throwIfDestroyed(): void {
     if (!this.#destroyed) return
     this.#dispose()
-    throw new NotSent('the connection was given up')
+    throw new NotSent('the connection attempt was aborted')
   }
 
   send(command: Command): void {
@@ -201,7 +201,8 @@ class RespConnection implements Connection {
     if (tls) {
       socket.once('connect', () => {
         this.#pendingStep =
-          'the server took the connection and has not answered in TLS: does it speak it?'
+          'the server accepted the connection but has not completed the ' +
+          'TLS handshake; check that it uses TLS'
       })
     }
     await new Promise<void>((resolve, reject) => {
@@ -236,7 +237,7 @@ class RespConnection implements Connection {
     if (!this.#handshake.isSent) return
     // RESP2 does not allow AUTH on a subscribed connection, so reconnect instead.
     if (this.#messageType === undefined) await this.#handshake.authenticate()
-    else this.#listener.onLost(new Error('there are new credentials'))
+    else this.#listener.onLost(new Error('the credentials changed'))
   }
 
   /**
@@ -290,7 +291,7 @@ class RespConnection implements Connection {
       if (type === 'sunsubscribe' && !wasRequested) throw new Error('the channel has moved')
     }
     const command = this.#head
-    if (command === undefined) throw new Error('the server answered what nobody had asked')
+    if (command === undefined) throw new Error('the server sent an unsolicited reply')
     this.#head = command.nextInFlight
     // Unlink it: a command in the old generation would keep all later commands alive until the next
     // full garbage collection.
@@ -317,7 +318,7 @@ async function fetchCredentials(
     return await credentials(authenticate)
   } catch (error) {
     if (error instanceof ErrorWithAdvice) throw error
-    const advice = 'the credentials for the connection could not be had; the server was not asked'
+    const advice = 'the credentials could not be obtained, so the server was not contacted'
     throw new ErrorWithAdvice(messageOf(error), advice, error)
   }
 }

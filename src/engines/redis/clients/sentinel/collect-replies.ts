@@ -27,7 +27,7 @@ export function collectReplies<T, R>(
     let isFinished = false
     let majoritySuffices = false
     let timers: readonly Timer[] | undefined
-    let failure: unknown = new NotSent('none is known')
+    let failure: unknown = new NotSent('no Sentinel address is known')
     const finish = (): void => {
       if (isFinished) return
       isFinished = true

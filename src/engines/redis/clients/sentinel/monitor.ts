@@ -133,7 +133,7 @@ export class SentinelMonitor<Sentinel> {
       return isDisputed ? await this.#decide(RECHECK_WINDOW, recheck) : choice
     } catch (error) {
       const { kind, message, cause } = toFailure(error, false)
-      throw new RedisFailure(kind, false, `no Sentinel names the primary: ${message}`, cause)
+      throw new RedisFailure(kind, false, `no Sentinel reported the primary: ${message}`, cause)
     } finally {
       // Subscribe afterwards, so that the extra connections do not delay the first caller.
       if (this.#profile.polls) this.#schedulePoll()
@@ -163,7 +163,7 @@ export class SentinelMonitor<Sentinel> {
       reports.filter(({ primary }) => !this.#isDemoted(primary)),
       this.#lastFailedAddress,
     )
-    if (choice === undefined) throw new NotSent('they have another one now')
+    if (choice === undefined) throw new NotSent('the primary has changed')
     const now = clock.now()
     for (const primary of choice.outdated) this.#demotedAt.set(primary, now)
     return choice
@@ -251,7 +251,7 @@ export class SentinelMonitor<Sentinel> {
 
   #disconnect(tracked: TrackedConnection, primary: string): void {
     this.#tracked.delete(tracked)
-    tracked.listener.onLost(new Error(`the Sentinels have made ${primary} the primary`))
+    tracked.listener.onLost(new Error(`the Sentinels promoted ${primary} to primary`))
   }
 
   /** Rejects if the Sentinel is unreachable, or reports no primary or a demoted one. */
@@ -261,7 +261,7 @@ export class SentinelMonitor<Sentinel> {
     return await this.#queries.use(this.#profile.dial(sentinel), async (connection) => {
       if (this.#profile.polls) return await this.#queryState(connection)
       const reply = await request(connection, 'sentinel', ['get-master-addr-by-name', name])
-      if (!Array.isArray(reply)) throw new NotSent(`it knows none named ${name}`)
+      if (!Array.isArray(reply)) throw new NotSent(`it monitors no primary named ${name}`)
       const primary = addressName(String(reply[0]), String(reply[1]))
       this.#assertNotDemoted(primary)
       return withDetails ? await this.#queryDetails(connection, primary) : { primary }
@@ -282,7 +282,7 @@ export class SentinelMonitor<Sentinel> {
 
   #assertNotDemoted(primary: string): void {
     if (this.#isDemoted(primary))
-      throw new NotSent(`it still names ${primary}, which another has left`)
+      throw new NotSent(`it still reports the demoted primary ${primary}`)
   }
 
   async #queryDetails(connection: Connection, primary: string): Promise<SentinelReport> {

@@ -73,7 +73,7 @@ export class GlideConnection implements Connection {
 
   async open(): Promise<void> {
     this.#classes = this.#loadClasses()
-    this.pendingStep = 'the credentials for it were asked for and have not come'
+    this.pendingStep = 'the credentials provider has not returned yet'
     const config = await this.#config()
     this.pendingStep = undefined
     this.#addresses = config.addresses
@@ -86,7 +86,7 @@ export class GlideConnection implements Connection {
     }
     if (this.#destroyed) {
       client.close()
-      throw new NotSent('the connection was given up')
+      throw new NotSent('the connection attempt was aborted')
     }
     this.#client = client
     if (!this.#isSharded) await this.#checkConnection('')
@@ -149,7 +149,10 @@ export class GlideConnection implements Connection {
 
   #newBatch(): Batch {
     const { Batch } = this.#classes ?? {}
-    if (!Batch) throw new NotSent('@valkey/valkey-glide cannot be imported by this name')
+    if (!Batch)
+      throw new NotSent(
+        '@valkey/valkey-glide cannot be imported; check that it is installed under that name',
+      )
     return new Batch(false)
   }
 
@@ -265,7 +268,7 @@ export class GlideConnection implements Connection {
       // GLIDE does not respond while it reconnects.
       this.#heartbeatTimeout = startIoTimeout(
         this.#options.clock,
-        () => this.#listener.onLost(new Error(`no sign of life for ${HEARTBEAT_TIMEOUT_MS} ms`)),
+        () => this.#listener.onLost(new Error(`no heartbeat reply for ${HEARTBEAT_TIMEOUT_MS} ms`)),
         HEARTBEAT_TIMEOUT_MS,
       )
       Promise.all(channels.map((channel) => this.#checkConnection(channel))).then(
@@ -300,7 +303,7 @@ export class GlideConnection implements Connection {
     const known = this.#clientIds.get(channel)
     this.#clientIds.set(channel, id)
     if (known !== undefined && known !== id)
-      this.#listener.onLost(new Error('the connection was cut'))
+      this.#listener.onLost(new Error('the connection was lost'))
   }
 
   #handleError(error: unknown): unknown {

@@ -41,7 +41,7 @@ export function toReplyError(error: unknown): ReplyError | undefined {
 export function toConnectError(error: unknown): unknown {
   if (!(error instanceof Error)) return error
   if (error.message.includes('No primary node found')) {
-    return new ReplyError('READONLY no primary listens there')
+    return new ReplyError('READONLY no primary was found at this address')
   }
   const inner = /`[^`]*`: ([^]*?)\)?\s*$/.exec(error.message)?.[1]
   const text = inner === undefined ? undefined : serverText(inner)
@@ -51,6 +51,6 @@ export function toConnectError(error: unknown): unknown {
 /** GLIDE does not expose a password set by `updateConnectionPassword()`, so it cannot be copied. */
 export function withPasswordHint(error: unknown): unknown {
   if (!(error instanceof ReplyError && error.message.startsWith('WRONGPASS'))) return error
-  const hint = 'where GLIDE was told another by updateConnectionPassword(), give redis() the option'
+  const hint = "if you called GLIDE's updateConnectionPassword(), pass redis() the option"
   return new ReplyError(`${error.message} (${hint} password as well)`)
 }

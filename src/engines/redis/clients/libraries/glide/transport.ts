@@ -64,8 +64,8 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
 function rejectAddressOption({ access }: TransportOptions): void {
   if (access?.address === undefined) return
   throw new TypeError(
-    'The option address is not for a client of Valkey GLIDE, which makes its connections itself. ' +
-      'Give the GLIDE client an addressResolver instead.',
+    'The option address is not supported with a Valkey GLIDE client, which opens its own ' +
+      'connections. Set addressResolver on the GLIDE client instead.',
   )
 }
 
@@ -96,14 +96,14 @@ function configOf(client: GlideLikeClient): Config {
   const { config } = client as { config?: Partial<Config> }
   if (!Array.isArray(config?.addresses)) {
     throw new TypeError(
-      'redis() was given a client of Valkey GLIDE whose configuration cannot be read, so no ' +
-        'connection like it can be made. Use @valkey/valkey-glide 2.3 or newer.',
+      'redis() was given a Valkey GLIDE client whose configuration cannot be read, so ' +
+        'Holdfast cannot open its own connections. Use @valkey/valkey-glide 2.3 or newer.',
     )
   }
   if (!('subscribe' in client)) {
     throw new TypeError(
-      'redis() was given a client of Valkey GLIDE that cannot subscribe once it is made. Use ' +
-        '@valkey/valkey-glide 2.3 or newer.',
+      'redis() was given a Valkey GLIDE client that does not support dynamic ' +
+        'subscriptions. Use @valkey/valkey-glide 2.3 or newer.',
     )
   }
   return config as Config
