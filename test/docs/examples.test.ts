@@ -203,7 +203,10 @@ describe('docs/reference/errors.md', () => {
 describe('docs/reference/diagnose.md', () => {
   it('has one heading for each code of a finding, and no other', () => {
     const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter(
-      (file) => /(diagnosis[a-z-]*|node-lists|findings\/[a-z-]+)\.ts$/.test(file),
+      (file) =>
+        /(diagnosis[a-z-]*|node-lists|literal-path|recovery|finding|findings\/[a-z-]+)\.ts$/.test(
+          file,
+        ),
     )
     const codes = sources.flatMap((file) => {
       const source = readFileSync(join(root, 'src', file), 'utf8')
