@@ -1,6 +1,7 @@
 import { acquire } from '../acquire/acquire.ts'
 import { markCompleted, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
+import { FRONT_TICKET } from '../admin/seize.ts'
 import { sleep } from '../contract/clock.ts'
 import {
   AcquireTimeoutError,
@@ -34,6 +35,8 @@ export interface OnceRequest {
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly throughOutages: boolean
+  /** Stores an unsaved result. It goes ahead of all waiters, which would run the work again. */
+  readonly isSaving?: boolean
 }
 
 /** One `once` call: reads, waits for its turn, acquires, reads again, runs the work and stores. */
@@ -83,7 +86,8 @@ export class OnceCall implements Contender {
 
   /** Resolves to the result of an earlier local call, or to `null` if this one has to compete. */
   async #awaitTurn(): Promise<string | null> {
-    const { key, timeoutMs, throughOutages } = this.#request
+    const { key, timeoutMs, throughOutages, isSaving } = this.#request
+    if (isSaving) return null
     const { reentry } = this.#runtime
     if (reentry.find(key, SHAPE, 1) !== undefined) throw selfDeadlock(key)
     // A task that holds other locks needs its own queue entry, or deadlock detection would miss it.
@@ -123,13 +127,13 @@ export class OnceCall implements Contender {
   /** Resolves to the stored result, or to a lease under which there is none. */
   async #acquire(timeoutMs: number): Promise<string | Lease> {
     const runtime = this.#runtime
-    const { key, settings, callSite, signal, throughOutages } = this.#request
+    const { key, settings, callSite, signal, throughOutages, isSaving } = this.#request
     const entry = runtime.createEntry({ name: key, shape: SHAPE, permits: 1, settings, callSite })
     const onStart = (acquisition: Contender): void => {
       this.#acquisition = acquisition
     }
     const request = { entry, policy: settings, timeoutMs, signal, throughOutages, onStart }
-    const lease = await acquire(runtime, request)
+    const lease = await acquire(runtime, isSaving ? { ...request, ticket: FRONT_TICKET } : request)
     if (!(lease instanceof Lease)) throw new AcquireTimeoutError(key, 0, lease)
     this.#acquisition = undefined
     this.#lease = lease

@@ -272,6 +272,22 @@ describe('storing the result of once', () => {
     for (const each of [b, a]) expect(await each.once('k', hang)).toBe(isTaken ? 'b' : 'a')
   })
 
+  it('goes ahead of waiters that would run the work again', async () => {
+    const { clock, a, b, slow } = setUp()
+    const work = slow(1)
+    watch(a.once('k', work))
+    await clock.advance(10)
+    await b.forceRelease('k')
+    // Blocks every grant, as the recovery pause after a crash does.
+    const pause = await b.mutex('k').acquire()
+    const waiters = [b, a].map((each) => watch(each.once('k', work)))
+    await clock.advance(2000)
+    await pause.release()
+    await clock.advance(2000)
+    expect(waiters).toMatchObject([{ value: 1 }, { value: 1 }])
+    expect(work).toHaveBeenCalledOnce()
+  })
+
   it('records the completion if the engine refuses the value', async () => {
     const { a, b, records } = setUp()
     const write = vi.spyOn(records, 'write').mockRejectedValueOnce(failure(false))

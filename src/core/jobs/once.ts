@@ -29,9 +29,9 @@ export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {
 
 const DEFAULT_KEEP_MS = 86_400_000
 
-/** Backoff limits for storing a result in the background. */
+/** Backoff limits for storing a result in the background: well within a default recovery pause. */
 const MIN_SAVE_DELAY_MS = 250
-const MAX_SAVE_DELAY_MS = 10_000
+const MAX_SAVE_DELAY_MS = 2000
 
 const { minHoldMs: _, ...WAIT_OPTION_NAMES } = ACQUIRE_OPTION_NAMES
 const OPTION_NAMES = optionNames<OnceOptions>('once', {
@@ -98,6 +98,7 @@ async function saveLater(
     timeoutMs: Number.POSITIVE_INFINITY,
     signal: undefined,
     throughOutages: false,
+    isSaving: true,
   }
   const expiresAt = clock.now() + keepMs
   const ignore = (): void => undefined
