@@ -7,6 +7,7 @@ import { transientError } from './errors.ts'
 import type { Handshakes, ServerState } from './handshake.ts'
 import type { RedisSettings } from './options.ts'
 import { type HeldLease, HeldLeases } from './recovery/held-leases.ts'
+import { RecentReleases } from './recovery/recent-releases.ts'
 import { awaitReplication, MIN_REPLICATION_TIMEOUT_MS } from './recovery/replication.ts'
 import { isLong, mustSurvive, pauseFor, RECLAIM_WINDOW_MS } from './recovery/spans.ts'
 import type { Requests } from './requests.ts'
@@ -30,6 +31,7 @@ export class LeaseProtection {
   readonly #replicationTimeoutMs: number
   readonly #engine: LeaseOperations
   readonly #leases: HeldLeases
+  readonly #releases: RecentReleases
   readonly #restoring = new Set<HeldLease>()
   /** Leases that share a handshake also share the wait for replicas. */
   readonly #replications = new WeakMap<ServerState, Map<number, Promise<number>>>()
@@ -48,6 +50,7 @@ export class LeaseProtection {
     this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
     this.#engine = engine
     this.#leases = new HeldLeases(clock)
+    this.#releases = new RecentReleases((name) => engine.serverOf(name))
   }
 
   leaseOf(entry: QueueEntry): HeldLease | undefined {
@@ -111,7 +114,14 @@ export class LeaseProtection {
       lease.deadline = lease.grantedAt + entry.minHoldMs
       await this.#restore(lease)
     } else this.#leases.delete(entry)
+    if (force && isOwned(entry.about)) this.#rememberRelease(entry)
     return found
+  }
+
+  #rememberRelease(entry: QueueEntry): void {
+    const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
+    this.#releases.add(entry, state?.replicationId ?? '')
+    this.#scheduleHeartbeat()
   }
 
   /**
@@ -224,18 +234,24 @@ export class LeaseProtection {
     if (entries.length > 0) this.#engine.renew(entries).catch(() => {})
   }
 
+  async #checkServer(server: string): Promise<void> {
+    const { replicationId } = await this.#handshakes.perform(server, 'renew')
+    const entries = this.#releases.onHeartbeat(server, replicationId)
+    await Promise.all(entries.map((entry) => this.#engine.release(entry, true)))
+  }
+
   #scheduleHeartbeat(): void {
     if (this.#closed) return
     this.#heartbeat ??= this.#clock.setTimer(() => {
       this.#heartbeat = undefined
-      const servers = new Set<string>()
+      const servers = new Set(this.#releases.servers())
       for (const { entry } of this.#leases.watched()) {
         const server = this.#engine.serverOf(entry.name)
         const state = this.#handshakes.stateOf(server)
         if (state !== undefined) this.#handshakes.noteGrant(state, pauseFor(entry))
         servers.add(server)
       }
-      for (const server of servers) this.#handshakes.perform(server, 'renew').catch(() => {})
+      for (const server of servers) this.#checkServer(server).catch(() => {})
       this.restoreAll()
       this.#checkOwnedLocks()
       if (servers.size > 0) this.#scheduleHeartbeat()

@@ -49,3 +49,21 @@ it('restores owned locks after an empty restart, as another process left them', 
   expect(await lock(third, 'short').release()).toBe(true)
   expect((await third.inspect('released'))?.holders ?? []).toEqual([])
 })
+
+it('repeats a release that the acquiring process missed before an empty restart', async () => {
+  await using server = await startServer()
+  await endFirstPause(server.url)
+  await using first = await protectedClient(server.url)
+  await using second = await protectedClient(server.url)
+  await lock(first, 'released').acquire()
+  await lock(first, 'again').acquire()
+  // No heartbeat reveals the releases, however long the restart takes to begin.
+  vi.spyOn(first.engine, 'renew').mockResolvedValue([])
+  await lock(second, 'released').release()
+  await lock(second, 'again').release()
+  const { fence } = await lock(second, 'again').acquire()
+  await server.restart({ keepData: false })
+
+  await second.mutex('released').acquire({ timeoutMs: 40_000, throughOutages: true })
+  expect(await lock(second, 'again').extend()).toMatchObject({ fence })
+})
