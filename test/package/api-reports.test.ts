@@ -1,5 +1,5 @@
 // @module-tag doc-tools
-import { existsSync, readdirSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { doors, root, run } from '../support/packed.ts'
@@ -13,9 +13,4 @@ it('has one reviewed report of the public API for each door', () => {
 
 it('declares what the reviewed reports say', () => {
   run(process.execPath, [join(root, 'scripts/api-reports.mjs'), '--check'], root)
-})
-
-it('builds its reference, with a comment on everything public', () => {
-  run('npm', ['run', 'build'], join(root, 'docs/site'))
-  expect(existsSync(join(root, 'docs/site/dist/index.html'))).toBe(true)
 })

@@ -1,0 +1,52 @@
+// @module-tag ecosystem
+// @module-tag doc-tools
+// @module-tag chromium
+import { execFile } from 'node:child_process'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { root } from '../support/packed.ts'
+import { useBrowser } from './ui/browser.ts'
+
+const express = createRequire(import.meta.url)('express')
+const site = join(root, 'docs/site')
+const server = createServer(express().use(express.static(join(site, 'dist'))))
+const open = useBrowser()
+let url: string
+
+// The build fails on a broken link, and on a public export without a doc comment.
+beforeAll(async () => {
+  const env = { ...process.env, NODE_ENV: 'production' }
+  await promisify(execFile)('npm', ['run', 'build'], { cwd: site, env })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
+}, 600_000)
+
+afterAll(() => void server.close())
+
+it.each([
+  ['fencing token', '/docs/guides/fencing-tokens.html'],
+  ['queue', '/docs/guarantees.html'],
+  ['poll', '/docs/guarantees.html'],
+  ['permission', '/docs/engines/redis-permissions.html'],
+  ['retry', '/docs/guides/timeouts-and-retries.html'],
+  ['backup', '/docs/guides/production.html'],
+  ['split brain', '/docs/guides/failover.html'],
+  ['advisory lock', '/docs/guides/database-migrations.html'],
+  ['TryRunOutcome', '/api/holdfast.html'],
+])('a search for "%s" has %s among its first three pages', async (query, expected) => {
+  const page = await open(url)
+  // The button does nothing until the page is hydrated.
+  await page.waitForFunction("'__vue_app__' in document.querySelector('#app')")
+  await page.getByRole('button', { name: 'Search' }).click()
+  await page.locator('#localsearch-input').fill(query)
+  const results = page.locator('a.result')
+  await results.first().waitFor()
+  const links = await results.evaluateAll((all) => all.map((link) => link.getAttribute('href')))
+  const pages = new Set(links.map((link) => link?.replace(/#.*/, '')))
+  expect([...pages].slice(0, 3)).toContain(expected)
+})
