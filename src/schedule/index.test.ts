@@ -32,6 +32,18 @@ describe('ticks', () => {
     expect(await cluster.report()).toMatchObject({ nextTick: 20_000, failed: false, skipped: [] })
   })
 
+  it('reports a new schedule whose lock is held elsewhere, and starts once it is free', async () => {
+    const lease = await cluster.machine().mutex('job').acquire()
+    const onError = vi.fn()
+    schedule(cluster.machine(), 'job', { ...MINUTE, onError }, job)
+    await until(150_000)
+    expect(onError).toHaveBeenCalledOnce()
+    expect(onError.mock.calls[0]?.[0].message).toContain('lock "job" has been unavailable')
+    await lease.release()
+    await until(181_000)
+    expect(ticks).toContain(180_000)
+  })
+
   it('remembers a monthly job for a month without any process', async () => {
     const options = { cron: '@monthly', catchUp: true }
     const first = schedule(cluster.machine(), 'job', options, job)

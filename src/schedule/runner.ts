@@ -26,6 +26,9 @@ const MIN_POLL_MS = 50
 /** Bounds the effect of clock drift and suspension, and the time to restore a lost record. */
 const MAX_SLEEP_MS = 60_000
 
+/** Longer than a server-wide recovery pause. */
+const MAX_UNREGISTERED_MS = 65_000
+
 interface Step extends Plan {
   readonly nowMs: number
   readonly needsLock: boolean
@@ -46,6 +49,7 @@ export class Runner {
   #lease: Lease | undefined
   /** Consecutive steps that did not get the mutex. */
   #polls = 0
+  #firstRefusedAt: number | undefined
   #hasWarned = false
 
   constructor(mutex: Mutex, settings: ScheduleSettings, job: (context: JobContext) => unknown) {
@@ -96,10 +100,23 @@ export class Runner {
     if (step === undefined) return 0
     const { needsLock, nowMs, wakeAt } = step
     if (needsLock && !(await this.#tryUnderLock(signal))) {
+      this.#checkRegistered()
       return Math.min(this.#pollDelayMs(), this.#settings.ticks.after(nowMs) - nowMs)
     }
     this.#polls = 0
     return needsLock ? 0 : wakeAt - nowMs
+  }
+
+  /** Without a history the job cannot be listed as overdue, so only this process can report it. */
+  #checkRegistered(): void {
+    if (this.#history !== undefined) return
+    const now = this.#runtime.clock.now()
+    this.#firstRefusedAt ??= now
+    if (now - this.#firstRefusedAt <= MAX_UNREGISTERED_MS) return
+    throw new Error(
+      `The schedule cannot start, because lock ${quote(this.#mutex.name)} has been unavailable ` +
+        'for over a minute. Inspect the lock, or give the job a name that no other lock uses.',
+    )
   }
 
   #pollDelayMs(): number {
