@@ -29,6 +29,11 @@ const whole = (least: number, most = MAX) =>
     fc.integer({ min: -(2 ** 40), max: least - 1 }),
     fc.integer({ min: most + 1, max: 2 ** 40 }),
   )
+/** Fractions are rounded up, so they are invalid only if the result is out of range. */
+const duration = (least: number) =>
+  whole(least).filter(
+    (each) => !(typeof each === 'number' && each >= 0 && each > least - 1 && each <= MAX),
+  )
 const notAText = fc.oneof(
   fc.constantFrom(null, true, 0, 7, 10n, Symbol('x'), noFunction, [], {}, ['m'], new String('m')),
   fc.constant({ toString: () => 'm' }),
@@ -42,9 +47,9 @@ const badName = fc.oneof(badText, fc.constantFrom('', undefined))
 const notAnObject = fc.constantFrom(null, true, 0, 7, 'text', 10n, Symbol('x'), noFunction)
 
 const badLeaseOption = fc.oneof(
-  fc.record({ ttlMs: whole(20) }),
-  fc.record({ minHoldMs: whole(0) }),
-  fc.record({ lockDelayMs: whole(0) }),
+  fc.record({ ttlMs: duration(20) }),
+  fc.record({ minHoldMs: duration(0) }),
+  fc.record({ lockDelayMs: duration(0) }),
   fc.record({ renew: fc.oneof(fc.constantFrom(null, 0, 1, '', 'true', [], {}), fc.string()) }),
   fc.record({ label: fc.oneof(badText, fc.constant('x'.repeat(201))) }),
   fc.constant({ ttlMs: MAX, lockDelayMs: 1 }),
@@ -62,11 +67,11 @@ const badAcquireOption = fc.oneof(
 )
 const badRedisOption = fc.oneof(
   fc.record({ prefix: badText }),
-  fc.record({ commandTimeoutMs: whole(1) }),
-  fc.record({ connectTimeoutMs: whole(1) }),
-  fc.record({ fenceTtlMs: whole(1000) }),
+  fc.record({ commandTimeoutMs: duration(1) }),
+  fc.record({ connectTimeoutMs: duration(1) }),
+  fc.record({ fenceTtlMs: duration(1000) }),
 )
-const badHoldfastOption = fc.oneof(badLeaseOption, fc.record({ requestTimeoutMs: whole(1) }))
+const badHoldfastOption = fc.oneof(badLeaseOption, fc.record({ requestTimeoutMs: duration(1) }))
 
 /** Named after the option, with the value that was given, by a class that says what was wrong. */
 function expectNamed(error: unknown, options: unknown): void {
@@ -299,7 +304,7 @@ describe('wrong input is named, and changes nothing:', () => {
   it('the time asked of assertHeld', async () => {
     const lease = await own.mutex('m').acquire()
     fc.assert(
-      fc.property(whole(0), (minMs) => {
+      fc.property(duration(0), (minMs) => {
         expectNamed(
           thrown(() => lease.assertHeld(minMs as number)),
           { minMs: 1 },

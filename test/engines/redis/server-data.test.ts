@@ -207,13 +207,13 @@ describeServers('data that changes under a lock', (name) => {
       await using one = await openHere()
       await one.holdfast.inspect('warm-up')
       await server.call('config', 'resetstat')
-      const wrong = [0, -1, 19, 0.5, 20.5, Number.NaN, Number.POSITIVE_INFINITY, LONGEST_MS + 1]
+      const wrong = [0, -1, 19, 0.5, 18.5, Number.NaN, Number.POSITIVE_INFINITY, LONGEST_MS + 1]
       for (const ttlMs of wrong) {
         await expect(one.holdfast.mutex('job').tryAcquire({ ttlMs })).rejects.toThrow(/ttlMs/)
       }
-      for (const value of [-1, 0.5, Number.NaN, LONGEST_MS + 1]) {
+      for (const value of [-1, -0.5, Number.NaN, LONGEST_MS + 1]) {
         // What is left of a deadline may be a part of a millisecond, or less than nothing.
-        const others = value === 0.5 || value === -1 ? [] : ['timeoutMs']
+        const others = value < 0 ? [] : ['timeoutMs']
         for (const option of ['minHoldMs', 'lockDelayMs', ...others]) {
           const call = one.holdfast.mutex('job').acquire({ [option]: value })
           await expect(call).rejects.toThrow(option)

@@ -104,7 +104,7 @@ function faultsRow(row: Row, outcomes: readonly Outcome[]): RecordRow {
   return [
     ...titleOf(row, outcomes),
     String(add('strikes')),
-    String(add('grants')),
+    String(add('turns')),
     String(add('told')),
     `${add('overlaps')}${longest}${mayOverlap ? ', allowed' : ''}`,
     `${add('overlapsAsleep')} / ${add('overlapsTold')}`,
