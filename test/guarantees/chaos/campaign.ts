@@ -38,13 +38,11 @@ function waiting(strikes: number): Row[] {
   return faults
     .filter(({ heldByWaiting }) => heldByWaiting)
     .flatMap(({ kind, title, on }) =>
-      on
-        .slice(0, 1)
-        .map((each) =>
-          row(`${kind}-wait`, `${title}, with a recovery pause`, each, [kind], strikes, {
-            options,
-          }),
-        ),
+      on.slice(0, 1).map((each) =>
+        row(`${kind}-wait`, `${title}, with a recovery pause`, each, [kind], strikes, {
+          options,
+        }),
+      ),
     )
 }
 
