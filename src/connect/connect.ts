@@ -158,6 +158,8 @@ function assemble(
     ...settings,
     engine: withNamespace(engine, options.namespace),
     clock,
+    connectRemainingMs:
+      options.requestTimeoutMs === undefined ? engine.connectRemainingMs?.bind(engine) : undefined,
     usageError: requestGuard(engine),
   })
 }

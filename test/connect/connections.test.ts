@@ -4,6 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
+import { postgres as postgresEngine } from 'holdfast/postgres'
 import pg from 'pg'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type Certificates, makeCertificates } from '../support/certificates.ts'
@@ -63,6 +64,20 @@ it('waits for a server that needs over 5 s to wake', async () => {
   redis.connectMs = 0
   expect(await Promise.all([...fresh, work(lazy), work(idle)])).toEqual(Array(5).fill('done'))
   await pool.end()
+})
+
+it("waits for the first connection of the application's pool", async () => {
+  const relay = await startRelay(postgres.url, 7500)
+  await (await connect(postgres.url)).close()
+  const pool = new pg.Pool({ connectionString: relay.url, max: 1 })
+  onTestFinished(() => pool.end())
+  const engine = () => postgresEngine(pool, { connectTimeoutMs: NEVER_MS })
+  await using patient = createHoldfast({ engine: engine(), namespace: 'waking' })
+  await using limited = createHoldfast({ engine: engine(), requestTimeoutMs: 100 })
+  const result = work(patient)
+  await expect(limited.inspect('a')).rejects.toMatchObject({ transient: true })
+  relay.connectMs = 0
+  expect(await result).toBe('done')
 })
 
 it('names the setting if connecting times out', async () => {

@@ -323,6 +323,11 @@ export interface Engine {
    * if it fails. Other calls must work without it.
    */
   whenConnected?(): Promise<void>
+  /**
+   * For an engine whose calls time out while its client connects: how much longer the first
+   * connection may take, or 0. Calls are retried for that long, unless `requestTimeoutMs` is set.
+   */
+  connectRemainingMs?(): number
   /** Grants or queues the entry. With `wait: false`, the status is `held` or `absent`. */
   acquire(claim: Claim): Promise<EntryStatus>
   /**

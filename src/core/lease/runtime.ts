@@ -32,6 +32,8 @@ export interface RuntimeOptions {
   readonly defaults: LeaseSettings
   /** How long a call keeps trying to reach the engine. */
   readonly requestTimeoutMs: number
+  /** How much longer the engine's first connection may take. Retries continue for that long. */
+  readonly connectRemainingMs?: (() => number) | undefined
   /** The time limit for `close`, not counting `finishMs`. */
   readonly closeTimeoutMs: number
   readonly host: string
@@ -73,6 +75,7 @@ export class Runtime {
   readonly host: string
   readonly pid: number
   readonly #defaultOwnerInfo: string
+  readonly #connectRemainingMs: RuntimeOptions['connectRemainingMs']
   readonly #background = new Set<Promise<void>>()
   readonly #retries = new RetryQueue()
   readonly #closing = new AbortController()
@@ -86,6 +89,7 @@ export class Runtime {
     this.random = options.random
     this.defaults = options.defaults
     this.requestTimeoutMs = options.requestTimeoutMs
+    this.#connectRemainingMs = options.connectRemainingMs
     this.closeTimeoutMs = options.closeTimeoutMs
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
@@ -272,7 +276,10 @@ export class Runtime {
     onFailure?: (error: EngineError) => void,
   ): Promise<T> {
     const { clock, random } = this
-    const until = (): number => Math.min(deadline, endsAt + blockedTotal(clock))
+    const until = (): number => {
+      const connectEndsAt = clock.now() + (this.#connectRemainingMs?.() ?? 0)
+      return Math.min(deadline, Math.max(connectEndsAt, endsAt + blockedTotal(clock)))
+    }
     const limits = { clock, random, until, signal: this.#stopped.signal, queue: this.#retries }
     return retryAfterFailure(firstError, call, limits, onFailure)
   }

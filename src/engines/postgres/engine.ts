@@ -126,6 +126,10 @@ export class PostgresEngine implements Engine {
     }
   }
 
+  connectRemainingMs(): number {
+    return this.#executor.connectRemainingMs
+  }
+
   async acquire(claim: Claim): Promise<EntryStatus> {
     if (claim.wait) this.#mailboxes.track(claim)
     const task = { operation: 'acquire', lock: claim.name }

@@ -88,6 +88,8 @@ export class Executor {
   /** Precedes every call after the first serialization failure. */
   #setIsolation = ''
   #lastTimedOut = false
+  /** Set by the first timeout, or to `-Infinity` if a reply comes first. */
+  #connectDeadline: number | undefined
   #installing: Promise<unknown> | undefined
   #graceTimer: NodeJS.Timeout | undefined
   #closed = false
@@ -103,6 +105,12 @@ export class Executor {
   /** The timeout of a statement sent now, including the expected wait for a connection. */
   get timeoutMs(): number {
     return this.#settings.commandTimeoutMs + this.#poolDelay.estimateMs(responsiveNow(systemClock))
+  }
+
+  /** Through the application's client, a slow first connection appears as statement timeouts. */
+  get connectRemainingMs(): number {
+    if (this.#connectDeadline === undefined) return 0
+    return Math.max(0, this.#connectDeadline - responsiveNow(systemClock))
   }
 
   /** Returns a promise if there is no connection yet. It rejects with `EngineError`. */
@@ -222,6 +230,7 @@ export class Executor {
           return
         }
         this.#lastTimedOut = true
+        this.#connectDeadline ??= sentAt + this.#settings.connectTimeoutMs
         const problem =
           `there was no reply within ${Math.ceil(timeoutMs + delayMs)} ms: the server is ` +
           "slow or unreachable, or all of the client's connections are in use"
@@ -234,6 +243,7 @@ export class Executor {
         timer.cancel()
         this.#pending.delete(fail)
         this.#lastTimedOut = false
+        this.#connectDeadline ??= Number.NEGATIVE_INFINITY
         this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)
         if (hasFailed) options?.onLate?.(reply)
         else resolve(reply)
