@@ -15,6 +15,7 @@ export const CHILD_ENVIRONMENT: readonly (readonly [name: string, meaning: strin
   ['HOLDFAST_HOLDER', 'Unique ID of the lease, 32 hex digits.'],
   ['HOLDFAST_FENCE', 'Fencing token, larger than that of every earlier holder.'],
   ['HOLDFAST_ENGINE', 'Engine name, such as redis or sqlite.'],
+  ['HOLDFAST_HELD', 'The leases of all enclosing runs, for deadlock detection.'],
   ['HOLDFAST_WITHIN', 'Lease IDs of all enclosing runs, outermost first.'],
 ]
 

@@ -203,3 +203,36 @@ describe('the environment of a command', () => {
     expect(out).toBe(`${HOLDFAST_URL}\n`)
   })
 })
+
+describe('nested runs', () => {
+  async function nest(outer: string, inner: string): Promise<Run> {
+    const line = `echo ready; read _; ${holdfast} run '${outer}:middle' -- ${holdfast} run '${inner}' -- true`
+    const run = desk.holdfast(['run', outer, '-c', line])
+    await until(() => run.out.includes('ready'), { what: 'the outer lock' })
+    return run
+  }
+  const status = async (): Promise<unknown> =>
+    JSON.parse((await desk.ask(['status', '--json'])).out)
+
+  it('reports opposite lock orders as a deadlock', async () => {
+    const runs = await Promise.all([nest('a &=é', 'b'), nest('b', 'a &=é')])
+    for (const run of runs) run.type('\n')
+    await until(() => runs.every(({ err }) => err.includes('holds "b" and waits for "a &=é"')), {
+      what: 'both warnings',
+    })
+    expect(runs[0].err).not.toMatch(/onDeadlock|reentrant/)
+    expect(await status()).toMatchObject({ deadlocks: [{ locks: ['a &=é', 'b'] }] })
+  })
+
+  it('ignores an inherited lease that has been released', async () => {
+    const { out } = await desk.holdfast(['run', 'x', '-c', 'printf %s "$HOLDFAST_HELD"']).end()
+    const next = await holder('x', 'next')
+    const orphan = desk.holdfast(['run', 'x', '--', 'true'], { HOLDFAST_HELD: out })
+    await until(async () => (await desk.ask(['show', 'x', '--json'])).out.includes('"holds"'), {
+      what: 'the waiter',
+    })
+    expect(await status()).toMatchObject({ deadlocks: [] })
+    await ended(next)
+    expect(await orphan.end()).toMatchObject({ code: 0, err: '' })
+  })
+})

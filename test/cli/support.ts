@@ -42,7 +42,14 @@ export class Run {
     { cwd, env }: { cwd: string; env: NodeJS.ProcessEnv },
   ) {
     const inherited = { ...process.env }
-    for (const name of ['HOLDFAST_URL', 'HOLDFAST_WITHIN', 'NO_COLOR', 'CI', 'NODE_OPTIONS']) {
+    for (const name of [
+      'HOLDFAST_URL',
+      'HOLDFAST_WITHIN',
+      'HOLDFAST_HELD',
+      'NO_COLOR',
+      'CI',
+      'NODE_OPTIONS',
+    ]) {
       delete inherited[name]
     }
     // It would name nohup where the tests run behind it.

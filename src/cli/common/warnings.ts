@@ -14,6 +14,10 @@ export function onWarning(listener: (message: string, code: string | undefined) 
 /** Like `onWarning`, but once a day per warning and `scope`, so frequent jobs do not flood logs. */
 export function onWarningDaily(scope: string, listener: (message: string) => void): void {
   onWarning((message, code) => {
+    // Each deadlock is a new incident. The last two sentences are advice for API users.
+    if (code === 'deadlock') {
+      return listener(message.replace(/([^.]*\.){2}$/, ' Nest locks in the same order everywhere.'))
+    }
     const delivery = import('./warning-throttle.ts').then(({ shouldLogWarning }) => {
       // Prefer the code, since messages contain changing numbers. Unknown options share one code.
       const key = code === undefined || code === UNKNOWN_OPTION ? message : code

@@ -12,6 +12,7 @@ import type { Session } from './session.ts'
 export function childEnvironment({ env, url, holdfast }: Session, lease: Lease): NodeJS.ProcessEnv {
   const inherited = readEnv('HOLDFAST_URL', env)
   const outer = env['HOLDFAST_WITHIN']
+  const holds = [...(inheritedHolds(env) ?? []), lease]
   return {
     ...env,
     HOLDFAST_LOCK: lease.name,
@@ -20,10 +21,23 @@ export function childEnvironment({ env, url, holdfast }: Session, lease: Lease):
     HOLDFAST_ENGINE: holdfast.engine.name,
     // ProcessTree finds the command's processes by this list of holders, outermost first.
     HOLDFAST_WITHIN: outer ? `${outer} ${lease.identity}` : lease.identity,
+    HOLDFAST_HELD: new URLSearchParams(
+      holds.map(({ identity, name }): [string, string] => [identity, name]),
+    ).toString(),
     ...(url === undefined || url === inherited
       ? {}
       : { HOLDFAST_URL: isSameServer(url, inherited) ? url : maskPasswords(url) }),
   }
+}
+
+/** The leases of the enclosing runs. Deadlock detection ignores those that it cannot find. */
+export function inheritedHolds(
+  env: NodeJS.ProcessEnv,
+): Pick<Lease, 'name' | 'identity'>[] | undefined {
+  const holds = [...new URLSearchParams(env['HOLDFAST_HELD'])]
+    .map(([identity, name]) => ({ identity, name }))
+    .filter(({ identity, name }) => /^[\da-f]{32}$/.test(identity) && name !== '')
+  return holds.length > 0 ? holds : undefined
 }
 
 /** Whether the URLs differ only in settings, such as one that a flag added. */

@@ -6,6 +6,7 @@ import { CliError, EXIT } from '../common/exit.ts'
 import { redactSecrets } from '../common/secret.ts'
 import { flushWarnings, onWarningDaily } from '../common/warnings.ts'
 import { connectWithRetry } from './connect.ts'
+import { inheritedHolds } from './environment.ts'
 import { Logger } from './logger.ts'
 import { inheritedDescriptors } from './process/descriptors.ts'
 import { isUnderNohup } from './signals/nohup.ts'
@@ -63,6 +64,7 @@ async function connectAndRun(logger: Logger, options: SessionOptions, work: Work
   let holdfast: Holdfast | undefined
   try {
     holdfast = await connectWithRetry(url, deadline, signals.abortSignal, outages)
+    holdfast.runtime.inheritedHolds = inheritedHolds(env)
     const code = await work({ holdfast, signals, logger, outages, url, env, descriptors })
     if (code === EXIT.lost) await closeWithTimeout(holdfast)
     else await holdfast.close()

@@ -1,4 +1,4 @@
-import { withWaitInfo } from '../contract/deadlock.ts'
+import { type HeldLease, withWaitInfo } from '../contract/deadlock.ts'
 import type { Absent, Occupant, QueueEntry, Recovery } from '../contract/engine.ts'
 import type { NestedWait } from '../deadlock/monitor.ts'
 import type { Grant } from '../lease/grant.ts'
@@ -45,7 +45,7 @@ export class Caller {
   /** Whether the call was made inside a `run` callback. */
   readonly inCriticalSection: boolean
   /** The leases that the task holds while it waits, if it has any and may wait. */
-  readonly holds: readonly Lease[] | undefined
+  readonly holds: readonly HeldLease[] | undefined
   readonly #runtime: Runtime
   readonly #resolvers: Resolvers
   readonly #enclosing: readonly Lease[] | undefined
@@ -67,7 +67,9 @@ export class Caller {
     const { timeoutMs, acquired } = request
     this.deadline = timeoutMs > 0 ? this.startedAt + timeoutMs : Number.POSITIVE_INFINITY
     if (timeoutMs === 0) return
-    this.holds = acquired?.length ? acquired.concat(enclosing ?? []) : enclosing
+    this.holds = acquired?.length
+      ? acquired.concat(enclosing ?? [])
+      : (enclosing ?? runtime.inheritedHolds)
     if (enclosing === undefined) return
     this.#enclosing = enclosing
     for (const { keepAlive } of enclosing) keepAlive.nestedCalls += 1
@@ -85,7 +87,7 @@ export class Caller {
 
   /** Has the call checked for deadlocks until it settles. `holds` must be set. */
   watch(publish: NestedWait['publish'], reject: NestedWait['reject']): void {
-    const holds = this.holds as readonly Lease[]
+    const holds = this.holds as readonly HeldLease[]
     const wait = { holds, rejects: this.#rejects, deadline: this.deadline, publish, reject }
     this.#runtime.deadlocks.watch(this, wait, this.startedAt)
   }

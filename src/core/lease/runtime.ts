@@ -1,5 +1,6 @@
 import type { Clock, Random } from '../contract/clock.ts'
 import type { Context } from '../contract/context.ts'
+import type { HeldLease } from '../contract/deadlock.ts'
 import type { Engine, Kind, QueueEntry, ReleaseOptions, Shape } from '../contract/engine.ts'
 import {
   closedError,
@@ -66,6 +67,8 @@ export class Runtime {
   readonly usageError: RuntimeOptions['usageError']
   /** Supplies the signals for `Engine.wait`. */
   readonly controllers: AbortControllerPool = new AbortControllerPool()
+  /** Leases that parent processes hold until this one exits. Set by a nested `holdfast run`. */
+  inheritedHolds: readonly HeldLease[] | undefined
   /** Set by `close({ finishMs })`: running work may finish, but no new work starts. */
   draining = false
   /** The number of leases that are held or being released. */
