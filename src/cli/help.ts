@@ -6,6 +6,10 @@ import { formatDefinitions, wrap } from './terminal/layout.ts'
 /** Variables that the CLI reads. */
 export const ENVIRONMENT: readonly (readonly [name: string, meaning: string])[] = [
   ['HOLDFAST_URL', 'The default for --url. Use it to keep passwords out of the process list.'],
+  [
+    'HOLDFAST_DIRECT_URL',
+    'A PostgreSQL URL that bypasses the pooler, for notifications; or false to poll.',
+  ],
   ['NO_COLOR', 'Disables colours if set to a non-empty value.'],
 ]
 

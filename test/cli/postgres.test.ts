@@ -1,5 +1,6 @@
 import { postgresSchema } from 'holdfast/postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { startRelay } from '../connect/relay.ts'
 import { type RunningPostgres, startPostgres } from '../support/postgres.ts'
 import { until } from '../support/until.ts'
 import { Desk } from './support.ts'
@@ -17,6 +18,20 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
   })
   afterAll(async () => {
     await server[Symbol.asyncDispose]()
+  })
+
+  it('listens through HOLDFAST_DIRECT_URL', async () => {
+    const relay = await startRelay(server.url, 0)
+    const holder = desk.holdfast(['run', 'direct', '-c', 'echo ready; read _'], {
+      HOLDFAST_DIRECT_URL: 'false',
+    })
+    await until(() => holder.out.includes('ready'), { what: 'the lock to be held' })
+    const waiter = desk.holdfast(['run', 'direct', '--', 'true'], {
+      HOLDFAST_DIRECT_URL: relay.url,
+    })
+    await until(() => relay.connections > 0, { what: 'the listener' })
+    holder.type('\n')
+    expect(await waiter.end()).toMatchObject({ code: 0 })
   })
 
   it('prints the schema', async () => {

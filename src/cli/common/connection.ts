@@ -46,13 +46,19 @@ function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
   return url
 }
 
+/** Connects. PostgreSQL's `direct` is a variable rather than a flag because it has a password. */
+export function connectTo(url = 'sqlite:', options: HoldfastOptions = {}): Promise<Holdfast> {
+  const direct = /^postgres/i.test(url) && readEnv('HOLDFAST_DIRECT_URL')
+  return connect(url, direct ? { ...options, direct: direct !== 'false' && direct } : options)
+}
+
 /** Connects, converting failures to `CliError`. */
 export async function openHoldfast(
   url: string | undefined,
   options: HoldfastOptions = {},
 ): Promise<Holdfast> {
   try {
-    return await connect(url ?? 'sqlite:', options)
+    return await connectTo(url, options)
   } catch (error) {
     throw toCliError(error, url)
   }

@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../core/timing/backoff.ts'
-import { connect, type Holdfast } from '../../index.ts'
+import type { Holdfast } from '../../index.ts'
 import { MAX_DURATION_MS } from '../common/arguments.ts'
+import { connectTo } from '../common/connection.ts'
 import { CliError, EXIT } from '../common/exit.ts'
 import type { OutageReporter } from './wait-reporters.ts'
 
@@ -29,7 +30,7 @@ export async function connectWithRetry(
 ): Promise<Holdfast> {
   let lastError: Error | undefined
   for (let failures = 0; ; failures++) {
-    const connecting = connect(url ?? 'sqlite:')
+    const connecting = connectTo(url)
     const attemptDeadline = failures === 0 ? Number.POSITIVE_INFINITY : deadline
     const cleanup = new AbortController()
     try {
