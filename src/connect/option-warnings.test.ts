@@ -91,3 +91,8 @@ it('says nothing where the engine knows each option', async () => {
   expect(holdfast.engine.name).toBe('sqlite')
   expect(warned).toEqual([])
 })
+
+it('warns about a misspelled namespace in a PostgreSQL URL', async () => {
+  await expect(connect(postgresUrl('&namspace=a&application_name=b'))).rejects.toThrow()
+  expect(warned).toEqual([expect.stringMatching(/"namspace".*Did you mean "namespace"/)])
+})

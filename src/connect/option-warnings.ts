@@ -1,4 +1,5 @@
 import type { Warn } from '../core/options/option-names.ts'
+import { isTypo } from '../core/options/suggestions.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
@@ -116,17 +117,22 @@ export function warnIgnoredParameters(
 ): void {
   const query = /\?([^#]*)/.exec(url)?.[1] ?? ''
   for (const parameter of new URLSearchParams(query).keys()) {
+    const subject = `URL parameter ${JSON.stringify(parameter)}`
+    // Other engines reject unknown parameters. Here, this typo would select other locks.
+    if (isTypo(parameter.toLowerCase(), 'namespace')) {
+      warnIgnored(
+        'postgres',
+        { subject, name: parameter, advice: 'Did you mean "namespace"?' },
+        warn,
+      )
+    }
     const name = Object.hasOwn(PARAMETERS, parameter) ? PARAMETERS[parameter] : parameter
     // `pg` does read `password`.
     if (name === undefined || !optionNames.has(name) || name === 'password') continue
     const advice =
       (ADVICE.postgres as Readonly<Record<string, string | undefined>>)[name] ??
       'Pass it to connect() as an option.'
-    warnIgnored(
-      'postgres',
-      { subject: `URL parameter ${JSON.stringify(parameter)}`, name, advice },
-      warn,
-    )
+    warnIgnored('postgres', { subject, name, advice }, warn)
   }
 }
 

@@ -38,7 +38,7 @@ function normalize(name: string): string {
 }
 
 /** Whether the names differ by at most one insertion, deletion, substitution or transposition. */
-function isTypo(a: string, b: string): boolean {
+export function isTypo(a: string, b: string): boolean {
   if (Math.min(a.length, b.length) < 4) return false
   let start = 0
   while (start < a.length && a[start] === b[start]) start++
