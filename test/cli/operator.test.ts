@@ -150,7 +150,7 @@ describe('habits of flock', () => {
   })
 
   it.each([
-    [['-F', 'x', '--', 'echo'], 'renews the lease'],
+    [['-F', 'x', '--', 'echo'], 'renew the lease'],
     [['-shared', 'x', '--', 'echo'], 'write --shared'],
     [['-shell=false', 'x', '--', 'echo'], "Unknown option '-shell=false'"],
     [['-http-addr=127.0.0.1:8500', 'x', '--', 'echo'], "Unknown option '-http-addr"],
