@@ -106,7 +106,7 @@ async function obtainServer(args) {
   try {
     const { obtain } = await import('./servers.mjs')
     const { name, version, bin } = await obtain('redis')
-    if (!args.includes('--json')) console.log(`No Redis at hand: obtained ${name} (${version}).`)
+    if (!args.includes('--json')) console.log(`No local Redis found; using ${name} (${version}).`)
     return { HOLDFAST_REDIS_SERVER: bin }
   } catch {
     // The demo says what to install.

@@ -39,7 +39,7 @@ describe('the command line', () => {
     [['constructor'], 'holdfast: unknown command "constructor". See holdfast --help.'],
     [['--loud'], "holdfast: Unknown option '--loud'. See holdfast --help."],
     [['demo', '--loud'], "holdfast demo: Unknown option '--loud'. See holdfast demo --help."],
-    [['demo', 'now'], 'holdfast demo: "now" is too much. See holdfast demo --help.'],
+    [['demo', 'now'], 'holdfast demo: unexpected argument "now". See holdfast demo --help.'],
     [
       ['demo', '--processes', '0'],
       'holdfast demo: --processes must be a whole number from 1 to 50, got "0".',
@@ -58,28 +58,28 @@ describe('the command line', () => {
   })
 
   it.each([
-    [[], 'name the lock'],
-    [['x'], 'give the command after --'],
-    [['x', '--'], 'give the command after --'],
+    [[], 'missing lock name'],
+    [['x'], 'missing command. Put it after --'],
+    [['x', '--'], 'missing command. Put it after --'],
     [['', '--', 'true'], 'must not be empty'],
     [['x', '-c', ''], 'the command must not be empty'],
-    [['x', 'echo', 'hi'], 'put -- in front of the command: holdfast run x -- echo'],
-    [['x', 'y', '--', 'true'], '"y" is too much'],
-    [['x', '-c', 'true', '--', 'true'], '-c takes the place'],
-    [['x', '-n', '-w', '1', '--', 'true'], '--nonblock and --wait'],
-    [['x', '-s', '-x', '--', 'true'], '--shared and --exclusive'],
+    [['x', 'echo', 'hi'], 'put -- before the command: holdfast run x -- echo'],
+    [['x', 'y', '--', 'true'], 'unexpected argument "y"'],
+    [['x', '-c', 'true', '--', 'true'], '-c cannot be combined with a command'],
+    [['x', '-n', '-w', '1', '--', 'true'], '--nonblock cannot be combined with --wait'],
+    [['x', '-s', '-x', '--', 'true'], '--shared cannot be combined with --exclusive'],
     [['x', '--permits', '2', '--', 'true'], '--permits needs --capacity'],
     [['x', '--permits', '3', '--capacity', '2', '--', 'true'], 'from 1 to 2'],
-    [['x', '-s', '--capacity', '2', '--', 'true'], '--capacity makes a semaphore'],
-    [['x', '-w', 'soon', '--', 'true'], '--wait must be a time'],
+    [['x', '-s', '--capacity', '2', '--', 'true'], '--capacity cannot be combined with --shared'],
+    [['x', '-w', 'soon', '--', 'true'], '--wait must be a duration'],
     [
       ['x', '-w', '-1', '--', 'true'],
-      '--wait lacks its value; one that starts with a dash: --wait=-...',
+      '--wait needs a value. If the value starts with a dash, use --wait=<value>.',
     ],
-    [['x', '--ttl', '0.5', '--', 'true'], '--ttl must be a time from 1 '],
-    [['x', '--ttl', '4', '--grace', '3', '--', 'true'], '--grace must be a time from 0 to 2 '],
+    [['x', '--ttl', '0.5', '--', 'true'], '--ttl must be a duration from 1 '],
+    [['x', '--ttl', '4', '--grace', '3', '--', 'true'], '--grace must be a duration from 0 to 2 '],
     [['x', '-E', '256', '--', 'true'], '--conflict-exit-code must be a whole number from 0 to 255'],
-    [['x', '--url', 'memory:', '--', 'true'], 'memory: locks live within one process'],
+    [['x', '--url', 'memory:', '--', 'true'], 'memory: locks are not shared between processes'],
     [['x', '--url', 'redis://u:***@h', '--', 'true'], '*** in place of its password'],
   ])('refuses to run %j', async (args, problem) => {
     const { code, out, err } = await cli('run', ...args)
@@ -93,7 +93,7 @@ describe('the command line', () => {
     async (name) => {
       const { code, err } = await cli(name, ...['a', 'b'].slice(name === 'demo' ? 1 : 0))
       expect(code).toBe(64)
-      expect(err).toMatch(new RegExp(`^holdfast ${name}: "[ab]" is too much\\.`))
+      expect(err).toMatch(new RegExp(`^holdfast ${name}: unexpected argument "[ab]"\\.`))
     },
   )
 

@@ -73,12 +73,12 @@ export async function runCli(args: readonly string[], io: CommandStreams): Promi
     }
     const failure = await output?.failure()
     if (failure === undefined) return code
-    return fail(EXIT.output, `the output cannot be written: ${failure}.`)
+    return fail(EXIT.output, `cannot write the output: ${failure}.`)
   } catch (error) {
     if (error instanceof CliError) return fail(error.exitCode, error.message)
     const description = error instanceof Error ? (error.stack ?? error.message) : String(error)
     // This is a bug in Holdfast, so include the stack trace.
-    return fail(EXIT.internal, `an error inside holdfast: ${description}`)
+    return fail(EXIT.internal, `internal error: ${description}`)
   }
 }
 
@@ -136,7 +136,7 @@ async function handleGlobalOptions(
     throw usageError(`unknown command ${JSON.stringify(first)}. See holdfast --help.`)
   }
   const flags = parseGlobalOptions(args[0] === 'help' ? ['--help'] : args)
-  if (!flags.help && !flags.version) throw usageError('name a command. See holdfast --help.')
+  if (!flags.help && !flags.version) throw usageError('missing command. See holdfast --help.')
   if (flags.help) {
     io.stdout.write(generalHelp(helpWidth(io)))
     return EXIT.ok

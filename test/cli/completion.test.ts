@@ -214,7 +214,7 @@ describe('completion', () => {
     const { code, err } = await desk.ask(['completion', 'tcsh'])
     expect({ code, err }).toEqual({
       code: 64,
-      err: 'holdfast completion: name the shell: bash, zsh or fish.\n',
+      err: 'holdfast completion: specify a shell: bash, zsh or fish.\n',
     })
   })
 })

@@ -25,7 +25,7 @@ describe('a wrong URL', () => {
   it.each([
     ['localhost:6379', 64, 'has no scheme, such as redis://, rediss:// or sqlite:. Did you mean '],
     ['redis', 64, 'Did you mean redis://redis?'],
-    ['gopher://host', 64, 'nothing here serves gopher: URLs'],
+    ['gopher://host', 64, 'gopher: URLs are not supported'],
     ['rediss://127.0.0.1?ca=/no.pem', 64, 'The file that the Redis URL names as "ca" cannot be'],
     ['quorum:unix:///no/a,unix:///no/a,unix:///no/b', 64, 'The quorum: URL lists a server twice.'],
     ['quorum:unix:///no/a,unix:///no/b', 64, 'A quorum has 3, 5, 7, 9 nodes, got 2.'],
@@ -57,7 +57,9 @@ it('a home that cannot be written is told with what to do', async () => {
   const { code, err } = await desk.holdfast(['list'], { XDG_STATE_HOME: main }).end()
   expect({ code, err }).toEqual({
     code: 69,
-    err: expect.stringMatching(/^holdfast list: the default file cannot .*HOLDFAST_URL=sqlite:/),
+    err: expect.stringMatching(
+      /^holdfast list: cannot create or write the default database file .*HOLDFAST_URL.* sqlite:/,
+    ),
   })
 })
 
@@ -68,11 +70,11 @@ describe('a lock that nobody works under any more', () => {
     for (const look of [['list'], ['show', 'x']]) {
       const { out } = await desk.ask(look)
       expect(out).toMatch(/(^| )\(ended\) /m)
-      expect(out).toContain('(ended): nobody holds the lock, but it is kept for a minimum hold,')
+      expect(out).toContain('(ended): the lock has no holder, but is reserved by a minimum hold,')
       expect(out).not.toContain('PID')
     }
     const { err } = await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()
-    expect(err).toMatch(/^holdfast: lock "x" is taken; .*minimum hold, a lock delay/)
+    expect(err).toMatch(/^holdfast: lock "x" is unavailable; .*minimum hold, a lock delay/)
   })
 })
 
@@ -98,8 +100,8 @@ describe('doctor', () => {
     desk.url = server.url.replace('redis://', 'redis://blind:secret@')
     const { code, out } = await desk.ask(['doctor'])
     expect({ code, out }).toEqual({ code: 0, out: expect.stringContaining('not-checked') })
-    expect(out).toMatch(/\nNothing was found, but not everything could be looked at\.\n$/)
-    expect(out).not.toContain('Nothing endangers')
+    expect(out).toMatch(/\nNo problems found, but some checks could not run\.\n$/)
+    expect(out).not.toContain('No problems found.')
   })
 })
 

@@ -52,7 +52,7 @@ describe('list', () => {
       { name: 'b', kind: 'semaphore', capacity: 2, holders: [{ pid: runs[1]?.pid, permits: 1 }] },
     ])
     expect((await desk.ask(['list', '--names'])).out).toBe('a\nb\n')
-    expect((await desk.ask(['list', 'zz'])).out).toBe('No lock zz… is held.\n')
+    expect((await desk.ask(['list', 'zz'])).out).toBe('No lock starting with "zz" is held.\n')
     await end(...runs)
   })
 
@@ -107,7 +107,7 @@ describe('show', () => {
 
   it('exits with 1 where nobody is', async () => {
     const free = await desk.ask(['show', 'x'])
-    expect(free).toMatchObject({ code: 1, out: 'x: nobody holds it or waits for it.\n' })
+    expect(free).toMatchObject({ code: 1, out: 'x: no holders or waiters.\n' })
     const { code, out } = await desk.ask(['show', 'x', '--json'])
     expect(code).toBe(1)
     expect(JSON.parse(out)).toEqual({
@@ -200,9 +200,12 @@ describe('watch', () => {
 describe('release', () => {
   it('wants --force, and somebody to ask', async () => {
     const plain = await desk.ask(['release', 'x'])
-    expect(plain).toMatchObject({ code: 64, err: expect.stringContaining('say --force') })
+    expect(plain).toMatchObject({
+      code: 64,
+      err: expect.stringContaining('lock "x" requires --force'),
+    })
     const forced = await desk.ask(['release', 'x', '--force'])
-    expect(forced).toMatchObject({ code: 64, err: expect.stringContaining('add --yes') })
+    expect(forced).toMatchObject({ code: 64, err: expect.stringContaining('Add --yes') })
   })
 
   it('says what it broke', async () => {
@@ -211,13 +214,13 @@ describe('release', () => {
     expect(JSON.parse(out)).toMatchObject({ name: 'x', broken: [{ pid: run.pid }] })
     expect((await run.end()).code).toBe(79)
     const free = await desk.ask(['release', 'x', '--force', '--yes'])
-    expect(free).toMatchObject({ code: 0, out: 'x: nobody holds it.\n' })
+    expect(free).toMatchObject({ code: 0, out: 'x: not held.\n' })
   })
 
   it.each([
     ['n\r', 1, 'Nothing was changed.'],
     ['\u0003', 1, 'Nothing was changed.'],
-    ['y\r', 0, 'broke the lease of'],
+    ['y\r', 0, 'force-released from'],
   ])('asks on a terminal: %j', { tags: ['linux'] }, async (answer, code, told) => {
     const run = await holder('x', '--ttl', '3')
     const release = desk.terminal(`"${process.execPath}" "${main}" release x --force`)
@@ -273,7 +276,7 @@ describe('elect --again', () => {
     const run = desk.holdfast([...again, '-c', line])
     await until(() => run.out === 'leads\n', { what: 'it to lead' })
     await desk.ask(['release', 'boss', '--force', '--yes'])
-    await until(() => run.err.includes('the command is stopped'), { what: 'the loss' })
+    await until(() => run.err.includes('stopping the command'), { what: 'the loss' })
     run.kill('SIGINT')
     expect(await run.end()).toMatchObject({
       code: 130,
@@ -295,8 +298,8 @@ describe('doctor', () => {
   it('finds nothing that endangers a promise in a file of this user', async () => {
     const { code, out } = await desk.holdfast(['doctor']).end()
     expect(code).toBe(0)
-    expect(out).toMatch(/^sqlite: the file of this user\n/)
-    expect(out).toContain('Nothing endangers a promise.')
+    expect(out).toMatch(/^sqlite: default database file\n/)
+    expect(out).toContain('No problems found.')
   })
 })
 

@@ -52,7 +52,7 @@ describe('a lease that is taken away', () => {
     const { code, err } = await run.end()
     expect(code).toBe(79)
     expect(err).toMatch(
-      /^holdfast: lock "x": the lease is lost \(released, taken over or deleted by somebody else, or lost/m,
+      /^holdfast: lock "x": the lease was lost \(another client released, took over or deleted the lock, or the engine lost/m,
     )
     expect(desk.read('term')).toBe('TERM\n')
     await allGone(pids)
@@ -93,7 +93,7 @@ describe('a lease that is taken away', () => {
     await other.end()
     await allGone(others)
     expect(desk.read('terms')).toBe('TERM\nTERM\n')
-    expect(other.err).toContain('was killed; the command is stopped.')
+    expect(other.err).toContain('was killed; stopping the command.')
   })
 
   it('is told by the exit code also when the command ended well meanwhile', async () => {
@@ -116,7 +116,9 @@ describe('a lease that is taken away', () => {
     const forced = await desk.ask(['release', 'x', '--force', '--yes'])
     expect(forced).toMatchObject({ code: 0, err: '' })
     expect(forced.out).toMatch(
-      new RegExp(`^x: broke the lease of\\n  process ${run.pid} on \\S+.*, fence \\d+\\n$`),
+      new RegExp(
+        `^x: force-released from\\n  process ${run.pid} on \\S+.*, fencing token \\d+\\n$`,
+      ),
     )
     expect((await next.end()).code).toBe(0)
     expect((await run.end()).code).toBe(79)
@@ -142,7 +144,11 @@ describe('a server that goes away', () => {
       .split('\n')
       .map((line) => JSON.parse(line) as object)
     expect(told).toMatchObject([
-      { type: 'jeopardy', lock: 'x', message: expect.stringMatching(/the command is stopped in /) },
+      {
+        type: 'jeopardy',
+        lock: 'x',
+        message: expect.stringMatching(/the command will be stopped in /),
+      },
       { type: 'secured', lock: 'x' },
     ])
   })
@@ -173,12 +179,12 @@ describe('a server that goes away', () => {
         // Nobody else could have had the lock yet: that is what the stop begins early for.
         expect(seenAliveAt).toBeLessThan(endsAt)
         expect((await run.end()).code).toBe(79)
-        expect(run.err).toContain('the lease is in jeopardy')
+        expect(run.err).toContain('the lease is at risk')
         await beforeGuardian(() => {
           // Holdfast does it, and its guardian has nothing to say.
-          expect(run.err).not.toContain('does not renew')
+          expect(run.err).not.toContain('no longer renewing')
           expect(run.err).toMatch(
-            /did not confirm the lease, which ends in \S+ m?s; the command is stop/,
+            /could not be renewed and expires in \S+ m?s; stopping the command/,
           )
         })
       } finally {
@@ -213,7 +219,7 @@ describe('doctor', () => {
     try {
       const { code, out, err } = await desk.holdfast(['doctor']).end()
       expect({ code, err }).toEqual({ code: 1, err: '' })
-      expect(out).toMatch(/^danger {2}\S+\n {2}.*\n(.*\n)* {2}Endangers: .*\n(.*\n)* {2}To do: /m)
+      expect(out).toMatch(/^danger {2}\S+\n {2}.*\n(.*\n)* {2}Risk: .*\n(.*\n)* {2}Fix: /m)
       expect(out).toContain('allkeys-lru')
       const json = await desk.holdfast(['doctor', '--json']).end()
       const found = json.out
@@ -223,7 +229,9 @@ describe('doctor', () => {
       expect(found[0]).toMatchObject({ severity: 'danger', code: expect.any(String) })
       // Others are warned in a line.
       const list = await desk.holdfast(['list']).end()
-      expect(list.err).toMatch(/^holdfast: warning: .*allkeys-lru.*\n$/)
+      // The note about the empty result may come before or after the warning.
+      const warning = list.err.replace(/^Looked in .*\n/m, '')
+      expect(warning).toMatch(/^holdfast: warning: .*allkeys-lru.*\n$/)
       const objects = await desk.holdfast(['list', '--json']).end()
       expect(JSON.parse(objects.err)).toMatchObject({
         type: 'warning',

@@ -36,7 +36,7 @@ describe('release --force', { tags: ['linux'] }, () => {
     await until(() => release.out.split('[y/N]').length === 3, {
       what: 'another question',
     })
-    expect(release.out).toMatch(/let go meanwhile[^]*\(innocent\)/)
+    expect(release.out).toMatch(/changed holders in the meantime[^]*\(innocent\)/)
     release.type('n\n')
     expect((await release.end()).code).toBe(1)
     await ended(next)
@@ -133,7 +133,9 @@ describe('who waits', () => {
     const run = desk.holdfast(['run', 'x', '-c', `${holdfast} run -w 2 x -- true`])
     expect(await run.end()).toMatchObject({
       code: 75,
-      err: expect.stringMatching(/^holdfast: lock "x": .* waits for itself\.$/m),
+      err: expect.stringMatching(
+        /^holdfast: lock "x": deadlock: an outer holdfast run .* lock name\.$/m,
+      ),
     })
   })
 })
@@ -151,11 +153,11 @@ describe('habits of flock', () => {
 
   it.each([
     [['-F', 'x', '--', 'echo'], 'renew the lease'],
-    [['-shared', 'x', '--', 'echo'], 'write --shared'],
+    [['-shared', 'x', '--', 'echo'], 'Did you mean --shared?'],
     [['-shell=false', 'x', '--', 'echo'], "Unknown option '-shell=false'"],
     [['-http-addr=127.0.0.1:8500', 'x', '--', 'echo'], "Unknown option '-http-addr"],
-    [['x', 'ls', '-la'], 'put -- in front of the command: holdfast run x -- ls -la'],
-    [['x', 'mysql', '-h', 'db'], 'put -- in front of the command: holdfast run x -- mysql -h db'],
+    [['x', 'ls', '-la'], 'put -- before the command: holdfast run x -- ls -la'],
+    [['x', 'mysql', '-h', 'db'], 'put -- before the command: holdfast run x -- mysql -h db'],
   ])('that do not, end with 64 and a reason: %j', async (args, reason) => {
     const { code, err, out } = await desk.ask(['run', ...args])
     expect({ code, err, out }).toEqual({ code: 64, err: expect.stringContaining(reason), out: '' })
@@ -189,7 +191,7 @@ it('a command that cannot be started leaves its turn to the next machine', async
 
 it.each([
   ['"localhost"', 'Did you mean redis://localhost?'],
-  ["'nobody:x'", 'nothing here serves nobody: URLs'],
+  ["'nobody:x'", 'nobody: URLs are not supported'],
 ])('HOLDFAST_URL=%s is read without its quotes', async (HOLDFAST_URL, told) => {
   const { code, err } = await desk.holdfast(['list'], { HOLDFAST_URL }).end()
   expect({ code, err }).toEqual({ code: 64, err: expect.stringContaining(told) })

@@ -57,15 +57,15 @@ describe('a server that is away for a while', () => {
     await server.call('del', 'holdfast:x')
     expect(await waiter.end()).toMatchObject({ code: 0, out: 'ran\n' })
     // Its next try may be five seconds away.
-    await until(() => third.err.includes('answers again'), {
+    await until(() => third.err.includes('is available again'), {
       what: 'the last candidate to be answered',
       timeoutMs: 15_000,
     })
     for (const { err } of [waiter, late, third]) {
       expect(err).toMatch(
-        /^holdfast: lock "\w+": no answer, it is tried again \(.+ failed on redis/m,
+        /^holdfast: lock "\w+": the engine is unavailable; retrying \(.+ failed on redis/m,
       )
-      expect(err).toMatch(/^holdfast: lock "\w+": the engine answers again\.$/m)
+      expect(err).toMatch(/^holdfast: lock "\w+": the engine is available again\.$/m)
     }
     for (const run of [...candidates, third]) await ended(run)
   })
@@ -74,7 +74,7 @@ describe('a server that is away for a while', () => {
     await server.kill()
     const run = ['run', 'x', '-w', '1', '-q', '--', 'true']
     const stopped = desk.holdfast(['run', 'x', '-w', '1h', '--', 'true'])
-    await until(() => stopped.err.includes('tried again'), {
+    await until(() => stopped.err.includes('; retrying'), {
       what: 'it to wait',
     })
     const since = performance.now()

@@ -64,7 +64,7 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     holder.type('\n')
     await holder.end()
     expect(await desk.holdfast(['show', 'job']).end()).toMatchObject({ code: 1 })
-    expect((await desk.holdfast(['doctor']).end()).out).toContain('Nothing endangers a promise.')
+    expect((await desk.holdfast(['doctor']).end()).out).toContain('No problems found.')
     const measured = await desk.holdfast(['bench', '--seconds', '1', '--json']).end()
     // One statement takes a lock, and one releases it.
     expect(JSON.parse(measured.out).rows.slice(0, 2)).toMatchObject([

@@ -38,17 +38,14 @@ it('a missing replica ends no candidate with --again, and a run with 69', async 
   // One that comes meanwhile never led, nor waited for anybody.
   const everybody = [...candidates, desk.holdfast(elect)]
   for (const run of everybody) {
-    await until(
-      () => run.child.exitCode !== null || /too few replicas, it is tried again/.test(run.err),
-      {
-        what: 'a candidate to tell that the replica is missing',
-      },
-    )
+    await until(() => run.child.exitCode !== null || /too few replicas; retrying/.test(run.err), {
+      what: 'a candidate to tell that the replica is missing',
+    })
   }
   expect(everybody.map(({ child }) => child.exitCode)).toEqual([null, null, null])
   await replica.start()
   await until(() => leaders() === 2, { what: 'the next leader' })
-  const isLed = ({ err }: Run): boolean => err.includes('enough replicas confirm again')
+  const isLed = ({ err }: Run): boolean => err.includes('enough replicas are available again')
   await until(() => everybody.some(isLed), { what: 'it to tell that the replica is back' })
   // Once, however often it was tried.
   expect(everybody.find(isLed)?.err.match(/too few replicas/g)).toHaveLength(1)

@@ -48,7 +48,7 @@ describe('exit codes of run', () => {
     expect(text).toMatchObject({ code: 126, err: expect.stringContaining('cannot be executed') })
     // Node throws some of them and tells others by an event.
     const unwilling = {
-      './text/program': 'a part of its path is not a directory',
+      './text/program': 'a component of its path is not a directory',
       '.': 'it is a directory',
     }
     for (const [command, why] of Object.entries(unwilling)) {
@@ -89,9 +89,9 @@ describe('exit codes of run', () => {
     const first = await holder('x')
     const busy = await desk.holdfast(['run', '-n', 'x', '--', 'touch', 'ran']).end()
     expect(busy.code).toBe(1)
-    expect(busy.err).toMatch(/^holdfast: lock "x" is taken; held by process \d+ /)
+    expect(busy.err).toMatch(/^holdfast: lock "x" is unavailable; held by process \d+ /)
     const atOnce = await desk.holdfast(['run', '-w', '0', 'x', '--', 'touch', 'ran']).end()
-    expect(atOnce).toMatchObject({ code: 75, err: expect.stringContaining('is taken') })
+    expect(atOnce).toMatchObject({ code: 75, err: expect.stringContaining('is unavailable') })
     const late = await desk.holdfast(['run', '-w', '0.05', 'x', '--', 'touch', 'ran']).end()
     expect(late).toMatchObject({ code: 75, err: expect.stringContaining('within 50 ms') })
     for (const flags of [['-n'], ['-w', '10ms']]) {
@@ -127,7 +127,7 @@ describe('exit codes of run', () => {
     const { code, err, out } = await desk.holdfast(['run', 'x', 'echo', 'hi']).end()
     expect({ code, err, out }).toEqual({
       code: 64,
-      err: 'holdfast run: put -- in front of the command: holdfast run x -- echo hi\n',
+      err: 'holdfast run: put -- before the command: holdfast run x -- echo hi\n',
       out: '',
     })
   })
@@ -160,7 +160,7 @@ describe('the streams of the command', () => {
     const run = desk.run('bash', ['-c', line])
     await until(() => desk.read('writes') !== '', { what: 'the command to write' })
     await desk.ask(['release', 'x', '--force', '--yes'])
-    await until(() => run.bytes.includes('the lease is lost'), { what: 'holdfast to write' })
+    await until(() => run.bytes.includes('the lease was lost ('), { what: 'holdfast to write' })
     const before = desk.read('writes').length
     await until(() => desk.read('writes').length > before + 1 || desk.has('failed'), {
       what: 'the command to write once more',
@@ -189,7 +189,7 @@ describe('the streams of the command', () => {
     await until(() => desk.has('ran'), { what: 'the second to have its turn' })
     expect(desk.has('code')).toBe(false)
     writeFileSync(desk.file('enough'), '')
-    expect((await second.end()).out).toMatch(/waiting\.\n.*granted after .*\n.*ended with 0/)
+    expect((await second.end()).out).toMatch(/waiting\.\n.*granted after .*\n.*exited with code 0/)
     expect(desk.read('code')).toBe('0\n')
   })
 

@@ -169,7 +169,7 @@ describe('a holdfast that is killed', () => {
     expect(await run.end()).toMatchObject({ signal: 'SIGKILL' })
     await nothingLeft(run)
     expect(family.filter(lives)).toEqual([])
-    expect(run.err).toContain(`holdfast (process ${run.pid}) was killed; the command is stopped.`)
+    expect(run.err).toContain(`holdfast (process ${run.pid}) was killed; stopping the command.`)
   })
 
   it('keeps the next out until its command is gone', async () => {
@@ -225,7 +225,7 @@ describe('a holdfast that is stopped', () => {
     expect(lives(run.pid)).toBe(true)
     run.kill('SIGCONT')
     expect((await run.end()).code).toBe(79)
-    expect(run.err).toContain('does not renew the lease; the command is stopped.')
+    expect(run.err).toContain('is no longer renewing the lease; stopping the command.')
   })
 })
 

@@ -86,14 +86,16 @@ describe('on a terminal', { tags: ['linux'] }, () => {
     const shell = desk.terminal("PS1='ready> ' bash --norc -i")
     await until(() => shell.out.includes('ready> '), { what: 'the shell' })
     shell.type(`${holdfast} watch x\n`)
-    await until(() => shell.out.includes('nobody holds it'), { what: 'the first look' })
+    await until(() => shell.out.includes('no holders or waiters'), { what: 'the first look' })
     const away = shell.out.length
     shell.type('\u001a')
     await until(() => shell.out.slice(away).includes('Stopped'), { what: 'the job to be stopped' })
     expect(shell.out.slice(away)).toContain(`${ESC}[?1049l`)
     const back = shell.out.length
     shell.type('fg\n')
-    await until(() => shell.out.slice(back).includes('nobody holds it'), { what: 'it to go on' })
+    await until(() => shell.out.slice(back).includes('no holders or waiters'), {
+      what: 'it to go on',
+    })
     expect(shell.out.slice(back)).toContain(`${ESC}[?1049h`)
     shell.type('q')
     await until(() => shell.out.slice(back).includes(`${ESC}[?1049l`), { what: 'its end' })
@@ -104,7 +106,7 @@ describe('on a terminal', { tags: ['linux'] }, () => {
 
   it('watch ends with its terminal', async () => {
     const watch = desk.terminal(`${holdfast} watch x`)
-    await until(() => watch.out.includes('nobody holds it'), { what: 'the first look' })
+    await until(() => watch.out.includes('no holders or waiters'), { what: 'the first look' })
     const pids = watch.processes()
     watch.kill('SIGKILL')
     await until(() => !pids.some(lives), { what: 'all of it to be gone' })

@@ -36,7 +36,7 @@ describe('an option', () => {
     const { code, err, out } = await desk.holdfast(['run', 'x', '-c', '-h']).end()
     expect({ code, err, out }).toEqual({
       code: 64,
-      err: 'holdfast run: --command lacks its value; one that starts with a dash: --command=-...\n',
+      err: 'holdfast run: --command needs a value. If the value starts with a dash, use --command=<value>.\n',
       out: '',
     })
   })

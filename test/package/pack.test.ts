@@ -98,7 +98,7 @@ describe('installed alone', () => {
     const command = join(alone, 'node_modules/.bin/holdfast')
     const url = `postgres://app@/shop?host=${alone}`
     expect(() => run(command, ['list', '--url', url], alone)).toThrow(
-      /: 69\n\nholdfast list: postgres:\/\/ needs the package pg\. .*npm install --global pg/,
+      /: 69\n\nholdfast list: postgres:\/\/ URLs require the pg package.*npm install --global pg/,
     )
   })
 

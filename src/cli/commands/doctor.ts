@@ -27,7 +27,7 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
     if (parsed.options['json']) {
       for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)
     } else {
-      const location = url === undefined ? 'the file of this user' : displayUrl(url)
+      const location = url === undefined ? 'default database file' : displayUrl(url)
       const { namespace } = holdfast.location
       const scope = namespace === undefined ? '' : ` (namespace "${namespace}")`
       const lines = formatFindings(findings, styleFor(io), Math.min(100, widthFor(io)))
@@ -52,17 +52,17 @@ function formatFindings(findings: readonly Finding[], style: Style, width: numbe
   const paint = { danger: style.bad, warning: style.warn, note: style.dim }
   const lines = findings.flatMap(({ severity, code, seen, endangers, advice }) => [
     `${paint[severity](severity)}  ${style.bold(code)}`,
-    ...[seen, `Endangers: ${endangers}`, `To do: ${advice}`].flatMap((text) =>
+    ...[seen, `Risk: ${endangers}`, `Fix: ${advice}`].flatMap((text) =>
       wrap(visible(text), width - 2).map((line) => `  ${line}`),
     ),
     '',
   ])
   const serious = findings.filter(isSerious).length
-  if (serious > 0) return [...lines, style.bad(`${count(serious, 'finding')} to look at.`)]
+  if (serious > 0) return [...lines, style.bad(`${count(serious, 'problem')} found.`)]
   // A check that could not run must not be reported as passed.
   const isIncomplete = findings.some(({ code }) => code === 'not-checked')
   const verdict = isIncomplete
-    ? style.warn('Nothing was found, but not everything could be looked at.')
-    : style.good('Nothing endangers a promise.')
+    ? style.warn('No problems found, but some checks could not run.')
+    : style.good('No problems found.')
   return [...lines, verdict]
 }

@@ -38,7 +38,10 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
     const reports = await holdfast.jobs({ prefix, graceMs })
     // A check for a job that never ran, or whose history was lost, must not pass.
     if (reports.length === 0 && prefix !== '') {
-      throw new CliError(EXIT.failed, `no job starts with ${JSON.stringify(prefix)} in ${where}.`)
+      throw new CliError(
+        EXIT.failed,
+        `no job name starts with ${JSON.stringify(prefix)} in ${where}.`,
+      )
     }
     const format = parsed.options['runs'] ? formatJobHistory : formatJobTable
     if (json) print(reports.map((report) => jsonLine(report)))

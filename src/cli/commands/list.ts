@@ -48,7 +48,7 @@ export async function list(args: readonly string[], io: CommandStreams): Promise
     if (json) {
       for (const report of reports) stdout.write(`${jsonLine(lockToJson(report.name, report))}\n`)
     } else if (reports.length === 0) {
-      const subject = prefix === '' ? 'No lock' : `No lock ${visible(prefix)}…`
+      const subject = prefix === '' ? 'No lock' : `No lock starting with "${visible(prefix)}"`
       stdout.write(`${subject} ${onlyWaiting ? 'has waiters' : 'is held'}.\n`)
     } else {
       stdout.write(`${formatLockTable(reports, tableOptionsFor(io)).join('\n')}\n`)

@@ -8,7 +8,7 @@ import { describeOwner, holderToJson } from '../common/lock-format.ts'
 import { formatRecovery, recoveryField, recoveryToJson } from '../common/recovery-format.ts'
 import { RELEASE } from '../specs/locks.ts'
 import type { CommandStreams } from '../terminal/streams.ts'
-import { duration, jsonLine, visible } from '../terminal/text.ts'
+import { count, duration, jsonLine, visible } from '../terminal/text.ts'
 
 /** `holdfast release`: force-releases a lock, after confirmation unless `--yes` is given. */
 export async function release(args: readonly string[], io: CommandStreams): Promise<number> {
@@ -17,8 +17,8 @@ export async function release(args: readonly string[], io: CommandStreams): Prom
   const { force, json } = parsed.options
   if (!force) {
     throw usageError(
-      'this breaks the lease of a holder that may still work: say --force if you mean it. ' +
-        'A holder of yours releases by ending.',
+      `releasing lock ${JSON.stringify(name)} requires --force, because its holder may still be ` +
+        'running. To release it safely, stop the holder instead.',
     )
   }
   const interactive = needsConfirmation(parsed)
@@ -38,7 +38,7 @@ async function forceRelease(
     const endsPause = attempt === 0 && report?.recovery?.scope === 'lock'
     if (report === null || (report.holders.length === 0 && !endsPause)) {
       const result = { name, broken: [], ...recoveryField(report?.recovery) }
-      const outcome = attempt === 0 ? 'nobody holds it' : 'it was released meanwhile'
+      const outcome = attempt === 0 ? 'not held' : 'already released'
       stdout.write(
         json ? resultToJson(result) : formatResult(result) || `${visible(name)}: ${outcome}.\n`,
       )
@@ -46,7 +46,8 @@ async function forceRelease(
       return EXIT.ok
     }
     if (interactive) {
-      if (attempt > 0) stderr.write('They have let go meanwhile, and nothing was changed.\n')
+      if (attempt > 0)
+        stderr.write('The lock changed holders in the meantime. Nothing was released.\n')
       if (!(await confirmRelease(report, stderr))) return EXIT.failed
     }
     const result = await (interactive
@@ -79,7 +80,7 @@ function resultToJson({ name, broken, endedRecovery, recovery }: BreakReport): s
 
 function formatResult({ name, broken, endedRecovery, recovery }: BreakReport): string {
   const parts: string[] = []
-  if (broken.length > 0) parts.push(`broke the lease of\n${broken.map(formatHolder).join('')}`)
+  if (broken.length > 0) parts.push(`force-released from\n${broken.map(formatHolder).join('')}`)
   if (endedRecovery) parts.push('ended its recovery pause.\n')
   if (recovery) {
     parts.push(
@@ -100,7 +101,7 @@ function holderIds({ holders }: LockReport): (string | number)[] | undefined {
 
 async function confirmRelease(report: LockReport, stderr: NodeJS.WritableStream): Promise<boolean> {
   const { name, holders, waiting, recovery } = report
-  const waitersNote = waiting === 0 ? '' : ` ${waiting} ${waiting === 1 ? 'waits' : 'wait'} for it.`
+  const waitersNote = waiting === 0 ? '' : ` The lock has ${count(waiting, 'waiter')}.`
   const pauseNote =
     recovery?.scope === 'lock'
       ? `${visible(name)} is ${formatRecovery(recovery)}. This ends the pause, although the holder of the lost lease may still be running.`
@@ -108,16 +109,16 @@ async function confirmRelease(report: LockReport, stderr: NodeJS.WritableStream)
   if (holders.length === 0) return await confirm(pauseNote + waitersNote, 'End the pause?', stderr)
   const notice =
     `${visible(name)} is held by\n${holders.map(formatHolder).join('')}` +
-    `They work on until they notice: two may be at work.${waitersNote}${pauseNote && `\n${pauseNote}`}`
+    `A holder keeps running until it detects the loss, so it may overlap with the next one.${waitersNote}${pauseNote && `\n${pauseNote}`}`
   return await confirm(
     notice,
-    `Break ${holders.length === 1 ? 'this lease' : 'these leases'}?`,
+    `Force-release ${holders.length === 1 ? 'this lease' : 'these leases'}?`,
     stderr,
   )
 }
 
 function formatHolder(holder: HolderReport): string {
   const held = holder.heldMs === 0 ? '' : `, held for ${duration(holder.heldMs)}`
-  const fence = holder.fence === 0 ? '' : `, fence ${holder.fence}`
+  const fence = holder.fence === 0 ? '' : `, fencing token ${holder.fence}`
   return `  ${describeOwner(holder)}${held}${fence}\n`
 }

@@ -26,7 +26,7 @@ export async function run(args: readonly string[], { env }: CommandStreams): Pro
   const once = stringOption(parsed, 'once-per') !== undefined
   const nonblock = once || parsed.options['nonblock'] === true
   if (nonblock && options.timeoutMs !== undefined) {
-    throw usageError(`--${once ? 'once-per' : 'nonblock'} and --wait exclude each other.`)
+    throw usageError(`--${once ? 'once-per' : 'nonblock'} cannot be combined with --wait.`)
   }
   if (options.retriesFailed && !once) throw usageError('--retry-failed needs --once-per.')
   const timeoutMs = nonblock ? 0 : options.timeoutMs

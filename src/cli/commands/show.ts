@@ -18,7 +18,7 @@ export async function show(args: readonly string[], io: CommandStreams): Promise
     if (parsed.options['json']) {
       io.stdout.write(`${jsonLine(lockToJson(name, report))}\n`)
     } else if (report === null) {
-      io.stdout.write(`${visible(name)}: nobody holds it or waits for it.\n`)
+      io.stdout.write(`${visible(name)}: no holders or waiters.\n`)
     } else {
       const lines = formatLockDetails(report, tableOptionsFor(io))
       io.stdout.write(`${lines.join('\n')}\n`)

@@ -23,7 +23,7 @@ describe('parse', () => {
     const args = parseArguments(RUN, ['a', '--', 'b'])
     expect(readPositionals(RUN, args, 2)).toEqual(['a', 'b'])
     expect(() => readPositionals(RUN, args, 1)).toThrow(
-      '"b" is too much. Quote a name that has spaces.',
+      'unexpected argument "b". Quote a lock name that contains spaces.',
     )
   })
 })
@@ -62,7 +62,15 @@ describe('readMs', () => {
     'NaN',
   ])('refuses %j', (text) => {
     expect(() => readDurationMs('--wait', text, 0)).toThrow(
-      /^--wait must be a time from 0 to 24\.8 days/,
+      /^--wait must be a duration from 0 to 24\.8 days/,
     )
+  })
+
+  it.each([
+    ['--grace', 0, 500, '500ms'],
+    ['--grace', 0, 15_000, '500ms, 2s'],
+    ['--ttl', 1000, 86_400_000, '2s, 5m, 1h30m'],
+  ])('suggests only valid values for %s from %i to %i ms', (flag, min, max, examples) => {
+    expect(() => readDurationMs(flag, 'soon', min, max)).toThrow(`(for example ${examples})`)
   })
 })

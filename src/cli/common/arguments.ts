@@ -120,7 +120,7 @@ function findCommandIndex(spec: CommandSpec, tokens: readonly Token[]): number {
 
 function missingSeparatorError(spec: CommandSpec, args: readonly string[], index: number): Error {
   const values = [...args.slice(0, index), '--', ...args.slice(index)].map(shellQuote)
-  return usageError(`put -- in front of the command: holdfast ${spec.name} ${values.join(' ')}`)
+  return usageError(`put -- before the command: holdfast ${spec.name} ${values.join(' ')}`)
 }
 
 function unknownOptionError(spec: CommandSpec, arg: string, { rawName = arg }: Token): Error {
@@ -129,8 +129,8 @@ function unknownOptionError(spec: CommandSpec, arg: string, { rawName = arg }: T
   if (word === '') return usageError(`Unknown option '${rawName}'. ${seeHelp}`)
   if (word.length === 1) return usageError(`Unknown option '${arg}'. ${seeHelp}`)
   const isKnown = Object.hasOwn(parserOptions(spec), word)
-  const hint = isKnown ? `write --${word}` : 'a long option has two'
-  return usageError(`Unknown option '${arg}': one dash is for single letters, ${hint}. ${seeHelp}`)
+  const hint = isKnown ? `Did you mean --${word}?` : 'Long options start with two dashes.'
+  return usageError(`Unknown option '${arg}'. ${hint} ${seeHelp}`)
 }
 
 function shellQuote(text: string): string {
@@ -142,10 +142,12 @@ function toUsageError(command: string, error: unknown): Error {
   const dashed = /option argument starting with a dash use '(--[^=]+=)/.exec(message)?.[1]
   if (code === 'ERR_PARSE_ARGS_INVALID_OPTION_VALUE' && dashed !== undefined) {
     const flag = dashed.slice(0, -1)
-    return usageError(`${flag} lacks its value; one that starts with a dash: ${dashed}-...`)
+    return usageError(
+      `${flag} needs a value. If the value starts with a dash, use ${dashed}<value>.`,
+    )
   }
   // Keep the sentence that names the argument, and drop Node's advice about parseArgs.
-  const [problem = 'the arguments cannot be read'] = message.split(/\.? (?=To )|\n/)
+  const [problem = 'invalid arguments'] = message.split(/\.? (?=To )|\n/)
   return usageError(`${problem.replace(/\.$/, '')}. See ${command} --help.`)
 }
 
@@ -159,16 +161,16 @@ export function readPositionals(spec: CommandSpec, args: Arguments, max: number)
   const values = [...args.positionals, ...(args.rest ?? [])]
   const extra = values[max]
   if (extra === undefined) return values
-  const hint = spec.firstArgument === 'lock' ? ' Quote a name that has spaces.' : ''
+  const hint = spec.firstArgument === 'lock' ? ' Quote a lock name that contains spaces.' : ''
   const quoted = JSON.stringify(extra)
-  throw usageError(`${quoted} is too much.${hint} See holdfast ${spec.name} --help.`)
+  throw usageError(`unexpected argument ${quoted}.${hint} See holdfast ${spec.name} --help.`)
 }
 
 /** For commands whose only positional argument is a lock name. */
 export function readLockName(spec: CommandSpec, args: Arguments): string {
   const [name] = readPositionals(spec, args, 1)
-  if (name === undefined) throw usageError(`name the lock: holdfast ${spec.usage[0]}.`)
-  if (name === '') throw usageError('the name of a lock must not be empty.')
+  if (name === undefined) throw usageError(`missing lock name. Usage: holdfast ${spec.usage[0]}.`)
+  if (name === '') throw usageError('the lock name must not be empty.')
   return name
 }
 
@@ -190,6 +192,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 }
 
+const EXAMPLE_DURATIONS_MS = { '500ms': 500, '2s': 2000, '5m': 300_000, '1h30m': 5_400_000 }
 const NUMBER = '\\d{1,10}(?:\\.\\d{0,9})?|\\.\\d{1,9}'
 const DURATION = new RegExp(`^(?:${NUMBER}) ?[a-z]*$|^(?:(?:${NUMBER})[a-z]+)+$`)
 const DURATION_TERM = new RegExp(`(${NUMBER}) ?([a-z]*)`, 'g')
@@ -210,9 +213,12 @@ export function readDurationMs(
   if (terms.length > 0 && ms >= min && ms <= max) return ms
   const maxText =
     max >= MAX_DURATION_MS / 2 ? `${Math.floor(max / 8_640_000) / 10} days` : formatSeconds(max)
+  const examples = Object.entries(EXAMPLE_DURATIONS_MS)
+    .filter(([, exampleMs]) => exampleMs >= min && exampleMs <= max)
+    .map(([example]) => example)
   throw usageError(
-    `${flag} must be a time from ${formatSeconds(min)} to ${maxText}, ` +
-      `such as 30, 0.5, 500ms, 5m or 1h30m, got ${JSON.stringify(text)}.`,
+    `${flag} must be a duration from ${formatSeconds(min)} to ${maxText} ` +
+      `(for example ${examples.join(', ')}), got ${JSON.stringify(text)}.`,
   )
 }
 

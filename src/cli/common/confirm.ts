@@ -7,7 +7,8 @@ import { usageError } from './exit.ts'
 /** Whether to prompt. Throws if there is neither `--yes` nor a terminal. */
 export function needsConfirmation({ options }: Arguments): boolean {
   if (options['yes']) return false
-  if (!process.stdin.isTTY) throw usageError('there is no terminal to ask on: add --yes.')
+  if (!process.stdin.isTTY)
+    throw usageError('cannot ask for confirmation because stdin is not a terminal. Add --yes.')
   return true
 }
 

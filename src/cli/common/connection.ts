@@ -30,15 +30,19 @@ function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
   const url = flag === undefined ? readEnv('HOLDFAST_URL', env) : unquote(flag)
   if (url === undefined) return undefined
   if (url === '') {
-    throw usageError('the URL (--url or HOLDFAST_URL) is empty: give one, or leave it out.')
+    throw usageError(
+      'the URL (--url or HOLDFAST_URL) is empty. Set it, or omit it to use the default.',
+    )
   }
   if (/^memory:/i.test(url)) {
-    throw usageError('memory: locks live within one process and are gone when it ends.')
+    throw usageError(
+      'memory: locks are not shared between processes. Use a sqlite:, redis:// or postgres:// URL.',
+    )
   }
   if (isMasked(url)) {
     throw usageError(
-      'the URL has *** in place of its password, as holdfast run --url hands it to its command. ' +
-        'Put the whole URL into HOLDFAST_URL for holdfast run: it is handed on as it is.',
+      'the URL has *** in place of its password, because an outer holdfast run --url masked it. ' +
+        'Set HOLDFAST_URL for the outer command instead, which is passed on unchanged.',
     )
   }
   // Overwrite the arguments, which every user of the machine can see in ps.

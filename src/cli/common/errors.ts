@@ -25,22 +25,22 @@ const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: strin
       if (isHost) return `${MISSING_SCHEME} Did you mean redis://${url}?`
       const scheme = /^No engine supports ([^ ]+:) URLs/.exec(message)?.[1]
       if (scheme === undefined) return MISSING_SCHEME
-      return `nothing here serves ${scheme} URLs. See --url in holdfast run --help.`
+      return `${scheme} URLs are not supported. See --url in holdfast run --help.`
     },
   ],
   [
     /by the package pg, which is not installed/,
     () =>
-      'postgres:// needs the package pg. Beside a global holdfast: npm install --global pg; in a ' +
-      'project: npm install pg.',
+      'postgres:// URLs require the pg package. Run "npm install pg", or ' +
+      '"npm install --global pg" if holdfast is installed globally.',
   ],
   [
     /has no node:sqlite/,
     (message) =>
-      `${/^This Node \([^)]*\)/.exec(message)?.[0] ?? 'This Node'} brings no SQLite, which the ` +
-      'default file needs. Any of these helps: the URL of a server in HOLDFAST_URL, such as ' +
-      'redis://host:6379 or postgres://user:password@host/database; Node 22.13 or newer; ' +
-      `beside a global holdfast: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}.`,
+      `${/^This Node \([^)]*\)/.exec(message)?.[0] ?? 'This Node'} has no built-in SQLite. ` +
+      'Upgrade to Node 22.13 or newer, or set HOLDFAST_URL to a server such as ' +
+      'redis://host:6379 or postgres://user:password@host/database. If holdfast is installed ' +
+      `globally, you can also run: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}.`,
   ],
   [
     /^connect failed on sqlite: .*(cannot be created|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,
@@ -48,8 +48,8 @@ const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: strin
       if (url !== '') return redactSecrets(message, url)
       const path = /'([^']+)'|"([^"]+)"/.exec(message)
       return (
-        `the default file cannot be made or written (${path?.[1] ?? path?.[2] ?? message}). Say ` +
-        'where the locks are: HOLDFAST_URL=sqlite:/path/of/a/file, or the URL of a server.'
+        `cannot create or write the default database file (${path?.[1] ?? path?.[2] ?? message}). ` +
+        'Set HOLDFAST_URL to a writable file, such as sqlite:/path/to/locks.db, or to a server URL.'
       )
     },
   ],

@@ -83,7 +83,7 @@ export function formatStartTime(heldMs: number, now: Date = new Date()): string 
 /** Shown in the HOST column during a cooldown. */
 const ENDED = '(ended)'
 const ENDED_NOTE =
-  `${ENDED}: nobody holds the lock, but it is kept for a minimum hold, a lock delay or a guarded ` +
+  `${ENDED}: the lock has no holder, but is reserved by a minimum hold, lock delay or guarded ` +
   'transaction.'
 
 const LOCK_COLUMNS: readonly Column[] = [

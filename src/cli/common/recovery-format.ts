@@ -23,7 +23,7 @@ export function summarizeRecovery(recovery: Recovery | null): string {
   if (recovery === null) return 'No recovery pause.'
   return recovery.scope === 'server'
     ? `The server is ${formatRecovery(recovery)}. New grants are paused.`
-    : `Locks with lost long leases are ${formatRecovery(recovery)}. Other locks work.`
+    : `Locks with lost long leases are ${formatRecovery(recovery)}. Other locks are unaffected.`
 }
 
 export function recoveryToJson({ remainingMs, scope }: Recovery): Recovery {

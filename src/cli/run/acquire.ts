@@ -97,7 +97,7 @@ function describeRefusal(
   return message
     .replace(/^Lock/, 'lock')
     .replace(/\. [^.]*\.$/, '.')
-    .replace(/was not granted within \d+ ms/, timedOut ?? 'is taken')
+    .replace(/was not granted within \d+ ms/, timedOut ?? 'is unavailable')
 }
 
 /** Retries a non-blocking attempt for as long as a recovery pause refuses it, like `oncePer`. */

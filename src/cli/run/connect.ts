@@ -57,10 +57,13 @@ export async function connectWithRetry(
   }
 }
 
-const DEADLINE_EXCEEDED: Error = new Error('The time to wait is over')
+const DEADLINE_EXCEEDED: Error = new Error('Deadline exceeded')
 
 function unreachableError(): Error {
-  return new CliError(EXIT.unavailable, 'the engine did not answer within the time of --wait.')
+  return new CliError(
+    EXIT.unavailable,
+    'the engine did not respond before --wait expired. Check the URL and the server.',
+  )
 }
 
 /** Never settles once `cleanup` has aborted. */

@@ -77,7 +77,7 @@ async function executeAndRelease(
   if (retriesFailed && code !== 0 && !result.lost && !isRecorded) await lease.discard()
   const wasHeld = await release(lease, validUntil, logger)
   const quoted = JSON.stringify(lock)
-  logger.verbose('ended', `lock ${quoted}: the command ended with ${code}.`, { lock, code })
+  logger.verbose('ended', `lock ${quoted}: the command exited with code ${code}.`, { lock, code })
   if (result.lost) return { code: EXIT.lost, lost: true }
   if (!wasHeld && code === 0) {
     logger.error('lost', `lock ${quoted}: the lease was lost while the command ran.`, { lock })
@@ -99,9 +99,9 @@ async function release(
     // A lease that expired only while its release was delayed still covered the command.
     return (await lease.release()) || (validUntil !== undefined && performance.now() >= validUntil)
   } catch (error) {
-    const problem = (error as Error).message
+    const problem = (error as Error).message.replace(/\.$/, '')
     const quoted = JSON.stringify(lease.name)
-    const message = `lock ${quoted}: it could not be released, and ends by itself (${problem})`
+    const message = `lock ${quoted}: release failed, so the lease will expire on its own (${problem}).`
     logger.error('unreleased', message, { lock: lease.name })
     return true
   }

@@ -29,13 +29,13 @@ export function monitorLease(
   const intervalMs = Math.min(1000, options.ttlMs / 10)
   let reportedStopAt = Number.NEGATIVE_INFINITY
   let timer: NodeJS.Timeout | undefined
-  const onLost = (): void => listener.stop(`the lease is lost (${describeLoss(lease)})`)
+  const onLost = (): void => listener.stop(`the lease was lost (${describeLoss(lease)})`)
   const check = (): void => {
     const { remainingMs } = lease
     if (lease.signal.aborted) return
     const stopInMs = remainingMs - leadMs
     if (stopInMs <= 0) {
-      listener.stop(`the engine did not confirm the lease, which ends in ${duration(remainingMs)}`)
+      listener.stop(`the lease could not be renewed and expires in ${duration(remainingMs)}`)
       return
     }
     const stopAt = performance.now() + stopInMs
@@ -59,7 +59,7 @@ function describeLoss(lease: Lease): string {
   const { reason: loss, blockedMs = 0 } = reason as { reason?: unknown; blockedMs?: number }
   if (blockedMs > 0) return `holdfast was stopped or suspended for at least ${duration(blockedMs)}`
   if (loss === 'refused') {
-    return 'released, taken over or deleted by somebody else, or lost with the data of the engine'
+    return 'another client released, took over or deleted the lock, or the engine lost its data'
   }
   if (loss === 'expired') return 'no renewal was confirmed in time'
   return reason instanceof Error ? reason.message.replace(/\.$/, '') : String(reason)
@@ -78,13 +78,13 @@ export function logJeopardy(
     const stopInMs = Math.max(0, remainingMs - stopLeadMs(options))
     const problem = error.message.replace(/\.$/, '')
     const message =
-      `lock ${quoted}: the lease is in jeopardy; unless the engine confirms it, the command is ` +
+      `lock ${quoted}: the lease is at risk; unless a renewal succeeds, the command will be ` +
       `stopped in ${duration(stopInMs)} (${problem}).`
     logger.warn('jeopardy', message, { lock, remainingMs: Math.round(remainingMs) })
   })
   const offSecured = holdfast.on('secured', ({ lease: { identity } }) => {
     if (identity !== holder) return
-    logger.warn('secured', `lock ${quoted}: the lease is confirmed again.`, { lock })
+    logger.warn('secured', `lock ${quoted}: the lease was renewed and is safe again.`, { lock })
   })
   return () => {
     offJeopardy()

@@ -69,7 +69,7 @@ export class Logger {
 /** Reports processes that survived SIGKILL, if there are any. */
 export function logSurvivors(logger: Logger, lock: string, pids: readonly number[]): void {
   if (pids.length === 0) return
-  const message = `lock ${JSON.stringify(lock)}: could not stop the processes ${pids.join(', ')}.`
+  const message = `lock ${JSON.stringify(lock)}: could not stop these processes: ${pids.join(', ')}. Kill them manually.`
   logger.error('left', message, { lock, pids })
 }
 

@@ -90,19 +90,23 @@ function readCommand(
   }
   const shellCommand = stringOption(args, 'command')
   const seeHelp = `See holdfast ${spec.name} --help.`
-  if (name === undefined) throw usageError(`name the lock. ${seeHelp}`)
-  if (name === '') throw usageError('the name of a lock must not be empty.')
+  if (name === undefined) throw usageError(`missing lock name. ${seeHelp}`)
+  if (name === '') throw usageError('the lock name must not be empty.')
   if (extra !== undefined) {
     const quoted = JSON.stringify(extra)
-    throw usageError(`${quoted} is too much in front of the command. Quote a name that has spaces.`)
+    throw usageError(
+      `unexpected argument ${quoted} before the command. Quote a lock name that contains spaces.`,
+    )
   }
   if (shellCommand !== undefined && rest !== undefined) {
-    throw usageError('-c takes the place of a command after --: give one of them.')
+    throw usageError('-c cannot be combined with a command after --.')
   }
   if (shellCommand === '') throw usageError(EMPTY_COMMAND)
   if (shellCommand !== undefined) return { name, command: shellCommand }
   if (rest === undefined || rest.length === 0) {
-    throw usageError(`give the command after --, or a line of shell with -c. ${seeHelp}`)
+    throw usageError(
+      `missing command. Put it after --, or pass a shell command with -c. ${seeHelp}`,
+    )
   }
   if (rest[0] === '') throw usageError(EMPTY_COMMAND)
   return { name, command: rest }
@@ -112,13 +116,14 @@ export function readLockMode(args: Arguments): LockMode {
   const { shared, exclusive } = args.options
   const capacity = stringOption(args, 'capacity')
   const permits = stringOption(args, 'permits')
-  if (shared && exclusive) throw usageError('--shared and --exclusive exclude each other.')
+  if (shared && exclusive) throw usageError('--shared cannot be combined with --exclusive.')
   if (capacity === undefined) {
-    if (permits !== undefined) throw usageError('--permits needs --capacity: how many in all?')
+    if (permits !== undefined)
+      throw usageError('--permits needs --capacity, the total number of permits.')
     return { kind: shared ? 'read' : exclusive ? 'write' : 'mutex' }
   }
   if (shared || exclusive) {
-    throw usageError('--capacity makes a semaphore; it goes with neither --shared nor --exclusive.')
+    throw usageError('--capacity cannot be combined with --shared or --exclusive.')
   }
   const total = readInteger('--capacity', capacity, 1, MAX_PERMITS)
   return {

@@ -22,9 +22,11 @@ async function stop(): Promise<void> {
   const logger = new Logger({ json: json === '1' })
   const subject = `lock ${JSON.stringify(lock)}: holdfast (process ${holdfastPid})`
   const reason = isAlive(Number(holdfastPid))
-    ? `does not ${sigtermSent ? 'end the stop that it began' : 'renew the lease'}`
+    ? sigtermSent
+      ? 'stopped responding during shutdown'
+      : 'is no longer renewing the lease'
     : 'was killed'
-  logger.error('stopping', `${subject} ${reason}; the command is stopped.`, { lock })
+  logger.error('stopping', `${subject} ${reason}; stopping the command.`, { lock })
   logSurvivors(logger, lock, await killTree(root, remainingGraceMs(), sigtermSent))
 }
 

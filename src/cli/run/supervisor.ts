@@ -66,7 +66,10 @@ export async function supervise(
   const root = { pid, startTime: readStartTime(pid), isGroupLeader: detached, holder }
   watchdog.watch(root)
   if (!watchdog.isStarted) {
-    logger.verbose('unguarded', 'no shell was found: a SIGKILL of holdfast leaves the command.')
+    logger.verbose(
+      'unguarded',
+      'no shell was found for the watchdog, so the command will keep running if holdfast is killed.',
+    )
   }
   // A service manager can signal a detached command too. That decoy starts late, to save time.
   const decoy = groupDecoy ?? new Decoy(pid)
@@ -75,7 +78,7 @@ export async function supervise(
   }, decoy)
 
   const stopCommand = async (reason: string): Promise<void> => {
-    const message = `lock ${JSON.stringify(lock)}: ${reason}; the command is stopped.`
+    const message = `lock ${JSON.stringify(lock)}: ${reason}; stopping the command.`
     logger.error('stopping', message, { lock })
     signals.markStopping()
     watchdog.markStopping()

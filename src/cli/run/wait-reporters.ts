@@ -54,7 +54,7 @@ export class QueueReporter {
   }
 
   #report(): void {
-    const position = `${this.#ahead} ahead in the line; waiting.`
+    const position = `${this.#ahead} ahead in the queue; waiting.`
     const message = `lock ${JSON.stringify(this.#lock)}:${this.#holderText} ${position}`
     this.#logger.info('waiting', message, { lock: this.#lock, ahead: this.#ahead })
   }
@@ -64,15 +64,15 @@ export class QueueReporter {
     if (this.#deadlockReported) return
     this.#deadlockReported = true
     const message =
-      `lock ${JSON.stringify(this.#lock)}: the holdfast run around this one holds it, so that this ` +
-      'one waits for itself.'
+      `lock ${JSON.stringify(this.#lock)}: deadlock: an outer holdfast run already holds it. ` +
+      'Remove the nested call or use a different lock name.'
     this.#logger.error('deadlock', message, { lock: this.#lock })
   }
 }
 
 function describeHolder({ ours, identity, about }: Occupant): string {
   if (!ours) return 'held by another program'
-  if (identity === '') return 'held by nobody, but kept (holdfast show tells more)'
+  if (identity === '') return 'reserved with no holder (see holdfast show)'
   try {
     const { host, pid } = JSON.parse(about) as { host?: string; pid?: number }
     return pid === undefined ? 'held' : `held by process ${pid} on ${host}`
@@ -99,9 +99,9 @@ export class OutageReporter {
     if (this.#isReported || this.#timer !== undefined) return
     this.#timer = setTimeout(() => {
       this.#isReported = true
-      const status = this.#lacksReplicas ? 'too few replicas' : 'no answer'
+      const status = this.#lacksReplicas ? 'too few replicas' : 'the engine is unavailable'
       const problem = error.message.replace(/\.$/, '')
-      const message = `lock ${JSON.stringify(this.#lock)}: ${status}, it is tried again (${problem}).`
+      const message = `lock ${JSON.stringify(this.#lock)}: ${status}; retrying (${problem}).`
       this.#logger.info('stalled', message, { lock: this.#lock })
     }, afterMs)
     this.#timer.unref()
@@ -123,7 +123,7 @@ export class OutageReporter {
     this.cancelPending()
     if (!this.#isReported) return
     this.#isReported = false
-    const status = this.#lacksReplicas ? 'enough replicas confirm' : 'the engine answers'
+    const status = this.#lacksReplicas ? 'enough replicas are available' : 'the engine is available'
     const message = `lock ${JSON.stringify(this.#lock)}: ${status} again.`
     this.#logger.info('resumed', message, { lock: this.#lock })
   }

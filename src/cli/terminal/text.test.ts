@@ -16,7 +16,7 @@ describe('duration', () => {
     [3_600_000, '1 h'],
     [5_400_000, '1 h 30 min'],
     [90_000_000, '1 d 1 h'],
-    [Number.POSITIVE_INFINITY, 'no end'],
+    [Number.POSITIVE_INFINITY, 'no expiry'],
   ])('of %d ms is %s', (ms, text) => {
     expect(duration(ms)).toBe(text)
   })

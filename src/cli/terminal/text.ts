@@ -2,7 +2,7 @@
 
 /** Formats a duration with at most two units, such as "1 h 30 min". */
 export function duration(ms: number): string {
-  if (!Number.isFinite(ms)) return 'no end'
+  if (!Number.isFinite(ms)) return 'no expiry'
   if (ms < 1) return `${Math.round(ms * 1000)} µs`
   if (ms < 1000) return `${ms < 10 ? Math.round(ms * 10) / 10 : Math.round(ms)} ms`
   const seconds = Math.round(ms / 1000)

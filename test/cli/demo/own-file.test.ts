@@ -31,7 +31,7 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
   it('needs no server, and touches nothing of the user', async () => {
     const { code, out, err } = await stranger([main, 'demo', ...short]).end()
     expect({ code, err }).toEqual({ code: 0, err: '' })
-    expect(out).toMatch(/^Uses a SQLite file of its own, without a server\.\n/)
+    expect(out).toMatch(/^Using a temporary SQLite file \(no server needed\)\.\n/)
     expect(out).toMatch(/\n {4}Try it on Redis: holdfast demo --redis\n$/)
     expect(readdirSync(temporary)).toEqual([])
     // What was compiled of it is kept.
@@ -39,7 +39,7 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
   })
 
   it.each([
-    ['npx', [], 'npx holdfast demo --redis'],
+    ['npx', [], 'run the same command with --redis'],
     ['demo', ['--try'], 'npm run demo -- --try --redis'],
   ])('called by %s says how it is called on Redis', async (caller, args, command) => {
     const env = { npm_lifecycle_event: caller }
@@ -83,7 +83,7 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
       expect({ code, out }).toEqual({ code: 69, out: '' })
       expect(err).toMatch(/^holdfast demo: This Node .*\n$/)
       expect(err).toMatch(/npm install --global @photostructure\/sqlite(@1)?\. /)
-      expect(err).toContain('Or use --redis.')
+      expect(err).toContain('Alternatively, use --redis.')
       expect(readdirSync(temporary)).toEqual([])
     },
   )
@@ -94,7 +94,7 @@ describe('a given file', () => {
     const at = join(folder, 'given locks.db')
     const { code, out } = await stranger([main, 'demo', ...short, '--url', `sqlite:${at}`]).end()
     expect(code).toBe(0)
-    expect(out).toContain(`Uses the file of sqlite:${at}.\n`)
+    expect(out).toContain(`Using the database at sqlite:${at}.\n`)
     expect(out).not.toContain('Try it on Redis')
     expect(readdirSync(folder)).toContain('given locks.db')
   })

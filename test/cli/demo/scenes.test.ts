@@ -185,7 +185,7 @@ describeOnce('the demo', () => {
     const { code, out } = await run.end()
     expect(code).toBe(0)
     expect(out).not.toContain('\u001b')
-    expect(out).toContain(`Uses the server at ${server.url}`)
+    expect(out).toContain(`Using the server at ${server.url}`)
     expect(out).toMatch(/P\d {2}acquires the lock: value [0-9a-f]{32}, fencing token \d{16}\n/)
     expect(out).toMatch(/P\d {2}runs the task [█░]{20} \d+%\n/)
     expect(out).toMatch(/P\d {2}waits at position 1 in the queue( \(P\d holds the lock\))?\n/)

@@ -53,7 +53,7 @@ describe('a server that is to be found', () => {
     await using server = await startServer()
     const { code, out } = await play([], { port: server.port })
     expect(code).toBe(0)
-    expect(out).toMatch(/^Uses the (Redis|Valkey) [\d.]+ at localhost:\d+\.\n/)
+    expect(out).toMatch(/^Using (Redis|Valkey) [\d.]+ at localhost:\d+\.\n/)
   })
 
   it('is started and stopped where none answers', async () => {
@@ -63,7 +63,7 @@ describe('a server that is to be found', () => {
     const env = { HOLDFAST_REDIS_SERVER: program }
     const { code, out } = await play([], { port: await freePort(), env })
     expect(code).toBe(0)
-    const port = Number(/^Uses a \w+ [\d.]+ of its own on port (\d+)/.exec(out)?.[1])
+    const port = Number(/^Using a temporary \w+ [\d.]+ server on port (\d+)/.exec(out)?.[1])
     await expect(once(createServer().listen(port, '127.0.0.1'), 'listening')).resolves.toEqual([])
     expect(folders()).toEqual([])
   })
@@ -81,7 +81,7 @@ describe('a server that is to be found', () => {
     await once(web, 'listening')
     const port = (web.address() as { port: number }).port
     const { out } = await play(['--try'], { port, env: { HOLDFAST_REDIS_SERVER: program } })
-    expect(out).toContain('of its own')
+    expect(out).toContain('Using a temporary')
     expect(heard).toEqual(['PING\r\n'])
     web.close()
   })
@@ -98,7 +98,7 @@ describe('a server that is to be found', () => {
     await server.call('config', 'set', 'requirepass', 'secret')
     const { code, err } = await demoAt(server.port, ['--redis'], { PATH: emptyFolder }).end()
     expect(code).toBe(69)
-    expect(err).toContain(`the Redis at localhost:${server.port} wants a password`)
+    expect(err).toContain(`Redis at localhost:${server.port} requires a password`)
   })
 
   it('is not looked for further when the chosen program does not work', async () => {
@@ -106,7 +106,7 @@ describe('a server that is to be found', () => {
     const nowhere = { HOLDFAST_REDIS_SERVER: '/nowhere/redis' }
     const none = await demoAt(port, ['--redis'], nowhere).end()
     expect(none).toMatchObject({ code: 69, out: '' })
-    expect(none.err).toContain('"/nowhere/redis", which is not a program')
+    expect(none.err).toContain('"/nowhere/redis", which is not an executable file')
     const broken = join(emptyFolder, 'broken')
     writeFileSync(broken, '#!/bin/sh\necho "it is broken" >&2\nexit 3\n')
     chmodSync(broken, 0o755)

@@ -25,9 +25,16 @@ const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 /** Unmeasured rounds that warm up connections, script caches and the JIT compiler. */
 const WARM_UP_ROUNDS = 100
 
+/** Table labels by the `work` value of the JSON output, which scripts match on. */
+const LABELS = {
+  'take a free lock': 'acquire (uncontended)',
+  'release it': 'release',
+  'hand it over to a process in line': 'handoff to a waiting process',
+}
+
 /** The field names are part of the `--json` output. */
 interface BenchResult {
-  readonly work: string
+  readonly work: keyof typeof LABELS
   readonly times: number
   readonly perSecond: number
   readonly p50Ms: number
@@ -51,17 +58,18 @@ export async function bench(args: readonly string[], io: CommandStreams): Promis
     const engine = holdfast.engine.name
     const rows: BenchResult[] = []
     try {
-      progress(`Taking and releasing on ${engine} …`)
+      progress(`Measuring acquire and release on ${engine} …`)
       const acquire = async () => await holdfast.mutex(name).acquire()
       rows.push(...(await measureUncontended(acquire, durationMs, counter)))
-      progress('Handing over between two processes …')
+      progress('Measuring handoff between two processes …')
       rows.push(await measureHandoff(`${name}:handoff`, url, durationMs))
     } finally {
       progress('')
     }
     const where = url === undefined ? 'the file of this user' : displayUrl(url)
+    const heading = `${engine}: ${url === undefined ? 'default database file' : where}`
     if (json) io.stdout.write(`${jsonLine({ engine, where, rows })}\n`)
-    else io.stdout.write(`${engine}: ${where}\n\n${formatResults(rows, io).join('\n')}\n`)
+    else io.stdout.write(`${heading}\n\n${formatResults(rows, io).join('\n')}\n`)
     return EXIT.ok
   })
 }
@@ -107,7 +115,7 @@ async function measureHandoff(
         grants: [],
         sent: 0,
         hasServer: false,
-        error: `a process of the bench ended with ${code}`,
+        error: `a benchmark worker exited unexpectedly with code ${code}`,
       }
     })
     const report = once(worker, 'message').then(([message]) => message as WorkerReport)
@@ -145,7 +153,11 @@ function handoffLatencies(grants: readonly (readonly GrantTiming[])[]): number[]
   })
 }
 
-function summarize(work: string, times: readonly number[], commands: number | null): BenchResult {
+function summarize(
+  work: keyof typeof LABELS,
+  times: readonly number[],
+  commands: number | null,
+): BenchResult {
   const sorted = [...times].sort((a, b) => a - b)
   const percentile = (rank: number): number => sorted[Math.floor(rank * (sorted.length - 1))] ?? 0
   const total = sorted.reduce((sum, ms) => sum + ms, 0)
@@ -171,7 +183,7 @@ function formatResults(rows: readonly BenchResult[], io: CommandStreams): string
     { title: 'COMMANDS', alignRight: true, dropPriority: 1 },
   ]
   const cells = rows.map(({ work, p50Ms, p99Ms, perSecond, commands }) => [
-    work,
+    LABELS[work],
     duration(p50Ms),
     duration(p99Ms),
     String(perSecond),

@@ -22,6 +22,6 @@ function scriptFor(shell: string | undefined): string {
     case 'fish':
       return fish()
     default:
-      throw usageError('name the shell: bash, zsh or fish.')
+      throw usageError('specify a shell: bash, zsh or fish.')
   }
 }

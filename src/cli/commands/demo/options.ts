@@ -26,7 +26,7 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
   const { try: tryOnce, crash, redis = false, json = false } = parsed.options
   readPositionals(DEMO, parsed, 0)
   const uiPort = readUiPort(parsed)
-  if (tryOnce && crash) throw usageError('--try and --crash are two scenes: choose one.')
+  if (tryOnce && crash) throw usageError('--try cannot be combined with --crash.')
   const scene = tryOnce ? 'try' : crash ? 'crash' : 'line'
   const processes = readInteger(
     '--processes',
@@ -35,11 +35,11 @@ export function readOptions(args: readonly string[], env: NodeJS.ProcessEnv): De
     MAX_PROCESSES,
   )
   if (scene === 'crash' && processes < 2) {
-    throw usageError('--crash needs at least 2 processes: one dies, one follows.')
+    throw usageError('--crash needs at least 2 processes: one to kill and one to take over.')
   }
   const taskMs = readInteger('--task-ms', stringOption(parsed, 'task-ms') ?? '1200', 1, MAX_TASK_MS)
   if (redis && stringOption(parsed, 'url') !== undefined) {
-    throw usageError('--redis finds a server, --url is one: choose.')
+    throw usageError('--redis cannot be combined with --url.')
   }
   const url = redis || uiPort !== undefined ? undefined : resolveUrl(parsed, env)
   return { scene, processes, taskMs, url, redis: redis === true, json: json === true, uiPort }

@@ -39,7 +39,7 @@ async function supervise(binary: string, folder: string, attempt = 1): Promise<v
     await sleep(20)
   }
   await stop(server)
-  const error = output.trim().split('\n').at(-1)?.trim() || 'it does not answer'
+  const error = output.trim().split('\n').at(-1)?.trim() || 'it did not respond'
   const shouldRetry = /in use|bind/i.test(error) && attempt < MAX_ATTEMPTS
   return shouldRetry ? await supervise(binary, folder, attempt + 1) : reply({ error })
 }

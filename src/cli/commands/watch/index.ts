@@ -29,7 +29,7 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   const [name] = readPositionals(WATCH, parsed, 1)
   const prefix = stringOption(parsed, 'prefix')
   if (name !== undefined && prefix !== undefined) {
-    throw usageError('name one lock, or give a --prefix.')
+    throw usageError('a lock name cannot be combined with --prefix.')
   }
   const interval = stringOption(parsed, 'interval') ?? '500ms'
   const intervalMs = readDurationMs('--interval', interval, 50, 3_600_000)

@@ -68,10 +68,7 @@ export class ScreenView implements WatchView {
       const table = reports.length === 0 ? ['No lock is held.'] : formatLockTable(reports, style)
       this.#draw([...notice, ...alerts, ...table, ...empty])
     } else if (report === undefined) {
-      this.#draw([
-        ...hardWrap(`${visible(name)}: nobody holds it or waits for it.`, style.width),
-        ...empty,
-      ])
+      this.#draw([...hardWrap(`${visible(name)}: no holders or waiters.`, style.width), ...empty])
     } else {
       this.#draw([...alerts, ...formatLockDetails(report, style)])
     }
@@ -84,7 +81,7 @@ export class ScreenView implements WatchView {
 
   #draw(body: readonly string[]): void {
     const header = truncate(
-      `${formatStartTime(1)}  q or Ctrl-C ends  ${this.#texts.sampling}`,
+      `${formatStartTime(1)}  q or Ctrl-C to quit  ${this.#texts.sampling}`,
       widthFor(this.#io),
     )
     this.#screen.draw([styleFor(this.#io).dim(header), '', ...body])
@@ -176,7 +173,7 @@ function summarize(report: LockReport): string {
   if (recovery && holders.length === 0) return `${visible(name)}: ${queue}`
   const held =
     holders.length === 0
-      ? 'held by nobody'
-      : `held by ${holders.map((holder) => `${describeOwner(holder)}, fence ${holder.fence}`).join('; ')}`
+      ? 'not held'
+      : `held by ${holders.map((holder) => `${describeOwner(holder)}, fencing token ${holder.fence}`).join('; ')}`
   return `${visible(name)} (${describeKind(report)}): ${held}; ${queue}`
 }

@@ -27,17 +27,20 @@ export async function waitForExit(child: ChildProcess): Promise<number> {
 }
 
 const SPAWN_ERRORS: Readonly<Record<string, string>> = {
-  EACCES: 'no permission',
-  ENOTDIR: 'a part of its path is not a directory',
+  EACCES: 'permission denied',
+  ENOTDIR: 'a component of its path is not a directory',
   E2BIG: 'its arguments and environment are too long',
-  ENOEXEC: 'it is no program',
+  ENOEXEC: 'unrecognized executable format',
 }
 
 /** Uses the same exit codes as a shell: 127 for not found, otherwise 126. */
 function toSpawnError(file: string, { code, message }: NodeJS.ErrnoException): CliError {
   const quoted = JSON.stringify(file)
   if (code === 'ENOENT') {
-    return new CliError(EXIT.notFound, `${quoted} was not found, or its directory is gone.`)
+    return new CliError(
+      EXIT.notFound,
+      `${quoted} was not found. Check its path, PATH and the working directory.`,
+    )
   }
   const reason = isDirectory(file) ? 'it is a directory' : (SPAWN_ERRORS[code ?? ''] ?? message)
   return new CliError(EXIT.notExecutable, `${quoted} cannot be executed: ${reason}.`)

@@ -111,7 +111,7 @@ export class SignalRouter {
     if (isUserSignal) return
     this.#abortedBy ??= signal
     this.#interruptedByTerminal ||= this.#abortedBy === 'SIGINT' && isInForeground()
-    this.#controller.abort(new Error(`ended by ${signal}`))
+    this.#controller.abort(new Error(`Interrupted by ${signal}`))
   }
 
   /** Avoids duplicates, because many programs treat a second Ctrl-C as "quit immediately". */

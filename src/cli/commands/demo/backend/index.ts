@@ -20,7 +20,7 @@ export async function openUrl(url: string): Promise<Backend> {
   const holdfast = await openHoldfast(url)
   await holdfast.close()
   const engine = holdfast.engine.name
-  const kind = engine === 'sqlite' ? 'the file of' : 'the server at'
+  const kind = engine === 'sqlite' ? 'the database at' : 'the server at'
   return { url, engine, description: `${kind} ${displayUrl(url)}` }
 }
 
@@ -29,9 +29,12 @@ export async function openTemporaryFile(): Promise<Backend> {
   const close = (): void => removeFolder(tempFolder)
   const backend = await openUrl(`sqlite:${join(tempFolder, 'locks.db')}`).catch((error: Error) => {
     close()
-    throw new CliError(EXIT.unavailable, `${error.message.replace(/\.?$/, '.')} Or use --redis.`)
+    throw new CliError(
+      EXIT.unavailable,
+      `${error.message.replace(/\.?$/, '.')} Alternatively, use --redis.`,
+    )
   })
-  const description = 'a SQLite file of its own, without a server'
+  const description = 'a temporary SQLite file (no server needed)'
   return { ...backend, description, tempFolder, close }
 }
 

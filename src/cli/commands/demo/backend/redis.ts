@@ -18,13 +18,13 @@ interface RedisOptions {
 /** Uses the server on the local port if there is one, and otherwise starts a temporary one. */
 export async function openRedis(options: RedisOptions): Promise<Backend> {
   const port = options.localPort
-  let reason = `no Redis answers at localhost:${port}`
+  let reason = `Redis is not reachable at localhost:${port}`
   for (const host of ['127.0.0.1', '::1']) {
     const { version, needsPassword } = await probe(host, port)
-    if (needsPassword) reason = `the Redis at localhost:${port} wants a password`
+    if (needsPassword) reason = `Redis at localhost:${port} requires a password`
     if (version === undefined) continue
     const backend = await openUrl(`redis://${host.includes(':') ? `[${host}]` : host}:${port}`)
-    return { ...backend, description: `the ${version} at localhost:${port}` }
+    return { ...backend, description: `${version} at localhost:${port}` }
   }
   const binary = findServerBinary(options.env)
   if (binary !== undefined) return await startServer(binary, options)
@@ -33,7 +33,7 @@ export async function openRedis(options: RedisOptions): Promise<Backend> {
     `no server found: ${reason}, and neither redis-server nor valkey-server is on PATH. ` +
       'Install one (apt install redis-server, brew install redis, ' +
       'docker run -p 6379:6379 -d redis), pass --url redis://[user:password@]host:port, ' +
-      'or leave --redis out.',
+      'or omit --redis.',
   )
 }
 
@@ -41,7 +41,7 @@ export function findServerBinary(env: NodeJS.ProcessEnv): string | undefined {
   const path = env['HOLDFAST_REDIS_SERVER']
   if (path) {
     if (isExecutable(path)) return resolve(path)
-    const message = `HOLDFAST_REDIS_SERVER names ${JSON.stringify(path)}, which is not a program.`
+    const message = `HOLDFAST_REDIS_SERVER is set to ${JSON.stringify(path)}, which is not an executable file.`
     throw new CliError(EXIT.unavailable, message)
   }
   const extension = process.platform === 'win32' ? '.exe' : ''
@@ -75,7 +75,7 @@ async function startServer(binary: string, options: RedisOptions): Promise<Backe
     if ('error' in reply) {
       throw new CliError(EXIT.unavailable, `${binary} did not start: ${reply.error}`)
     }
-    const description = `a ${reply.version} of its own on port ${reply.port} (${binary})`
+    const description = `a temporary ${reply.version} server on port ${reply.port} (${binary})`
     return { ...(await openUrl(`redis://127.0.0.1:${reply.port}`)), description, close }
   } catch (error) {
     await close()

@@ -68,8 +68,10 @@ export function describeResult(summary: Summary): string {
 
 /** Suggests the same scene on Redis, invoked the way this run was. */
 export function suggestRedis({ scene }: SceneConfig, env: NodeJS.ProcessEnv): string {
-  const commands: Record<string, string> = { npx: 'npx holdfast demo', demo: 'npm run demo --' }
-  const command = commands[env['npm_lifecycle_event'] ?? ''] ?? 'holdfast demo'
+  const launcher = env['npm_lifecycle_event']
+  // The argument of npx is unknown, and the bare package name could fetch from the registry.
+  if (launcher === 'npx') return 'Try it on Redis: run the same command with --redis'
+  const command = launcher === 'demo' ? 'npm run demo --' : 'holdfast demo'
   return `Try it on Redis: ${command}${scene === 'line' ? '' : ` --${scene}`} --redis`
 }
 

@@ -87,7 +87,7 @@ describe('the JSON reporter', () => {
 describe('TextReporter without colours', () => {
   it('tells what each does, with a bar now and then', () => {
     const text = lines()
-    expect(text).toContain('Uses a server.\n3 processes need the lock demo:test')
+    expect(text).toContain('Using a server.\n3 processes need the lock demo:test')
     expect(text).toContain(`0.010 s  P1  acquires the lock: value ${value}, fencing token 1\n`)
     expect(text.match(/runs the task/g)).toHaveLength(2)
     expect(text).toContain('runs the task ██████░░░░░░░░░░░░░░ 30%')

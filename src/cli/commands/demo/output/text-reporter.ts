@@ -32,7 +32,7 @@ export class TextReporter implements Reporter {
     if (supportsColor(this.#streams)) this.#footer = new LiveFooter(this.#streams.stdout)
     if (config.backend.tempFolder) this.#hint = suggestRedis(config, this.#streams.env)
     this.#nameWidth = (config.scene === 'crash' ? 'store' : `P${config.processes}`).length
-    const intro = [`Uses ${config.backend.description}.`, describeScene(config), '']
+    const intro = [`Using ${config.backend.description}.`, describeScene(config), '']
     this.#print(intro.flatMap((text) => this.#wrap('', text)))
   }
 
