@@ -138,7 +138,7 @@ function checkSchemaVersion(installed: number): Finding[] {
         'A copy of the database may grant locks that are still held. After a crash or failover, ' +
         'one long lease pauses every lock, and oncePer skips its job during the pause.',
       advice:
-        'As the owner of the schema, run: npx holdfast postgres schema | psql. With logical ' +
+        'As the owner of the schema, run: holdfast postgres schema | psql. With logical ' +
         'replication, upgrade the subscriber first and refresh its subscription afterwards.',
     },
   ]

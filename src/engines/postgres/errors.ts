@@ -29,7 +29,7 @@ export const LOCK_NOT_AVAILABLE = '55P03'
 
 const CANNOT_CREATE_SCHEMA =
   'the user lacks permission to create the schema holdfast; as the database ' +
-  'owner, run: npx holdfast postgres schema | psql'
+  'owner, run: holdfast postgres schema | psql'
 
 const CLIENT_CLOSED_MESSAGES = [
   'after calling end', // pg

@@ -93,7 +93,7 @@ export class PostgresRecords implements Records {
     if (state === 'current') return
     throw new UnsupportedError(
       'The installed PostgreSQL schema is too old to store results or job history. ' +
-        'Upgrade it as its owner with: npx holdfast postgres schema | psql',
+        'Upgrade it as its owner with: holdfast postgres schema | psql',
     )
   }
 }

@@ -30,7 +30,7 @@ export async function endRecovery(executor: Executor, task: PostgresTask): Promi
     transient: false,
     problem:
       'the installed schema is too old to end a recovery pause; upgrade it as its owner with: ' +
-      'npx holdfast postgres schema | psql',
+      'holdfast postgres schema | psql',
   })
 }
 
