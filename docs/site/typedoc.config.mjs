@@ -40,6 +40,10 @@ export default {
     notDocumented: true,
   },
   requiredToBeDocumented: ['Class', 'Interface', 'Function', 'TypeAlias', 'Variable', 'Method'],
+  intentionallyNotDocumented: [
+    'holdfast.JsonResult.__type.toJSON',
+    'holdfast/nestjs.LockedDecorator.__type.M',
+  ],
   skipErrorChecking: true,
   treatWarningsAsErrors: true,
   plugin: ['typedoc-plugin-markdown', nameModules],

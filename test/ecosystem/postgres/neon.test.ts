@@ -1,7 +1,7 @@
 // @module-tag ecosystem
 // @module-tag postgresql
 import { once } from 'node:events'
-import { createServer, type Server } from 'node:http'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { connect as connectTcp } from 'node:net'
 import { pipeline } from 'node:stream'
 import { json } from 'node:stream/consumers'
@@ -25,7 +25,7 @@ beforeAll(async () => {
   server = await startPostgres()
   backend = new pg.Pool({ connectionString: server.url, types: { getTypeParser: () => String } })
   backend.on('error', () => {})
-  proxy = createServer(async (request, response) => {
+  const reply = async (request: IncomingMessage, response: ServerResponse) => {
     response.setHeader('connection', 'close')
     try {
       const { query, params } = (await json(request)) as { query: string; params: string[] }
@@ -37,7 +37,8 @@ beforeAll(async () => {
       const { message, code } = error as pg.DatabaseError
       response.writeHead(400).end(JSON.stringify({ message, code }))
     }
-  })
+  }
+  proxy = createServer((request, response) => void reply(request, response))
   new WebSocketServer({ server: proxy }).on('connection', (socket) => {
     const stream = createWebSocketStream(socket)
     pipeline(stream, connectTcp(server.port, '127.0.0.1'), stream, () => {})
@@ -77,5 +78,9 @@ it("installs the schema and keeps the queue order through Neon's HTTP driver", a
 
 it("keeps the queue order through Neon's WebSocket pool", async () => {
   const pool = new Pool({ connectionString: server.url })
-  await expectHandoff(() => connect(pool, OPTIONS)).finally(() => pool.end())
+  try {
+    await expectHandoff(() => connect(pool, OPTIONS))
+  } finally {
+    await pool.end()
+  }
 })

@@ -82,7 +82,7 @@ export async function startWorkerd(
   })
   return {
     async request(path = '', query = {}) {
-      const url = `http://127.0.0.1:${port}/${path}?${new URLSearchParams(query)}`
+      const url = `http://127.0.0.1:${port}/${path}?${new URLSearchParams(query).toString()}`
       // workerd closes idle connections, which could race with their reuse.
       const response = await fetch(url, { headers: { connection: 'close' } }).catch(() => undefined)
       if (!response?.ok) throw new Error(`The Worker failed:\n${output}`)
