@@ -153,3 +153,22 @@ it('does not fall back once create has started', async () => {
   const call = mutex.getOrCreate({ get: () => undefined, create, fallback: () => 'fallback' })
   await expect(call).rejects.toMatchObject(TIMEOUT)
 })
+
+it.each([0, 20])('rejects only the deadlocked call if another starts at %i ms', async (startMs) => {
+  const { clock, holdfast, mutex, process, source } = setUp()
+  const other = process().holdfast
+  const get = () => mutex.getOrCreate(source, { onDeadlock: 'reject' })
+  watch(other.mutex('m').run(() => sleep(clock, 5).then(() => other.mutex('a').run(() => {}))))
+  const nested = watch(holdfast.mutex('a').run(() => sleep(clock, 10).then(get)))
+  const unrelated = sleep(clock, startMs).then(get).catch(String)
+  await clock.advance(5000)
+  expect(nested.error).toMatchObject({ name: 'DeadlockError' })
+  expect(await unrelated).toBe('created')
+})
+
+it('shares one grant between the calls inside one critical section', async () => {
+  const { clock, holdfast, mutex, source, told } = setUp()
+  watch(holdfast.mutex('a').run(() => Promise.all([1, 2].map(() => mutex.getOrCreate(source)))))
+  await clock.advance(1000)
+  expect(told.filter((event) => event === 'granted: m')).toHaveLength(1)
+})

@@ -76,7 +76,9 @@ export async function getOrCreate<T>(
 function sharedGroup(lock: Lock, throughOutages: boolean): CallGroup {
   const open = groups.get(lock.runtime) ?? new Map<string, CallGroup>()
   groups.set(lock.runtime, open)
-  const key = `${throughOutages} ${lock.name}`
+  // A queue entry lists the leases of one task, and deadlock detection relies on that list.
+  const held = lock.runtime.reentry.leases?.map(({ identity }) => identity)
+  const key = JSON.stringify([throughOutages, lock.name, held])
   const group: CallGroup =
     open.get(key) ?? new CallGroup(lock, () => open.get(key) === group && open.delete(key))
   open.set(key, group)

@@ -162,7 +162,8 @@ export class Lock<Extra = unknown> {
    * `create` if it is still missing. Holdfast stores nothing. Rejects like `run`. Mutexes only.
    *
    * The lock's name must identify the value: overlapping calls on one Holdfast share one queue
-   * entry and one result or error. `timeoutMs` and `signal` end only the caller's own wait.
+   * entry and one result or error, unless they run under different leases. `timeoutMs` and `signal`
+   * end only the caller's own wait.
    * @example
    * ```ts
    * const token = await mutex.getOrCreate({ get: readFreshToken, create: refreshAndStoreToken })
