@@ -1,5 +1,6 @@
 import type { LockPage, QueueEntry, Recovery } from '../contract/engine.ts'
 import { withoutNamespaced } from '../contract/namespace.ts'
+import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import { type HolderReport, type LockReport, toReport } from '../contract/report.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import {
@@ -114,14 +115,18 @@ function parseOnlyOption(options: ForceReleaseOptions): ReadonlySet<string | num
 export async function evictHolder(
   runtime: Runtime,
   { name, kind, capacity }: LockReport,
-  { identity, permits, fence }: Pick<HolderReport, 'identity' | 'permits' | 'fence'>,
+  holder: Pick<HolderReport, 'identity' | 'permits' | 'fence'> & Partial<HolderReport>,
 ): Promise<boolean> {
+  const { identity, permits, fence } = holder
+  const owner = holder.about?.owner
   const request = { name, shape: { kind, capacity }, permits, settings: runtime.defaults }
   const entry = {
     ...runtime.createEntry(request),
     identity,
     minHoldMs: 0,
     lockDelayMs: 0,
+    // An engine repeats the release of an owned lock after data loss, so it must recognize one.
+    ...(owner !== undefined && { about: serializeOwnerInfo({ owner }) }),
     // A cooldown has no identity, so its fencing token selects it.
     ...(identity === '' && fence > 0 ? { fence } : {}),
   }

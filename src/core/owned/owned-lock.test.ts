@@ -168,3 +168,11 @@ it('rejects another kind of lock, which remains assignable to Mutex', () => {
   const lock: Mutex = setUp().holdfast.readWriteLock('rw').write
   expect(() => lock.ownedBy('ann')).toThrow('ownedBy() needs a mutex')
 })
+
+it('identifies a force-released lock to the engine as owned', async () => {
+  const { ann, holdfast } = setUp()
+  await ann.acquire(HOUR)
+  const release = vi.spyOn(holdfast.engine, 'release')
+  await holdfast.forceRelease('m')
+  expect(release.mock.calls[0]?.[0].about).toBe('{"owner":"ann"}')
+})

@@ -57,13 +57,16 @@ it('repeats a release that the acquiring process missed before an empty restart'
   await using second = await protectedClient(server.url)
   await lock(first, 'released').acquire()
   await lock(first, 'again').acquire()
+  await lock(first, 'forced').acquire()
   // No heartbeat reveals the releases, however long the restart takes to begin.
   vi.spyOn(first.engine, 'renew').mockResolvedValue([])
   await lock(second, 'released').release()
   await lock(second, 'again').release()
+  await second.forceRelease('forced')
   const { fence } = await lock(second, 'again').acquire()
   await server.restart({ keepData: false })
 
   await second.mutex('released').acquire({ timeoutMs: 40_000, throughOutages: true })
+  await second.mutex('forced').acquire({ timeoutMs: 40_000, throughOutages: true })
   expect(await lock(second, 'again').extend()).toMatchObject({ fence })
 })
