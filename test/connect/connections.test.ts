@@ -5,6 +5,8 @@ import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, createHoldfast, type Holdfast } from 'holdfast'
 import { postgres as postgresEngine } from 'holdfast/postgres'
+import { redis as redisEngine } from 'holdfast/redis'
+import { Redis } from 'ioredis'
 import pg from 'pg'
 import { beforeAll, expect, it, onTestFinished } from 'vitest'
 import { type Certificates, makeCertificates } from '../support/certificates.ts'
@@ -76,6 +78,17 @@ it("waits for the first connection of the application's pool", async () => {
   await using limited = createHoldfast({ engine: engine(), requestTimeoutMs: 100 })
   const result = work(patient)
   await expect(limited.inspect('a')).rejects.toMatchObject({ transient: true })
+  relay.connectMs = 0
+  expect(await result).toBe('done')
+})
+
+it("waits for the first connection with the application's Redis client", async () => {
+  const relay = await startRelay((await startRedis()).url, 7500)
+  const client = new Redis(relay.url, { lazyConnect: true })
+  const engine = redisEngine(client, { connectTimeoutMs: NEVER_MS })
+  await using holdfast = createHoldfast({ engine })
+  const result = work(holdfast)
+  await until(() => relay.connections > 0, { what: 'the first attempt' })
   relay.connectMs = 0
   expect(await result).toBe('done')
 })

@@ -108,7 +108,7 @@ export class RedisEngine implements Engine {
     }
     this.#settings = settings
     this.#keys = createKeyCache(settings.prefix, transport.keyPrefix)
-    this.#requests = new Requests(transport, settings.commandTimeoutMs, replicas)
+    this.#requests = new Requests(transport, settings, replicas)
     this.#replicas = new ReplicaPolicy(replicas?.settings)
     this.#clocks = new ServerClocks(settings.clock)
     this.#trustsGrants = replicas === undefined
@@ -155,10 +155,15 @@ export class RedisEngine implements Engine {
    */
   async ping(minTimeoutMs = 0): Promise<void> {
     await this.#syncClock('connect', undefined, minTimeoutMs)
+    this.#requests.firstConnection.hasReplied = true
   }
 
   whenConnected(): Promise<void> {
     return waitForServer((timeoutMs) => this.ping(timeoutMs), this.#settings)
+  }
+
+  connectRemainingMs(): number {
+    return this.#requests.firstConnection.remainingMs
   }
 
   async #syncClock(operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {

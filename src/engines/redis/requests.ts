@@ -3,6 +3,8 @@ import { isLogging, logCommand } from '../../system/command-log.ts'
 import { withAclHint } from './acl-errors.ts'
 import { RedisFailure, type Reply, type Transport } from './clients/base/transport.ts'
 import { engineError } from './errors.ts'
+import { FirstConnection } from './first-connection.ts'
+import type { RedisSettings } from './options.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
 import type { ScriptCall } from './script-calls.ts'
 
@@ -22,16 +24,18 @@ type PortCommand = Parameters<Transport['command']>
 
 /** Sends the engine's scripts and commands, and converts failures to `EngineError`. */
 export class Requests {
+  readonly firstConnection: FirstConnection
   readonly #transport: Transport
   readonly #replicas: ReplicaWrites | undefined
   readonly #commandTimeoutMs: number
   readonly #command: (...command: PortCommand) => Promise<Reply>
   #closed = false
 
-  constructor(transport: Transport, commandTimeoutMs: number, replicas?: ReplicaWrites) {
+  constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
+    this.firstConnection = new FirstConnection(settings)
     this.#transport = transport
     this.#replicas = replicas
-    this.#commandTimeoutMs = commandTimeoutMs
+    this.#commandTimeoutMs = settings.commandTimeoutMs
     this.#command = (name, args, options) => transport.command(name, args, options)
   }
 
@@ -80,7 +84,7 @@ export class Requests {
     try {
       return await command(this.#transport, this.#commandTimeoutMs)
     } catch (error) {
-      throw engineError(operation, error, lock)
+      throw this.firstConnection.observe(engineError(operation, error, lock))
     }
   }
 
@@ -139,10 +143,13 @@ export class Requests {
     const { sha1, source } = script
     for (let attempt = 1; ; attempt++) {
       try {
-        return { reply: toArray(await command('evalsha', buildArgs(sha1), routing(sha1))), server }
+        const reply = await command('evalsha', buildArgs(sha1), routing(sha1))
+        this.firstConnection.hasReplied = true
+        return { reply: toArray(reply), server }
       } catch (error) {
         try {
           if (!isNoScript(error)) throw error
+          this.firstConnection.hasReplied = true
           const loads = scriptLoadsOf(this.#transport)
           const loadKey = `${sha1} ${this.#transport.serverOf(key)}`
           const loading = loads.get(loadKey)
@@ -153,7 +160,8 @@ export class Requests {
           }
           await loading
         } catch (failure) {
-          throw engineError(operation, withAclHint(failure, script, keys), lock)
+          const cause = withAclHint(failure, script, keys)
+          throw this.firstConnection.observe(engineError(operation, cause, lock))
         }
       }
     }
