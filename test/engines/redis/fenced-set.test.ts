@@ -96,7 +96,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
       await fencedSet(user.client, 'k', 'v', { fence: 3, expireMs: 90_000_000 })
       expect(await ask('pttl', mark)).toBeGreaterThan(86_400_000)
       await ask('del', 'k')
-      await expect(fencedSet(user.client, 'k', 'v', { fence: 2 })).rejects.toThrow('fence 3')
+      await expect(fencedSet(user.client, 'k', 'v', { fence: 2 })).rejects.toThrow('token 3')
       await fencedSet(user.client, 'k', 'v', { fence: 4 })
       expect([await ask('pttl', 'k'), await ask('pttl', mark)]).toEqual([-1, -1])
     })
