@@ -54,8 +54,15 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
       expect(new Set(tries.slice(0, -1))).toSatisfy((codes: Set<string>) =>
         [...codes].every((code) => code === 'HOLDFAST_ENGINE_FAILED'),
       )
-      const promoted = await world.serverOf(key)
-      expect(promoted).not.toBe(primary)
+      // The client can learn of the promotion before the node that this test asks.
+      let promoted = primary
+      await until(
+        async () => {
+          promoted = await world.serverOf(key)
+          return promoted !== primary
+        },
+        { what: 'the promotion to be reported', timeoutMs: 90_000 },
+      )
       expect(await promoted.call('exists', key)).toBe(1)
       expect(await lease.release()).toBe(true)
       const next = await holdfast.mutex('kept').acquire({ timeoutMs: 10_000 })
