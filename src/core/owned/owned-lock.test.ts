@@ -176,3 +176,11 @@ it('identifies a force-released lock to the engine as owned', async () => {
   await holdfast.forceRelease('m')
   expect(release.mock.calls[0]?.[0].about).toBe('{"owner":"ann"}')
 })
+
+it("honors the mutex's onDeadlock while it waits", async () => {
+  const { holdfast, clock } = setUp()
+  const mutex = holdfast.mutex('m', { onDeadlock: 'reject' })
+  const call = watch(mutex.run(() => mutex.ownedBy('ann').acquire()))
+  await clock.advance(10_000)
+  expect(call).toMatchObject({ error: { code: 'HOLDFAST_DEADLOCK' } })
+})

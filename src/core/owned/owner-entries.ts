@@ -40,12 +40,13 @@ export class OwnerEntries {
   readonly #owner: string
   readonly #settings: LeaseSettings
 
-  constructor(runtime: Runtime, name: string, owner: string, { label }: LeaseSettings) {
+  constructor(runtime: Runtime, name: string, owner: string, settings: LeaseSettings) {
+    const { label, onDeadlock } = settings
     this.placeholderNote = `acquiring for ${owner}`
     this.#runtime = runtime
     this.#name = name
     this.#owner = owner
-    this.#settings = { ...DEFAULT_LEASE, label }
+    this.#settings = { ...DEFAULT_LEASE, label, onDeadlock }
   }
 
   placeholder(): Pick<AcquireRequest, 'entry' | 'policy'> {
