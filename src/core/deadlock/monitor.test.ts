@@ -278,3 +278,15 @@ it('judges a waiter by its own capacity', async () => {
   await clock.advance(1500)
   expect(call.error).toBeInstanceOf(DeadlockError)
 })
+
+it('still reports a handover deadlock after an unrelated waiter times out', async () => {
+  const { clock, nest, p, q } = world()
+  const mutex = p.mutex('a', HANDOVER)
+  nest(mutex, mutex)
+  const unrelated = watch(mutex.acquire({ timeoutMs: 8000 }))
+  await clock.advance(8001)
+  expect(unrelated.error).toBeInstanceOf(AcquireTimeoutError)
+  const cycles = q.deadlocks()
+  await clock.advance(5000)
+  expect(await cycles).toMatchObject([{ locks: ['a'] }])
+})
