@@ -1,5 +1,5 @@
 /**
- * Adds jobs for `worker.mjs`: a number of them, spread over three accounts.
+ * Adds jobs for `worker.mjs`, spread over three accounts.
  *
  *   node examples/bullmq/add.mjs redis://localhost:6379 12
  */

@@ -1,7 +1,6 @@
 /**
- * A worker of BullMQ that never works on two jobs of one account at the same time, however many
- * workers there are. A job whose account is busy goes back to the queue for a moment, so that it
- * keeps no worker waiting. Start a few, then add jobs with `add.mjs`:
+ * A BullMQ worker that runs one job per account at a time, across all workers. A job for a busy
+ * account is delayed, so that it does not occupy a worker. Start several, then run `add.mjs`:
  *
  *   node examples/bullmq/worker.mjs redis://localhost:6379
  */
@@ -32,7 +31,7 @@ const worker = new Worker(
       await work(job.data.ms, undefined, { signal: lease.signal })
       console.log(`${now()} end ${job.id} ${account}`)
     } finally {
-      // Work that is done stays done. A lock that cannot be given back now ends by itself.
+      // A failed release must not fail completed work. The lease expires anyway.
       await lease.release().catch(console.error)
     }
   },
@@ -41,7 +40,7 @@ const worker = new Worker(
 worker.on('failed', (job, error) => console.log(`failed ${job?.id} ${error.message}`))
 
 process.once('SIGTERM', async () => {
-  // Waits for the jobs under way, which give their locks back.
+  // Waits for running jobs, which release their locks.
   await worker.close()
   await holdfast.close()
   connection.disconnect()

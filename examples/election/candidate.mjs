@@ -1,6 +1,6 @@
 /**
- * One of many processes leads. When it ends or is killed, the next one follows by itself. Start a
- * few, then kill the leader (kill -9):
+ * Leader election: when the leader exits or crashes, the next candidate takes over. Start several,
+ * then kill the leader with `kill -9`:
  *
  *   node examples/election/candidate.mjs redis://localhost:6379 a
  */
@@ -10,7 +10,7 @@ import { connect } from 'holdfast'
 const [url = 'redis://localhost:6379', name = `process ${process.pid}`] = process.argv.slice(2)
 
 const holdfast = await connect(url)
-// After a crash the next one leads when the lease is over: shorter is sooner, and more renewals.
+// A shorter TTL replaces a crashed leader sooner, at the cost of more renewals.
 const election = holdfast.election('scheduler', { ttlMs: 1000 })
 const end = new AbortController()
 process.once('SIGTERM', () => end.abort())

@@ -1,6 +1,6 @@
 /**
- * The web server of `examples/fastify` with Express: one thing per user at a time, on however many
- * machines it runs; a second request meanwhile is answered 409.
+ * An Express server that runs one export per user at a time, across all machines. A concurrent
+ * request receives 409.
  *
  *   node examples/express/server.mjs redis://localhost:6379 3000
  *   curl -X POST http://127.0.0.1:3000/users/7/export
@@ -21,16 +21,16 @@ app.post('/users/:id/export', async (request, response) => {
     return
   }
   try {
-    // The work ends early when the lease is lost: another server may have begun by then.
+    // Stop if the lease is lost, because another server may then start the same export.
     await work(Number(request.query.ms ?? 1000), undefined, { signal: lease.signal })
     response.json({ exported: request.params.id, fence: lease.fence })
   } finally {
-    // Work that is done stays done. A lock that cannot be given back now ends by itself.
+    // A failed release must not fail completed work. The lease expires anyway.
     await lease.release().catch(console.error)
   }
 })
 
-// An engine that cannot be reached says nothing about who is busy: 503, not 409.
+// An unreachable engine does not mean that the lock is held: reply 503, not 409.
 app.use((error, _request, response, next) => {
   if (response.headersSent || !error.code?.startsWith('HOLDFAST_')) return next(error)
   response.status(503).json({ error: error.message })
@@ -40,7 +40,7 @@ const server = app.listen(Number(port), '127.0.0.1', () => {
   console.log(`listening on http://127.0.0.1:${server.address().port}`)
 })
 process.once('SIGTERM', () => {
-  // Takes no new connection; the requests under way are answered, and give their locks back.
+  // Refuse new connections. Running requests finish and release their locks.
   server.close()
   void holdfast.close({ finishMs: 10_000 })
 })

@@ -1,6 +1,6 @@
 /**
- * A web server that does one thing per user at a time, on however many machines it runs; a second
- * request meanwhile is answered 409.
+ * A Fastify server that runs one export per user at a time, across all machines. A concurrent
+ * request receives 409.
  *
  *   node examples/fastify/server.mjs redis://localhost:6379 3000
  *   curl -X POST http://127.0.0.1:3000/users/7/export
@@ -20,22 +20,22 @@ app.post('/users/:id/export', async (request, reply) => {
     return reply.code(409).header('retry-after', '1').send({ error: 'an export is under way' })
   }
   try {
-    // The work ends early when the lease is lost: another server may have begun by then.
+    // Stop if the lease is lost, because another server may then start the same export.
     await work(Number(request.query.ms ?? 1000), undefined, { signal: lease.signal })
     return { exported: request.params.id, fence: lease.fence }
   } finally {
-    // Work that is done stays done. A lock that cannot be given back now ends by itself.
+    // A failed release must not fail completed work. The lease expires anyway.
     await lease.release().catch(console.error)
   }
 })
 
-// An engine that cannot be reached says nothing about who is busy: 503, not 409.
+// An unreachable engine does not mean that the lock is held: reply 503, not 409.
 app.setErrorHandler((error, _request, reply) => {
   const isOurs = error.code?.startsWith('HOLDFAST_')
   return reply.code(isOurs ? 503 : (error.statusCode ?? 500)).send({ error: error.message })
 })
 
-// Requests under way are answered first, so that each gives its lock back itself.
+// This hook runs after pending requests have finished and released their locks.
 app.addHook('onClose', () => holdfast.close())
 let stopping = false
 process.once('SIGTERM', () => {
@@ -43,7 +43,7 @@ process.once('SIGTERM', () => {
   app.close()
 })
 app.addHook('onSend', async (_request, reply) => {
-  // Else the client would keep its connection open, and this process with it.
+  // An idle keep-alive connection would prevent the process from exiting.
   if (stopping) reply.header('connection', 'close')
 })
 

@@ -1,10 +1,10 @@
 /**
- * An HTTP API that takes the fence in a header and refuses stale writes:
+ * An HTTP API that reads the fencing token from a header and rejects stale writes:
  *
  *   node examples/fencing/http-api-server.mjs 8080
  *
- * A real one keeps `fence` where it keeps `body`, and checks in the same transaction. Here both are
- * in memory, and one thread handles one request at a time.
+ * This one keeps its data in memory. With a database, store `fence` beside `body` and check it in
+ * the same transaction.
  */
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -24,7 +24,7 @@ const server = createServer(async (request, response) => {
     response.writeHead(400).end('PUT with a header x-fence')
     return
   }
-  // From here to `set` nothing is awaited, so no other request comes between.
+  // The check and the write are atomic, because nothing is awaited between them.
   const seen = reports.get(url)?.fence ?? 0
   if (fence < seen) {
     response.writeHead(409).end(`fence ${fence} is older than ${seen}`)

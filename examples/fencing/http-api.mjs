@@ -1,5 +1,5 @@
 /**
- * Writes to an HTTP API that checks the fence: start `http-api-server.mjs`, then
+ * Writes to an HTTP API that checks the fencing token. Start `http-api-server.mjs`, then run:
  *
  *   node examples/fencing/pause.mjs http-api.mjs redis://localhost:6379 http://127.0.0.1:8080
  */
@@ -11,7 +11,7 @@ const name = process.env.NAME ?? 'this process'
 
 const holdfast = await connect(url)
 
-/** Says whether the API took it. */
+/** Resolves to whether the write was accepted. */
 async function write(body, fence) {
   const response = await fetch(`${api}/reports/daily`, {
     method: 'PUT',
@@ -19,7 +19,7 @@ async function write(body, fence) {
     body,
   })
   if (response.status === 409) return false
-  if (!response.ok) throw new Error(`the API answered ${response.status}`)
+  if (!response.ok) throw new Error(`the API returned ${response.status}`)
   return true
 }
 
@@ -29,13 +29,13 @@ await holdfast
     async ({ fence }) => {
       console.log(`holding, fence ${fence}`)
       await work(1500)
-      // Nothing here looks at the lease: a process can be paused between any look and its write.
+      // Checking the lease is not enough: the process could be suspended right after the check.
       const written = await write(`by ${name}`, fence)
       console.log(written ? `written, fence ${fence}` : `refused, fence ${fence} is stale`)
     },
     { ttlMs: 1000 },
   )
-  .catch((error) => console.log(`told: ${error.code}`))
+  .catch((error) => console.log(`error: ${error.code}`))
 
 const report = await fetch(`${api}/reports/daily`)
 console.log(`the API says: ${await report.text()}`)

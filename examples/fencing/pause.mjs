@@ -1,7 +1,7 @@
 /**
- * Shows a late write being refused. Starts an example of this folder twice: the first process takes
- * the lock and is stopped (SIGSTOP) before it writes. Its lease ends, the second one is granted and
- * writes. Then the first is woken, and writes too late.
+ * Shows a late write being rejected, by running an example from this folder twice. The first
+ * process acquires the lock and is suspended (SIGSTOP). Its lease expires, and the second process
+ * acquires the lock and writes. The first then resumes and tries to write.
  *
  *   node examples/fencing/pause.mjs redis-value.mjs redis://localhost:6379
  */
@@ -14,7 +14,7 @@ const [example = 'redis-value.mjs', ...settings] = process.argv.slice(2)
 const script = fileURLToPath(new URL(example, import.meta.url))
 const children = []
 
-/** Starts the example, prints what it says, and waits for lines. */
+/** Starts the example and forwards its output. */
 function start(name) {
   const child = spawn(process.execPath, [script, ...settings], {
     env: { ...process.env, NAME: name },
@@ -33,7 +33,7 @@ function start(name) {
 
 async function failed(ended) {
   await ended
-  // What the process said last may still be on its way.
+  // Output can arrive after the exit event.
   await new Promise((resolve) => setTimeout(resolve, 1000))
   throw new Error('the process ended too early')
 }
@@ -52,5 +52,5 @@ await second.said('written')
 await second.ended
 
 first.child.kill('SIGCONT')
-console.log('first is woken')
+console.log('first is resumed')
 await first.ended

@@ -1,5 +1,5 @@
 /**
- * A row of PostgreSQL that refuses stale writes. `pause.mjs` runs it twice:
+ * A PostgreSQL row that rejects stale writes. `pause.mjs` runs it twice:
  *
  *   node examples/fencing/pause.mjs postgres-row.mjs redis://localhost:6379 postgres://localhost/db
  */
@@ -22,12 +22,12 @@ await client
   .catch(ignoreRace)
 await client.query(`INSERT INTO fenced_reports (id) VALUES ('daily') ON CONFLICT DO NOTHING`)
 
-/** Two processes that create the same table at the same moment: one of them is told so. */
+/** IF NOT EXISTS can still fail if two processes create the table concurrently. */
 function ignoreRace(error) {
   if (error.code !== '23505' && error.code !== '42P07') throw error
 }
 
-/** Says whether the row took it. Check and write are one statement, so nothing comes between. */
+/** Checks the token and writes in one atomic statement. Returns whether it was accepted. */
 async function write(body, fence) {
   const { rowCount } = await client.query(
     'UPDATE fenced_reports SET body = $1, fence = $2 WHERE id = $3 AND fence <= $2',
@@ -42,13 +42,13 @@ await holdfast
     async ({ fence }) => {
       console.log(`holding, fence ${fence}`)
       await work(1500)
-      // Nothing here looks at the lease: a process can be paused between any look and its write.
+      // Checking the lease is not enough: the process could be suspended right after the check.
       const written = await write(`by ${name}`, fence)
       console.log(written ? `written, fence ${fence}` : `refused, fence ${fence} is stale`)
     },
     { ttlMs: 1000 },
   )
-  .catch((error) => console.log(`told: ${error.code}`))
+  .catch((error) => console.log(`error: ${error.code}`))
 
 const { rows } = await client.query(`SELECT body FROM fenced_reports WHERE id = 'daily'`)
 console.log(`the row says: ${rows[0].body}`)

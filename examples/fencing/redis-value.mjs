@@ -1,5 +1,5 @@
 /**
- * A key of Redis that refuses stale writes. `pause.mjs` runs it twice:
+ * A Redis key that rejects stale writes. `pause.mjs` runs it twice:
  *
  *   node examples/fencing/pause.mjs redis-value.mjs redis://localhost:6379
  */
@@ -20,7 +20,7 @@ await holdfast
     async (lease) => {
       console.log(`holding, fence ${lease.fence}`)
       await work(1500)
-      // Nothing here looks at the lease: a process can be paused between any look and its write.
+      // Checking the lease is not enough: the process could be suspended right after the check.
       await fencedSet(client, 'report:daily', `by ${name}`, lease)
       console.log(`written, fence ${lease.fence}`)
     },
@@ -28,7 +28,7 @@ await holdfast
   )
   .catch((error) => {
     if (error instanceof StaleFenceError) console.log(`refused, fence ${error.fence} is stale`)
-    console.log(`told: ${error.code}`)
+    console.log(`error: ${error.code}`)
   })
 
 console.log(`the key says: ${await client.get('report:daily')}`)

@@ -1,7 +1,6 @@
 /**
- * An object of S3, or of a store like it, that refuses stale writes: the fence lies in the metadata
- * of the object, and a conditional write makes sure that nobody wrote since it was read. Start
- * `s3-store.mjs`, which does as S3 does, then
+ * An S3 object that rejects stale writes. Its metadata stores the fencing token, and a conditional
+ * write ensures that it has not changed since it was read. Start `s3-store.mjs`, then run:
  *
  *   node examples/fencing/pause.mjs s3-object.mjs redis://localhost:6379 http://127.0.0.1:9000
  */
@@ -14,11 +13,11 @@ const object = `${store}/reports/daily.json`
 
 const holdfast = await connect(url)
 
-/** Says whether the object took it. */
+/** Resolves to whether the write was accepted. */
 async function write(report, fence) {
   for (;;) {
     const found = await fetch(object, { method: 'HEAD' })
-    if (!found.ok && found.status !== 404) throw new Error(`HEAD was answered ${found.status}`)
+    if (!found.ok && found.status !== 404) throw new Error(`HEAD returned ${found.status}`)
     const seen = Number(found.headers.get('x-amz-meta-fence') ?? 0)
     if (fence < seen) return false
     const condition = found.ok
@@ -27,12 +26,12 @@ async function write(report, fence) {
     const put = await fetch(object, {
       method: 'PUT',
       headers: { ...condition, 'x-amz-meta-fence': String(fence) },
-      // The fence is in the content too: an ETag is its MD5, and must differ between two writers.
+      // The ETag is a hash of the body, so include the token to make it differ between writers.
       body: JSON.stringify({ report, fence }),
     })
     if (put.ok) return true
-    // Somebody wrote or deleted it since it was looked at: look again.
-    if (![404, 409, 412].includes(put.status)) throw new Error(`PUT was answered ${put.status}`)
+    // Retry if the object was changed or deleted after the HEAD request.
+    if (![404, 409, 412].includes(put.status)) throw new Error(`PUT returned ${put.status}`)
   }
 }
 
@@ -42,13 +41,13 @@ await holdfast
     async ({ fence }) => {
       console.log(`holding, fence ${fence}`)
       await work(1500)
-      // Nothing here looks at the lease: a process can be paused between any look and its write.
+      // Checking the lease is not enough: the process could be suspended right after the check.
       const written = await write(`by ${name}`, fence)
       console.log(written ? `written, fence ${fence}` : `refused, fence ${fence} is stale`)
     },
     { ttlMs: 1000 },
   )
-  .catch((error) => console.log(`told: ${error.code}`))
+  .catch((error) => console.log(`error: ${error.code}`))
 
 const { report } = await (await fetch(object)).json()
 console.log(`the object says: ${report}`)

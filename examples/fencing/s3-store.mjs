@@ -1,12 +1,12 @@
 /**
- * A store of objects with the conditional writes of S3, for the example beside it:
+ * A local object store with S3's conditional writes, for `s3-object.mjs`:
  *
  *   node examples/fencing/s3-store.mjs 9000
  *
- * It does what Amazon documents for PutObject: `If-None-Match: *` writes only a new object,
- * `If-Match: <ETag>` only over the object that has this ETag; else 412 PreconditionFailed, or 404
- * NoSuchKey where `If-Match` finds nothing. An ETag is the MD5 of the content, as of objects that
- * were written in one part. Headers that begin with x-amz-meta- are kept with the object.
+ * As in PutObject, `If-None-Match: *` only creates an object, and `If-Match: <ETag>` only replaces
+ * one with that ETag. Otherwise the reply is 412 PreconditionFailed, or 404 NoSuchKey if `If-Match`
+ * finds no object. The ETag is the MD5 of the body, as for single-part uploads. `x-amz-meta-*`
+ * headers are stored with the object.
  */
 import { createHash } from 'node:crypto'
 import { createServer } from 'node:http'
@@ -14,7 +14,7 @@ import { text } from 'node:stream/consumers'
 
 const objects = new Map()
 
-/** The code of S3 for a condition that does not hold, with its status. */
+/** The HTTP status and S3 error code of a failed precondition. */
 function refusal({ headers }, object) {
   if (headers['if-none-match'] === '*' && object) return [412, 'PreconditionFailed']
   if (headers['if-match'] === undefined) return undefined

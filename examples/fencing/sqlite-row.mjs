@@ -1,5 +1,5 @@
 /**
- * A row of SQLite that refuses stale writes, with locks in SQLite as well: no server at all.
+ * A SQLite row that rejects stale writes. The locks are in SQLite too, so no server is needed.
  * `pause.mjs` runs it twice:
  *
  *   node examples/fencing/pause.mjs sqlite-row.mjs sqlite:./locks.db ./reports.db
@@ -18,7 +18,7 @@ database.exec(`
   INSERT OR IGNORE INTO reports VALUES ('daily', NULL, 0);
 `)
 
-/** Says whether the row took it. Check and write are one statement, so nothing comes between. */
+/** Checks the token and writes in one atomic statement. Returns whether it was accepted. */
 function write(body, fence) {
   const { changes } = database
     .prepare('UPDATE reports SET body = ?1, fence = ?2 WHERE id = ?3 AND fence <= ?2')
@@ -32,13 +32,13 @@ await holdfast
     async ({ fence }) => {
       console.log(`holding, fence ${fence}`)
       await work(1500)
-      // Nothing here looks at the lease: a process can be paused between any look and its write.
+      // Checking the lease is not enough: the process could be suspended right after the check.
       const written = write(`by ${name}`, fence)
       console.log(written ? `written, fence ${fence}` : `refused, fence ${fence} is stale`)
     },
     { ttlMs: 1000 },
   )
-  .catch((error) => console.log(`told: ${error.code}`))
+  .catch((error) => console.log(`error: ${error.code}`))
 
 const row = database.prepare(`SELECT body FROM reports WHERE id = 'daily'`).get()
 console.log(`the row says: ${row.body}`)

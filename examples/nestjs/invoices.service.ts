@@ -7,16 +7,16 @@ import { HOLDFAST, Locked } from 'holdfast/nestjs'
 export class InvoicesService {
   constructor(@Inject(HOLDFAST) private readonly holdfast: Holdfast) {}
 
-  /** Sends the invoices of a month, once at a time over all processes. */
+  /** Sends a month's invoices, unless another call in any process is already sending them. */
   async send(month: string): Promise<string> {
     const outcome = await this.holdfast.mutex(`invoices:${month}`).tryRun(async (lease) => {
       await work(300, undefined, { signal: lease.signal })
       return `sent, fence ${lease.fence}`
     })
-    return outcome.ran ? outcome.value : 'another process is at it'
+    return outcome.ran ? outcome.value : 'already in progress'
   }
 
-  /** Waits for its turn; the decorator takes the lock. */
+  /** The decorator waits for the lock and holds it during the call. */
   @Locked((month: string) => `reminders:${month}`, { timeoutMs: 5000 })
   async remind(month: string): Promise<string> {
     this.reminding += 1

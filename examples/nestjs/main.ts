@@ -1,5 +1,5 @@
 /**
- * NestJS with Holdfast as something to inject. Here two calls compete, as two processes would:
+ * Injects Holdfast into a NestJS service. Two calls compete, as two processes would:
  *
  *   npx tsc -p examples/nestjs --outDir examples/nestjs/dist && node examples/nestjs/dist/main.js
  */

@@ -1,7 +1,7 @@
 /**
- * Calls of an API that allows so many at a time and so many per second, for all processes together:
- * a semaphore bounds the calls under way, and `minHoldMs` keeps each permit taken for a period,
- * also when the call was shorter. Start a few:
+ * Limits the concurrency and rate of API calls across all processes. A semaphore bounds the calls
+ * in flight, and `minHoldMs` keeps each permit for a full period, even after a shorter call. Start
+ * several:
  *
  *   node examples/rate/calls.mjs redis://localhost:6379 http://127.0.0.1:8080 20
  */
@@ -21,5 +21,5 @@ const answers = await Promise.all(
     )
   }),
 )
-console.log(`${answers.filter((status) => status === 200).length} of ${count} calls answered 200`)
+console.log(`${answers.filter((status) => status === 200).length} of ${count} calls returned 200`)
 await holdfast.close()

@@ -1,7 +1,6 @@
 /**
- * Ends well on SIGTERM, as a container is told to: the step under way is finished, the lock is
- * given back, and the next in the line is let in at once instead of after the lease. Start two,
- * then stop the first:
+ * Graceful shutdown on SIGTERM: the current step finishes and the lock is released, so the next
+ * waiter does not have to wait for the lease to expire. Start two, then stop the first:
  *
  *   node examples/shutdown/worker.mjs redis://localhost:6379
  */
@@ -16,7 +15,7 @@ let stopping = false
 async function stop(signal) {
   console.log(`${signal}: finishing`)
   stopping = true
-  // A wait ends at once and leaves no place in the line behind; work that runs may end first.
+  // Waiting calls are cancelled immediately, and running work gets 25 s to finish.
   await holdfast.close({ finishMs: 25_000 })
   console.log('stopped')
 }

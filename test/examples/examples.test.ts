@@ -189,7 +189,7 @@ describe('examples/nestjs', () => {
     expect(await program.end(), program.lines.join('\n')).toBe(0)
     const said = program.lines.filter((line) => !/HoldfastWarning|--trace-warnings/.test(line))
     expect(said.slice(0, 2).sort()).toEqual([
-      'another process is at it',
+      'already in progress',
       expect.stringMatching(/^sent, fence \d+$/),
     ])
     expect(said.slice(2)).toEqual([
@@ -227,7 +227,7 @@ describe('examples/rate', () => {
     )
     for (const program of programs) {
       expect(await program.end(), program.lines.join('\n')).toBe(0)
-      expect(program.lines).toContain('5 of 5 calls answered 200')
+      expect(program.lines).toContain('5 of 5 calls returned 200')
     }
     expect(most).toBeLessThanOrEqual(4)
     expect(most).toBeGreaterThan(0)

@@ -26,15 +26,15 @@ function expectRefusal(lines: readonly string[], code: string): void {
   const [stale, later] = [fenceOf('first: holding,'), fenceOf('second: holding,')]
   expect(later, lines.join('\n')).toBeGreaterThan(stale)
   // On a slow machine, the second holder's short lease can also expire after its write.
-  const ignored = /holding|HoldfastWarning|--trace-warnings|^second: told: HOLDFAST_LEASE_LOST$/
+  const ignored = /holding|HoldfastWarning|--trace-warnings|^second: error: HOLDFAST_LEASE_LOST$/
   const told = lines.filter((line) => !ignored.test(line))
   expect(told).toEqual([
     'first is stopped',
     `second: written, fence ${later}`,
     expect.stringMatching(/^second: the \w+ says: by second$/),
-    'first is woken',
+    'first is resumed',
     `first: refused, fence ${stale} is stale`,
-    `first: told: ${code}`,
+    `first: error: ${code}`,
     expect.stringMatching(/^first: the \w+ says: by second$/),
   ])
 }
