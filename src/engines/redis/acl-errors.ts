@@ -17,6 +17,11 @@ export function withAclHint(failure: unknown, script: Script, keys: readonly str
   return new RedisFailure(kind, mayHaveRun, describeAclError(message, script, keys), cause)
 }
 
+/** Whether the ACL's key patterns refused a command. */
+export function isKeyDenied(failure: unknown): boolean {
+  return failure instanceof RedisFailure && DENIED_KEY.test(failure.message)
+}
+
 /** Prefixes an error message with the missing ACL rule, if that can be determined. */
 export function describeAclError(message: string, script: Script, keys: readonly string[]): string {
   const missing = missingRule(message, script, keys)

@@ -31,10 +31,11 @@ import { slotOfKey } from './clients/base/slots.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { transientError } from './errors.ts'
+import { FenceRetention } from './fence-retention.ts'
 import { waitForServer } from './first-connection.ts'
 import { Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import { listLocks } from './inspection.ts'
-import { createKeyCache, type LockKeys } from './keys.ts'
+import type { LockKeys } from './keys.ts'
 import { LeaseProtection } from './lease-protection.ts'
 import { registerNodeList } from './node-lists.ts'
 import { deliver, GrantChannels } from './notifications.ts'
@@ -54,7 +55,7 @@ import {
   parseTime,
   serverTimeOf,
 } from './replies.ts'
-import { Requests } from './requests.ts'
+import { Requests, type ScriptResult } from './requests.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 
@@ -97,7 +98,7 @@ export class RedisEngine implements Engine {
   readonly #trustsGrants: boolean
   readonly #grantChannels: GrantChannels
   readonly #polls = new PollBatcher((entries) => this.renew(entries))
-  readonly #keys: (name: string) => LockKeys
+  readonly #retention: FenceRetention
   #closing: Promise<void> | undefined
 
   constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
@@ -107,7 +108,7 @@ export class RedisEngine implements Engine {
       prefix: transport.keyPrefix + settings.prefix,
     }
     this.#settings = settings
-    this.#keys = createKeyCache(settings.prefix, transport.keyPrefix)
+    this.#retention = new FenceRetention(transport, settings)
     this.#requests = new Requests(transport, settings, replicas)
     this.#replicas = new ReplicaPolicy(replicas?.settings)
     this.#clocks = new ServerClocks(settings.clock)
@@ -240,8 +241,9 @@ export class RedisEngine implements Engine {
 
   /** With `lost`, reclaims that lease after data loss and never grants a new one. */
   async #acquire(claim: Claim, lost?: HeldLease): Promise<EntryStatus> {
-    const { commandTimeoutMs, fenceTtlMs, clock } = this.#settings
-    const keys = this.#keys(claim.name)
+    const { commandTimeoutMs, clock } = this.#settings
+    const retention = this.#retention
+    let keys = this.#keys(claim.name)
     let serverClock = this.#clockOf(claim.name)
     for (let resynced = false, swept = false, retries = 0; ; ) {
       const handshake = this.#ensureHandshake('acquire', claim)
@@ -257,6 +259,7 @@ export class RedisEngine implements Engine {
       const notAfterMs = serverClock.serverMs(commandTimeoutMs, sentAt)
       const channel = this.#storedChannel(claim)
       const request = this.#replicas.adjustTtl(claim)
+      const fenceTtlMs = claim.fence ? retention.uncoveredTtlMs : retention.ttlMs
       const build = (recovery?: string) =>
         scriptsFor(claim.shape).acquire(keys, request, {
           fenceTtlMs,
@@ -265,7 +268,14 @@ export class RedisEngine implements Engine {
           recovery,
         })
       const call = this.#withRecovery(claim, build, lost && (() => lost))
-      const result = await this.#requests.grant('acquire', call, claim.name)
+      let result: ScriptResult
+      try {
+        result = await this.#requests.grant('acquire', call, claim.name)
+      } catch (error) {
+        await retention.fallBack(error, keys)
+        keys = this.#keys(claim.name)
+        continue
+      }
       const { replicas, server } = result
       const reply = expandAcquireReply(result.reply, request.ttlMs)
       // After a redirection, the times in the reply are from another server's clock.
@@ -417,7 +427,9 @@ export class RedisEngine implements Engine {
       keys: this.#keys(entry.name),
       entry: this.#replicas.adjustTtl(entry),
     }))
-    const { clock, fenceTtlMs } = this.#settings
+    const { clock } = this.#settings
+    const fenceTtlMs = this.#retention.ttlMs
+    const keys = this.#keys(first.name)
     const sentAt = clock.now()
     const protection = this.#protection
     const leases = protection && entries.map((entry) => protection.leaseOf(entry))
@@ -430,7 +442,10 @@ export class RedisEngine implements Engine {
     )
     // Name the lock in errors only if the request has a single entry.
     const lock = entries.length > 1 ? undefined : first.name
-    const result = await this.#requests.grant('renew', call, lock, maxTimeoutMs)
+    const result = await this.#requests
+      .grant('renew', call, lock, maxTimeoutMs)
+      .catch((error: unknown) => this.#retention.fallBack(error, keys))
+    if (!result) return await this.#renew(entries, maxTimeoutMs, retries)
     if (result.reply[0] === 'history') {
       await this.#repeatHandshake('renew', first.name, result.server, retries)
       return await this.#renew(entries, maxTimeoutMs, retries + 1)
@@ -490,10 +505,12 @@ export class RedisEngine implements Engine {
     const handshake = this.#ensureHandshake('release', entry)
     if (handshake !== undefined) await handshake
     const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#storedChannel(entry)
-    const { clock, fenceTtlMs } = this.#settings
+    const { clock } = this.#settings
+    const fenceTtlMs = this.#retention.ttlMs
+    const keys = this.#keys(entry.name)
     const sentAt = clock.now()
     const build = (recovery?: string) =>
-      scriptsFor(entry.shape).release(this.#keys(entry.name), entry, {
+      scriptsFor(entry.shape).release(keys, entry, {
         fenceTtlMs,
         force,
         channel,
@@ -516,7 +533,8 @@ export class RedisEngine implements Engine {
     } catch (error) {
       // The lost reply may have carried a grant for a waiter in this process.
       if (channel !== undefined) this.#mailboxes.wakeLock(entry.name)
-      throw error
+      await this.#retention.fallBack(error, keys)
+      return await this.#release(entry, force, lease, retries)
     }
   }
 
@@ -621,6 +639,10 @@ export class RedisEngine implements Engine {
     this.#mailboxes.close()
     await this.#grantChannels.close()
     await this.#requests.close()
+  }
+
+  #keys(name: string): LockKeys {
+    return this.#retention.keys(name)
   }
 
   #clockOf(lock: string): ServerClock {

@@ -1,6 +1,6 @@
 import type { RecordKind } from '../../core/contract/engine.ts'
 import { bucketOf } from '../shared/bucket.ts'
-import { crc16, hashTag, SLOT_COUNT, slotOf, tagOfSlot } from './clients/base/slots.ts'
+import { crc16, hashTag, SLOT_COUNT, slotOf, slotOfKey, tagOfSlot } from './clients/base/slots.ts'
 
 /** The keys of one lock, all in the same Cluster hash slot. */
 export interface LockKeys {
@@ -13,6 +13,8 @@ export interface LockKeys {
   /** `holders` and `leases` are used by every kind except the mutex. */
   readonly holders: string
   readonly leases: string
+  /** The clock mark, which many locks share. Outside a Cluster, it may hash to another slot. */
+  readonly mark?: string | undefined
 }
 
 /** The keys that store quorum node lists. They share a hash slot. */
@@ -34,10 +36,28 @@ export function recoveryKey(prefix: string, clientPrefix: string, slot?: number)
 }
 
 /**
+ * The key of the clock mark: one per prefix or, given a lock key, one per Cluster slot. The part
+ * `history` keeps it out of the lock listings of earlier versions.
+ */
+export function clockMarkKey(prefix: string, clientPrefix: string, lock?: string): string {
+  const tag =
+    hashTag(clientPrefix + prefix) ??
+    (lock === undefined ? clientPrefix + prefix : tagOfSlot(slotOfKey(clientPrefix + lock)))
+  return `{${tag}}~history:${prefix}~clock`
+}
+
+type MarkOf = (lock: string) => string
+
+/**
  * Derives a lock's keys from its name. `clientPrefix` is added later by the client, but it affects
  * the hash slot and therefore the choice of hash tag.
  */
-export function lockKeys(prefix: string, name: string, clientPrefix: string): LockKeys {
+export function lockKeys(
+  prefix: string,
+  name: string,
+  clientPrefix: string,
+  markOf?: MarkOf,
+): LockKeys {
   const lock = prefix + name
   if (isAuxiliaryKey(lock)) {
     throw new RangeError(
@@ -50,7 +70,7 @@ export function lockKeys(prefix: string, name: string, clientPrefix: string): Lo
   // Unless the tag is the whole key, several locks may share it, so append the lock key.
   const suffix = tag === clientPrefix + lock ? '' : `:${lock}`
   const derived = (part: string) => `{${tag}}~${part}${suffix}`
-  return {
+  const keys: { -readonly [K in keyof LockKeys]: LockKeys[K] } = {
     lock,
     fence: derived('fence'),
     queue: derived('line'),
@@ -59,6 +79,8 @@ export function lockKeys(prefix: string, name: string, clientPrefix: string): Lo
     holders: derived('holders'),
     leases: derived('leases'),
   }
+  if (markOf) keys.mark = markOf(lock)
+  return keys
 }
 
 /** Must be a power of two. */
@@ -68,7 +90,11 @@ const CACHE_SIZE = 256
  * Returns `lockKeys` with a cache of recent names. Holders and waiters reuse the same keys, and a
  * freshly concatenated string costs an extra copy when it is sent.
  */
-export function createKeyCache(prefix: string, clientPrefix: string): (name: string) => LockKeys {
+export function createKeyCache(
+  prefix: string,
+  clientPrefix: string,
+  markOf?: MarkOf,
+): (name: string) => LockKeys {
   const cache: ({ readonly name: string; readonly keys: LockKeys } | undefined)[] = Array.from({
     length: CACHE_SIZE,
   })
@@ -76,7 +102,7 @@ export function createKeyCache(prefix: string, clientPrefix: string): (name: str
     const bucket = bucketOf(name, CACHE_SIZE)
     let cached = cache[bucket]
     if (cached?.name !== name) {
-      cached = { name, keys: lockKeys(prefix, name, clientPrefix) }
+      cached = { name, keys: lockKeys(prefix, name, clientPrefix, markOf) }
       cache[bucket] = cached
     }
     return cached.keys

@@ -29,9 +29,9 @@ export interface RedisOptions extends AccessOptions {
   /** Timeout for connecting: 1 to 2147483647. Default: 5000. */
   readonly connectTimeoutMs?: number | undefined
   /**
-   * How long a lock's last fencing token is stored after its last use: 1000 to 2147483647. Default:
-   * one day. Tokens still increase afterwards, unless the server's clock is set back by more than
-   * this.
+   * How long a lock's last fencing token is stored after its last use: 1000 to 2147483647. Tokens
+   * still increase afterwards, unless the server's clock is set back by more than this. Default:
+   * one day, of which a key shared by all locks covers all but five minutes if possible.
    */
   readonly fenceTtlMs?: number | undefined
   /**
@@ -62,7 +62,8 @@ export interface RedisSettings {
   readonly commandTimeoutMs: number
   /** Only if it was set explicitly. */
   readonly connectTimeoutMs?: number | undefined
-  readonly fenceTtlMs: number
+  /** Only if it was set explicitly. */
+  readonly fenceTtlMs: number | undefined
   /** `afterFailover: 'wait'`. */
   readonly waitsAfterFailover: boolean
   /** The lease TTL for which a recovery pause is reported, or 0 if unknown. */
@@ -89,7 +90,7 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
   const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
   const connectTimeoutMs =
     optionalDuration('connectTimeoutMs', options.connectTimeoutMs, 1) ?? DEFAULT_CONNECT_TIMEOUT_MS
-  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? 86_400_000
+  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000)
   if (afterFailover !== 'wait' && afterFailover !== 'grant') {
     throw new TypeError(
       `afterFailover must be 'wait' or 'grant', got ${formatValue(afterFailover)}`,

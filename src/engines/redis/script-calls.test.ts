@@ -42,17 +42,18 @@ describe('a script gets what its header names', () => {
   const keys = lockKeys('prefix:', 'name', '')
 
   it('as keys', () => {
+    const marked = { ...keys, mark: 'mark' }
     const calls = [
-      mutex.acquire(keys, claimFor('mutex'), context),
-      mutex.release(keys, claimFor('mutex'), context),
+      mutex.acquire(marked, claimFor('mutex'), context),
+      mutex.release(marked, claimFor('mutex'), context),
       mutex.renew([{ keys, entry: claimFor('mutex') }], context),
-      permits.acquire(keys, claimFor('semaphore'), context),
-      permits.release(keys, claimFor('semaphore'), context),
+      permits.acquire(marked, claimFor('semaphore'), context),
+      permits.release(marked, claimFor('semaphore'), context),
       permits.renew([{ keys, entry: claimFor('semaphore') }], context),
       { script: inspect, keys: allKeys(keys), args: [] },
     ]
     for (const { script, keys: given } of calls) {
-      expect(keys, script.name).toMatchObject(named(script.keys, given))
+      expect(marked, script.name).toMatchObject(named(script.keys, given))
     }
   })
 

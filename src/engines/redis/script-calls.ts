@@ -50,17 +50,20 @@ export interface LockScripts {
 const MUTEX: LockScripts = {
   acquire: (keys, claim, context) => ({
     script: scripts.acquire,
-    keys: mutexKeys(keys),
+    keys: withMark(mutexKeys(keys), keys),
     args: mutexAcquireArguments(claim, context),
   }),
   release: (keys, entry, context) => ({
     script: scripts.release,
-    keys: mutexKeys(keys),
+    keys: withMark(mutexKeys(keys), keys),
     args: mutexReleaseArguments(entry, context),
   }),
   renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
     script: scripts.renew,
-    keys: entries.flatMap(({ keys }) => mutexKeys(keys)),
+    keys: withMark(
+      entries.flatMap(({ keys }) => mutexKeys(keys)),
+      entries[0]?.keys,
+    ),
     args: [
       fenceTtlMs,
       channel,
@@ -74,7 +77,7 @@ const MUTEX: LockScripts = {
 const PERMITS: LockScripts = {
   acquire: (keys, claim, context) => ({
     script: scripts.acquirePermits,
-    keys: allKeys(keys),
+    keys: withMark(allKeys(keys), keys),
     args: [
       claim.identity,
       claim.ttlMs,
@@ -100,7 +103,7 @@ const PERMITS: LockScripts = {
     { fenceTtlMs, force, recovery },
   ) => ({
     script: scripts.releasePermits,
-    keys: allKeys(keys),
+    keys: withMark(allKeys(keys), keys),
     args: [
       identity,
       minHoldMs,
@@ -113,7 +116,10 @@ const PERMITS: LockScripts = {
   }),
   renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
     script: scripts.renewPermits,
-    keys: entries.flatMap(({ keys }) => allKeys(keys)),
+    keys: withMark(
+      entries.flatMap(({ keys }) => allKeys(keys)),
+      entries[0]?.keys,
+    ),
     args: [
       fenceTtlMs,
       channel,
@@ -145,6 +151,11 @@ export function allKeys(keys: LockKeys): string[] {
 
 function mutexKeys({ lock, fence, queue, alive, entries }: LockKeys): string[] {
   return [lock, fence, queue, alive, entries]
+}
+
+function withMark(list: string[], keys: LockKeys | undefined): string[] {
+  if (keys?.mark !== undefined) list.push(keys.mark)
+  return list
 }
 
 function optional(value: string | undefined): readonly string[] {

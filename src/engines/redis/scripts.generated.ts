@@ -6,11 +6,33 @@ local now_us = time[1] * 1000000 + time[2]
 local now = math.floor(now_us / 1000)
 `
 
+const clockMarkLua = `local MARK_TTL = 86400000
+local MAX_LEAD_US = 1000
+local mark_key, initial_mark, mark
+local function lowest_fence()
+if not mark then
+mark = mark_key and tonumber(redis.pcall('GET', mark_key) or 0) or 0
+initial_mark = mark
+end
+return math.max(now_us, initial_mark + 1)
+end
+local function retain_fence(fence, fence_ttl)
+if not mark_key then return fence_ttl end
+lowest_fence()
+if fence > mark and fence <= now_us + MAX_LEAD_US then
+local raised = math.max(fence, now_us)
+local reply = redis.pcall('SET', mark_key, string.format('%.0f', raised), 'PX', MARK_TTL)
+if not reply.err then mark = raised end
+end
+return fence <= mark and fence_ttl or math.max(fence_ttl, MARK_TTL)
+end
+`
+
 const issueFenceLua = `local function stored_ttls(owner_info)
 return string.match(owner_info, '^{"ms":%[(%d+),(%d+)%]')
 end
 local function issue_fence(key, identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
-local fence, expires_at, key_ttl = now_us, 0, ttl + delay
+local fence, expires_at, key_ttl = lowest_fence(), 0, ttl + delay
 if min_fence and min_fence > fence then fence = min_fence end
 if min_hold > 0 then
 expires_at = now + ttl
@@ -19,6 +41,7 @@ end
 local _, holder_fence_ttl = stored_ttls(owner_info)
 fence_ttl = tonumber(holder_fence_ttl or fence_ttl)
 if key_ttl > fence_ttl then fence_ttl = key_ttl end
+fence_ttl = retain_fence(fence, fence_ttl)
 local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, expires_at, delay) .. owner_info
 local record, last = string.format('%.0f', fence) .. grant, nil
 if redis.REDIS_VERSION_NUM then
@@ -33,6 +56,7 @@ if last.err then return nil, last end
 last = tonumber(string.match(last, '^%d+')) or 0
 if last >= fence then
 fence = last + 1
+fence_ttl = retain_fence(fence, fence_ttl)
 redis.call('SET', key, string.format('%.0f', fence) .. grant, 'PX', fence_ttl)
 end
 return fence, key_ttl
@@ -281,11 +305,16 @@ revoked = string.gsub(revoked, '!%d+:(%d+)', function(ms) return tonumber(ms) <=
 end
 return tonumber(last) or 0, revoked
 end
+local function record_ttl(lock, fence, ttl, revoked)
+if revoked ~= '' then ttl = math.max(ttl, redis.call('PTTL', lock.keys.fence)) end
+return retain_fence(fence, ttl)
+end
 local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
 local last, revoked = read_fence(lock)
-local first = math.max(last + 1, now_us, min_fence or 0)
+local first = math.max(last + 1, lowest_fence(), min_fence or 0)
 local record = string.format('%.0f', first + count - 1) .. revoked
-local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_ttl, key_ttl))
+local ttl = record_ttl(lock, first + count - 1, math.max(fence_ttl, key_ttl), revoked)
+local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', ttl)
 if reply.err then return nil, reply end
 return first
 end
@@ -419,8 +448,9 @@ end
 if fence > lease.fence then
 lease.fence = fence
 local last, revoked = read_fence(lock)
-local record = string.format('%.0f', math.max(last, fence)) .. revoked
-redis.call('SET', keys.fence, record, 'PX', math.max(fence_ttl, remaining))
+last = math.max(last, fence)
+redis.call('SET', keys.fence, string.format('%.0f', last) .. revoked,
+'PX', record_ttl(lock, last, math.max(fence_ttl, remaining), revoked))
 end
 redis.call('ZADD', keys.holders, free_at, identity)
 redis.call('HSET', keys.leases, identity, format_lease(lease))
@@ -486,6 +516,23 @@ return reclaim.fence
 end
 `
 
+const advanceMarkLua = `local function advance_mark(key, time_text)
+local last
+if redis.REDIS_VERSION_NUM then
+last = redis.pcall('SET', key, time_text, 'PX', '86400000', 'GET')
+else
+last = redis.pcall('GET', key)
+if redis.pcall('SET', key, time_text, 'PX', '86400000').err then return false end
+end
+if not last then return true end
+if last.err then return false end
+if last < time_text then return true end
+local lead_ms = math.max(0, ((tonumber(last) or 0) - time_text) / 1000)
+redis.pcall('SET', key, last, 'PX', string.format('%.0f', 86400000 + lead_ms))
+return false
+end
+`
+
 const mutexLua = `local SHAPE = 'mutex 1'
 local FOREIGN_POLL_MS = 250
 local FALLBACK_TTL = 86400000
@@ -548,7 +595,9 @@ local remaining = lease_remaining(grant, redis.call('PTTL', keys.lock))
 if remaining >= ttl and not grant.is_estimated then return remaining end
 local key_ttl = math.max(ttl + delay, grant.granted_at + min_hold - now)
 redis.call('PEXPIRE', keys.lock, key_ttl)
-local record_ttl = math.max(fence_ttl, key_ttl)
+local _, stored_ttl = stored_ttls(grant.owner_info)
+local record_ttl =
+retain_fence(grant.fence, math.max(fence_ttl, key_ttl, tonumber(stored_ttl or 0)))
 if grant.expires_at > 0 then
 local text = redis.call('GET', keys.fence)
 local prefix, suffix = string.match(text, '^(%d+ %S+ %d+ )%d+( .*)$')
@@ -616,6 +665,7 @@ end
 `
 
 const renewAllLua = `local function renew_all(key_count, arg_count, renew)
+if #KEYS % key_count == 1 then mark_key = KEYS[#KEYS] end
 local reply = { now_us }
 for i = 1, #KEYS / key_count do
 local offset = arg_count * (i - 1) + 3
@@ -636,10 +686,11 @@ end
 /** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: '675fe2139931b656d6842cef34e043f69fc6c765',
-  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
+  sha1: 'a167bd67857929cd996dd19c59dc603680835e9f',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}mark_key = KEYS[8]
+local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
 local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
 local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
 local entry = parse_entry(table.concat(record, ' '))
@@ -709,10 +760,10 @@ return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holde
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: 'cca626273b3a54acbc67e7ed7d3fa05c6b55cb4e',
-  keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
+  sha1: '554f17f6e9489c0d398cd9a8d3774f133b3f10b9',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
-  source: `${nowLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
+  source: `${nowLua}${advanceMarkLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
 local now_text = time[1] .. string.sub('00000' .. time[2], -6)
 local min_text = ARGV[8] or ''
 local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
@@ -721,7 +772,9 @@ if ARGV[10] and ARGV[9] == '0' then
 local info = redis.pcall('INFO', 'replication')
 is_plain = type(info) == 'string' and string.find(info, 'master_replid:' .. ARGV[10], 1, true)
 end
-if is_free and is_plain and #min_text <= #now_text then
+if is_free and is_plain and #min_text <= #now_text
+and (not KEYS[6] or advance_mark(KEYS[6], now_text))
+then
 local fence = now_text
 if #min_text == #fence and min_text > fence then fence = min_text end
 local granted_at = string.sub(now_text, 1, -4)
@@ -769,7 +822,8 @@ return { 'waiting', 0, remaining < 0 and 250 or remaining + 1,
 now_us, now_us, holder, 1, holder_info }
 end
 end
-${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if replid_changed(ARGV[10]) then return { 'history' } end
+${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}mark_key = KEYS[6]
+if replid_changed(ARGV[10]) then return { 'history' } end
 local identity, ttl, fence_ttl = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
 local min_fence, min_hold = tonumber(min_text) or 0, tonumber(ARGV[9] or 0)
 local delay, owner_info = string.match(ARGV[6], '^(%d+) (.*)$')
@@ -1011,10 +1065,10 @@ blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: 'c0dc9e21fb808a4447b7fcc48a72c444f896d276',
+  sha1: 'd03aff69f472acd20c171dc6f68d6456cabc9499',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
 local value = redis.pcall('GET', keys.lock)
 if type(value) == 'table' then return { 'occupied', redis.call('TYPE', keys.lock).ok } end
 local function mutex_holder()
@@ -1137,10 +1191,11 @@ return { now, redis.call('HGET', KEYS[1], 'value') or nil }
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: 'e07b94c05c9dfaf6c0899a59b5c436180ac7a490',
-  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
+  sha1: '3c10fe9a9f039f20259cf106ad1b0e389d9969bc',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
   args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}if replid_changed(ARGV[7]) then return { 'history' } end
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}mark_key = KEYS[8]
+if replid_changed(ARGV[7]) then return { 'history' } end
 local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
 local force = ARGV[4] == '1'
 local keys = keys_at(1, 7)
@@ -1216,8 +1271,8 @@ return { found and 1 or 0, now_us }
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: '302899582a093d503d1525a3479db9fb442a3e7e',
-  keys: ['lock', 'fence', 'queue', 'alive', 'entries'],
+  sha1: 'b0fc8151c6c5482590fdfa5130e3ad547c118ed7',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
@@ -1228,7 +1283,7 @@ if redis.call('EXISTS', KEYS[3]) == 0 then
 redis.call('DEL', KEYS[1])
 return 1
 end
-local function fast_handoff()
+${advanceMarkLua}local function fast_handoff()
 local info = ARGV[7] and redis.call('INFO', 'replication')
 if info and not string.find(info, 'master_replid:' .. ARGV[7], 1, true) then return nil end
 local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
@@ -1253,6 +1308,7 @@ end
 local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
 local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
 if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
+if KEYS[6] and not advance_mark(KEYS[6], fence) then return nil end
 local last
 if redis.REDIS_VERSION_NUM then
 last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
@@ -1261,6 +1317,7 @@ last = redis.call('GET', KEYS[2])
 redis.call('SET', KEYS[2], fence .. grant, 'PX', fence_ttl)
 end
 if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
+if KEYS[6] then fence_ttl = math.max(tonumber(fence_ttl), 86400000) end
 if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
 return nil
 end
@@ -1280,7 +1337,8 @@ end
 local ok, now_us, message = pcall(fast_handoff)
 if ok and now_us then return { 1, now_us, message } end
 end
-${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}if replid_changed(ARGV[7]) then return { 'history' } end
+${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}mark_key = KEYS[6]
+if replid_changed(ARGV[7]) then return { 'history' } end
 local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV[2])
 local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
 local no_cooldown = force or min_hold == 0 and (ARGV[5] or '0') == '0'
@@ -1338,10 +1396,10 @@ return { found and 1 or 0, now_us }
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: '499566831a4c1f38979b4bacaa4c56cc9a01e957',
+  sha1: 'f87268eaeb8155924481ea4446639ba155a9d677',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
   args: ['fence_ttl_ms', 'channel', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
 local function renew_entry(lock, identity, ttl, wait_ttl, fence)
 local keys = lock.keys
 local lease = find_lease(lock, identity)
@@ -1377,7 +1435,7 @@ local status = renew_entry(lock, identity, ttl, wait_ttl, tonumber(ARGV[base + 3
 save_lock(lock)
 return status
 end
-${renewAllLua}if replid_changed(ARGV[#KEYS / 7 * 5 + 3]) then return { 'history' } end
+${renewAllLua}if replid_changed(ARGV[math.floor(#KEYS / 7) * 5 + 3]) then return { 'history' } end
 return renew_all(7, 5, renew)
 `,
 }
@@ -1385,14 +1443,15 @@ return renew_all(7, 5, renew)
 /** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: 'b27afaa14f85e4517f7597e2db7945c338aabc7d',
+  sha1: '4dfe063e2899646fe2efaf364b28dbcdbc13b527',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
   args: ['fence_ttl_ms', 'channel', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
 local function raise_fence(keys, grant, fence)
 if fence <= grant.fence then return grant.fence end
 local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'KEEPTTL')
+local ttl = retain_fence(fence, math.max(fence_ttl, redis.call('PTTL', keys.fence)))
+redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'PX', ttl)
 return fence
 end
 local function renew(base, keys)
@@ -1430,7 +1489,7 @@ poll_ms = next_poll_ms(keys, current_grant)
 end
 return { 'waiting', ahead, poll_ms, ticket, pause_ms(not holder) }
 end
-${renewAllLua}if replid_changed(ARGV[#KEYS / 5 * 6 + 3]) then return { 'history' } end
+${renewAllLua}if replid_changed(ARGV[math.floor(#KEYS / 5) * 6 + 3]) then return { 'history' } end
 return renew_all(5, 6, renew)
 `,
 }
@@ -1438,10 +1497,10 @@ return renew_all(5, 6, renew)
 /** Replaces a record if the caller holds the mutex. */
 export const writeRecord: Script = {
   name: 'write-record',
-  sha1: '31f9a88169e311b17965a4e96be4e206473d6d9b',
+  sha1: 'cf23d5f27752e1a6e998ad1d04696c83ade7e1f1',
   keys: ['lock', 'fence', 'record'],
   args: ['identity', 'sequence', 'keep_ms', 'report_replid', 'value'],
-  source: `${nowLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local record, identity, sequence = KEYS[3], ARGV[1], ARGV[2]
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local record, identity, sequence = KEYS[3], ARGV[1], ARGV[2]
 redis.call('HDEL', record, '')
 local stored = redis.call('HMGET', record, 'identity', 'sequence')
 if stored[1] == identity and tonumber(stored[2]) >= tonumber(sequence) then

@@ -62,7 +62,7 @@ describeServers('the demo', (name) => {
     async expectNothingLeft() {
       const keys = (await server.cli('keys', '*')).split('\n').filter(Boolean)
       for (const key of keys) {
-        expect(key).toMatch(/~fence$/)
+        expect(key).toMatch(/~(fence|clock)$/)
         expect(Number(await server.cli('pttl', key))).toBeGreaterThan(0)
       }
     },

@@ -183,7 +183,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     expect(run.events.at(-1)).toMatchObject({ type: 'summary', interrupted: true, ok: false })
     expect(run.events.map(({ type }) => type)).toContain('released')
     const keys = (await server.cli('keys', '*')).split('\n').filter(Boolean)
-    expect(keys.filter((key) => !key.endsWith('~fence'))).toEqual([])
+    expect(keys.filter((key) => !/~(fence|clock)$/.test(key))).toEqual([])
   })
 
   it.each(['SIGINT', 'SIGKILL'] as const)('by %s ends its own server', async (signal) => {

@@ -44,7 +44,7 @@ describeServers('a diagnosis', (name) => {
     await own.close()
     client.disconnect()
     const keys = (await server.cli('keys', '*')).split('\n').filter(Boolean)
-    expect(keys.filter((key) => !key.endsWith('~fence'))).toEqual([])
+    expect(keys.filter((key) => !/~(fence|clock)$/.test(key))).toEqual([])
   })
 
   it('tells of evicted keys, memory, connections and persistence', async () => {

@@ -383,7 +383,7 @@ describe.each([
       { name: 1 },
     )
     await untouched().catch(async () => {
-      expect(await server.cli('keys', '*')).toBe('{holdfast:m}~fence')
+      expect(await server.cli('keys', '*holdfast:m*')).toBe('{holdfast:m}~fence')
     })
   })
 })

@@ -203,7 +203,7 @@ describeOnce('keys of waiters that vanished', () => {
     waiting.catch(() => {})
     await until(async () => (await own.inspect('m'))?.waiting === 1, { what: 'the waiter' })
     const keys = (await server.cli('keys', '*')).split('\n')
-    expect(keys.length).toBe(5)
+    expect(keys.length).toBe(6)
     for (const key of keys) expect(Number(await server.call('pttl', key))).toBeGreaterThan(0)
     await own.close()
   })

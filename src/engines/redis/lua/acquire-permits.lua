@@ -1,11 +1,12 @@
 -- Acquires permits, or queues for them.
--- KEYS: lock, fence, queue, alive, entries, holders, leases
+-- KEYS: lock, fence, queue, alive, entries, holders, leases, mark
 -- ARGV: identity, ttl_ms, grant_ttl_ms, wait_ttl_ms, lock_delay_ms, min_hold_ms, fence_ttl_ms,
 --   not_after_ms, wait, ticket, channel, owner_info, min_fence, shape, permits, recovery
 -- `recovery` is optional: see includes/recovery.lua.
 -- Returns the replies of acquire.lua, or:
 --   again, now us    (more leases have expired than one call may remove)
 -- @include reclaim-permits
+mark_key = KEYS[8]
 
 local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
 local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'

@@ -1,5 +1,5 @@
 -- Acquires a mutex, or queues for it.
--- KEYS: lock, fence, queue, alive, entries
+-- KEYS: lock, fence, queue, alive, entries, mark
 -- ARGV: identity, not_after_ms, ttl_ms, key_ttl_ms, fence_ttl_ms, delay_and_owner, wait_options,
 --   min_fence, min_hold_ms, recovery
 --
@@ -19,6 +19,7 @@
 --   history                  (the replication ID changed since the handshake)
 -- `pause ms` is present only if a recovery pause prevents the grant.
 -- @include now
+-- @include advance-mark
 
 -- The caller has timed out and would never release this grant.
 if now > tonumber(ARGV[2]) then return { 'late', now_us } end
@@ -37,12 +38,14 @@ if ARGV[10] and ARGV[9] == '0' then
   local info = redis.pcall('INFO', 'replication')
   is_plain = type(info) == 'string' and string.find(info, 'master_replid:' .. ARGV[10], 1, true)
 end
-if is_free and is_plain and #min_text <= #now_text then
+if is_free and is_plain and #min_text <= #now_text
+  and (not KEYS[6] or advance_mark(KEYS[6], now_text))
+then
   local fence = now_text
   if #min_text == #fence and min_text > fence then fence = min_text end
   local granted_at = string.sub(now_text, 1, -4)
   local record = fence .. ' ' .. ARGV[1] .. ' ' .. granted_at .. ' 0 ' .. ARGV[6]
-  -- As the first write, this fails on OOM before anything changes.
+  -- On OOM, this fails before the lock changes.
   local last
   if redis.REDIS_VERSION_NUM then
     last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
@@ -95,6 +98,7 @@ if grant_ttl and not is_free and is_plain then
 end
 
 -- @include mutex
+mark_key = KEYS[6]
 
 if replid_changed(ARGV[10]) then return { 'history' } end
 

@@ -1,11 +1,12 @@
 -- Releases permits or leaves the queue, and grants to the next waiters.
--- KEYS: lock, fence, queue, alive, entries, holders, leases
+-- KEYS: lock, fence, queue, alive, entries, holders, leases, mark
 -- ARGV: identity, min_hold_ms, fence_ttl_ms, force, shape, fence, recovery, permits
 -- With force, an empty identity ends cooldowns: all if `fence` is 0, or else the one with that
 -- token.
 -- `recovery` and `permits` are optional: see includes/recovery.lua.
 -- Returns found (1 or 0) and now us, or `history` if the replication ID changed.
 -- @include reclaim-permits
+mark_key = KEYS[8]
 
 if replid_changed(ARGV[7]) then return { 'history' } end
 

@@ -1,5 +1,5 @@
 -- Releases a mutex or leaves its queue, and grants to the next waiter.
--- KEYS: lock, fence, queue, alive, entries
+-- KEYS: lock, fence, queue, alive, entries, mark
 -- ARGV: identity, fence_ttl_ms, force, min_hold_ms, lock_delay_ms, fence, recovery
 -- With force, an empty identity ends a cooldown, if `fence` is 0 or matches its token.
 -- `recovery` is optional: see includes/recovery.lua.
@@ -24,6 +24,7 @@ if holder == identity and is_plain then
     redis.call('DEL', KEYS[1])
     return 1
   end
+  -- @include advance-mark
   -- Fast path for the common handoff: an inlined `advance`. Returns the time, and the message if it
   -- belongs in the reply. Returns nil to fall back, having at most used up a fencing token.
   -- test/engines/redis/handoff.test.ts and test/engines/model/redis.test.ts compare the two paths.
@@ -57,7 +58,8 @@ if holder == identity and is_plain then
     -- Mirrors `issue_fence`.
     local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
     if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
-    -- As the first write, this fails on OOM before anything changes.
+    if KEYS[6] and not advance_mark(KEYS[6], fence) then return nil end
+    -- On OOM, this fails before the lock changes.
     local last
     if redis.REDIS_VERSION_NUM then
       last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
@@ -67,6 +69,7 @@ if holder == identity and is_plain then
     end
     if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
       -- The clock went backwards or the token was raised. Undo, and use the general path.
+      if KEYS[6] then fence_ttl = math.max(tonumber(fence_ttl), MARK_TTL) end
       if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
       return nil
     end
@@ -91,6 +94,7 @@ if holder == identity and is_plain then
 end
 
 -- @include mutex
+mark_key = KEYS[6]
 
 if replid_changed(ARGV[7]) then return { 'history' } end
 

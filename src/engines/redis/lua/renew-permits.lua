@@ -47,5 +47,5 @@ local function renew(base, keys)
 end
 
 -- @include renew-all
-if replid_changed(ARGV[#KEYS / 7 * 5 + 3]) then return { 'history' } end
+if replid_changed(ARGV[math.floor(#KEYS / 7) * 5 + 3]) then return { 'history' } end
 return renew_all(7, 5, renew)

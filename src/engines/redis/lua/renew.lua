@@ -16,7 +16,8 @@ local fence_ttl = tonumber(ARGV[1])
 local function raise_fence(keys, grant, fence)
   if fence <= grant.fence then return grant.fence end
   local suffix = string.match(redis.call('GET', keys.fence), '^%d+( .*)$')
-  redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'KEEPTTL')
+  local ttl = retain_fence(fence, math.max(fence_ttl, redis.call('PTTL', keys.fence)))
+  redis.call('SET', keys.fence, string.format('%.0f', fence) .. suffix, 'PX', ttl)
   return fence
 end
 
@@ -60,5 +61,5 @@ local function renew(base, keys)
 end
 
 -- @include renew-all
-if replid_changed(ARGV[#KEYS / 5 * 6 + 3]) then return { 'history' } end
+if replid_changed(ARGV[math.floor(#KEYS / 5) * 6 + 3]) then return { 'history' } end
 return renew_all(5, 6, renew)

@@ -13,18 +13,19 @@ export function slotOfKey(key: string): number {
   return slotOf(hashTag(key) ?? key)
 }
 
-const tags = new Map<number, string>()
+/** By slot: one more than the lowest number whose base-36 form hashes to it, or 0 if not found. */
+let tags: Uint32Array | undefined
+let searched = 0
 
-/** A short, deterministic hash tag for `slot`. Cached, because it is found by brute force. */
+/** A short, deterministic hash tag for `slot`. All slots share one brute-force search. */
 export function tagOfSlot(slot: number): string {
-  const cached = tags.get(slot)
-  if (cached !== undefined) return cached
-  for (let number = 0; ; number++) {
-    const text = number.toString(36)
-    if (slotOf(text) !== slot) continue
-    tags.set(slot, text)
-    return text
+  tags ??= new Uint32Array(SLOT_COUNT)
+  while (tags[slot] === 0) {
+    const found = slotOf(searched.toString(36))
+    searched += 1
+    tags[found] ||= searched
   }
+  return ((tags[slot] as number) - 1).toString(36)
 }
 
 /** Redis Cluster specification, "Key distribution model". */
@@ -35,8 +36,10 @@ export function slotOf(text: string): number {
 /** CRC-16/XMODEM of the UTF-8 bytes. Pass an earlier result as `initial` to continue from it. */
 export function crc16(text: string, initial = 0): number {
   let crc = initial
-  for (const byte of new TextEncoder().encode(text)) {
-    crc ^= byte << 8
+  // Encoding costs more than hashing, and ASCII needs none.
+  const bytes = /^[ -~]*$/.test(text) ? undefined : new TextEncoder().encode(text)
+  for (let index = 0; index < (bytes ?? text).length; index++) {
+    crc ^= (bytes?.[index] ?? text.charCodeAt(index)) << 8
     for (let bit = 0; bit < 8; bit++) {
       crc = crc & 0x80_00 ? ((crc << 1) ^ 0x10_21) & 0xff_ff : (crc << 1) & 0xff_ff
     }

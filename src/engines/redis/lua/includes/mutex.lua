@@ -93,7 +93,10 @@ local function extend(keys, fence_ttl, grant, ttl, delay, min_hold)
   if remaining >= ttl and not grant.is_estimated then return remaining end
   local key_ttl = math.max(ttl + delay, grant.granted_at + min_hold - now)
   redis.call('PEXPIRE', keys.lock, key_ttl)
-  local record_ttl = math.max(fence_ttl, key_ttl)
+  -- Another process may extend an owned lock, and `recover_ttl` relies on the stored TTL.
+  local _, stored_ttl = stored_ttls(grant.owner_info)
+  local record_ttl =
+    retain_fence(grant.fence, math.max(fence_ttl, key_ttl, tonumber(stored_ttl or 0)))
   if grant.expires_at > 0 then
     -- With a minimum hold, the expiry does not follow from the key's TTL and is stored.
     local text = redis.call('GET', keys.fence)

@@ -133,13 +133,20 @@ local function read_fence(lock)
   return tonumber(last) or 0, revoked
 end
 
+-- The TTL for the fence key. It is not shortened while it lists revoked leases.
+local function record_ttl(lock, fence, ttl, revoked)
+  if revoked ~= '' then ttl = math.max(ttl, redis.call('PTTL', lock.keys.fence)) end
+  return retain_fence(fence, ttl)
+end
+
 -- Reserves `count` consecutive fencing tokens of at least `min_fence`. Returns the first, or nil
 -- and an error reply. As the first write of a grant, it fails on OOM before anything changes.
 local function issue_fences(lock, count, key_ttl, fence_ttl, min_fence)
   local last, revoked = read_fence(lock)
-  local first = math.max(last + 1, now_us, min_fence or 0)
+  local first = math.max(last + 1, lowest_fence(), min_fence or 0)
   local record = string.format('%.0f', first + count - 1) .. revoked
-  local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', math.max(fence_ttl, key_ttl))
+  local ttl = record_ttl(lock, first + count - 1, math.max(fence_ttl, key_ttl), revoked)
+  local reply = redis.pcall('SET', lock.keys.fence, record, 'PX', ttl)
   if reply.err then return nil, reply end
   return first
 end
@@ -295,8 +302,9 @@ local function extend(lock, identity, lease, ttl, fence_ttl, fence)
   if fence > lease.fence then
     lease.fence = fence
     local last, revoked = read_fence(lock)
-    local record = string.format('%.0f', math.max(last, fence)) .. revoked
-    redis.call('SET', keys.fence, record, 'PX', math.max(fence_ttl, remaining))
+    last = math.max(last, fence)
+    redis.call('SET', keys.fence, string.format('%.0f', last) .. revoked,
+      'PX', record_ttl(lock, last, math.max(fence_ttl, remaining), revoked))
   end
   redis.call('ZADD', keys.holders, free_at, identity)
   redis.call('HSET', keys.leases, identity, format_lease(lease))

@@ -1,6 +1,7 @@
 -- Calls `renew` for every entry in the request. Each entry has `key_count` KEYS and `arg_count`
--- ARGV, after the two shared ones.
+-- ARGV, after the two shared ones. A key that is left over is the clock mark.
 local function renew_all(key_count, arg_count, renew)
+  if #KEYS % key_count == 1 then mark_key = KEYS[#KEYS] end
   local reply = { now_us }
   for i = 1, #KEYS / key_count do
     local offset = arg_count * (i - 1) + 3

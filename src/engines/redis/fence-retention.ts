@@ -1,0 +1,76 @@
+import { EngineError } from '../../core/contract/errors.ts'
+import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
+import { isKeyDenied } from './acl-errors.ts'
+import { RedisFailure, type Transport } from './clients/base/transport.ts'
+import { clockMarkKey, createKeyCache, type LockKeys } from './keys.ts'
+import type { RedisSettings } from './options.ts'
+
+const DAY_MS = 86_400_000
+
+/** How clustered services and proxies refuse a script whose keys are on different shards. */
+const CROSS_SHARD = /CROSSSLOT|same (hash )?(slot|shard|node|server)|cross[- ](slot|shard)/i
+
+/**
+ * Decides how long fence keys outlive their locks, and which clock mark covers them afterwards. See
+ * lua/includes/clock-mark.lua.
+ */
+export class FenceRetention {
+  /** A lock's keys, with its clock mark if one is in use. */
+  keys: (name: string) => LockKeys
+  ttlMs: number
+  /** The TTL for a proposed token, which is ahead of the clock and so of the mark. */
+  readonly uncoveredTtlMs: number
+  /** Why the default TTL is a day, if it is. */
+  reason: 'failover' | 'shards' | 'permission' | undefined
+  readonly #transport: Transport
+  readonly #settings: RedisSettings
+  #usesMark: boolean
+  #permissionCheck: Promise<void> | undefined
+
+  constructor(transport: Transport, settings: RedisSettings) {
+    const { prefix, fenceTtlMs, waitsAfterFailover } = settings
+    const { keyPrefix, topology } = transport
+    this.#transport = transport
+    this.#settings = settings
+    this.uncoveredTtlMs = fenceTtlMs ?? DAY_MS
+    // Only a lock's own fence key shows that a lost lease was superseded and cannot be reclaimed.
+    this.reason = waitsAfterFailover ? 'failover' : undefined
+    this.ttlMs = fenceTtlMs ?? (waitsAfterFailover ? DAY_MS : DEFAULT_FENCE_TTL_MS)
+    // The mark stores tokens for a day, which a shorter explicit TTL rules out.
+    this.#usesMark = this.uncoveredTtlMs >= DAY_MS
+    const shared = clockMarkKey(prefix, keyPrefix)
+    const markOf = (lock: string) =>
+      topology === 'cluster' ? clockMarkKey(prefix, keyPrefix, lock) : shared
+    this.keys = createKeyCache(prefix, keyPrefix, this.#usesMark ? markOf : undefined)
+  }
+
+  /**
+   * Stops using the mark if the server refused a call with these keys because of it. The caller
+   * then retries. Rethrows any other error.
+   */
+  async fallBack(error: unknown, { mark }: LockKeys): Promise<void> {
+    const failure = error instanceof EngineError ? error.cause : undefined
+    if (mark === undefined || !(failure instanceof RedisFailure)) throw error
+    if (CROSS_SHARD.test(failure.message)) this.#dropMark('shards')
+    else if (isKeyDenied(failure)) await (this.#permissionCheck ??= this.#checkPermission(mark))
+    else throw error
+    if (this.#usesMark) throw error
+  }
+
+  /** The server does not always say which key it denied. */
+  async #checkPermission(key: string): Promise<void> {
+    const routing = { key, timeoutMs: this.#settings.commandTimeoutMs }
+    await this.#transport.command('eval', ['return 1', 1, key], routing).catch((error: unknown) => {
+      if (isKeyDenied(error)) this.#dropMark('permission')
+    })
+    this.#permissionCheck = undefined
+  }
+
+  #dropMark(reason: 'shards' | 'permission'): void {
+    if (!this.#usesMark) return
+    this.#usesMark = false
+    this.reason ??= reason
+    this.ttlMs = this.uncoveredTtlMs
+    this.keys = createKeyCache(this.#settings.prefix, this.#transport.keyPrefix)
+  }
+}
