@@ -50,7 +50,7 @@ const ADVICE: Readonly<Record<UrlEngineName, AdviceByOption>> = {
     prefix: USE_NAMESPACE,
     commandTimeoutMs: undefined,
     connectTimeoutMs: undefined,
-    fenceTtlMs: 'Remove it: this engine always stores fencing tokens for one day.',
+    fenceTtlMs: 'Remove it: this engine keeps fencing tokens increasing without it.',
     replicas: BUILT_IN,
     afterFailover: BUILT_IN,
     username: IN_URL,

@@ -34,7 +34,7 @@ const EXTENDED = [
   'test/connect/**',
   'test/engines/redis/topologies/**',
   'test/engines/contract/{redis,postgres}-*',
-  'test/{engines/redis/older-servers,guarantees/polling-order}.test.ts',
+  'test/{engines/redis/older-servers,engines/redis/retention,guarantees/polling-order}.test.ts',
   'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
   'test/cli/{recovery,replicas,switch}.test.ts',
   // Fault injection

@@ -191,14 +191,26 @@ describe('the store', () => {
     const store = new MemoryStore({ clock, nowMicros: () => calendarMicros })
     const a = memory({ store })
     engines.push(a)
-    for (let order = 0; order < 10_500; order++) {
+    for (let order = 0; order < 1500; order++) {
       const asked = queueEntry(`order ${order}`)
       await join(a, asked)
       await a.release(asked)
       if (order === 0) calendarMicros = 5_000_000
     }
-    expect(store.size.fences).toBeLessThanOrEqual(10_001)
+    expect(store.size.fences).toBeLessThanOrEqual(1000)
     expect(await join(a, queueEntry('order 0'))).toMatchObject({ fence: 9_000_001 })
+  })
+
+  it.each([
+    [undefined, 1000],
+    [60_000, 1500],
+  ])('with keepFenceMs %s, keeps %i tokens of locks released together', async (keepMs, fences) => {
+    const { store, process } = world(keepMs)
+    const engine = process()
+    const entries = Array.from({ length: 1500 }, (_, id) => queueEntry(`order:${id}`))
+    for (const entry of entries) await join(engine, entry)
+    for (const entry of entries) await engine.release(entry)
+    expect(store.size).toEqual({ locks: 0, fences })
   })
 
   it('forgets leases that nobody ended and nobody looks at', async () => {

@@ -13,6 +13,7 @@ import { ShapeError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
 import { programClock, wallMicros } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
+import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import type { QueueStatus } from '../shared/queue-status.ts'
 import { NodeListRegistry } from './node-lists.ts'
 import { LockQueue, type QueueContext, type QueueNotification } from './queue.ts'
@@ -29,7 +30,7 @@ export interface MemoryStoreOptions {
   readonly clock?: Clock | undefined
   /** Wall-clock microseconds, the lower bound for fencing tokens. Default: the system time. */
   readonly nowMicros?: (() => number) | undefined
-  /** How long an unused lock keeps its own fencing counter. Default: one day. */
+  /** How long an unused lock keeps its own fencing counter. Default: five minutes. */
   readonly keepFenceMs?: number | undefined
 }
 
@@ -58,10 +59,10 @@ interface LastFence {
   readonly idleSince: number
 }
 
-const DAY_MS = 86_400_000
-
 /** Bounds memory in programs that use a new lock name for every job. */
 const MAX_LAST_FENCES = 10_000
+/** Lower, because the store has no timer that would remove them from an idle process. */
+const DEFAULT_LAST_FENCES = 1000
 
 let storeCount = 0
 
@@ -83,6 +84,7 @@ export class MemoryStore {
   readonly nodeLists: NodeListRegistry
   readonly #nowMicros: () => number
   readonly #keepFenceMs: number
+  readonly #maxLastFences: number
   readonly #locks = new Map<string, StoredLock>()
   /** The last fencing tokens of unused locks, oldest first. */
   readonly #lastFences = new Map<string, LastFence>()
@@ -96,7 +98,8 @@ export class MemoryStore {
     this.clock = options.clock ?? programClock
     this.nodeLists = new NodeListRegistry(this.clock)
     this.#nowMicros = options.nowMicros ?? wallMicros
-    this.#keepFenceMs = options.keepFenceMs ?? DAY_MS
+    this.#keepFenceMs = options.keepFenceMs ?? DEFAULT_FENCE_TTL_MS
+    this.#maxLastFences = options.keepFenceMs === undefined ? DEFAULT_LAST_FENCES : MAX_LAST_FENCES
   }
 
   /** The current lower bound for fencing tokens. */
@@ -223,6 +226,7 @@ export class MemoryStore {
     // Deleting first moves the name to the end of the map.
     this.#lastFences.delete(name)
     this.#lastFences.set(name, { fence: queue.lastFence, idleSince: this.clock.now() })
+    if (this.#lastFences.size > this.#maxLastFences) this.#evictOldestFence(this.clock.now())
   }
 
   /**
@@ -246,7 +250,8 @@ export class MemoryStore {
     const oldest = this.#lastFences.entries().next()
     if (oldest.done === true) return
     const [name, { fence, idleSince }] = oldest.value
-    if (nowMs - idleSince <= this.#keepFenceMs && this.#lastFences.size <= MAX_LAST_FENCES) return
+    if (nowMs - idleSince <= this.#keepFenceMs && this.#lastFences.size <= this.#maxLastFences)
+      return
     this.#lastFences.delete(name)
     this.#maxEvictedFence = Math.max(this.#maxEvictedFence, fence)
   }

@@ -23,6 +23,7 @@ import { systemClock } from '../../system/clock.ts'
 import { ProcessRef } from '../../system/process-ref.ts'
 import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
+import type { Pruner } from '../shared/pruner.ts'
 import { ServerClock } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { diagnoseServer } from './diagnosis.ts'
@@ -47,6 +48,7 @@ import {
   FIELD_SEPARATOR,
   splitReplies,
 } from './protocol.ts'
+import { createPruner } from './pruning.ts'
 import { PostgresRecords } from './records.ts'
 import { endRecovery, readRecovery } from './recovery.ts'
 import { RequestLimiter } from './request-limiter.ts'
@@ -82,6 +84,7 @@ export class PostgresEngine implements Engine {
   readonly records: Records
   readonly #settings: PostgresSettings
   readonly #executor: Executor
+  readonly #pruner: Pruner<string>
   readonly #notifications: Notifications
   readonly #serverClock: ServerClock
   readonly #limiter = new RequestLimiter()
@@ -99,6 +102,7 @@ export class PostgresEngine implements Engine {
     this.storageLocation = settings.address === undefined ? {} : { address: settings.address }
     this.#settings = settings
     this.#executor = new Executor(settings)
+    this.#pruner = createPruner(this.#executor, clock)
     this.#notifications = new Notifications(this.#mailboxes, this.#executor, clock, listener)
     this.#serverClock = new ServerClock(clock)
     this.records = new PostgresRecords(this.#executor, (...request) => this.#limit(...request))
@@ -131,6 +135,7 @@ export class PostgresEngine implements Engine {
   }
 
   async acquire(claim: Claim): Promise<EntryStatus> {
+    this.#pruner.noteUse(claim.name)
     if (claim.wait) this.#mailboxes.track(claim)
     const task = { operation: 'acquire', lock: claim.name }
     const pending = this.#limit(task, () => this.#acquire(claim, task))
@@ -301,6 +306,7 @@ export class PostgresEngine implements Engine {
   }
 
   async release(entry: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
+    this.#pruner.noteUse(entry.name)
     this.#mailboxes.markReleased(entry)
     const request = encodeRelease(entry, force)
     const task = { operation: 'release', lock: entry.name }
@@ -371,6 +377,7 @@ export class PostgresEngine implements Engine {
 
   async close(): Promise<void> {
     this.#closed = true
+    this.#pruner.close()
     this.#mailboxes.close()
     this.#processRef.clear()
     this.#limiter.rejectQueued()

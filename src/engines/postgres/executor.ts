@@ -52,6 +52,7 @@ type FunctionName =
   | 'heard'
   | 'time'
   | 'recovery'
+  | 'prune'
   | 'read_record'
   | 'write_record'
   | 'list_records'

@@ -424,34 +424,15 @@ RETURNS void
 LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off AS $forget$
 DECLARE
-  cutoff_us bigint := now_us - 86400000000;
-  scanned int;
-  last_name text;
-  names text[];
+  last_name text := holdfast.prune_page_1(s.patrolled, a_name, now_us);
 BEGIN
-  SELECT count(*), max(name), array_agg(name) FILTER (WHERE used_us < cutoff_us AND name <> a_name)
-    INTO scanned, last_name, names
-    FROM (SELECT name, used_us FROM holdfast.lock WHERE name > s.patrolled
-      ORDER BY name LIMIT 500) page;
-  UPDATE holdfast.state SET patrolled = CASE WHEN scanned < 500 THEN '' ELSE last_name END,
-    fresh_until_us = CASE WHEN scanned < 500 THEN s.used_until_us
+  UPDATE holdfast.state SET patrolled = last_name,
+    fresh_until_us = CASE last_name WHEN '' THEN s.used_until_us
       ELSE least(s.used_until_us, now_us + 250000) END WHERE id = 1;
   DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
     WHERE greatest(ends_us, hold_until_us) < s.used_until_us - 60000000
     FOR UPDATE SKIP LOCKED));
   PERFORM holdfast.sweep_records_1(least(now_us, s.used_until_us - 60000000));
-  IF names IS NULL THEN RETURN; END IF;
-  names := ARRAY(SELECT name FROM holdfast.lock k WHERE name = ANY (names) AND used_us < cutoff_us
-    AND (taken = 0 OR greatest(ends_us + delay_us, granted_us + min_hold_us) < cutoff_us
-      AND NOT holdfast.guarded_1(holder))
-    AND NOT EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = k.name AND ends_us >= cutoff_us)
-    AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = k.name
-      AND (greatest(ends_us + delay_us, granted_us + min_hold_us) >= cutoff_us
-        OR holdfast.guarded_1(identity)))
-    FOR UPDATE SKIP LOCKED);
-  DELETE FROM holdfast.lock WHERE name = ANY (names);
-  DELETE FROM holdfast.holder WHERE lock = ANY (names);
-  DELETE FROM holdfast.waiter WHERE lock = ANY (names);
 END $forget$;
 
 CREATE OR REPLACE FUNCTION holdfast.free_1(identity text, free_us bigint, t bigint) RETURNS bigint
@@ -838,6 +819,55 @@ EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
   RETURN NULL;
 END $promoted$;
 
+CREATE OR REPLACE FUNCTION holdfast.prune_page_1(after_name text, a_name text, now_us bigint)
+RETURNS text
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $prune_page$
+DECLARE
+  cutoff_us bigint := now_us - 300000000;
+  last_name text;
+  names text[];
+  max_fence bigint;
+BEGIN
+  SELECT CASE WHEN count(*) < 500 THEN '' ELSE max(name) END,
+      array_agg(name) FILTER (WHERE used_us < cutoff_us AND (fence <= now_us OR used_us < now_us - 86400000000) AND name <> a_name)
+    INTO last_name, names
+    FROM (SELECT name, used_us, fence FROM holdfast.lock WHERE name > after_name
+      ORDER BY name LIMIT 500) page;
+  IF names IS NULL THEN RETURN last_name; END IF;
+  SELECT array_agg(name), max(least(fence, now_us)) INTO names, max_fence
+    FROM (SELECT name, fence FROM holdfast.lock k WHERE name = ANY (names) AND used_us < cutoff_us AND (fence <= now_us OR used_us < now_us - 86400000000)
+      AND (taken = 0 OR greatest(ends_us + delay_us, granted_us + min_hold_us) < cutoff_us
+        AND NOT holdfast.guarded_1(holder))
+      AND NOT EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = k.name AND ends_us >= cutoff_us)
+      AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = k.name
+        AND (greatest(ends_us + delay_us, granted_us + min_hold_us) >= cutoff_us
+          OR holdfast.guarded_1(identity)))
+      AND NOT EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = k.name
+        AND (ends_us >= cutoff_us OR hold_until_us >= cutoff_us))
+      FOR UPDATE SKIP LOCKED) idle;
+  UPDATE holdfast.state SET fence = max_fence WHERE id = 1 AND fence < max_fence;
+  DELETE FROM holdfast.lock WHERE name = ANY (names);
+  DELETE FROM holdfast.holder WHERE lock = ANY (names);
+  DELETE FROM holdfast.waiter WHERE lock = ANY (names);
+  RETURN last_name;
+END $prune_page$;
+
+CREATE OR REPLACE FUNCTION holdfast.prune_1(call text) RETURNS text
+LANGUAGE plpgsql AS $prune$
+DECLARE
+  now_us bigint := holdfast.now_1();
+BEGIN
+  PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
+  PERFORM 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid);
+  IF FOUND AND call = '>' THEN
+    UPDATE holdfast.lock SET granted_us = now_us
+      WHERE name = '' AND abs(now_us - granted_us) >= 60000000;
+  END IF;
+  IF NOT FOUND THEN RETURN '>'; END IF;
+  RETURN '>' || holdfast.prune_page_1(substr(call, 2), '', now_us);
+END $prune$;
+
 CREATE OR REPLACE FUNCTION holdfast.read_record_1(call text) RETURNS text
 LANGUAGE plpgsql
 SET enable_seqscan = off SET jit = off AS $read$
@@ -1217,6 +1247,7 @@ DECLARE
 BEGIN
   PERFORM set_config('synchronous_commit', 'on', true)
     WHERE current_setting('synchronous_commit') IN ('off', 'local');
+  m.fence := greatest(m.fence, (SELECT fence FROM holdfast.state WHERE id = 1));
   UPDATE holdfast.meta SET used_until_us = m.used_until_us, longest_us = m.longest_us,
     older_until_us = m.older_until_us, fence = m.fence WHERE id = 1 RETURNING xmin INTO s.meta_xmin;
   UPDATE holdfast.state SET meta_xmin = s.meta_xmin, used_until_us = m.used_until_us,
@@ -1454,7 +1485,7 @@ BEGIN
   DELETE FROM holdfast.state WHERE id = 1;
   INSERT INTO holdfast.state (id, meta_xmin, started, fresh_until_us, longest_us, used_until_us,
       fence, paused_until_us, path, origin, patrolled)
-    VALUES (1, '0', here.started, 0, 0, 0, 0, s.paused_until_us,
+    VALUES (1, '0', here.started, 0, 0, 0, coalesce(s.fence, 0), s.paused_until_us,
       pg_relation_filepath('holdfast.state'), here.id, '');
   RETURN holdfast.save_meta_1(m);
 END $verify$;

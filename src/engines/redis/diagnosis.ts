@@ -4,6 +4,7 @@ import { systemRandom } from '../../system/random.ts'
 import { RedisFailure, type Reply, type Transport } from './clients/base/transport.ts'
 import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
 import { type Info, parseInfo } from './findings/info.ts'
+import { retentionFindings } from './findings/retention.ts'
 import { clusterFindings, NO_REPLICATION_ID, serverFindings } from './findings/server.ts'
 import { isAuxiliaryKey, lockKeys } from './keys.ts'
 import type { RedisSettings } from './options.ts'
@@ -105,6 +106,7 @@ async function diagnoseServer(context: ServerContext, { quick }: Expectations): 
   findings.push(...(await clockFindings(probe)))
   findings.push(...(await permissionFindings(probe, context)))
   if (context.prefix === '') findings.push(...(await keyspaceFindings(probe, context)))
+  findings.push(...(await memoryFindings(probe, context)))
   return [...findings, ...latencyFindings(probe.slowestMs, context), ...probe.refusalFindings()]
 }
 
@@ -209,6 +211,23 @@ async function permissionFindings(probe: Probe, context: ServerContext): Promise
     if (!(error instanceof RedisFailure) || !REFUSALS.includes(error.kind)) throw error
     // Other failures surface in the trial acquire that every full diagnosis includes.
     return error.kind === 'permission' ? commandFindings(['EVAL', error.message]) : []
+  }
+}
+
+async function memoryFindings(
+  probe: Probe,
+  { prefix, transport }: ServerContext,
+): Promise<Finding[]> {
+  try {
+    return await retentionFindings(
+      (...command) => probe.send(...command),
+      prefix,
+      transport.keyPrefix,
+    )
+  } catch (error) {
+    if (!(error instanceof RedisFailure) || !REFUSALS.includes(error.kind)) throw error
+    // The estimate is only a note, and SCAN is an optional permission.
+    return []
   }
 }
 

@@ -20,8 +20,6 @@ export class FenceRetention {
   ttlMs: number
   /** The TTL for a proposed token, which is ahead of the clock and so of the mark. */
   readonly uncoveredTtlMs: number
-  /** Why the default TTL is a day, if it is. */
-  reason: 'failover' | 'shards' | 'permission' | undefined
   readonly #transport: Transport
   readonly #settings: RedisSettings
   #usesMark: boolean
@@ -34,7 +32,6 @@ export class FenceRetention {
     this.#settings = settings
     this.uncoveredTtlMs = fenceTtlMs ?? DAY_MS
     // Only a lock's own fence key shows that a lost lease was superseded and cannot be reclaimed.
-    this.reason = waitsAfterFailover ? 'failover' : undefined
     this.ttlMs = fenceTtlMs ?? (waitsAfterFailover ? DAY_MS : DEFAULT_FENCE_TTL_MS)
     // The mark stores tokens for a day, which a shorter explicit TTL rules out.
     this.#usesMark = this.uncoveredTtlMs >= DAY_MS
@@ -51,7 +48,7 @@ export class FenceRetention {
   async fallBack(error: unknown, { mark }: LockKeys): Promise<void> {
     const failure = error instanceof EngineError ? error.cause : undefined
     if (mark === undefined || !(failure instanceof RedisFailure)) throw error
-    if (CROSS_SHARD.test(failure.message)) this.#dropMark('shards')
+    if (CROSS_SHARD.test(failure.message)) this.#dropMark()
     else if (isKeyDenied(failure)) await (this.#permissionCheck ??= this.#checkPermission(mark))
     else throw error
     if (this.#usesMark) throw error
@@ -61,15 +58,14 @@ export class FenceRetention {
   async #checkPermission(key: string): Promise<void> {
     const routing = { key, timeoutMs: this.#settings.commandTimeoutMs }
     await this.#transport.command('eval', ['return 1', 1, key], routing).catch((error: unknown) => {
-      if (isKeyDenied(error)) this.#dropMark('permission')
+      if (isKeyDenied(error)) this.#dropMark()
     })
     this.#permissionCheck = undefined
   }
 
-  #dropMark(reason: 'shards' | 'permission'): void {
+  #dropMark(): void {
     if (!this.#usesMark) return
     this.#usesMark = false
-    this.reason ??= reason
     this.ttlMs = this.uncoveredTtlMs
     this.keys = createKeyCache(this.#settings.prefix, this.#transport.keyPrefix)
   }

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
@@ -19,6 +20,7 @@ import type { Finding } from '../../core/contract/finding.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
 import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
+import { Pruner } from '../shared/pruner.ts'
 import type { QueueStatus } from '../shared/queue-status.ts'
 import { Database } from './connection/database.ts'
 import type { SqliteSettings } from './connection/options.ts'
@@ -34,6 +36,9 @@ import type { Notification, Transaction } from './storage/transaction.ts'
 const POLL_MS = 250
 const UNWATCHED_POLL_MS = 20
 
+/** A page blocks the event loop and holds the write lock. */
+const PRUNE_PAGE_SIZE = 250
+
 /** Stores locks in a file shared by the processes of one machine. Each call is atomic. */
 export class SqliteEngine implements Engine {
   readonly name = 'sqlite'
@@ -43,6 +48,7 @@ export class SqliteEngine implements Engine {
   readonly clock: Clock
   readonly records: Records
   readonly #database: Database
+  readonly #pruner: Pruner<number>
   readonly #settings: SqliteSettings
   readonly #mailboxes = new Mailboxes((waits) => {
     if (waits === 0) this.#updatePollTimer()
@@ -64,6 +70,7 @@ export class SqliteEngine implements Engine {
       onReopened: () => this.#mailboxes.reset(),
       onLoss: (cause) => this.#handleLoss(cause),
     })
+    this.#pruner = new Pruner(settings.clock, settings.fenceTtlMs, (id) => this.#prunePage(id))
     this.records = sqliteRecords(this.#database, settings.usesSqliteClock)
   }
 
@@ -85,6 +92,7 @@ export class SqliteEngine implements Engine {
   }
 
   acquire(claim: Claim): Promise<EntryStatus> {
+    this.#pruner.noteUse(claim.name)
     const acquire = (transaction: Transaction): QueueStatus => {
       const queue = Queue.findOrCreate(transaction, claim.name, claim.shape)
       const status = queue.acquire(claim)
@@ -122,6 +130,7 @@ export class SqliteEngine implements Engine {
   }
 
   release(entry: QueueEntry, options: ReleaseOptions = {}): Promise<boolean> {
+    this.#pruner.noteUse(entry.name)
     return this.#database.run(
       'release',
       entry.name,
@@ -174,8 +183,20 @@ export class SqliteEngine implements Engine {
   async close(): Promise<void> {
     this.#closed = true
     clearInterval(this.#pollTimer)
+    this.#pruner.close()
     this.#mailboxes.close()
     this.#database.close()
+  }
+
+  async #prunePage(afterId = 0): Promise<number | undefined> {
+    // A deleted database is recreated only when a call needs it.
+    if (!existsSync(this.#settings.path)) return undefined
+    const prune = (transaction: Transaction) => {
+      // No lock has this era, so the file's version and the machine time are read again.
+      transaction.syncEra(-1)
+      return transaction.prunePage(afterId, PRUNE_PAGE_SIZE)
+    }
+    return await this.#database.run('prune', undefined, prune, (lastId) => lastId)
   }
 
   #runForEntry(

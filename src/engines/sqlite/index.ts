@@ -8,6 +8,7 @@ import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
 import { warn } from '../../system/warnings.ts'
 import { isWorkers } from '../../system/workers.ts'
+import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { readEngineUrl } from '../shared/url-settings.ts'
 import { loadBinding } from './driver/binding.ts'
 import { SqliteEngine } from './engine.ts'
@@ -33,7 +34,7 @@ export interface SqliteOptions {
   readonly commandTimeoutMs?: number | undefined
   /**
    * How long an unused lock's last fencing token is kept, from 1000 to 2147483647. Tokens keep
-   * increasing even after it is removed. Default: one day.
+   * increasing even after it is removed. Default: five minutes.
    */
   readonly fenceTtlMs?: number | undefined
   /** Replaces the system clock in tests. */
@@ -113,7 +114,8 @@ function createEngine(given: SqliteOptions, defaultClock: Clock): SqliteEngine {
   const [input, options] = isUrl ? readEngineUrl(text, given) : [text, given]
   const { clock = defaultClock } = options
   const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
-  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? 86_400_000
+  const fenceTtlMs =
+    optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? DEFAULT_FENCE_TTL_MS
   const binding = loadBinding()
   const path = resolvePath(input)
   const pathFinding = checkLiteralPath(input, path)

@@ -1,7 +1,8 @@
 import type { Engine } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
+import { SimulatedClock } from 'holdfast/testing'
 import pg from 'pg'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import {
   acquire,
   EXCLUSIVE_LOCKS,
@@ -68,7 +69,57 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
     return rows.map(({ name }) => name as string)
   }
 
+  /** Offsets the clock that the lock functions read, and reconnects `a` to sample it. */
+  async function shiftClock(minutes: number): Promise<void> {
+    await pool.query(`CREATE OR REPLACE FUNCTION holdfast.now_1() RETURNS bigint LANGUAGE sql AS
+      'SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint + ${minutes * 60_000_000}'`)
+    await a.close()
+    a = postgres(pool, { commandTimeoutMs: 30_000 })
+  }
+  afterEach(() => shiftClock(0))
+
+  it('are pruned page by page while their process is idle', async () => {
+    const clock = new SimulatedClock()
+    const idle = postgres(pool, { commandTimeoutMs: 30_000, clock })
+    await acquire(idle, queueEntry('held', { ttlMs: 86_400_000 }))
+    await Promise.all(
+      Array.from({ length: 250 }, (_, id) => idle.release(queueEntry(`order:${id}`))),
+    )
+    await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
+      SELECT 'old:' || number, 'mutex', 1, holdfast.now_1() FROM generate_series(1, 1200) number`)
+    await shiftClock(6)
+    await clock.advance(300_000)
+    const isPruned = async () => {
+      await clock.advance(10)
+      const { rows } = await pool.query("SELECT name FROM holdfast.lock WHERE name <> ''")
+      return rows.length === 1 && rows[0].name === 'held'
+    }
+    await until(isPruned, { what: 'the unused locks to be pruned' }).finally(() => idle.close())
+  })
+
   describe.each(EXCLUSIVE_LOCKS)('$title', (form) => {
+    it('is pruned after five minutes, and its tokens survive a clock step', async () => {
+      const { shape, permits } = form
+      const use = async (name: string, options: object = {}) => {
+        const entry = queueEntry(name, { shape, permits, ...options })
+        const { fence } = await acquire(a, entry)
+        await a.release(entry)
+        return fence
+      }
+      const plain = await use('plain')
+      const ahead = await use('ahead', { fence: plain + DAY_US / 2 })
+      await shiftClock(4)
+      expect(await left()).toEqual(['ahead', 'new', 'plain'])
+      await shiftClock(6)
+      expect(await left()).toEqual(['ahead', 'new'])
+      // Opens another usage window, which rewrites the state row.
+      await shiftClock(7)
+      expect(await use('new')).toBeLessThan(ahead)
+      await shiftClock(-1440)
+      expect(await use('plain')).toBeGreaterThan(plain)
+      expect(await use('ahead')).toBeGreaterThan(ahead)
+    })
+
     it('has one holder after a week without any', async () => {
       const fresh = entryFactory(form)
       const before = fresh()

@@ -31,7 +31,8 @@ describe('keys that lost their TTL', () => {
   const lasting = async (): Promise<string[]> => {
     const all = await keys()
     const ttls = await Promise.all(all.map(left))
-    return all.filter((_, at) => ttls[at] === -1)
+    // The clock mark belongs to no lock, and gets its TTL back with the next grant.
+    return all.filter((key, at) => ttls[at] === -1 && !key.endsWith('~clock'))
   }
 
   beforeAll(async () => {

@@ -17,6 +17,7 @@ const THREE: Shape = { kind: 'semaphore', capacity: 3 }
 const READ_WRITE: Shape = { kind: 'read-write', capacity: ALL }
 const KEY = 'holdfast:job'
 const FENCE = '{holdfast:job}~fence'
+const MARK = '{holdfast:}~history:holdfast:~clock'
 
 function place(shape: Shape, details: Partial<QueueEntry> = {}): QueueEntry {
   return {
@@ -88,7 +89,7 @@ describeServers('permits', (name) => {
     for (const each of all) await a.acquire({ ...each, wait: true })
     await b.inspect('job')
     for (const each of all) expect(await b.release(each)).toBe(true)
-    expect(await keysLeft()).toEqual([FENCE])
+    expect(await keysLeft()).toEqual([FENCE, MARK])
     expect(await server.call('pttl', FENCE)).toBeGreaterThan(0)
   })
 
@@ -158,7 +159,7 @@ describeServers('permits', (name) => {
       expect(await take(a, next)).toBeGreaterThan(fence)
       expect(await a.renew([one, two])).toEqual([{ state: 'absent' }, { state: 'absent' }])
       expect(await a.release(next)).toBe(true)
-      expect(await keysLeft()).toEqual([FENCE])
+      expect(await keysLeft()).toEqual([FENCE, MARK])
     })
   })
 
@@ -175,7 +176,7 @@ describeServers('permits', (name) => {
     const taken = async () => (await a.acquire({ ...next, wait: false })).state === 'held'
     await until(taken, { what: 'the line to be clean' })
     await a.release(next)
-    expect(await keysLeft()).toEqual([FENCE])
+    expect(await keysLeft()).toEqual([FENCE, MARK])
   })
 
   it('go only by force where a foreign program holds the name', async () => {
@@ -226,7 +227,7 @@ describeServers('permits', (name) => {
       await queue(a, asked)
       expect(await b.release(asked, { force: true })).toBe(true)
       expect(await a.inspect('job')).toBeNull()
-      expect(await keysLeft()).toEqual([FENCE])
+      expect(await keysLeft()).toEqual([FENCE, MARK])
     },
   )
 
@@ -313,7 +314,7 @@ describeServers('permits', (name) => {
     } finally {
       await server.call('config', 'set', 'maxmemory', 0)
     }
-    expect(await keysLeft()).toEqual([FENCE])
+    expect(await keysLeft()).toEqual([FENCE, MARK])
     expect(await take(a, place(THREE, { permits: 3 }))).toBeGreaterThan(fence)
   })
 

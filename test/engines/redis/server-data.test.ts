@@ -246,9 +246,9 @@ for (const way of ways)
       await raw.call('select', 3)
       expect(await raw.call('get', `${keyPrefix}locks:job`)).toBe(lease.identity)
       const keys = (await raw.call('keys', '*')) as string[]
-      expect(keys).toHaveLength(5)
+      expect(keys).toHaveLength(6)
       expect(keys.filter((key) => !key.startsWith(keyPrefix))).toEqual([])
-      expect(keys.filter((key) => !key.includes('locks:job'))).toEqual([])
+      expect(keys.filter((key) => !/locks:(job|~clock)/.test(key))).toEqual([])
       raw.close()
 
       expect((await one.holdfast.inspect('job'))?.waiting).toBe(1)

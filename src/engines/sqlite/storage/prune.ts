@@ -1,17 +1,18 @@
 import type { Statements } from './statements.ts'
 
 /**
- * Samples two locks and removes those unused since `cutoffMs`. Running this for every new lock
- * keeps the table proportional to the locks in use, without a full scan.
+ * Removes the locks unused since `cutoffMs` among the `count` that follow `afterId`. Returns the
+ * last ID, unless the table ended first.
  */
 export function pruneLocks(
   sql: Statements,
   nowUs: number,
   cutoffMs: number,
-  random: () => number,
-): void {
-  const maxId = (sql.maxLockId.get()?.['id'] as number | null) ?? 0
-  for (const row of sql.pruneCandidates.all(Math.floor(random() * maxId))) {
+  afterId: number,
+  count: number,
+): number | undefined {
+  const rows = sql.pruneCandidates.all(afterId, count)
+  for (const row of rows) {
     const id = row['id'] as number
     if ((row['used_ms'] as number) >= cutoffMs) continue
     // Renewals need not update `used_ms`, and expired entries may linger, so go by expiry times.
@@ -23,4 +24,5 @@ export function pruneLocks(
     const fence = sql.dropLock.get(id)?.['fence'] ?? 0
     sql.raiseFenceFloor.run(fence)
   }
+  return rows[count - 1]?.['id'] as number | undefined
 }

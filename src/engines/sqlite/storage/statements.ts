@@ -89,7 +89,7 @@ export const STATEMENTS = {
       WHERE holder.lock = lock.id), 0),
       coalesce((SELECT max(ends_us) FROM waiter WHERE waiter.lock = lock.id), 0),
       coalesce((SELECT max(ends_us) FROM rest WHERE rest.lock = lock.id), 0)) AS used_until_us
-      FROM lock WHERE id > ? ORDER BY id LIMIT 2`,
+      FROM lock WHERE id > ? ORDER BY id LIMIT ? + 0`,
   dropLock: 'DELETE FROM lock WHERE id = ? RETURNING fence',
   raiseFenceFloor: `INSERT INTO lock (name, kind, capacity, fence, ticket, joined, taken, waiting, quiet_us,
       used_ms) VALUES (char(1), 'mutex', 1, ?, 0, 0, 0, 0, 9007199254740991, 9007199254740991)

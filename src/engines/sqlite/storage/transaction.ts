@@ -127,8 +127,15 @@ export class Transaction {
     return true
   }
 
+  /** Sampling two locks for every new one keeps the table proportional to the locks in use. */
   pruneUnusedLocks(): void {
-    const { fenceTtlMs, random } = this.#context
-    pruneLocks(this.sql, this.#nowUs, this.wallMicros / 1000 - fenceTtlMs, random)
+    const maxId = (this.sql.maxLockId.get()?.['id'] as number | null) ?? 0
+    this.prunePage(Math.floor(this.#context.random() * maxId), 2)
+  }
+
+  /** See `pruneLocks`. */
+  prunePage(afterId: number, count: number): number | undefined {
+    const cutoffMs = this.wallMicros / 1000 - this.#context.fenceTtlMs
+    return pruneLocks(this.sql, this.#nowUs, cutoffMs, afterId, count)
   }
 }

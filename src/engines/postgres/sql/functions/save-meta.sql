@@ -5,6 +5,8 @@ DECLARE
   s holdfast.state;
 BEGIN
 \ir ../includes/durable-commit.sql
+  -- Pruning raises only the copy in the state row.
+  m.fence := greatest(m.fence, (SELECT fence FROM holdfast.state WHERE id = 1));
   UPDATE holdfast.meta SET used_until_us = m.used_until_us, longest_us = m.longest_us,
     older_until_us = m.older_until_us, fence = m.fence WHERE id = 1 RETURNING xmin INTO s.meta_xmin;
   UPDATE holdfast.state SET meta_xmin = s.meta_xmin, used_until_us = m.used_until_us,

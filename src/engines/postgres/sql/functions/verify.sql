@@ -76,7 +76,7 @@ BEGIN
   DELETE FROM holdfast.state WHERE id = 1;
   INSERT INTO holdfast.state (id, meta_xmin, started, fresh_until_us, longest_us, used_until_us,
       fence, paused_until_us, path, origin, patrolled)
-    VALUES (1, '0', here.started, 0, 0, 0, 0, s.paused_until_us,
+    VALUES (1, '0', here.started, 0, 0, 0, coalesce(s.fence, 0), s.paused_until_us,
       pg_relation_filepath('holdfast.state'), here.id, '');
   RETURN holdfast.save_meta_1(m);
 END $verify$;
