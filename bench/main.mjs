@@ -1,148 +1,183 @@
 #!/usr/bin/env node
-/** Measures Holdfast next to the raw floor and the packages users have. `--help` says how. */
-import { execFileSync } from 'node:child_process'
+// Measures Holdfast against raw commands and other lock libraries.
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { resultCells, textTable } from './report/format.mjs'
 import { prepare } from './suite/prepare.mjs'
 import { progressLine } from './suite/progress.mjs'
 
-const HELP = `npm run bench                      a quick table of most rows, in under two minutes
-npm run bench -- --full            all rows at length, with JSON, Markdown and charts
-npm run bench -- --row NAME        one row; may be given several times
+const HELP = `npm run bench                      a quick run of the main scenarios, in about a minute
+npm run bench -- --full            all scenarios, saved in bench/results, in about 13 minutes
+npm run bench -- --scenario NAME   one scenario
 
-  --full            more and longer rounds, all peers, and files in the folder of --out
-  --row NAME        only this row
-  --list            names the rows and the contenders, and measures nothing
-  --only NAME       only this contender besides the floors; may be given several times
-  --no-peers        only the floors and Holdfast; installs nothing
-  --rounds N        so many rounds, whatever the row finds right
-  --out FOLDER      where the files of a full run go (bench/results); given, also a quick run
-                    writes them
-  --json            prints the results as JSON, and no table
-  --library FOLDER  measures this build instead of dist/, which is otherwise built when it is older
-                    than src/
-  --against FOLDER  measures another build too, in the same rounds
-  --shared-cores    gives no server a core of its own
-  --help            this text
+  --full                Measure at full length and save the results
+  --scenario NAME       Run only this scenario (repeatable; alias: --row)
+  --list                List the scenarios and contenders
+  --report              Generate the page and chart from saved results, without measuring
+  --out FOLDER          Save the results in this folder, even those of a quick run
+  --json                Print JSON instead of tables
+  --against FOLDER      Also measure this build, in the same rounds
+  --against-label NAME  Its name in the results, such as a commit (default: other)
 
-Ends with 1 when a lock was held twice at once, or a row failed. A reach that is missed is told
-and changes nothing.`
+With the following options, results are saved only if --out is given:
 
-const options = {
-  full: { type: 'boolean', default: false },
-  row: { type: 'string', multiple: true },
-  list: { type: 'boolean', default: false },
-  only: { type: 'string', multiple: true },
-  'no-peers': { type: 'boolean', default: false },
-  rounds: { type: 'string' },
+  --only NAME           Measure only this contender and the baselines (repeatable)
+  --no-peers            Skip the other libraries
+  --rounds N            Run exactly N rounds, regardless of the time budget
+  --scale FACTOR        Multiply warm-ups, rounds and sizes (quick: 0.25; full: 1)
+  --library FOLDER      Measure this build instead of dist
+  --shared-cores        Do not pin servers and clients to separate cores
+
+Exits with 1 if a scenario fails or a lock has two holders, and with 2 for invalid usage.`
+
+const OPTIONS = {
+  full: { type: 'boolean' },
+  scenario: { type: 'string', multiple: true, default: [] },
+  row: { type: 'string', multiple: true, default: [] },
+  list: { type: 'boolean' },
+  report: { type: 'boolean' },
   out: { type: 'string' },
-  json: { type: 'boolean', default: false },
-  library: { type: 'string' },
+  json: { type: 'boolean' },
   against: { type: 'string' },
-  'shared-cores': { type: 'boolean', default: false },
-  help: { type: 'boolean', default: false },
+  'against-label': { type: 'string' },
+  only: { type: 'string', multiple: true },
+  'no-peers': { type: 'boolean' },
+  rounds: { type: 'string' },
+  scale: { type: 'string' },
+  library: { type: 'string' },
+  'shared-cores': { type: 'boolean' },
+  help: { type: 'boolean' },
 }
 
-function commit() {
-  try {
-    const told = (...args) => execFileSync('git', args, { encoding: 'utf8' }).trim()
-    const changed = told('status', '--porcelain', '--', 'src') !== ''
-    return `${told('rev-parse', '--short', 'HEAD')}${changed ? ' with changes' : ''}`
-  } catch {
-    return 'unknown'
-  }
+/** Results with these flags must not replace the published ones. */
+const NONSTANDARD = ['only', 'no-peers', 'rounds', 'scale', 'library', 'shared-cores']
+
+/** @typedef {Record<keyof typeof OPTIONS, any>} Flags */
+
+/** @param {string} folder */
+function buildFolder(folder) {
+  if (existsSync(resolve(folder, 'index.mjs'))) return resolve(folder)
+  throw new RangeError(`${folder} is not a build of Holdfast. Pass a dist folder.`)
 }
 
-async function main(values) {
-  if (values.library) process.env.HOLDFAST_BENCH_LIBRARY = resolve(values.library)
-  if (values.against) process.env.HOLDFAST_BENCH_AGAINST = resolve(values.against)
-  if (values['shared-cores']) process.env.HOLDFAST_BENCH_SHARED_CORES = 'yes'
-  const line = progressLine()
-  const peers = !values['no-peers'] && !values.list
-  await prepare({ tell: line.tell, peers, build: !values.library && !values.list })
-  // They import what has just been made.
-  const { rows } = await import('./rows/index.mjs')
-  const { Bench } = await import('./suite/bench.mjs')
-  const { contenders } = await import('./contenders/index.mjs')
-  if (values.list) {
-    for (const { name, title } of rows) console.log(`${name.padEnd(20)} ${title}`)
-    console.log(`\ncontenders: ${contenders.map(({ name }) => name).join('; ')}`)
-    return
+/**
+ * Sets the variables that the suite's modules and workers read when they load.
+ * @param {Flags} flags
+ */
+function exportFlags(flags) {
+  const { env } = process
+  const label = flags['against-label'] ?? 'other'
+  if (!/^[\w.+-]+$/.test(label) || (flags['against-label'] && !flags.against)) {
+    throw new RangeError('--against-label needs --against, and a name such as a commit or version.')
   }
-  const unknown = (values.row ?? []).filter((name) => !rows.some((row) => row.name === name))
-  if (unknown.length > 0) {
-    throw new TypeError(`no row is named ${unknown.join(', ')}: --list names them`)
-  }
-  const rounds = values.rounds === undefined ? undefined : Number(values.rounds)
+  if (flags.against)
+    env.HOLDFAST_BENCH_AGAINST = JSON.stringify({ folder: buildFolder(flags.against), label })
+  if (flags.library) env.HOLDFAST_BENCH_LIBRARY = buildFolder(flags.library)
+  if (flags['shared-cores']) env.HOLDFAST_BENCH_SHARED_CORES = 'yes'
+}
+
+/**
+ * @param {Flags} flags
+ * @param {string[]} contenderNames
+ * @returns {import('./suite/context.mjs').Settings}
+ */
+function readSettings(flags, contenderNames) {
+  const rounds = flags.rounds === undefined ? undefined : Number(flags.rounds)
   if (rounds !== undefined && !(Number.isInteger(rounds) && rounds > 0)) {
-    throw new RangeError(`--rounds must be a whole number above 0, got ${values.rounds}`)
+    throw new RangeError(`--rounds must be a positive integer, got "${flags.rounds}".`)
   }
-  const bench = new Bench({
-    quick: !values.full,
-    only: values.only,
-    peers,
-    rounds,
-    progress: line.tell,
+  const scale = Number(flags.scale ?? (flags.full ? 1 : 0.25))
+  if (!(Number.isFinite(scale) && scale > 0)) {
+    throw new RangeError(`--scale must be a positive number, got "${flags.scale}".`)
+  }
+  const unknown = flags.only?.find((name) => !contenderNames.includes(name))
+  if (unknown !== undefined) throw new RangeError(`Unknown contender "${unknown}". See --list.`)
+  return { scale, rounds, only: flags.only, peers: !flags['no-peers'] }
+}
+
+/**
+ * @param {Flags} flags
+ * @param {import('./scenarios/index.mjs').Scenario[]} scenarios
+ */
+function selectScenarios(flags, scenarios) {
+  const named = [...flags.scenario, ...flags.row].map((name) => {
+    const found = scenarios.find((each) => each.name === name || each.aliases?.includes(name))
+    if (!found) throw new RangeError(`Unknown scenario "${name}". See --list.`)
+    return found
   })
-  const wanted = rows.filter(({ name, long }) =>
-    values.row ? values.row.includes(name) : values.full || !long,
-  )
-  await runRows(wanted, bench, rows, values, line)
+  return named.length > 0
+    ? [...new Set(named)]
+    : scenarios.filter(({ quick }) => flags.full || quick)
 }
 
-async function runRows(wanted, bench, rows, values, line) {
-  const { machine, keep, writePage } = await import('./suite/outputs.mjs')
-  const { coresTold } = await import('./suite/cores.mjs')
-  const { rowText } = await import('./suite/text.mjs')
-  const folder = values.out ?? fileURLToPath(new URL('results', import.meta.url))
-  const writes = values.full || values.out !== undefined
-  const options = [
-    values.full && '--full ',
-    values.rounds && `--rounds ${values.rounds} `,
-    values['shared-cores'] && '--shared-cores ',
-  ]
-    .filter(Boolean)
-    .join('')
-  const facts = { machine: await machine(), commit: commit(), date: today(), options }
-  const results = []
-  for (const row of wanted) {
-    bench.row = row.name
-    bench.note('starting')
-    const { run, ...told } = row
-    try {
-      const cores = row.apart ? { cores: coresTold() } : {}
-      const result = { ...told, ...facts, ...cores, ...(await run(bench)) }
-      results.push(result)
-      line.clear()
-      if (!values.json) console.log(rowText(result))
-      if (writes) keep(folder, result)
-    } catch (error) {
-      line.clear()
-      console.error(`${row.name} failed: ${error.name === 'OverlapError' ? error : error.stack}`)
-      process.exitCode = 1
-    }
+/** @param {Flags} flags */
+async function main(flags) {
+  exportFlags(flags)
+  const { scenarios } = await import('./scenarios/index.mjs')
+  const { contenders } = await import('./contenders/index.mjs')
+  const store = await import('./report/store.mjs')
+  const contenderNames = [...new Set(contenders.map(({ name }) => name))]
+  const folder = flags.out ?? fileURLToPath(new URL('results', import.meta.url))
+  if (flags.list) return printList(scenarios, contenderNames)
+  if (flags.report) return await store.writeReport(folder)
+
+  const settings = readSettings(flags, contenderNames)
+  const selected = selectScenarios(flags, scenarios)
+  const progress = progressLine()
+  await prepare({ log: progress.log, peers: settings.peers, build: !flags.library })
+  const { describeEnvironment } = await import('./suite/environment.mjs')
+  const { runScenario, schedule } = await import('./suite/run.mjs')
+  const environment = await describeEnvironment(settings)
+  const saves = flags.out || (flags.full && !NONSTANDARD.some((flag) => flags[flag]))
+  if (saves) store.prepareFolder(folder, selected, environment)
+  if (!flags.json) {
+    progress.clear()
+    console.log(`Commit ${environment.commit}, ${environment.machine}, ${environment.software}\n`)
   }
-  if (writes)
-    writePage(
-      folder,
-      rows.map(({ name }) => name),
-    )
-  if (values.json) console.log(JSON.stringify(results, null, 1))
+  const results = []
+  for (const scenario of schedule(selected, settings.scale)) {
+    const result = await runScenario(scenario, environment, progress)
+    results.push(result)
+    if (saves) store.saveResult(folder, result)
+    if (!flags.json) printResult(scenario, result)
+  }
+  if (saves) await store.writeReport(folder)
+  if (flags.json) console.log(JSON.stringify(results, null, 1))
+  reportFailures(results)
 }
 
-// Servers are stopped when this process exits, so it must exit in its own way.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(130))
+function printList(scenarios, contenderNames) {
+  for (const { name, title, aliases } of scenarios) {
+    console.log(`${name.padEnd(19)} ${title}${aliases ? ` (alias: ${aliases.join(', ')})` : ''}`)
+  }
+  console.log(`\nContenders: ${contenderNames.join('; ')}`)
+}
 
-const today = () => new Date().toISOString().slice(0, 10)
+function printResult(scenario, result) {
+  if (result.failed) return
+  console.log(`${scenario.name}: ${scenario.title}\n${textTable(resultCells(scenario, result))}\n`)
+}
+
+function reportFailures(results) {
+  const flags = results
+    .filter(({ failed }) => failed)
+    .map(({ scenario }) => `--scenario ${scenario}`)
+  if (flags.length === 0) return
+  console.error(`To repeat the failed scenarios, use the same options with ${flags.join(' ')}`)
+  process.exitCode = 1
+}
+
+// Every child process registers an exit listener.
+process.setMaxListeners(0)
 
 try {
-  const { values } = parseArgs({ options })
+  const { values } = parseArgs({ options: OPTIONS })
   if (values.help) console.log(HELP)
   else await main(values)
 } catch (error) {
-  console.error(error instanceof TypeError || error instanceof RangeError ? error.message : error)
+  const isUsage = error instanceof RangeError || String(error.code).startsWith('ERR_PARSE_ARGS')
+  console.error(isUsage ? error.message : error)
   process.exitCode = 2
 }
-// Clients of peers may keep timers.
-process.exit()

@@ -1,7 +1,6 @@
 /**
- * A lock that lets everybody in, with fences that each process counts for itself: the suite must
- * notice. Within a process the turns overlap, between processes the fences meet. It runs only when
- * it is asked for.
+ * Grants every request and counts fencing tokens per process, to test the overlap check.
+ * It runs only with `--only broken`.
  */
 async function openBroken() {
   let fence = 0
@@ -14,4 +13,7 @@ async function openBroken() {
   }
 }
 
-export const brokenContenders = [{ name: 'broken', kind: 'broken', sends: [], open: openBroken }]
+/** @type {import('./index.mjs').Contender[]} */
+export const brokenContenders = [
+  { name: 'broken', kind: 'broken', engine: 'redis', open: openBroken },
+]

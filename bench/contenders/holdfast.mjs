@@ -1,66 +1,82 @@
-import { pathToFileURL } from 'node:url'
-import { libraryFolder, otherFolder } from '../suite/library.mjs'
+import { subscribe } from 'node:diagnostics_channel'
+import { against, entryPoint, libraryFolder } from '../suite/library.mjs'
+import { createPool } from './postgres.mjs'
 
-/** Loads a door of a build. */
-export async function door(path, folder = libraryFolder()) {
-  return await import(pathToFileURL(`${folder}/${path}`).href)
-}
+export const HOLDFAST = 'Holdfast'
 
-function opened(holdfast, lockOptions) {
+/** @returns {Promise<import('./index.mjs').Client>} */
+async function open({ build, url, client, ttlMs = 10_000 }, lockOptions) {
+  const { connect } = await import(entryPoint(build))
+  const holdfast = await connect(client ?? url, { ttlMs })
   return {
     holdfast,
     lock(name) {
       const mutex = holdfast.mutex(name, lockOptions)
-      return {
-        acquire: () => mutex.acquire(),
-        release: (lease) => lease.release(),
-      }
+      return { acquire: () => mutex.acquire(), release: (lease) => lease.release() }
     },
     close: () => holdfast.close(),
   }
 }
 
-export async function openHoldfast({ url, ttlMs = 10_000 }, { folder, lock } = {}) {
-  const { connect } = await door('index.js', folder)
-  return opened(await connect(url, { ttlMs }), lock)
-}
-
-async function openOnNodeRedis({ url, ttlMs = 10_000 }) {
-  const { createHoldfast } = await door('index.js')
-  const { redis } = await door('engines/redis/index.js')
+async function openWithNodeRedis(options) {
   const { createClient } = await import('redis')
-  const client = createClient({ url }).on('error', () => {})
+  const client = createClient({ url: options.url }).on('error', () => {})
   await client.connect()
-  const made = opened(createHoldfast({ engine: redis(client), ttlMs }))
-  return {
-    ...made,
-    async close() {
-      await made.close()
-      client.destroy()
-    },
-  }
+  return await open({ ...options, client })
 }
 
-const other = otherFolder()
+/** A client with only `query` cannot listen, like an ORM without the `direct` option. */
+async function openWithoutListener(options) {
+  const pool = await createPool(options.url)
+  const client = { query: async (text, values) => (await pool.query(text, values)).rows }
+  return await open({ ...options, client })
+}
 
-export const holdfastContenders = [
-  { name: 'holdfast, ioredis', kind: 'holdfast', sends: [], open: (at) => openHoldfast(at) },
-  { name: 'holdfast, node-redis', kind: 'holdfast', sends: [], open: openOnNodeRedis },
+function openWithSubscriber(options) {
+  for (const channel of ['acquire', 'hold', 'renew']) {
+    subscribe(`tracing:holdfast:${channel}:asyncEnd`, () => {})
+  }
+  return open(options)
+}
+
+async function openInstrumented(options) {
+  const { instrument } = await import(entryPoint(options.build, 'opentelemetry'))
+  instrument()
+  return await open(options)
+}
+
+const ENGINES = ['redis', 'cluster', 'quorum', 'postgres', 'sqlite', 'memory']
+
+/** `--against` adds its build to the configurations that are `compared`. */
+const configurations = [
+  ...ENGINES.map((engine) => ({ engine, suffix: '', connect: open, compared: true })),
+  { engine: 'postgres', suffix: ', no listener', connect: openWithoutListener, compared: true },
+  { engine: 'redis', suffix: ', node-redis settings', connect: openWithNodeRedis },
   {
-    name: 'holdfast, handover',
-    kind: 'holdfast',
-    sends: [],
-    handover: true,
-    open: (at) => openHoldfast(at, { lock: { handover: true } }),
+    engine: 'redis',
+    suffix: ', handover',
+    connect: (options) => open(options, { handover: true }),
   },
-  ...(other === undefined
-    ? []
-    : [
-        {
-          name: 'other build, ioredis',
-          kind: 'holdfast',
-          sends: [],
-          open: (at) => openHoldfast(at, { folder: other }),
-        },
-      ]),
+  { engine: 'memory', suffix: ', idle subscriber', connect: openWithSubscriber },
+  { engine: 'memory', suffix: ', OpenTelemetry without an SDK', connect: openInstrumented },
 ]
+
+/** @type {import('./index.mjs').Contender[]} */
+export const holdfastContenders = configurations.flatMap(
+  ({ engine, suffix, connect, compared }) => {
+    const name = `${HOLDFAST}${suffix}`
+    const opener = (build) => (options) => connect({ ...options, build })
+    const current = { name, engine, kind: 'holdfast', open: opener(libraryFolder) }
+    if (!against || !compared) return [current]
+    return [
+      current,
+      {
+        name: `${HOLDFAST} ${against.label}${suffix}`,
+        engine,
+        kind: 'against',
+        counterpart: name,
+        open: opener(against.folder),
+      },
+    ]
+  },
+)

@@ -2,35 +2,52 @@ import { brokenContenders } from './broken.mjs'
 import { holdfastContenders } from './holdfast.mjs'
 import { peerContenders } from './peers.mjs'
 import { postgresContenders } from './postgres.mjs'
-import { quorumContenders } from './quorum.mjs'
 import { rawContenders } from './raw.mjs'
 import { sqliteContenders } from './sqlite.mjs'
 
 /**
- * All that are measured. A lock of a contender is asked for a grant and given it back:
+ * @typedef {object} Lock
+ * @property {() => Promise<any>} acquire
+ * @property {(grant: any) => Promise<unknown>} release
+ * @property {() => Promise<never>} [keepAlive] Holds and renews, if `acquire` does not renew.
  *
- *   const opened = await contender.open({ url, ttlMs })
- *   const lock = opened.lock(name)
- *   const grant = await lock.acquire()
- *   await lock.release(grant)
- *   await opened.close()
+ * @typedef {object} Client
+ * @property {(name: string) => Lock} lock
+ * @property {(name: string) => Promise<unknown>} [create] Called once before a lock's first use.
+ * @property {() => Promise<unknown>} close
+ * @property {import('holdfast').Holdfast} [holdfast]
  *
- * `name` is what `--only` takes. `kind` is `floor`, `holdfast`, `peer` or `broken`; `polling` says how a peer waits: `defaults`
- * or `aggressive`; `sends` are the commands it sends besides scripts; `engine` is `redis` unless
- * it says so; `handover` marks a lock that is passed on inside the process.
+ * @typedef {'redis' | 'cluster' | 'quorum' | 'postgres' | 'sqlite' | 'memory'} Engine
+ *
+ * @typedef {object} Contender
+ * @property {string} name Unique for its engine.
+ * @property {Engine} engine
+ * @property {'baseline' | 'holdfast' | 'against' | 'peer' | 'broken'} kind
+ * @property {string} [variantOf] The contender in whose scenarios `--only` can select this one.
+ * @property {string} [counterpart] For the `--against` build, the same contender of this build.
+ * @property {string[]} [sends] The Redis commands that it sends besides scripts.
+ * @property {boolean} [singleCaller] Whether a client supports only one call at a time.
+ * @property {(options: object) => void} [setUp] Runs before its processes start.
+ * @property {(options: object) => Promise<Client>} open Loads the library and connects.
  */
+
+/** @type {Contender[]} */
 export const contenders = [
   ...rawContenders,
+  ...sqliteContenders,
   ...holdfastContenders,
   ...peerContenders,
-  ...sqliteContenders,
   ...postgresContenders,
-  ...quorumContenders,
   ...brokenContenders,
 ]
 
-export function contenderNamed(name) {
-  const found = contenders.find((one) => one.name === name)
-  if (!found) throw new Error(`no contender is named ${name}`)
+/**
+ * @param {Engine} engine
+ * @param {string} name
+ * @returns {Contender}
+ */
+export function findContender(engine, name) {
+  const found = contenders.find((each) => each.engine === engine && each.name === name)
+  if (!found) throw new Error(`Unknown contender "${name}" for ${engine}.`)
   return found
 }

@@ -1,22 +1,13 @@
-import { Redis } from 'ioredis'
-
-/*
- * The packages that users have, each on a client of its own. All wait for as long as it takes;
- * between two tries they pause as they do by default, or about 1 ms.
- */
+// Other Redis lock libraries. They retry without limit, at their default interval or `retryMs`.
+import { connectIoredis } from './raw.mjs'
 
 const FOREVER = 1_000_000_000
 
-function connected(url) {
-  const client = new Redis(url)
-  return { client, close: async () => client.disconnect() }
-}
-
-async function openRedlock4({ url, ttlMs = 10_000, pause }) {
+async function openRedlock4({ url, ttlMs = 10_000, retryMs }) {
   const { default: Redlock } = await import('redlock-4')
-  const { client, close } = connected(url)
-  const often = pause && { retryDelay: pause, retryJitter: 1 }
-  const redlock = new Redlock([client], { retryCount: -1, ...often })
+  const { client, close } = await connectIoredis(url)
+  const retry = retryMs && { retryDelay: retryMs, retryJitter: 1 }
+  const redlock = new Redlock([client], { retryCount: -1, ...retry })
   return {
     lock: (name) => ({
       acquire: () => redlock.lock(name, ttlMs),
@@ -26,37 +17,36 @@ async function openRedlock4({ url, ttlMs = 10_000, pause }) {
   }
 }
 
-async function openRedlock5({ url, ttlMs = 10_000, pause }) {
+async function openRedlock5({ url, ttlMs = 10_000, retryMs }) {
   const { default: Redlock } = await import('redlock-5')
-  return openRedlock(Redlock, url, ttlMs, pause)
+  return await openRedlock(Redlock, url, ttlMs, retryMs)
 }
 
-async function openSesamecare({ url, ttlMs = 10_000, pause }) {
+async function openSesamecare({ url, ttlMs = 10_000, retryMs }) {
   const { Redlock } = await import('@sesamecare-oss/redlock')
-  return openRedlock(Redlock, url, ttlMs, pause)
+  return await openRedlock(Redlock, url, ttlMs, retryMs)
 }
 
-function openRedlock(Redlock, url, ttlMs, pause) {
-  const { client, close } = connected(url)
-  const often = pause && { retryDelay: pause, retryJitter: 1 }
-  const redlock = new Redlock([client], { retryCount: -1, ...often })
+async function openRedlock(Redlock, url, ttlMs, retryMs) {
+  const { client, close } = await connectIoredis(url)
+  const retry = retryMs && { retryDelay: retryMs, retryJitter: 1 }
+  const redlock = new Redlock([client], { retryCount: -1, ...retry })
   redlock.on('error', () => {})
   return {
     lock: (name) => ({
       acquire: () => redlock.acquire([name], ttlMs),
       release: (lock) => lock.release(),
-      /** Held and renewed until `signal` aborts. */
-      keep: (signal) => redlock.using([name], ttlMs, () => aborted(signal)),
+      keepAlive: () => redlock.using([name], ttlMs, forever),
     }),
     close,
   }
 }
 
-async function openRedisSemaphore({ url, ttlMs = 10_000, pause }) {
+async function openRedisSemaphore({ url, ttlMs = 10_000, retryMs }) {
   const { Mutex } = await import('redis-semaphore')
-  const { client, close } = connected(url)
-  const often = pause && { retryInterval: pause }
-  const options = { lockTimeout: ttlMs, acquireTimeout: Number.POSITIVE_INFINITY, ...often }
+  const { client, close } = await connectIoredis(url)
+  const retry = retryMs && { retryInterval: retryMs }
+  const options = { lockTimeout: ttlMs, acquireTimeout: Number.POSITIVE_INFINITY, ...retry }
   return {
     lock: (name) => ({
       async acquire() {
@@ -65,28 +55,22 @@ async function openRedisSemaphore({ url, ttlMs = 10_000, pause }) {
         return mutex
       },
       release: (mutex) => mutex.release(),
-      async keep(signal) {
-        const mutex = new Mutex(client, name, options)
-        await mutex.acquire()
-        await aborted(signal)
-        await mutex.release()
-      },
     }),
     close,
   }
 }
 
-async function openVerrou({ url, ttlMs = 10_000, pause }) {
+async function openVerrou({ url, ttlMs = 10_000, retryMs }) {
   const { LockFactory } = await import('@verrou/core')
   const { redisStore } = await import('@verrou/core/drivers/redis')
-  const { client, close } = connected(url)
+  const { client, close } = await connectIoredis(url)
   const store = redisStore({ connection: client }).factory()
-  const factory = new LockFactory(store, pause ? { retry: { delay: pause } } : {})
+  const factory = new LockFactory(store, retryMs ? { retry: { delay: retryMs } } : {})
   return {
     lock: (name) => ({
       async acquire() {
         const lock = factory.createLock(name, ttlMs)
-        if (!(await lock.acquire())) throw new Error(`${name} is taken`)
+        if (!(await lock.acquire())) throw new Error(`${name} is already held`)
         return lock
       },
       release: (lock) => lock.release(),
@@ -95,45 +79,51 @@ async function openVerrou({ url, ttlMs = 10_000, pause }) {
   }
 }
 
-async function openUniversal({ url, ttlMs = 10_000, pause }) {
+async function openUniversal({ url, ttlMs = 10_000, retryMs }) {
   const { createLock, IoredisAdapter } = await import('redlock-universal')
-  const { client, close } = connected(url)
-  const often = pause && { retryDelay: pause }
+  const { client, close } = await connectIoredis(url)
+  const retry = retryMs && { retryDelay: retryMs }
   const options = { adapter: new IoredisAdapter(client), ttl: ttlMs, retryAttempts: FOREVER }
   return {
     lock(name) {
-      const lock = createLock({ ...options, key: name, ...often })
+      const lock = createLock({ ...options, key: name, ...retry })
       return {
         acquire: () => lock.acquire(),
         release: (handle) => lock.release(handle),
-        keep: (signal) => lock.using(() => aborted(signal)),
+        keepAlive: () => lock.using(forever),
       }
     },
     close,
   }
 }
 
-function aborted(signal) {
-  return new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
-}
+const forever = () => new Promise(() => {})
 
 const packages = [
-  { name: 'redlock 4', open: openRedlock4, sends: [] },
-  { name: 'redlock 5 beta', open: openRedlock5, sends: [] },
-  { name: '@sesamecare-oss/redlock', open: openSesamecare, sends: [] },
+  { name: 'redlock 4', open: openRedlock4 },
+  { name: 'redlock 5 beta', open: openRedlock5 },
+  { name: '@sesamecare-oss/redlock', open: openSesamecare },
   { name: 'redis-semaphore', open: openRedisSemaphore, sends: ['set'] },
   { name: '@verrou/core', open: openVerrou, sends: ['set'] },
   { name: 'redlock-universal', open: openUniversal, sends: ['set'] },
 ]
 
-/** Both ways of waiting of each package. */
-export const peerContenders = packages.flatMap(({ name, open, sends }) => [
-  { name, kind: 'peer', polling: 'defaults', sends, open },
-  {
-    name: `${name}, aggressive`,
-    kind: 'peer',
-    polling: 'aggressive',
-    sends,
-    open: (options) => open({ ...options, pause: 1 }),
-  },
-])
+/** The names of the libraries with their default settings. */
+export const PEERS = packages.map(({ name }) => name)
+
+/** The two libraries that hand a lock off fastest when they retry every millisecond. */
+export const TUNED_PEERS = ['redis-semaphore, 1 ms retry', '@verrou/core, 1 ms retry']
+
+/** @type {import('./index.mjs').Contender[]} */
+export const peerContenders = packages.flatMap(({ name, open, sends }) => {
+  const common = { kind: 'peer', engine: 'redis', sends }
+  return [
+    { ...common, name, open },
+    {
+      ...common,
+      name: `${name}, 1 ms retry`,
+      variantOf: name,
+      open: (options) => open({ ...options, retryMs: 1 }),
+    },
+  ]
+})

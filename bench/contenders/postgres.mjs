@@ -1,49 +1,48 @@
-import { door } from './holdfast.mjs'
+// Baselines and other libraries on PostgreSQL.
 
-/* Contenders on PostgreSQL. Each process has one connection for its calls, as in a busy program. */
+/** The size of the pool that Holdfast opens for a URL. */
+const POOL_SIZE = 5
 
-async function poolAt(url) {
+/** @param {string} url */
+export async function createPool(url, max = POOL_SIZE) {
   const { default: pg } = await import('pg')
-  return new pg.Pool({ connectionString: url, max: 1 })
+  return new pg.Pool({ connectionString: url, max })
 }
 
-/** The least that a lock can cost which takes one statement to get and one to leave. */
+/** Two round trips that lock nothing. */
 async function openBare({ url }) {
-  const pool = await poolAt(url)
-  const ask = () => pool.query('SELECT $1::text AS answer', ['a text as long as an identity'])
-  return { lock: () => ({ acquire: ask, release: ask }), close: () => pool.end() }
+  const pool = await createPool(url)
+  const select = () => pool.query('SELECT $1::text AS reply', ['a text as long as an identity'])
+  return { lock: () => ({ acquire: select, release: select }), close: () => pool.end() }
 }
 
-/**
- * The least that a lock in a table can cost: one row that is written to get it and to leave it. No
- * lease, no fence, no line, and a process that dies keeps it.
- */
+/** One row update to acquire and one to release, without a lease, fencing token or queue. */
 async function openTable({ url }) {
-  const pool = await poolAt(url)
+  const pool = await createPool(url)
   await pool.query(`CREATE UNLOGGED TABLE IF NOT EXISTS bare
     (name text PRIMARY KEY, holder text) WITH (fillfactor = 50)`)
   const holder = 'a text as long as an identity'
-  const take = 'UPDATE bare SET holder = $2 WHERE name = $1 AND holder IS NULL RETURNING name'
-  const leave = 'UPDATE bare SET holder = NULL WHERE name = $1 AND holder = $2 RETURNING name'
+  const acquire = 'UPDATE bare SET holder = $2 WHERE name = $1 AND holder IS NULL RETURNING name'
+  const release = 'UPDATE bare SET holder = NULL WHERE name = $1 AND holder = $2 RETURNING name'
   return {
     lock(name) {
-      const made = pool.query('INSERT INTO bare VALUES ($1) ON CONFLICT DO NOTHING', [name])
+      const inserted = pool.query('INSERT INTO bare VALUES ($1) ON CONFLICT DO NOTHING', [name])
       return {
         async acquire() {
-          await made
-          const { rows } = await pool.query(take, [name, holder])
-          if (rows.length === 0) throw new Error(`${name} is taken`)
+          await inserted
+          const { rows } = await pool.query(acquire, [name, holder])
+          if (rows.length === 0) throw new Error(`${name} is already held`)
         },
-        release: () => pool.query(leave, [name, holder]),
+        release: () => pool.query(release, [name, holder]),
       }
     },
     close: () => pool.end(),
   }
 }
 
-/** A lock of the session: a waiter keeps a connection busy, and no pooler may be between. */
+/** A session lock, which must be released on the connection that acquired it. */
 async function openAdvisory({ url }) {
-  const pool = await poolAt(url)
+  const pool = await createPool(url, 1)
   const numbers = new Map()
   const numberOf = (name) => {
     if (!numbers.has(name))
@@ -59,37 +58,20 @@ async function openAdvisory({ url }) {
   }
 }
 
-async function openHoldfast({ url, ttlMs = 10_000 }) {
-  const { createHoldfast } = await door('index.js')
-  const { postgres } = await door('engines/postgres/index.js')
-  const pool = await poolAt(url)
-  const holdfast = createHoldfast({ engine: postgres(pool), ttlMs })
-  return {
-    lock(name) {
-      const mutex = holdfast.mutex(name)
-      return { acquire: () => mutex.acquire(), release: (lease) => lease.release() }
-    },
-    async close() {
-      await holdfast.close()
-      await pool.end()
-    },
-  }
-}
-
-async function openVerrou({ url, ttlMs = 10_000, pause }) {
+async function openVerrou({ url, ttlMs = 10_000, retryMs }) {
   const { LockFactory } = await import('@verrou/core')
   const { knexStore } = await import('@verrou/core/drivers/knex')
   const { default: knex } = await import('knex')
-  const connection = knex({ client: 'pg', connection: url, pool: { min: 1, max: 1 } })
+  const connection = knex({ client: 'pg', connection: url, pool: { min: 1, max: POOL_SIZE } })
   const factory = new LockFactory(
     knexStore({ connection }).factory(),
-    pause ? { retry: { delay: pause } } : {},
+    retryMs ? { retry: { delay: retryMs } } : {},
   )
   return {
     lock: (name) => ({
       async acquire() {
         const lock = factory.createLock(name, ttlMs)
-        if (!(await lock.acquire())) throw new Error(`${name} is taken`)
+        if (!(await lock.acquire())) throw new Error(`${name} is already held`)
         return lock
       },
       release: (lock) => lock.release(),
@@ -100,17 +82,16 @@ async function openVerrou({ url, ttlMs = 10_000, pause }) {
 
 const engine = 'postgres'
 
+/** @type {import('./index.mjs').Contender[]} */
 export const postgresContenders = [
-  { name: 'two statements', kind: 'floor', engine, open: openBare },
-  { name: 'bare table', kind: 'floor', engine, open: openTable },
-  { name: 'pg_advisory_lock', kind: 'floor', engine, open: openAdvisory },
-  { name: 'holdfast on PostgreSQL', kind: 'holdfast', engine, open: openHoldfast },
-  { name: '@verrou/core on Knex', kind: 'peer', polling: 'defaults', engine, open: openVerrou },
+  { name: 'two statements', kind: 'baseline', engine, open: openBare },
+  { name: 'bare table', kind: 'baseline', engine, open: openTable },
+  { name: 'pg_advisory_lock', kind: 'baseline', engine, singleCaller: true, open: openAdvisory },
+  { name: '@verrou/core', kind: 'peer', engine, open: openVerrou },
   {
-    name: '@verrou/core on Knex, aggressive',
+    name: '@verrou/core, 1 ms retry',
     kind: 'peer',
-    polling: 'aggressive',
     engine,
-    open: (options) => openVerrou({ ...options, pause: 1 }),
+    open: (options) => openVerrou({ ...options, retryMs: 1 }),
   },
 ]

@@ -1,22 +1,39 @@
+// Baselines on Redis: the fewest commands that exclude other holders.
 import { randomUUID } from 'node:crypto'
-import { Redis } from 'ioredis'
-
-/* The floors: the least that can do the work, and no promises. */
 
 const COMPARE_AND_DELETE = `
 if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
 return 0`
 
-export async function openRawIoredis({ url, ttlMs = 10_000 }) {
+/** @param {string} url */
+export async function connectIoredis(url) {
+  const { Redis } = await import('ioredis')
   const client = new Redis(url)
+  return { client, close: async () => client.disconnect() }
+}
+
+async function openRawIoredis({ url, ttlMs = 10_000 }) {
+  const { client } = await connectIoredis(url)
   const sha = await client.script('LOAD', COMPARE_AND_DELETE)
+  return rawLocks(client, sha, ttlMs)
+}
+
+async function openRawCluster({ nodeUrls, ttlMs = 10_000 }) {
+  const { Cluster } = await import('ioredis')
+  const client = new Cluster(nodeUrls)
+  await client.ping()
+  const [sha] = await Promise.all(
+    client.nodes('master').map((node) => node.script('LOAD', COMPARE_AND_DELETE)),
+  )
+  return rawLocks(client, sha, ttlMs)
+}
+
+function rawLocks(client, sha, ttlMs) {
   return {
-    client,
     lock: (name) => ({
-      async acquire() {
-        const identity = randomUUID()
-        const taken = await client.set(name, identity, 'PX', ttlMs, 'NX')
-        if (taken !== 'OK') throw new Error(`${name} is taken`)
+      async acquire(identity = randomUUID()) {
+        const reply = await client.set(name, identity, 'PX', ttlMs, 'NX')
+        if (reply !== 'OK') throw new Error(`${name} is already held`)
         return identity
       },
       release: (identity) => client.evalsha(sha, 1, name, identity),
@@ -32,13 +49,12 @@ async function openRawNodeRedis({ url, ttlMs = 10_000 }) {
   const sha = await client.scriptLoad(COMPARE_AND_DELETE)
   return {
     lock: (name) => ({
-      async acquire() {
-        const identity = randomUUID()
-        const taken = await client.set(name, identity, {
+      async acquire(identity = randomUUID()) {
+        const reply = await client.set(name, identity, {
           condition: 'NX',
           expiration: { type: 'PX', value: ttlMs },
         })
-        if (taken !== 'OK') throw new Error(`${name} is taken`)
+        if (reply !== 'OK') throw new Error(`${name} is already held`)
         return identity
       },
       release: (identity) => client.evalSha(sha, { keys: [name], arguments: [identity] }),
@@ -49,8 +65,9 @@ async function openRawNodeRedis({ url, ttlMs = 10_000 }) {
 
 /** One token in a list: the process that pops it has the lock, and pushes it to pass it on. */
 async function openToken({ url }) {
-  const client = new Redis(url)
+  const { client } = await connectIoredis(url)
   return {
+    create: (name) => client.rpush(name, 'token'),
     lock: (name) => ({
       acquire: () => client.blpop(name, 0),
       release: () => client.rpush(name, 'token'),
@@ -59,29 +76,29 @@ async function openToken({ url }) {
   }
 }
 
-/** A line in this process, and the raw pair for each of its places. */
+/** An in-process queue, with the raw commands for each caller. */
 async function openQueue(options) {
   const raw = await openRawIoredis(options)
-  const lines = new Map()
-  const next = (line) => {
-    const first = line.shift()
+  const queues = new Map()
+  const next = (queue) => {
+    const first = queue.shift()
     if (first) first()
-    else line.busy = false
+    else queue.busy = false
   }
   return {
     lock(name) {
       const lock = raw.lock(name)
-      if (!lines.has(name)) lines.set(name, Object.assign([], { busy: false }))
-      const line = lines.get(name)
+      if (!queues.has(name)) queues.set(name, Object.assign([], { busy: false }))
+      const queue = queues.get(name)
       return {
         async acquire() {
-          if (line.busy) await new Promise((resolve) => line.push(resolve))
-          line.busy = true
+          if (queue.busy) await new Promise((resolve) => queue.push(resolve))
+          queue.busy = true
           return await lock.acquire()
         },
         async release(identity) {
           await lock.release(identity)
-          next(line)
+          next(queue)
         },
       }
     },
@@ -89,9 +106,42 @@ async function openQueue(options) {
   }
 }
 
+/** @param {Promise<unknown>[]} replies */
+function majority(replies) {
+  let missing = Math.floor(replies.length / 2) + 1
+  return new Promise((resolve, reject) => {
+    for (const reply of replies) reply.then(() => --missing === 0 && resolve(), reject)
+  })
+}
+
+/** Sends the raw commands to every node and waits for a majority. */
+async function openRawQuorum({ nodeUrls }) {
+  const nodes = await Promise.all(nodeUrls.map((url) => openRawIoredis({ url })))
+  return {
+    lock(name) {
+      const locks = nodes.map((node) => node.lock(name))
+      return {
+        async acquire(identity = randomUUID()) {
+          await majority(locks.map((lock) => lock.acquire(identity)))
+          return identity
+        },
+        release: (identity) => majority(locks.map((lock) => lock.release(identity))),
+      }
+    },
+    close: () => Promise.all(nodes.map((node) => node.close())),
+  }
+}
+
+export const RAW = 'raw ioredis'
+export const BLPOP = 'BLPOP token'
+export const LOCAL_QUEUE = 'local queue + raw'
+
+/** @type {import('./index.mjs').Contender[]} */
 export const rawContenders = [
-  { name: 'raw, ioredis', kind: 'floor', sends: ['set'], open: openRawIoredis },
-  { name: 'raw, node-redis', kind: 'floor', sends: ['set'], open: openRawNodeRedis },
-  { name: 'BLPOP token', kind: 'floor', sends: [], open: openToken, token: true },
-  { name: 'local queue + raw', kind: 'floor', sends: ['set'], open: openQueue },
-]
+  { name: RAW, open: openRawIoredis },
+  { name: RAW, engine: 'cluster', open: openRawCluster },
+  { name: RAW, engine: 'quorum', open: openRawQuorum },
+  { name: 'raw node-redis', open: openRawNodeRedis },
+  { name: BLPOP, singleCaller: true, open: openToken },
+  { name: LOCAL_QUEUE, open: openQueue },
+].map((contender) => ({ kind: 'baseline', engine: 'redis', sends: ['set'], ...contender }))

@@ -1,13 +1,12 @@
 import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 
 /*
- * A server on a core of its own, its clients on the others. Left to the system, a contender that
- * waits for one answer at a time comes to share a core with its server, where a message takes a
- * third of the time, and one that has several under way does not. Nobody runs a lock server on the
- * core of its client.
+ * Servers get one core, and clients the others. Otherwise the scheduler moves some sequential
+ * clients to the server's core, where a round trip takes an unrealistic third of the time.
  */
 
-/** `undefined` where the machine has one core, or no `taskset`, or where `--shared-cores` says so. */
+/** `undefined` with one core, without `taskset`, or with `--shared-cores`. */
 const cores = divide()
 
 function divide() {
@@ -15,7 +14,7 @@ function divide() {
   try {
     const own = String(process.pid)
     const [list] = /[\d,-]+$/.exec(taskset('-cp', own).trim())
-    // Nothing changes by it, but where it is not allowed, that shows now.
+    // Changes nothing, but fails if pinning is not permitted.
     taskset('-acp', list, own)
     const all = list.split(',').flatMap(expanded)
     const server = all.pop()
@@ -35,18 +34,20 @@ function taskset(...args) {
   return execFileSync('taskset', args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
 }
 
-/** Processes that warm up before the rounds are kept apart after it: it uses the whole machine. */
-export function keepApart(servers, crews) {
-  for (const { pid } of servers) give(cores?.server, pid)
-  for (const { pids } of crews) for (const pid of pids) give(cores?.clients, pid)
+/**
+ * @param {'server' | 'clients'} role
+ * @param {number[]} pids
+ */
+export function pin(role, pids) {
+  if (!cores) return
+  for (const pid of pids) {
+    try {
+      taskset('-acp', cores[role], String(pid))
+    } catch (error) {
+      // A PostgreSQL backend may have exited since it was listed.
+      if (existsSync(`/proc/${pid}`)) throw error
+    }
+  }
 }
 
-function give(list, pid) {
-  if (list !== undefined) taskset('-acp', list, String(pid))
-}
-
-/** For the foot of a row. */
-export function coresTold() {
-  if (cores === undefined) return 'cores shared'
-  return `server on core ${cores.server}, clients on ${cores.clients}`
-}
+export const coreAssignment = cores ? 'servers pinned to one core' : 'cores shared'

@@ -1,24 +1,22 @@
-import { resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { rolldown } from 'rolldown'
+// The builds to measure. They are passed in the environment, which worker processes inherit.
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 
-/** The folder of the built library that is measured; `--library` or `dist/`. */
-export function libraryFolder() {
-  const chosen = process.env.HOLDFAST_BENCH_LIBRARY
-  return chosen ? resolve(chosen) : fileURLToPath(new URL('../../dist', import.meta.url))
-}
+const { env } = process
 
-/** Another build that is measured in the same rounds; `--against`. */
-export function otherFolder() {
-  const chosen = process.env.HOLDFAST_BENCH_AGAINST
-  return chosen ? resolve(chosen) : undefined
-}
+/** `--library`, or `dist`. */
+export const libraryFolder =
+  env.HOLDFAST_BENCH_LIBRARY ?? fileURLToPath(new URL('../../dist', import.meta.url))
 
-/** A module of the sources that no build has by itself, such as the scripts for Redis. */
-export async function sourceOf(path) {
-  const input = fileURLToPath(new URL(`../../src/${path}`, import.meta.url))
-  const build = await rolldown({ input, external: /^node:/ })
-  const { output } = await build.generate({ format: 'esm' })
-  await build.close()
-  return await import(`data:text/javascript,${encodeURIComponent(output[0].code)}`)
+/** @type {{ folder: string, label: string } | undefined} */
+export const against = env.HOLDFAST_BENCH_AGAINST
+  ? JSON.parse(env.HOLDFAST_BENCH_AGAINST)
+  : undefined
+
+/**
+ * The URL of the module that an `import` of the package resolves to.
+ * @param {string} build
+ */
+export function entryPoint(build, subfolder = '') {
+  return pathToFileURL(join(build, subfolder, 'index.mjs')).href
 }

@@ -1,51 +1,36 @@
-/** Thrown where two had one lock at once; the run has failed. */
-export class OverlapError extends Error {
-  name = 'OverlapError'
-}
+/** The monotonic clock in nanoseconds, which all processes of a machine share. */
+export const now = () => Number(process.hrtime.bigint())
 
-/** Stands inside the lock and counts. Every contended turn goes through it. */
-export class Gate {
-  #inside = new Map()
-  #fences = new Map()
-  overlaps = 0
-
-  enter(name, fence) {
-    if (this.#inside.get(name)) this.overlaps += 1
-    this.#inside.set(name, true)
-    if (fence === undefined) return
-    if (fence <= (this.#fences.get(name) ?? 0)) this.overlaps += 1
-    this.#fences.set(name, fence)
-  }
-
-  leave(name) {
-    this.#inside.set(name, false)
-  }
-
-  check(contender) {
-    if (this.overlaps > 0) throw overlapping(contender, this.overlaps)
-  }
-}
+/** @typedef {{ from: number, to: number, fence: number, worker: number }} Hold */
 
 /**
- * Finds overlaps among turns of several processes, by the clock that they share: the next may begin
- * only after the one before began to leave. A fence must be larger than the one before.
- *
- * @param {{ from: number, to: number, fence: number | undefined }[]} turns in the order of `from`
+ * Merges the holds that workers recorded for one lock, and checks mutual exclusion.
+ * @param {string} contender
+ * @param {{ holds: number[] }[]} reports The start, end and fencing token of each hold.
+ * @returns {Hold[]} In order of time.
  */
-export function overlapsIn(turns) {
-  let overlaps = 0
-  let leftAt = 0
-  let fence = 0
-  for (const turn of turns) {
-    if (turn.from < leftAt || turn.fence <= fence) overlaps += 1
-    leftAt = Math.max(leftAt, turn.to)
-    fence = Math.max(fence, turn.fence || 0)
+export function checkHolds(contender, reports) {
+  const merged = []
+  for (const [worker, { holds }] of reports.entries()) {
+    for (let index = 0; index < holds.length; index += 3) {
+      merged.push({ from: holds[index], to: holds[index + 1], fence: holds[index + 2], worker })
+    }
   }
-  return overlaps
+  merged.sort((a, b) => a.from - b.from)
+  let overlaps = 0
+  let releasedAt = 0
+  let fence = 0
+  for (const hold of merged) {
+    if (hold.from < releasedAt || hold.fence <= fence) overlaps += 1
+    releasedAt = Math.max(releasedAt, hold.to)
+    fence = Math.max(fence, hold.fence || 0)
+  }
+  if (overlaps === 0) return merged
+  throw new OverlapError(
+    `${contender}: ${overlaps} overlap(s): the lock had two holders, or a fencing token did not increase.`,
+  )
 }
 
-export function overlapping(contender, count) {
-  return new OverlapError(
-    `${contender}: ${count} overlap(s): the lock was held twice at once, or a fence did not grow`,
-  )
+class OverlapError extends Error {
+  name = 'OverlapError'
 }

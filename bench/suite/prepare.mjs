@@ -6,15 +6,15 @@ import { installPackage } from '../../scripts/packages.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** Makes what a bare clone lacks: the built library, and the packages it is compared with. */
-export async function prepare({ tell, peers, build }) {
+/** Builds the library if it is out of date, and installs the other libraries. */
+export async function prepare({ log, peers, build }) {
   if (build && isStale()) {
-    tell('building the library')
+    log('building the library')
     run('npm', ['run', 'build', '--silent'], root)
   }
   if (peers)
     await installPackage('bench', () =>
-      tell('installing the packages to compare with into bench/node_modules'),
+      log('installing the other libraries into bench/node_modules'),
     )
 }
 
@@ -23,7 +23,7 @@ function isStale() {
   if (!existsSync(built)) return true
   const at = statSync(built).mtimeMs
   return readdirSync(join(root, 'src'), { recursive: true }).some((file) => {
-    const source = !file.endsWith('.test.ts') && /\.(ts|lua)$/.test(file)
+    const source = !file.endsWith('.test.ts') && /\.(tsx?|lua|sql)$/.test(file)
     return source && statSync(join(root, 'src', file)).mtimeMs > at
   })
 }
@@ -31,6 +31,6 @@ function isStale() {
 function run(command, args, cwd) {
   const { status, stdout, stderr, error } = spawnSync(command, args, { cwd, encoding: 'utf8' })
   if (status === 0) return
-  const said = [error?.message, stdout, stderr].filter(Boolean).join('\n')
-  throw new Error(`${command} ${args.join(' ')} failed in ${cwd}:\n${said}`)
+  const output = [error?.message, stdout, stderr].filter(Boolean).join('\n')
+  throw new Error(`${command} ${args.join(' ')} failed in ${cwd}:\n${output}`)
 }

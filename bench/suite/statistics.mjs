@@ -10,19 +10,27 @@ export function quantile(numbers, part) {
 
 export const median = (numbers) => quantile(numbers, 0.5)
 
-/** Median and quartiles: what half of the rounds showed. */
-export function spread(numbers) {
-  return {
-    median: median(numbers),
-    low: quantile(numbers, 0.25),
-    high: quantile(numbers, 0.75),
-    rounds: numbers.length,
-  }
+/** @typedef {{ median: number, rounds: number, low?: number, high?: number }} Estimate */
+
+/**
+ * The median of the finite samples and, from six samples on, its 95% confidence interval. The
+ * interval comes from order statistics, so it assumes no distribution.
+ * @param {number[]} samples
+ * @returns {Estimate}
+ */
+export function estimate(samples) {
+  const sorted = Float64Array.from(samples.filter(Number.isFinite)).sort()
+  const rounds = sorted.length
+  const result = { median: median(sorted), rounds }
+  if (rounds < 6) return result
+  const index = Math.max(0, Math.floor((rounds - 1 - 1.96 * Math.sqrt(rounds)) / 2))
+  return { ...result, low: sorted[index], high: sorted[rounds - 1 - index] }
 }
+
+/** @param {number[]} numbers */
+export const sum = (numbers) => numbers.reduce((total, number) => total + number, 0)
 
 /** Jain's index of fairness: 1 when all got the same, 1/n when one got everything. */
 export function jain(shares) {
-  const sum = shares.reduce((total, share) => total + share, 0)
-  const squares = shares.reduce((total, share) => total + share * share, 0)
-  return squares === 0 ? Number.NaN : (sum * sum) / (shares.length * squares)
+  return sum(shares) ** 2 / (shares.length * sum(shares.map((share) => share ** 2)))
 }

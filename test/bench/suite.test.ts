@@ -1,100 +1,176 @@
 // @module-tag bench-tools
 // @module-tag redis
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { build } from '../cli/demo/run.ts'
 
 const path = (file: string): string => fileURLToPath(new URL(`../../${file}`, import.meta.url))
-const library = ['--library', path('dist')]
+const against = ['--against', path('dist'), '--against-label', 'v0']
 
-interface Told {
+interface Outcome {
   readonly code: number | null
   readonly out: string
   readonly err: string
 }
 
-/** One run of the suite without the packages it compares with. */
-function bench(...args: readonly string[]): Promise<Told> {
-  const all = [path('bench/main.mjs'), '--no-peers', ...library, ...args]
+interface Entry {
+  readonly contender: string
+  readonly kind: string
+  readonly values: Record<string, number>
+  readonly toAgainst?: object
+}
+
+let folder: string
+
+beforeAll(async () => {
+  await build()
+})
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-test-'))
+})
+afterEach(() => rmSync(folder, { recursive: true, force: true }))
+
+/** Runs the suite at a tiny scale, without the other libraries, saving in `folder`. */
+function bench(...args: readonly string[]): Promise<Outcome> {
+  const fixed = ['--no-peers', '--library', path('dist'), '--scale', '0.01', '--out', folder]
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, all, (_, out, err) => {
-      resolve({ code: child.exitCode, out, err })
-    })
+    const child = execFile(
+      process.execPath,
+      [path('bench/main.mjs'), ...fixed, ...args],
+      (_, out, err) => {
+        resolve({ code: child.exitCode, out, err })
+      },
+    )
   })
 }
 
-interface Row {
-  readonly entries: { contender: string; values: { commands: { median: number } } }[]
-  readonly verdicts: { what: string; met: boolean }[]
+const select = (...names: string[]): string[] => names.flatMap((name) => ['--scenario', name])
+const read = (file: string): string => readFileSync(join(folder, file), 'utf8')
+const entriesOf = (scenario: string): Entry[] =>
+  (JSON.parse(read(`${scenario}.json`)) as { entries: Entry[] }).entries
+const succeeded = { code: 0, out: expect.any(String), err: expect.not.stringContaining('failed') }
+
+/** Saves an invented result. */
+function save(scenario: string, values: Record<string, Entry['values']>, overrides = {}): void {
+  const kinds: Record<string, string> = { Holdfast: 'holdfast', raw: 'baseline' }
+  const entries = Object.keys(values).map((contender) => ({
+    contender,
+    kind: kinds[contender] ?? 'peer',
+    values: values[contender],
+  }))
+  const environment = {
+    commit: 'aaa',
+    build: '1',
+    settings: { scale: 1, peers: true },
+    ...overrides,
+  }
+  writeFileSync(
+    join(folder, `${scenario}.json`),
+    JSON.stringify({ scenario, environment, entries }),
+  )
 }
 
-describe('the benchmarks', { tags: ['redis-7.0'] }, () => {
-  let folder: string
-
-  beforeAll(async () => {
-    await build()
-    folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-test-'))
+describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
+  it('compares two builds on each engine, and saves no paths', async () => {
+    const names = ['redis-serial', 'run-signal', 'postgres-parallel', 'sqlite-serial']
+    expect(await bench(...select(...names), ...against)).toEqual(succeeded)
+    for (const name of names) {
+      const entry = entriesOf(name).find(({ contender }) => contender === 'Holdfast')
+      expect(entry?.toAgainst).toMatchObject({ perSecond: { median: expect.any(Number) } })
+      expect(read(`${name}.json`)).not.toContain(path('dist'))
+    }
+    expect(entriesOf('redis-serial')[0]?.values['commands']).toBeGreaterThanOrEqual(2)
+    expect(read('README.md')).toContain('| Holdfast v0 |')
+    expect(read('README.md')).not.toContain(path('dist'))
   })
-  afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-  it('measure single rows by name, and write their figures, page and chart', async () => {
-    const rows = ['--row', 'pairs', '--row', 'waiters-1000', '--rounds', '1']
-    const { code, out, err } = await bench(...rows, '--out', folder)
-    expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining('waiters-1000') })
-    expect(out).toMatch(/^pairs: Take and release/m)
-    expect(out).toMatch(/^reached {2}holdfast, ioredis, commands: exactly 2, got 2$/m)
-    // A slow run adds a few periodic commands to the 2,000.
-    expect(out).toMatch(/^local queue \+ raw +[\d.,]+ +2(\.00\d)? +1,000/m)
-    expect(out).toMatch(/^ {2}(server on core \d+, clients on [\d,]+|cores shared)$/m)
+  it('measures bursts, close() and every shard of a Cluster', async () => {
+    expect(await bench(...select('redis-burst', 'close', 'redis-cluster'))).toEqual(succeeded)
+    expect(entriesOf('redis-burst').map(({ values }) => values['operations'])).toEqual([100, 1000])
+    expect(entriesOf('close').map(({ values }) => values['locks'])).toEqual([100, 100, 100])
+    expect(read('README.md')).toMatch(/three shards used [\d.]+%, [\d.]+% and [\d.]+%/)
+  })
 
-    const files = ['pairs.json', 'pairs.svg', 'waiters-1000.json', 'waiters-1000.svg']
-    expect(readdirSync(folder).sort()).toEqual(['README.md', ...files])
-    const read = (file: string): string => readFileSync(join(folder, file), 'utf8')
-    const pairs = JSON.parse(read('pairs.json')) as Row
-    const commands = pairs.entries.map(({ contender, values }) => [
-      contender,
-      values.commands.median,
-    ])
-    expect(Object.fromEntries(commands)).toMatchObject({
-      'holdfast, ioredis': 2,
-      'raw, ioredis': 2,
+  it('accepts --row and an old name, and adds to results of the same build only', async () => {
+    const first = await bench('--row', 'sqlite-1', '--shared-cores')
+    expect(first).toEqual({ ...succeeded, out: expect.stringContaining('(cores shared)') })
+    const saved = read('sqlite-serial.json')
+    expect(await bench('--row', 'start-up', '--shared-cores')).toEqual(succeeded)
+    expect(read('sqlite-serial.json')).toBe(saved)
+    expect(read('README.md')).toMatch(/bare transactions[\s\S]*holdfast run/)
+
+    writeFileSync(join(folder, 'sqlite-serial.json'), saved.replace('"build": "', '"build": "x'))
+    expect(await bench('--row', 'start-up', '--shared-cores')).toEqual({
+      code: 2,
+      out: '',
+      err: expect.stringContaining('Cannot mix results: sqlite-serial'),
     })
-    expect(read('README.md')).toContain('| holdfast, ioredis, commands | exactly 2 | 2 | yes |')
-    expect(read('README.md')).toContain('](waiters-1000.svg)')
-    expect(read('waiters-1000.svg')).toMatch(/^<svg[\s\S]*holdfast, ioredis[\s\S]*<\/svg>\n$/)
   })
 
-  it('leave the cores to the system when told to', async () => {
-    const row = ['--row', 'waiters-1000', '--rounds', '1', '--shared-cores']
-    const { code, out } = await bench(...row)
-    expect({ code, out }).toEqual({ code: 0, out: expect.stringMatching(/^ {2}cores shared$/m) })
-  })
-
-  it.each(['waiters-1000', 'handover-2'])(
-    'fail when a lock lets in two at once: %s',
-    async (row) => {
-      const { code, err } = await bench('--row', row, '--only', 'broken', '--rounds', '1')
-      expect({ code, err }).toEqual({
+  it.each(['waiters-1000', 'redis-handoff-2'])(
+    'fails %s if a lock has two holders, and continues',
+    async (name) => {
+      expect(await bench(...select(name, 'sqlite-serial'), '--only', 'broken')).toMatchObject({
         code: 1,
         err: expect.stringMatching(/failed: OverlapError: broken: \d+ overlap/),
       })
+      expect(read('README.md')).toContain(`### ${name}\n\nFailed.`)
+      expect(entriesOf('sqlite-serial')).toHaveLength(1)
     },
   )
+})
 
-  it('say what they cannot do', async () => {
-    const unknown = await bench('--row', 'speed')
-    expect(unknown).toMatchObject({
-      code: 2,
-      err: expect.stringContaining('no row is named speed'),
+describe('the page', () => {
+  it('computes the winners and the sizing from the data', async () => {
+    save('redis-parallel', {
+      raw: { perSecond: 900, serverCpuUs: 1 },
+      Holdfast: { perSecond: 300, serverCpuUs: 20 },
+      fast: { perSecond: 100, serverCpuUs: 40 },
+      light: { perSecond: 50, serverCpuUs: 10 },
     })
-    const help = await bench('--help')
-    expect(help).toMatchObject({ code: 0, out: expect.stringContaining('-- --row NAME') })
-    const { out } = await bench('--list')
-    for (const row of ['pairs', 'handover-8', 'quorum-5'])
-      expect(out).toMatch(RegExp(`^${row} `, 'm'))
+    save('heap', { Holdfast: { held: 100 }, light: { held: 102 } })
+    expect(await bench('--report')).toEqual(succeeded)
+    const page = read('README.md')
+    expect(page).toContain('| 300 | 100 (fast) | Holdfast, 3× |')
+    expect(page).toContain('| 20 | 10 (light) | light, 2× |')
+    expect(page).toContain('| 100 | 102 (light) | Tie')
+    expect(page).toContain('| 300 | 50,000 |')
+    expect(page).toContain('**Incomplete run.** No results for redis-serial,')
+    // docs/reference/telemetry.md links to this heading.
+    expect(page).toContain('\n### telemetry\n')
+    expect(read('comparison.svg')).toMatch(/^<svg[\s\S]*Holdfast[\s\S]*light[\s\S]*<\/svg>\n$/)
+  })
+
+  it('names a second commit with the same build, and refuses a different build', async () => {
+    save('redis-serial', { Holdfast: {} })
+    save('heap', { Holdfast: {} }, { commit: 'bbb' })
+    await bench('--report')
+    expect(read('README.md')).toContain('identical code: heap (bbb).')
+    save('heap', { Holdfast: {} }, { commit: 'bbb', build: '2' })
+    expect(await bench('--report')).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('heap was measured at commit bbb'),
+    })
+  })
+})
+
+describe('the command line', () => {
+  it.each([
+    [['--scenario', 'speed'], 'Unknown scenario "speed"'],
+    [['--only', 'nothing'], 'Unknown contender "nothing"'],
+    [['--rounds', '0'], '--rounds must be a positive integer'],
+    [['--against-label', 'v0'], '--against-label needs --against'],
+    [['--report'], 'No results in'],
+  ])('rejects %j', async (args, message) => {
+    expect(await bench(...args)).toMatchObject({ code: 2, err: expect.stringContaining(message) })
+  })
+
+  it('prints help and lists the scenarios', async () => {
+    expect((await bench('--help')).out).toContain('--scenario NAME')
+    expect((await bench('--list')).out).toMatch(/^redis-handoff-8 .*alias: handover-8/m)
   })
 })

@@ -1,0 +1,57 @@
+/** @param {number | string | null} [value] Integers are exact; other numbers get three digits. */
+export function formatValue(value) {
+  if (typeof value === 'string') return value
+  if (!Number.isFinite(value)) return '–'
+  return value.toLocaleString(
+    'en-US',
+    Number.isInteger(value) ? {} : { maximumSignificantDigits: 3 },
+  )
+}
+
+/** @param {import('../suite/statistics.mjs').Estimate} [ratio] */
+export function formatRatio(ratio) {
+  if (!Number.isFinite(ratio?.median)) return ''
+  const digits = (value) => (value < 0.1 ? value.toPrecision(2) : value.toFixed(2))
+  const interval = ratio.low === undefined ? '' : ` (${digits(ratio.low)}–${digits(ratio.high)})`
+  return `${digits(ratio.median)}${interval}`
+}
+
+/**
+ * @param {import('../scenarios/index.mjs').Scenario} scenario
+ * @param {import('../suite/run.mjs').Result} result
+ * @returns {string[][]} The cells of a result's table, header first, without empty columns.
+ */
+export function resultCells({ columns, baseline }, { entries, environment }) {
+  const [first, ...others] = Object.keys(columns)
+  const valueColumn = (key) => [columns[key], ({ values }) => formatValue(values[key])]
+  const shown = [
+    [
+      'Contender',
+      ({ contender, workload }) => (workload ? `${contender}: ${workload}` : contender),
+    ],
+    valueColumn(first),
+    [`÷ ${baseline}`, ({ toBaseline }) => formatRatio(toBaseline?.[first])],
+    [`÷ ${environment.against?.label}`, ({ toAgainst }) => formatRatio(toAgainst?.[first])],
+    ...others.map(valueColumn),
+  ].filter(([, cell]) => entries.some(cell))
+  return [
+    shown.map(([label]) => label),
+    ...entries.map((entry) => shown.map(([, cell]) => cell(entry))),
+  ]
+}
+
+/** @param {string[][]} rows */
+export function textTable(rows) {
+  const widths = rows[0].map((_, column) => Math.max(...rows.map((row) => row[column].length)))
+  const pad = (cell, column) =>
+    column === 0 ? cell.padEnd(widths[0]) : cell.padStart(widths[column])
+  return rows.map((row) => row.map(pad).join('  ').trimEnd()).join('\n')
+}
+
+/** @param {string[][]} rows */
+export function markdownTable([header, ...body]) {
+  const alignment = header.map((_, column) =>
+    body.some((row) => /[a-z]/i.test(row[column])) ? '---' : '--:',
+  )
+  return [header, alignment, ...body].map((row) => `| ${row.join(' | ')} |`).join('\n')
+}

@@ -1,0 +1,160 @@
+import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { PEERS, TUNED_PEERS } from '../contenders/peers.mjs'
+import { BLPOP } from '../contenders/raw.mjs'
+import { backends } from '../suite/backends.mjs'
+import { checkHolds } from '../suite/overlap.mjs'
+import { jain, median, quantile } from '../suite/statistics.mjs'
+import { startProcess, Workers } from '../suite/workers.mjs'
+
+/** @import { Context } from '../suite/context.mjs' */
+
+/** Excluded from a round, because its processes do not start at the same instant. */
+const RAMP_UP_MS = 20
+
+/**
+ * @param {Workers} workers
+ * @param {number} durationMs
+ */
+async function contend(workers, durationMs) {
+  const sample = await workers.measure('contend', { durationMs: RAMP_UP_MS + durationMs })
+  const start = Math.min(...sample.reports.map(({ startedAt }) => startedAt)) + RAMP_UP_MS * 1e6
+  const holds = checkHolds(workers.contender.name, sample.reports).filter(
+    ({ from }) => from >= start && from < start + durationMs * 1e6,
+  )
+  const shares = sample.reports.map(() => 0)
+  const gapsUs = []
+  for (const [index, { worker, from }] of holds.entries()) {
+    shares[worker] += 1
+    const previous = holds[index - 1]
+    if (previous && previous.worker !== worker) gapsUs.push((from - previous.to) / 1000)
+  }
+  return {
+    ...sample,
+    handoffs: (gapsUs.length / durationMs) * 1000,
+    perSecond: (holds.length / durationMs) * 1000,
+    fairness: jain(shares),
+    gapUs: median(gapsUs),
+    gap99Us: quantile(gapsUs, 0.99),
+  }
+}
+
+/**
+ * @param {Workers} workers
+ * @param {number} durationMs
+ */
+export function warmUp(workers, durationMs) {
+  return workers.run(workers.contender.singleCaller ? 'contend' : 'warmUp', { durationMs })
+}
+
+/** @param {Context} context */
+async function measureHandoffs(context, { engine, contenders, processes, warmUpMs, rounds }) {
+  const backend = await backends[engine].start(context)
+  const groups = []
+  for (const contender of context.select(engine, contenders)) {
+    groups.push(await Workers.start(context, backend, contender, { processes }))
+  }
+  for (const workers of groups) await warmUp(workers, context.scaled(warmUpMs * 0.8))
+  for (const workers of groups) await contend(workers, context.scaled(warmUpMs * 0.2))
+  for (const workers of groups) await workers.pin()
+  return await context.interleave(groups, { rounds, peerStride: rounds / 3 }, (workers) =>
+    // A polling library's round has to span several retry intervals.
+    contend(workers, workers.contender.kind === 'peer' ? 750 : 150),
+  )
+}
+
+/** @returns {import('./index.mjs').Scenario} */
+function handoff(plan) {
+  const { engine, processes, contenders } = plan
+  return {
+    ...plan,
+    name: `${engine}-handoff-${processes}`,
+    title: `${backends[engine].label}: ${processes} processes compete for one lock`,
+    baseline: contenders[0],
+    columns: {
+      handoffs: 'Handoffs/s',
+      perSecond: 'Grants/s',
+      fairness: 'Fairness',
+      gapUs: 'Gap p50 µs',
+      gap99Us: 'Gap p99 µs',
+      clientCpuUs: 'Client CPU µs',
+      ...(engine === 'redis' && { commands: 'Commands' }),
+    },
+    run: (context) => measureHandoffs(context, plan),
+  }
+}
+
+/** @param {Context} context */
+async function measureLatency(context, delayMs) {
+  const backend = await backends.redis.start(context)
+  const port = await startProcess(context, 'proxy.mjs', { target: backend.port, delayMs }).receive()
+  const groups = []
+  for (const contender of context.select('redis', [
+    BLPOP,
+    HOLDFAST,
+    'redlock 5 beta',
+    'redis-semaphore',
+    ...TUNED_PEERS,
+  ])) {
+    // Outlasts the scenario, because not every library renews.
+    const workers = await Workers.start(context, backend, contender, { ttlMs: 300_000 })
+    await warmUp(workers, context.scaled(400))
+    await workers.run('connectPair', { url: `redis://127.0.0.1:${port}` })
+    groups.push(workers)
+  }
+  return await context.interleave(groups, { rounds: 27, peerStride: 3 }, async (workers) => {
+    // A fixed wait would always release at the same point of a short retry interval.
+    const reports = await workers.run('handOff', { waitMs: 4 * delayMs + 4 + Math.random() * 20 })
+    checkHolds(workers.contender.name, reports)
+    return reports[0]
+  })
+}
+
+/** @type {import('./index.mjs').Scenario[]} */
+export const handoffScenarios = [
+  handoff({
+    engine: 'redis',
+    processes: 2,
+    aliases: ['handover-2'],
+    quick: true,
+    contenders: [BLPOP, HOLDFAST, ...TUNED_PEERS],
+    warmUpMs: 1400,
+    rounds: 15,
+    budgetMs: 21_000,
+  }),
+  handoff({
+    engine: 'redis',
+    processes: 8,
+    aliases: ['handover-8'],
+    contenders: [BLPOP, HOLDFAST, ...PEERS, ...TUNED_PEERS],
+    warmUpMs: 4000,
+    rounds: 21,
+    budgetMs: 90_000,
+  }),
+  handoff({
+    engine: 'postgres',
+    processes: 8,
+    aliases: ['postgres-handover-8'],
+    contenders: ['pg_advisory_lock', HOLDFAST, '@verrou/core', '@verrou/core, 1 ms retry'],
+    warmUpMs: 3000,
+    rounds: 18,
+    budgetMs: 38_000,
+  }),
+  handoff({
+    engine: 'sqlite',
+    processes: 8,
+    aliases: ['sqlite-handover-8'],
+    contenders: ['bare handoff', HOLDFAST],
+    warmUpMs: 3000,
+    rounds: 15,
+    budgetMs: 19_000,
+  }),
+  ...[1, 5].map((delayMs) => ({
+    name: `latency-${delayMs}`,
+    aliases: [`distance-${delayMs}`],
+    title: `Redis: time from release to the next grant, with ${delayMs} ms of latency each way`,
+    note: 'The waiter has only just started to wait, so a long retry interval counts almost in full.',
+    columns: { roundTrips: 'Round trips', ms: 'ms' },
+    budgetMs: 9000 + 600 * delayMs,
+    run: (context) => measureLatency(context, delayMs),
+  })),
+]

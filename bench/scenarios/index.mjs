@@ -1,0 +1,34 @@
+import { capacityScenarios } from './capacity.mjs'
+import { handoffScenarios } from './handoff.mjs'
+import { idleScenarios } from './idle.mjs'
+import { memoryScenarios } from './memory.mjs'
+import { packageScenarios } from './package.mjs'
+import { queueScenarios } from './queues.mjs'
+import { uncontendedScenarios } from './uncontended.mjs'
+
+/** @import { Context } from '../suite/context.mjs' */
+
+/**
+ * @typedef {object} Scenario
+ * @property {string} name
+ * @property {string[]} [aliases] Other names that `--scenario` accepts.
+ * @property {string} title
+ * @property {string} [note]
+ * @property {Record<string, string>} columns Labels by key. Tables show the ratios of the first.
+ * @property {string} [baseline] The contender that the others are compared with.
+ * @property {boolean} [quick] Whether a quick run includes it.
+ * @property {number} budgetMs Its share of a full run on two cores, including set-up.
+ * @property {boolean} [fixedSize] Whether it takes as long as its work does, whatever the budget.
+ * @property {(context: Context) => Promise<import('../suite/entries.mjs').Series[]>} run
+ */
+
+/** @type {Scenario[]} */
+export const scenarios = [
+  ...uncontendedScenarios,
+  ...handoffScenarios,
+  ...queueScenarios,
+  ...idleScenarios,
+  ...capacityScenarios,
+  ...memoryScenarios,
+  ...packageScenarios,
+]

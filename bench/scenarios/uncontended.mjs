@@ -1,0 +1,214 @@
+import { HOLDFAST } from '../contenders/holdfast.mjs'
+import { PEERS } from '../contenders/peers.mjs'
+import { RAW } from '../contenders/raw.mjs'
+import { backends } from '../suite/backends.mjs'
+import { sum } from '../suite/statistics.mjs'
+import { Workers } from '../suite/workers.mjs'
+
+export const SERIAL = { locks: 1, callers: 1 }
+export const PARALLEL = { locks: 1000, callers: 64 }
+
+const CLIENT_COLUMNS = { perSecond: 'Operations/s', clientCpuUs: 'Client CPU µs' }
+const SERVER_COLUMNS = { ...CLIENT_COLUMNS, serverCpuUs: 'Server CPU µs' }
+const REDIS_COLUMNS = { ...SERVER_COLUMNS, commands: 'Commands' }
+
+/**
+ * Acquires and releases free locks. `plan.calls` lists the ways to call the library.
+ * @param {import('../suite/context.mjs').Context} context
+ */
+async function measure(context, plan) {
+  const { engine, load, processes = 1, calls = [undefined], warmUpMs = 1200 } = plan
+  const backend = await backends[engine].start(context, plan.topology)
+  const cases = []
+  for (const workload of calls) {
+    for (const contender of context.select(engine, plan.contenders)) {
+      const workers = await Workers.start(context, backend, contender, { processes })
+      cases.push({ contender, workload, workers })
+    }
+  }
+  // On Redis, parallel calls reach the optimizing compiler's thresholds several times sooner.
+  for (const warmUp of [engine === 'redis' ? PARALLEL : load, load]) {
+    const durationMs = context.scaled(warmUpMs / 2)
+    for (const { workers, workload } of cases) {
+      await workers.run('uncontended', { ...warmUp, durationMs, call: workload })
+    }
+  }
+  for (const { workers } of cases) await workers.pin()
+  const durationMs = Math.min(plan.roundMs, context.scaled(10 * plan.roundMs))
+  return await context.interleave(cases, plan, ({ workers, workload }) => {
+    const round = () => workers.measure('uncontended', { ...load, durationMs, call: workload })
+    return engine === 'cluster' ? withShares(backend.nodes, round) : round()
+  })
+}
+
+/** Adds each shard's percentage of the server CPU time to a round's sample. */
+async function withShares(nodes, round) {
+  const read = () => Promise.all(nodes.map(async (node) => (await node.usage()).cpuUs))
+  const before = await read()
+  const sample = await round()
+  const used = (await read()).map((cpuUs, shard) => cpuUs - before[shard])
+  const [shard1, shard2, shard3] = used.map((cpuUs) => (100 * cpuUs) / sum(used))
+  return { ...sample, shard1, shard2, shard3 }
+}
+
+const redis = {
+  engine: 'redis',
+  baseline: RAW,
+  columns: REDIS_COLUMNS,
+  contenders: [RAW, 'raw node-redis', HOLDFAST, 'Holdfast, node-redis settings', ...PEERS],
+}
+const postgres = {
+  engine: 'postgres',
+  baseline: 'bare table',
+  columns: SERVER_COLUMNS,
+  quick: true,
+}
+const sqlite = {
+  engine: 'sqlite',
+  baseline: 'bare transactions',
+  columns: CLIENT_COLUMNS,
+  contenders: ['bare transactions', HOLDFAST],
+  load: SERIAL,
+}
+
+/** @type {import('./index.mjs').Scenario[]} */
+export const uncontendedScenarios = [
+  {
+    ...redis,
+    name: 'redis-serial',
+    aliases: ['pairs'],
+    title: 'Redis: one operation at a time',
+    quick: true,
+    load: SERIAL,
+    warmUpMs: 1400,
+    rounds: 88,
+    roundMs: 30,
+    budgetMs: 48_000,
+  },
+  {
+    ...redis,
+    name: 'redis-parallel',
+    aliases: ['many-keys', 'server-cpu'],
+    title: 'Redis: 64 operations in flight over 1,000 locks',
+    quick: true,
+    load: PARALLEL,
+    rounds: 33,
+    roundMs: 80,
+    budgetMs: 45_000,
+  },
+  {
+    ...redis,
+    name: 'steady',
+    title: 'Redis: 64 operations in flight, in rounds of 2 seconds',
+    note: 'Short rounds can hide garbage collection in the pauses between them.',
+    contenders: [RAW, HOLDFAST],
+    load: PARALLEL,
+    warmUpMs: 600,
+    rounds: 3,
+    roundMs: 2000,
+    budgetMs: 21_000,
+  },
+  {
+    name: 'run-signal',
+    title: 'Redis: one `run` at a time, with a signal',
+    note: 'The caller passes the `signal` option, or the callback reads `lease.signal`.',
+    engine: 'redis',
+    columns: CLIENT_COLUMNS,
+    contenders: [HOLDFAST],
+    calls: ['signal option', 'lease.signal'],
+    quick: true,
+    load: SERIAL,
+    rounds: 48,
+    roundMs: 30,
+    budgetMs: 12_000,
+  },
+  {
+    name: 'redis-cluster',
+    title: 'Redis Cluster with three shards: 64 operations in flight over 1,000 locks',
+    engine: 'cluster',
+    baseline: RAW,
+    columns: {
+      ...REDIS_COLUMNS,
+      shard1: 'Shard 1 CPU %',
+      shard2: 'Shard 2 CPU %',
+      shard3: 'Shard 3 CPU %',
+    },
+    contenders: [RAW, HOLDFAST],
+    load: PARALLEL,
+    rounds: 15,
+    roundMs: 100,
+    budgetMs: 12_000,
+  },
+  ...[3, 5].map((size) => ({
+    ...redis,
+    name: `quorum-${size}`,
+    title: `Quorum of ${size} Redis servers: 16 operations in flight`,
+    note: 'Commands and server CPU are totals of all servers.',
+    engine: 'quorum',
+    topology: { size },
+    contenders: [RAW, HOLDFAST],
+    load: { locks: 128, callers: 16 },
+    rounds: 12,
+    roundMs: 80,
+    budgetMs: 8000,
+  })),
+  {
+    ...postgres,
+    name: 'postgres-serial',
+    aliases: ['postgres-1'],
+    title: 'PostgreSQL: one operation at a time',
+    contenders: ['bare table', 'two statements', 'pg_advisory_lock', HOLDFAST, '@verrou/core'],
+    load: SERIAL,
+    warmUpMs: 1800,
+    rounds: 36,
+    roundMs: 50,
+    budgetMs: 25_000,
+  },
+  {
+    ...postgres,
+    name: 'postgres-parallel',
+    title: 'PostgreSQL: 64 operations in flight over 1,000 locks',
+    note: 'Each contender has a pool of five connections. The table of @verrou/core is logged, and the others are unlogged.',
+    contenders: ['bare table', HOLDFAST, '@verrou/core'],
+    load: PARALLEL,
+    warmUpMs: 1800,
+    rounds: 16,
+    roundMs: 200,
+    budgetMs: 23_000,
+  },
+  {
+    ...sqlite,
+    name: 'sqlite-serial',
+    aliases: ['sqlite-1'],
+    title: 'SQLite: one operation at a time',
+    quick: true,
+    warmUpMs: 800,
+    rounds: 24,
+    roundMs: 50,
+    budgetMs: 7000,
+  },
+  {
+    ...sqlite,
+    name: 'sqlite-parallel',
+    aliases: ['sqlite-8'],
+    title: 'SQLite: 8 processes, each with its own lock',
+    processes: 8,
+    warmUpMs: 2400,
+    rounds: 9,
+    roundMs: 200,
+    budgetMs: 16_000,
+  },
+  {
+    name: 'telemetry',
+    title: 'Telemetry overhead on the memory engine, one operation at a time',
+    engine: 'memory',
+    baseline: HOLDFAST,
+    columns: CLIENT_COLUMNS,
+    contenders: [HOLDFAST, 'Holdfast, idle subscriber', 'Holdfast, OpenTelemetry without an SDK'],
+    load: SERIAL,
+    warmUpMs: 400,
+    rounds: 20,
+    roundMs: 30,
+    budgetMs: 5000,
+  },
+].map((plan) => ({ ...plan, run: (context) => measure(context, plan) }))

@@ -1,0 +1,53 @@
+import { estimate } from './statistics.mjs'
+
+/** @import { Estimate } from './statistics.mjs' */
+
+/**
+ * @typedef {object} Series What a scenario measured for one contender.
+ * @property {{ name: string, kind: string, counterpart?: string }} contender
+ * @property {string} [workload] Distinguishes several series of one contender.
+ * @property {Record<string, number | string>[]} samples By round, with holes for skipped rounds.
+ *
+ * @typedef {object} Entry One line of a result table.
+ * @property {string} contender
+ * @property {string} kind
+ * @property {string} [workload]
+ * @property {number} rounds
+ * @property {Record<string, number | string>} values The median of each column.
+ * @property {Record<string, Estimate>} [toBaseline] Ratios to the baseline in the same round.
+ * @property {Record<string, Estimate>} [toAgainst] Ratios to the `--against` build.
+ */
+
+/**
+ * @param {import('../scenarios/index.mjs').Scenario} scenario
+ * @param {Series[]} series
+ * @returns {Entry[]}
+ */
+export function summarize({ columns, baseline }, series) {
+  const byColumn = (compute) =>
+    Object.fromEntries(Object.keys(columns).map((key) => [key, compute(key)]))
+  return series.map(({ contender: { name, kind }, workload, samples }) => {
+    const ratiosTo = (matches) => {
+      const other = series.find((each) => each.workload === workload && matches(each.contender))
+      return (
+        other &&
+        byColumn((key) =>
+          estimate(samples.map((sample, round) => sample[key] / other.samples[round]?.[key])),
+        )
+      )
+    }
+    const values = byColumn((key) => {
+      const column = samples.map((sample) => sample[key])
+      return column.find((value) => typeof value === 'string') ?? estimate(column).median
+    })
+    return {
+      contender: name,
+      kind,
+      workload,
+      rounds: samples.filter(Boolean).length,
+      values,
+      toBaseline: name === baseline ? undefined : ratiosTo((other) => other.name === baseline),
+      toAgainst: ratiosTo((other) => other.counterpart === name),
+    }
+  })
+}

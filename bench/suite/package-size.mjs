@@ -1,0 +1,49 @@
+import { execFileSync } from 'node:child_process'
+import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { globSync } from 'tinyglobby'
+import { sum } from './statistics.mjs'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+
+const manifestOf = (folder) => JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+
+/**
+ * The unpacked size of Holdfast's package. It packs a copy, because npm runs `prepare` even with
+ * `--ignore-scripts`, which would replace the build that is being measured.
+ * @param {string} build
+ * @param {string} copy An empty folder.
+ * @returns {number}
+ */
+export function packedBytes(build, copy) {
+  const manifest = manifestOf(root)
+  delete manifest.scripts.prepare
+  writeFileSync(join(copy, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
+  for (const file of manifest.files) {
+    cpSync(file === 'dist' ? build : join(root, file), join(copy, file), { recursive: true })
+  }
+  const args = ['pack', '--dry-run', '--json', '--ignore-scripts', '--offline']
+  return JSON.parse(execFileSync('npm', args, { cwd: copy, encoding: 'utf8' }))[0].unpackedSize
+}
+
+/**
+ * The size of an installed package and its dependencies, without peer dependencies.
+ * @param {string} name
+ * @returns {number}
+ */
+export function installedBytes(name, parent = join(root, 'bench'), seen = new Set()) {
+  const cwd = createRequire(join(parent, 'package.json'))
+    .resolve.paths(name)
+    .map((folder) => join(folder, name))
+    .find(existsSync)
+  if (seen.has(cwd)) return 0
+  seen.add(cwd)
+  const files = globSync('**', { cwd, dot: true, ignore: ['node_modules/**'] })
+  const dependencies = Object.keys(manifestOf(cwd).dependencies ?? {})
+  return sum([
+    ...files.map((file) => statSync(join(cwd, file)).size),
+    ...dependencies.map((dependency) => installedBytes(dependency, cwd, seen)),
+  ])
+}

@@ -1,0 +1,83 @@
+import { constants } from 'node:os'
+import { Context } from './context.mjs'
+import { summarize } from './entries.mjs'
+import { sum } from './statistics.mjs'
+
+/**
+ * @typedef {object} Result The contents of a scenario's JSON file.
+ * @property {string} scenario
+ * @property {string} date
+ * @property {number} durationMs
+ * @property {import('./environment.mjs').Environment} environment
+ * @property {import('./entries.mjs').Entry[]} entries
+ * @property {boolean} failed
+ */
+
+/** What a full run may take, which is slightly more than the sum of the budgets. */
+const TOTAL_BUDGET_MS = 790_000
+
+/**
+ * Yields the scenarios of fixed size first. If they overrun, the others get smaller budgets.
+ * @param {import('../scenarios/index.mjs').Scenario[]} scenarios
+ * @param {number} scale
+ */
+export function* schedule(scenarios, scale) {
+  const pending = scenarios.toSorted((a, b) => Number(!a.fixedSize) - Number(!b.fixedSize))
+  const startedAt = performance.now()
+  while (pending.length > 0) {
+    const leftMs = TOTAL_BUDGET_MS - (performance.now() - startedAt) / Math.max(1, scale)
+    const share = Math.min(1, Math.max(0.5, leftMs / sum(pending.map(({ budgetMs }) => budgetMs))))
+    const scenario = pending.shift()
+    yield { ...scenario, budgetMs: scenario.budgetMs * share }
+  }
+}
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
+
+/**
+ * Runs a scenario and stops its processes. If it fails or hangs, logs the error and returns a
+ * failed result, without the message, which can contain paths.
+ * @param {import('../scenarios/index.mjs').Scenario} scenario
+ * @param {import('./environment.mjs').Environment} environment
+ * @param {{ log: (text: string) => void, clear: () => void }} progress
+ * @returns {Promise<Result>}
+ */
+export async function runScenario(scenario, environment, progress) {
+  const { name, budgetMs } = scenario
+  const { settings } = environment
+  const startedAt = performance.now()
+  const context = new Context(settings, budgetMs, (text) => progress.log(`${name}: ${text}`))
+  let abort
+  const aborted = new Promise((_, reject) => {
+    abort = reject
+  })
+  let received
+  const interrupt = (signal) => {
+    received = signal
+    abort(new Error(`Interrupted by ${signal}.`))
+  }
+  for (const signal of SIGNALS) process.once(signal, interrupt)
+  const limitMs = context.limit(2 * budgetMs + 60_000) + (settings.rounds ?? 0) * 30_000
+  const timer = setTimeout(() => abort(new Error(`Timed out after ${limitMs} ms.`)), limitMs)
+  let entries
+  try {
+    progress.log(name)
+    entries = summarize(scenario, await Promise.race([scenario.run(context), aborted]))
+  } catch (error) {
+    progress.clear()
+    if (!received) console.error(`${name} failed: ${error.stack}`)
+  }
+  clearTimeout(timer)
+  await context.close()
+  if (received) process.exit(128 + constants.signals[received])
+  for (const signal of SIGNALS) process.off(signal, interrupt)
+  progress.clear()
+  return {
+    scenario: name,
+    date: new Date().toISOString().slice(0, 10),
+    durationMs: Math.round(performance.now() - startedAt),
+    environment,
+    failed: !entries,
+    entries: entries ?? [],
+  }
+}
