@@ -39,7 +39,7 @@ const MEASURES = [
 export function compare(results) {
   return MEASURES.flatMap(([label, scenario, key, better, workload]) => {
     const ranking = (results.find((result) => result.scenario === scenario)?.entries ?? [])
-      .filter((entry) => entry.workload === workload && Number.isFinite(entry.values[key]))
+      .filter((entry) => entry.workload === workload && (entry.values[key] ?? -1) >= 0)
       .filter(({ contender, kind }) => contender === HOLDFAST || kind === 'peer')
       .map(({ contender, values }) => ({ name: contender, value: values[key] }))
       .sort((a, b) => (better === 'higher' ? b.value - a.value : a.value - b.value))

@@ -43,7 +43,7 @@ async function contend(workers, durationMs) {
  * @param {number} durationMs
  */
 export function warmUp(workers, durationMs) {
-  return workers.run(workers.contender.singleCaller ? 'contend' : 'warmUp', { durationMs })
+  return workers.run('warmUp', { durationMs, singleCaller: workers.contender.singleCaller })
 }
 
 /** @param {Context} context */
@@ -53,8 +53,8 @@ async function measureHandoffs(context, { engine, contenders, processes, warmUpM
   for (const contender of context.select(engine, contenders)) {
     groups.push(await Workers.start(context, backend, contender, { processes }))
   }
-  for (const workers of groups) await warmUp(workers, context.scaled(warmUpMs * 0.8))
-  for (const workers of groups) await contend(workers, context.scaled(warmUpMs * 0.2))
+  for (const workers of groups) await warmUp(workers, context.scaled(warmUpMs))
+  for (const workers of groups) await contend(workers, context.scaled(300))
   for (const workers of groups) await workers.pin()
   return await context.interleave(groups, { rounds, peerStride: rounds / 3 }, (workers) =>
     // A polling library's round has to span several retry intervals.
@@ -117,18 +117,18 @@ export const handoffScenarios = [
     aliases: ['handover-2'],
     quick: true,
     contenders: [BLPOP, HOLDFAST, ...TUNED_PEERS],
-    warmUpMs: 1400,
+    warmUpMs: 2000,
     rounds: 15,
-    budgetMs: 21_000,
+    budgetMs: 23_000,
   }),
   handoff({
     engine: 'redis',
     processes: 8,
     aliases: ['handover-8'],
     contenders: [BLPOP, HOLDFAST, ...PEERS, ...TUNED_PEERS],
-    warmUpMs: 4000,
+    warmUpMs: 7000,
     rounds: 21,
-    budgetMs: 90_000,
+    budgetMs: 104_000,
   }),
   handoff({
     engine: 'postgres',
@@ -137,7 +137,7 @@ export const handoffScenarios = [
     contenders: ['pg_advisory_lock', HOLDFAST, '@verrou/core', '@verrou/core, 1 ms retry'],
     warmUpMs: 3000,
     rounds: 18,
-    budgetMs: 38_000,
+    budgetMs: 40_000,
   }),
   handoff({
     engine: 'sqlite',

@@ -77,7 +77,7 @@ export const memoryScenarios = [
   {
     name: 'footprint',
     title: 'Storage, heap and connections of one process',
-    note: 'Stored bytes are the growth of `used_memory` on Redis, and of tables and indexes elsewhere. Names have about 16 characters, and queues have 50 waiters. A released name is measured right after release, without dead rows; it occupies that space only while its fencing token is retained.',
+    note: 'Stored bytes are the growth of `used_memory` on Redis, and of tables and indexes elsewhere. Names have about 16 characters, and queues have 50 waiters. A released name is measured right after release, without dead rows; it occupies that space only while its fencing token is retained. Cluster figures include one key per hash slot in use, so they fall with more names.',
     columns: {
       serverPerLock: 'Stored bytes per held lock',
       serverPerWaiter: 'Stored bytes per waiter',

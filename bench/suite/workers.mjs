@@ -25,6 +25,7 @@ export function startProcess(scope, script, options) {
     }),
   )
   let stderr = ''
+  /** @type {Error | undefined} */
   let failure
   let pending
   child.stderr.on('data', (chunk) => {

@@ -4,6 +4,9 @@ import { now } from '../suite/overlap.mjs'
 /** Every 16th hold lasts one event loop turn, so that an overlap is long enough to detect. */
 const YIELD_EVERY = 16
 
+/** By then, a process has compiled its hot code and its CPU time per grant has levelled off. */
+const WARM_UP_GRANTS = 4000
+
 /** @param {import('./main.mjs').Worker} worker */
 export async function contendedTasks({ client, open, prefix, index }) {
   const sharedName = `${prefix}shared`
@@ -27,9 +30,9 @@ export async function contendedTasks({ client, open, prefix, index }) {
     return { holds: Float64Array.from(holds), operations: holds.length / 3, rejected }
   }
 
-  async function repeat(lock, end) {
+  async function repeat(lock, end, maxGrants = Number.POSITIVE_INFINITY) {
     do await holdOnce(lock)
-    while (now() < end)
+    while (now() < end && holds.length / 3 < maxGrants)
   }
 
   return {
@@ -40,11 +43,12 @@ export async function contendedTasks({ client, open, prefix, index }) {
       return { startedAt, ...(await record(() => repeat(client.lock(sharedName), end))) }
     },
 
-    /** Runs the waiting code on a private lock, so that all processes warm up at once. */
-    async warmUp({ durationMs }) {
-      const lock = client.lock(`${prefix}warm-up:${index}`)
+    /** Runs the waiting code, if possible on a private lock, so that processes run in parallel. */
+    async warmUp({ durationMs, singleCaller }) {
+      const lock = client.lock(singleCaller ? sharedName : `${prefix}warm-up:${index}`)
       const end = now() + durationMs * 1e6
-      await Promise.all([repeat(lock, end), repeat(lock, end)])
+      const callers = { length: singleCaller ? 1 : 2 }
+      await Promise.all(Array.from(callers, () => repeat(lock, end, WARM_UP_GRANTS)))
     },
 
     /** Each caller holds the lock once. Those that are not served in time keep waiting. */
