@@ -174,14 +174,11 @@ it('keeps keys for a day on a clustered service behind one address', async () =>
 
 it('covers the locks of a Cluster with a mark in their slot', async () => {
   await using cluster = await startCluster()
-  const engine = await open(cluster.url)
+  const engine = await open(cluster.url.replace('redis:', 'redis+cluster:'))
   const fence = await use(engine)
-  for (const { server } of cluster.nodes) {
-    const [mark] = (await server.call('keys', '*~clock')) as string[]
-    if (mark === undefined || !(await server.cli('role')).startsWith('master')) continue
-    expect(await minutesLeft(server)).toBe(5)
-    await server.call('del', FENCE)
-    await server.call('incrby', mark, DAY_US)
-  }
+  const { server } = await cluster.primaryOf(FENCE)
+  expect(await minutesLeft(server)).toBe(5)
+  await server.call('del', FENCE)
+  await server.call('incrby', await server.cli('keys', '*~clock'), DAY_US)
   expect(await use(engine)).toBeGreaterThan(fence + DAY_US)
 })
