@@ -132,11 +132,13 @@ function checkSchemaVersion(installed: number): Finding[] {
   return [
     {
       code: 'schema-outdated',
-      severity: 'warning',
+      severity: installed < 3 ? 'warning' : 'note',
       seen: `The schema holdfast has version ${installed}; the current version is ${SCHEMA_VERSION}.`,
       endangers:
-        'A copy of the database may grant locks that are still held. After a crash or failover, ' +
-        'one long lease pauses every lock, and oncePer skips its job during the pause.',
+        installed >= 3
+          ? 'No guarantee is affected, but every unused lock name keeps its row for a day.'
+          : 'A copy of the database may grant locks that are still held. After a crash or failover, ' +
+            'one long lease pauses every lock, and oncePer skips its job during the pause.',
       advice:
         'As the owner of the schema, run: holdfast postgres schema | psql. With logical ' +
         'replication, upgrade the subscriber first and refresh its subscription afterwards.',
