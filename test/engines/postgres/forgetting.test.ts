@@ -94,7 +94,8 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       const { rows } = await pool.query("SELECT name FROM holdfast.lock WHERE name <> ''")
       return rows.length === 1 && rows[0].name === 'held'
     }
-    await until(isPruned, { what: 'the unused locks to be pruned' }).finally(() => idle.close())
+    await until(isPruned, { what: 'the unused locks to be pruned' })
+    await idle.close()
   })
 
   describe.each(EXCLUSIVE_LOCKS)('$title', (form) => {
