@@ -2,23 +2,27 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
 import { traces } from '../../system/traces.ts'
 import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
-import type { Engine, EntryStatus, QueueEntry, Unknown } from '../contract/engine.ts'
+import type {
+  Engine,
+  EntryStatus,
+  QueueEntry,
+  StatusListener,
+  Unknown,
+} from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
 import { Reentry } from './reentry.ts'
 import { type Participant, Scheduler } from './scheduler.ts'
 
 const HELD: EntryStatus = { state: 'held', fence: 1, deadline: 0 }
 
-function setup(
-  renew: (entries: readonly QueueEntry[]) => Promise<readonly (EntryStatus | Unknown)[]>,
-) {
+function setup(renew: Engine['renew']) {
   const clock = new SimulatedClock()
   const calls: { at: number; names: string[] }[] = []
   const engine = {
     name: 'fake',
-    renew: async (entries: readonly QueueEntry[]) => {
+    renew: async (entries: readonly QueueEntry[], onStatus?: StatusListener) => {
       calls.push({ at: clock.now(), names: entries.map(({ name }) => name) })
-      return await renew(entries)
+      return await renew(entries, onStatus)
     },
   } as unknown as Engine
   const scheduler = new Scheduler(engine, clock, traces.renew, new Reentry(new AsyncLocalStorage()))
@@ -202,8 +206,11 @@ describe('deadlines', () => {
   it('move with the one who has them', async () => {
     const { clock, log, renewal: scheduler, tended: participant } = setup(allHeld)
     const created = participant('a', 50)
+    scheduler.schedule(created, 10)
+    await clock.advance(10)
+    log.length = 0
     Object.assign(created, { deadline: 90 })
-    await clock.advance(80)
+    await clock.advance(70)
     expect(log).toEqual([])
     await clock.advance(20)
     expect(log).toEqual(['a expired at 90'])
@@ -226,5 +233,92 @@ describe('deadlines', () => {
     expect(clock.timers).toBe(1)
     await clock.advance(450)
     expect(clock.timers).toBe(1)
+  })
+})
+
+describe('under load', () => {
+  function loaded(renew: Engine['renew']) {
+    const { clock, calls, renewal: scheduler, tended: participant } = setup(renew)
+    /** Adds leases that are due in 10 ms and retry a failure after 1 ms. */
+    const hold = (name: string, count: number, deadline = 10_000) =>
+      Array.from({ length: count }, () => {
+        const lease: Participant = participant(name, deadline, ({ state }) => {
+          if (state === 'unknown') scheduler.schedule(lease, 1)
+        })
+        scheduler.schedule(Object.assign(lease, { leased: true }), 10)
+        return lease
+      })
+    return { clock, scheduler, participant, hold, sent: () => calls.flatMap(({ names }) => names) }
+  }
+
+  it('does not visit participants that are not due', async () => {
+    const { clock, scheduler, participant, sent } = loaded(allHeld)
+    const idle = [participant('pending'), participant('timed', 5000), participant('later', 5000)]
+    scheduler.schedule(idle[2] as Participant, 3000, 1000)
+    const poller: Participant = participant('a', undefined, () => scheduler.schedule(poller, 20))
+    scheduler.schedule(poller, 20)
+    await clock.advance(20)
+    let reads = 0
+    for (const each of idle) Object.defineProperty(each, 'deadline', { get: () => 5000 + reads++ })
+    await clock.advance(200)
+    expect([sent().length, reads]).toEqual([11, 0])
+  })
+
+  it('bounds renewals in flight, and sends urgent holders first and waiters last', async () => {
+    const replies: (() => void)[] = []
+    const { clock, scheduler, participant, hold, sent } = loaded(
+      (entries) => new Promise((resolve) => replies.push(() => resolve(allHeld(entries)))),
+    )
+    scheduler.schedule(participant('waiter'), 10)
+    hold('long', 2300)
+    hold('short', 1, 500)
+    const [removed, stopped, polled] = hold('last', 3, Number.POSITIVE_INFINITY) as [
+      Participant,
+      Participant,
+      Participant,
+    ]
+    await clock.advance(100)
+    expect([sent().length, sent()[0], sent().at(-1)]).toEqual([2001, 'short', 'waiter'])
+    scheduler.remove(removed)
+    scheduler.schedule(stopped, Number.POSITIVE_INFINITY)
+    scheduler.pollNow(polled)
+    for (const total of [2251, 2303, 2303]) {
+      replies.shift()?.()
+      await clock.advance(1)
+      expect(sent().length).toBe(total)
+    }
+  })
+
+  it('paces retries while the engine fails fast', async () => {
+    const { clock, hold, sent } = loaded(() => Promise.reject(new Error('refused')))
+    hold('a', 3000)
+    await clock.advance(250)
+    const before = sent().length
+    await clock.advance(200)
+    expect(sent().length - before).toBe(4000)
+  })
+
+  it('keeps renewing beside a shard that does not respond', async () => {
+    const { clock, scheduler, hold, sent } = loaded((entries, onStatus) => {
+      entries.forEach(({ name }, index) => {
+        if (name === 'healthy') onStatus?.(index, HELD)
+      })
+      return new Promise(() => {})
+    })
+    const leases = Array.from({ length: 30 }, () => [...hold('dead', 99), ...hold('healthy', 1)])
+    await clock.advance(20)
+    for (const lease of leases.flat()) scheduler.schedule(lease, 10)
+    await clock.advance(20)
+    expect(sent().filter((name) => name === 'healthy').length).toBe(60)
+  })
+
+  it('catches up with the whole backlog after a blocked event loop', async () => {
+    const { clock, scheduler, hold, sent } = loaded(allHeld)
+    hold('a', 4100)
+    const now = clock.now.bind(clock)
+    clock.now = () => now() + 100
+    const caughtUp = scheduler.catchUp().then(() => sent().length)
+    await clock.advance(10)
+    expect(await caughtUp).toBe(4100)
   })
 })

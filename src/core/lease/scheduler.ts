@@ -8,8 +8,10 @@ import type {
 } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
 import { startTimeout, waitAtMost } from '../timing/timeout.ts'
+import { Heap, HeapNode } from '../util/heap.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
 import type { Reentry } from './reentry.ts'
+import { RenewalQueue } from './renewal-queue.ts'
 import type { RenewTrace, Trace } from './traces.ts'
 
 /** Bounds how long one renewal call can keep a server busy. */
@@ -31,7 +33,7 @@ export interface Participant {
   readonly leased: boolean
   /** Whether it belongs to work that holds a lock, which a graceful `close` lets finish. */
   readonly inCriticalSection: boolean
-  /** When to call `expire`, or `Infinity`. Read again on every tick. */
+  /** When to call `expire`, or `Infinity`. See `Scheduler.watchDeadline`. */
   readonly deadline: number
   /** Handles a renewal reply, possibly out of order, and schedules the next renewal if needed. */
   onStatus(status: EntryStatus | Unknown, sentAt: number): void
@@ -45,6 +47,15 @@ export interface Participant {
   schedule?: Schedule | undefined
 }
 
+/** A schedule's positions in the scheduler's heaps. */
+interface Nodes {
+  readonly deadline: HeapNode<Schedule>
+  readonly earliest: HeapNode<Schedule>
+  /** In `queue` if that is set, otherwise among the planned renewals. */
+  readonly renewal: HeapNode<Schedule>
+  queue: RenewalQueue<Schedule> | undefined
+}
+
 /** The scheduler's state for one participant. */
 export class Schedule implements ListNode<Schedule> {
   readonly participant: Participant
@@ -54,6 +65,9 @@ export class Schedule implements ListNode<Schedule> {
   /** How much earlier the renewal may be sent to join a batch. */
   slackMs = 0
   inFlight = 0
+  hasFailed = false
+  /** Set by the first tick. Most participants are removed sooner, and never pay for the heaps. */
+  nodes: Nodes | undefined
   /** Replaces the deadline of a waiter that timed out while the event loop was blocked. */
   grace: Timer | undefined
   list: object | undefined
@@ -84,6 +98,18 @@ export class Scheduler {
   readonly #clock: Clock
   readonly #tracing: Trace<RenewTrace>
   readonly #schedules = new LinkedList<Schedule>()
+  /** This schedule and all later ones were added since the last tick. */
+  #firstNew: Schedule | undefined
+  #indexed = 0
+  readonly #deadlines = new Heap<Schedule>()
+  readonly #planned = new Heap<Schedule>()
+  /** The planned renewals, by the time from which they may join a batch. */
+  readonly #earliest = new Heap<Schedule>()
+  /** Retries are bounded separately, so that an unreachable shard cannot starve the others. */
+  readonly #holders = { first: new RenewalQueue<Schedule>(), retry: new RenewalQueue<Schedule>() }
+  readonly #waiters = { first: new RenewalQueue<Schedule>(), retry: new RenewalQueue<Schedule>() }
+  /** In the order in which they are sent. */
+  readonly #queues = [this.#holders, this.#waiters].flatMap(({ first, retry }) => [first, retry])
   #timer: Timer | undefined
   #timerAt = Number.POSITIVE_INFINITY
   #lateAt = Number.POSITIVE_INFINITY
@@ -109,11 +135,13 @@ export class Scheduler {
     const schedule = new Schedule(participant)
     participant.schedule = schedule
     this.#schedules.add(schedule)
-    this.watchDeadline(participant)
+    this.#firstNew ??= schedule
+    this.#armFor(participant.deadline)
   }
 
   /** Must be called whenever a participant's deadline moves earlier. */
   watchDeadline(participant: Participant): void {
+    if (participant.schedule?.nodes !== undefined) this.#index(participant.schedule)
     this.#armFor(participant.deadline)
   }
 
@@ -128,7 +156,9 @@ export class Scheduler {
     if (schedule === undefined) return
     schedule.dueAt = now + inMs
     schedule.slackMs = slackMs
-    this.#armFor(Math.min(schedule.dueAt, schedule.deadline))
+    this.#dequeue(schedule)
+    this.#index(schedule)
+    this.#armFor(Math.min(schedule.plannedAt, schedule.deadline))
   }
 
   /** Polls immediately, or right after a poll in flight, whose reply may already be stale. */
@@ -136,6 +166,7 @@ export class Scheduler {
     const { schedule } = participant
     if (schedule === undefined) return
     schedule.pollRequestedAt = this.#clock.now()
+    this.#index(schedule)
     this.#armFor(schedule.plannedAt)
   }
 
@@ -144,7 +175,15 @@ export class Scheduler {
     if (schedule === undefined) return
     participant.schedule = undefined
     schedule.grace?.cancel()
+    if (schedule === this.#firstNew) this.#firstNew = schedule.next
     this.#schedules.delete(schedule)
+    const { nodes } = schedule
+    if (nodes === undefined) return
+    this.#dequeue(schedule)
+    this.#deadlines.delete(nodes.deadline)
+    this.#planned.delete(nodes.renewal)
+    this.#earliest.delete(nodes.earliest)
+    schedule.nodes = undefined
   }
 
   /** Drops planned polls and ignores the replies to those in flight. The deadline still applies. */
@@ -170,7 +209,7 @@ export class Scheduler {
     const schedules = leases
       .map(({ schedule }) => schedule)
       .filter((schedule) => schedule !== undefined)
-    return waitAtMost(this.#clock, this.#dispatch(schedules, now), RENEWAL_WAIT_MS)
+    return waitAtMost(this.#clock, this.#dispatch(schedules, [], now), RENEWAL_WAIT_MS)
   }
 
   trackExtension(extension: Promise<void>): void {
@@ -223,40 +262,102 @@ export class Scheduler {
     const now = this.#clock.now()
     const isLate = now > this.#lateAt
     this.#disarm()
+    this.#indexNew()
     // After a blocked event loop, expiry must be reported before anything else happens.
-    for (const schedule of this.#schedules.toArray()) {
-      const { participant } = schedule
-      if (participant.schedule === undefined || schedule.deadline > now) continue
-      const expire = (): void => {
-        this.remove(participant)
-        participant.expire()
-      }
-      if (participant.leased || !isLate) expire()
-      else schedule.grace = startTimeout(this.#clock, expire, GRACE_MS)
+    while (this.#deadlines.minKey <= now) this.#checkDeadline(this.#deadlines.pop(), now, isLate)
+    // If any renewal is due, those that are nearly due join it.
+    if (this.#planned.minKey <= now) {
+      while (this.#earliest.minKey <= now) this.#enqueue(this.#earliest.pop())
     }
-    this.#sendDue(now, isLate)
-    let next = Number.POSITIVE_INFINITY
-    for (let schedule = this.#schedules.first; schedule !== undefined; schedule = schedule.next) {
-      next = Math.min(next, schedule.deadline, schedule.plannedAt)
-    }
-    if (next < Number.POSITIVE_INFINITY) this.#armFor(next)
+    this.#sendQueued(now, isLate)
+    this.#armFor(Math.min(this.#deadlines.minKey, this.#planned.minKey))
+    this.#armForQueues(now)
   }
 
-  /** If any renewal is due, sends it together with those that are nearly due. */
-  #sendDue(now: number, isLate: boolean): void {
-    const schedules = this.#schedules.toArray()
-    if (!schedules.some(({ plannedAt }) => plannedAt <= now)) return
-    const due = schedules.filter(({ plannedAt, slackMs }) => plannedAt - slackMs <= now)
-    const replies = this.#dispatch(due, now)
-    if (!isLate || !due.some(({ participant }) => participant.leased)) return
+  #armForQueues(now: number): void {
+    for (const { readyAt } of this.#queues) this.#armFor(Math.max(readyAt, now))
+  }
+
+  #indexNew(): void {
+    for (let schedule = this.#firstNew; schedule !== undefined; schedule = schedule.next) {
+      const order = this.#indexed++
+      schedule.nodes = {
+        deadline: new HeapNode(schedule, order),
+        earliest: new HeapNode(schedule, order),
+        renewal: new HeapNode(schedule, order),
+        queue: undefined,
+      }
+      this.#index(schedule)
+    }
+    this.#firstNew = undefined
+  }
+
+  /** Updates the heaps after a change to the schedule. */
+  #index(schedule: Schedule): void {
+    const { nodes } = schedule
+    if (nodes === undefined) return
+    this.#deadlines.set(nodes.deadline, schedule.deadline)
+    if (nodes.queue !== undefined) return
+    const { plannedAt, slackMs } = schedule
+    this.#planned.set(nodes.renewal, plannedAt)
+    this.#earliest.set(nodes.earliest, plannedAt - slackMs)
+  }
+
+  #checkDeadline(schedule: Schedule, now: number, isLate: boolean): void {
+    // A deadline may move later without notice.
+    if (schedule.deadline > now) return this.#index(schedule)
+    const { participant } = schedule
+    const expire = (): void => {
+      this.remove(participant)
+      participant.expire()
+    }
+    if (participant.leased || !isLate) expire()
+    else schedule.grace = startTimeout(this.#clock, expire, GRACE_MS)
+  }
+
+  #enqueue(schedule: Schedule): void {
+    const { leased } = schedule.participant
+    const { first, retry } = leased ? this.#holders : this.#waiters
+    const nodes = schedule.nodes as Nodes
+    this.#planned.delete(nodes.renewal)
+    nodes.queue = schedule.hasFailed || schedule.inFlight > 0 ? retry : first
+    // A lease with a short TTL overtakes a backlog of longer ones.
+    const key = leased ? Math.min(schedule.deadline, Number.MAX_VALUE) : schedule.plannedAt
+    nodes.queue.set(nodes.renewal, key)
+  }
+
+  #dequeue({ nodes }: Schedule): void {
+    if (nodes?.queue === undefined) return
+    nodes.queue.delete(nodes.renewal)
+    nodes.queue = undefined
+  }
+
+  #sendQueued(now: number, isLate: boolean): void {
+    const due: Schedule[] = []
+    const sources: RenewalQueue<Schedule>[] = []
+    for (const queue of this.#queues) {
+      while (queue.readyAt <= now) {
+        due.push(queue.take())
+        sources.push(queue)
+      }
+    }
+    const sent = this.#dispatch(due, sources, now)
+    if (!isLate) return
+    const backlog = this.#holders.first.drained()
+    if (backlog === undefined && !due.some(({ participant }) => participant.leased)) return
+    const replies = backlog ?? sent
     const catchingUp = waitAtMost(this.#clock, replies, RENEWAL_WAIT_MS).then(() => {
       if (this.#catchingUp === catchingUp) this.#catchingUp = undefined
     })
     this.#catchingUp = catchingUp
   }
 
-  /** Resolves when every renewal has succeeded or failed. */
-  #dispatch(schedules: readonly Schedule[], now: number): Promise<unknown> {
+  /** Resolves when every renewal has succeeded or failed. `sources` has the queue of each. */
+  #dispatch(
+    schedules: readonly Schedule[],
+    sources: readonly RenewalQueue<Schedule>[],
+    now: number,
+  ): Promise<unknown> {
     const batch: Participant[] = []
     const replies: Promise<void>[] = []
     for (const schedule of schedules) {
@@ -265,18 +366,27 @@ export class Scheduler {
       schedule.dueAt = Number.POSITIVE_INFINITY
       batch.push(schedule.participant)
       schedule.participant.onSent?.(now)
+      this.#dequeue(schedule)
+      this.#index(schedule)
     }
     for (let offset = 0; offset < batch.length; offset += MAX_BATCH_SIZE) {
-      replies.push(this.#renew(batch.slice(offset, offset + MAX_BATCH_SIZE), now))
+      const end = offset + MAX_BATCH_SIZE
+      replies.push(this.#renew(batch.slice(offset, end), sources.slice(offset, end), now))
     }
     return Promise.all(replies)
   }
 
   /** Never rejects: on failure, each participant without a status receives `unknown`. */
-  async #renew(batch: readonly Participant[], sentAt: number): Promise<void> {
+  async #renew(
+    batch: readonly Participant[],
+    sources: RenewalQueue<Schedule>[],
+    sentAt: number,
+  ): Promise<void> {
     const pending = batch.map(({ schedule }) => schedule)
     const failed = new Set<number>()
     const onStatus: StatusListener = (index, status) => {
+      // The first reply makes room, because the rest may be waiting for an unreachable shard.
+      if (status.state !== 'unknown') this.#settle(sources, false)
       const schedule = pending[index]
       pending[index] = undefined
       if (schedule !== undefined) this.#handleReply(schedule, status, sentAt)
@@ -293,6 +403,15 @@ export class Scheduler {
       const unknown: Unknown = { state: 'unknown', error: this.#toEngineError(cause) }
       for (const index of batch.keys()) onStatus(index, unknown)
     }
+    this.#settle(sources, true)
+  }
+
+  /** Frees a batch's slots, once. The timer refills them, so a synchronous engine yields to I/O. */
+  #settle(sources: RenewalQueue<Schedule>[], hasFailed: boolean): void {
+    if (sources.length === 0) return
+    const now = this.#clock.now()
+    for (const queue of sources.splice(0)) queue.settle(hasFailed ? now : undefined)
+    this.#armForQueues(now)
   }
 
   #handleReply(schedule: Schedule, status: EntryStatus | Unknown, sentAt: number): void {
@@ -300,6 +419,8 @@ export class Scheduler {
     // The participant was removed or reset while the request was in flight.
     if (participant.schedule !== schedule) return
     schedule.inFlight -= 1
+    schedule.hasFailed = status.state === 'unknown'
+    this.#index(schedule)
     // A poll requested in the meantime was held back until this reply.
     if (schedule.plannedAt < Number.POSITIVE_INFINITY) this.#armFor(schedule.plannedAt)
     participant.onStatus(status, sentAt)
