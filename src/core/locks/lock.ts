@@ -107,38 +107,57 @@ export class Lock<Extra = unknown> {
    * const report = await mutex.run(({ signal }) => buildReport(signal), { timeoutMs: 5000 })
    * ```
    */
-  async run<T>(
+  run<T>(work: (lease: Lease) => T | PromiseLike<T>, options?: RunOptions & Extra): Promise<T> {
+    // Not async, because every promise is costly once AsyncLocalStorage is in use.
+    try {
+      checkFunction('work', work)
+      return parseReentrant(options)
+        ? this.#reenter(work, options)
+        : this.#acquireAndRun(work, options)
+    } catch (error) {
+      return Promise.reject(error as Error)
+    }
+  }
+
+  async #reenter<T>(
     work: (lease: Lease) => T | PromiseLike<T>,
     options?: RunOptions & Extra,
   ): Promise<T> {
-    checkFunction('work', work)
     const runtime = this.#runtime
-    const names = this.#isSemaphore ? OPTIONS.runPermits : OPTIONS.run
-    if (parseReentrant(options)) {
-      runtime.warnUnknownOptions(options, names)
-      // Validate the options even if the enclosing lease makes them irrelevant.
-      parseTimeout(options)
-      leaseSettings(options, this.#settings)
-      parseThroughOutages(options)
+    runtime.warnUnknownOptions(options, this.#runOptions)
+    // Validate the options even if the enclosing lease makes them irrelevant.
+    parseTimeout(options)
+    leaseSettings(options, this.#settings)
+    parseThroughOutages(options)
+    parseSignal(options)?.throwIfAborted()
+    if (runtime.reentry.inCriticalSection && runtime.gate.isBehind(runtime.clock.now())) {
+      await runtime.gate.enter(parseSignal(options))
+      await runtime.gate.catchUp()
+      runtime.gate.leave(DIRECT_TICKS)
       parseSignal(options)?.throwIfAborted()
-      if (runtime.reentry.inCriticalSection && runtime.gate.isBehind(runtime.clock.now())) {
-        await runtime.gate.enter(parseSignal(options))
-        await runtime.gate.catchUp()
-        runtime.gate.leave(DIRECT_TICKS)
-        parseSignal(options)?.throwIfAborted()
-      }
-      const held = runtime.reentry.find(this.name, this.#shape, this.#permits(options))
-      if (held !== undefined) {
-        const run = () => runReentrant(runtime, held, work)
-        const onWaiter = options?.onWaiter
-        if (onWaiter === undefined || onWaiter === held.keepAlive.onWaiter) return await run()
-        return await runtime.waiters.during(held.keepAlive, onWaiter, run)
-      }
     }
-    return await this.#start(options, names, (result) => {
+    const held = runtime.reentry.find(this.name, this.#shape, this.#permits(options))
+    if (held !== undefined) {
+      const run = () => runReentrant(runtime, held, work)
+      const onWaiter = options?.onWaiter
+      if (onWaiter === undefined || onWaiter === held.keepAlive.onWaiter) return await run()
+      return await runtime.waiters.during(held.keepAlive, onWaiter, run)
+    }
+    return await this.#acquireAndRun(work, options)
+  }
+
+  #acquireAndRun<T>(
+    work: (lease: Lease) => T | PromiseLike<T>,
+    options?: RunOptions & Extra,
+  ): Promise<T> {
+    return this.#start(options, this.#runOptions, (result) => {
       const lease = this.#requireLease(result)
-      return runAndRelease(runtime, lease, [lease], work)
+      return runAndRelease(this.#runtime, lease, [lease], work)
     })
+  }
+
+  get #runOptions(): OptionNames {
+    return this.#isSemaphore ? OPTIONS.runPermits : OPTIONS.run
   }
 
   /**

@@ -39,8 +39,8 @@ function createLivePrototype(original: object): object {
 export function liveController(check: () => unknown): AbortController {
   const controller = new AbortController()
   const signal = controller.signal as LiveSignal
+  signal[CHECK] = check
   const original = Object.getPrototypeOf(signal) as object
   Object.setPrototypeOf(signal, prototypes.get(original) ?? createLivePrototype(original))
-  signal[CHECK] = check
   return controller
 }
