@@ -2,7 +2,7 @@ import { queueEntry } from 'holdfast/testing'
 import { afterEach, describe, expect, it } from 'vitest'
 import type { Engine, Held, QueueEntry } from '../../../src/core/contract/engine.ts'
 import { type Binding, loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
-import { HOT_STATEMENTS } from '../../../src/engines/sqlite/storage/statements.ts'
+import { STATEMENTS } from '../../../src/engines/sqlite/storage/statements.ts'
 import { Machine, scratch } from './support.ts'
 
 const engines: Engine[] = []
@@ -23,20 +23,19 @@ function counted(): { binding: Binding; taken: number; left: number } {
       prepare(sql) {
         const statement = connection.prepare(sql)
         const key =
-          sql === HOT_STATEMENTS.fastAcquire
+          sql === STATEMENTS.fastAcquire
             ? 'taken'
-            : sql === HOT_STATEMENTS.fastRelease
+            : sql === STATEMENTS.fastRelease
               ? 'left'
               : undefined
         if (key === undefined) return statement
         return {
-          setReturnArrays: (arrays) => statement.setReturnArrays?.(arrays),
-          run: (...values) => statement.run(...values),
           get: (...values) => statement.get(...values),
-          all(...values) {
-            const rows = statement.all(...values)
-            counts[key] += rows.length
-            return rows
+          all: (...values) => statement.all(...values),
+          run(...values) {
+            const result = statement.run(...values) as { changes: number }
+            counts[key] += result.changes
+            return result
           },
         }
       },
@@ -87,6 +86,37 @@ describe('a lock that one process takes again and again', () => {
     expect(await take(one, repeated)).toEqual(held)
     expect(await one.release(repeated)).toBe(true)
     expect(await one.release(repeated)).toBe(false)
+  })
+
+  it('never repeats a fencing token that another engine issued in the same instant', async () => {
+    using files = scratch()
+    const { one, other } = rig(files.path)
+    let last = 0
+    for (const engine of [one, one, other, one, other, other, one, one]) {
+      const entry = queueEntry('a')
+      const { fence } = await take(engine, entry)
+      expect(fence).toBeGreaterThan(last)
+      last = fence
+      await engine.release(entry)
+    }
+  })
+
+  it('uses the fast path within a batch, where each call keeps its own outcome', async () => {
+    using files = scratch()
+    const { one, counts } = rig(files.path)
+    await calm(one, counts)
+    Object.assign(counts, { taken: 0, left: 0 })
+    const first = queueEntry('a')
+    const outcomes = await Promise.all([
+      take(one, first),
+      one.release(first),
+      take(one, queueEntry('a')),
+      take(one, queueEntry('a')),
+      one.release(first),
+    ])
+    const held = { state: 'held' }
+    expect(outcomes).toMatchObject([held, true, held, { state: 'absent' }, false])
+    expect(counts).toMatchObject({ taken: 2, left: 1 })
   })
 
   it('is told of everything that others did with it', async () => {

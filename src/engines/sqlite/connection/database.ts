@@ -55,7 +55,7 @@ interface Job {
   readonly deadlineMs: number
   /** Runs inside the transaction and returns a callback for after the commit. */
   readonly work: (transaction: Transaction) => () => void
-  /** Like `work`, but in autocommit mode. Returns `undefined` if it changed nothing. */
+  /** Like `work`, but a single statement. Returns `undefined` if it changed nothing. */
   readonly fastPath: ((transaction: Transaction) => (() => void) | undefined) | undefined
   readonly reject: (error: Error) => void
   /** An acquire may not use the pages that are reserved for renewals and releases. */
@@ -100,8 +100,8 @@ export class Database {
 
   /**
    * Runs `work` in a transaction, and resolves to what `onCommit` returns right after the commit.
-   * `work` may be retried in a new transaction. If no other call is queued, `fastPath` is tried
-   * first: it runs a single statement, and returns `undefined` to fall back to `work`.
+   * `work` may be retried in a new transaction. `fastPath` is tried first, in autocommit mode if no
+   * other call is queued. It runs one statement, and returns `undefined` to fall back to `work`.
    */
   run<T, R>(
     operation: string,
@@ -294,7 +294,7 @@ export class Database {
     const remoteGrants: Notification[] = []
     for (const job of batch) {
       try {
-        callbacks.push(job.work(transaction))
+        callbacks.push(job.fastPath?.(transaction) ?? job.work(transaction))
         if (job.isAcquire && !this.#hasReserve(transaction)) throw new ReserveExhaustedError()
       } catch (error) {
         // A refusal such as ShapeError leaves the data consistent and fails only its own call.

@@ -5,22 +5,29 @@ import type { Transaction } from '../storage/transaction.ts'
 import { encodeOwnerInfo } from './inspection.ts'
 
 /*
- * Acquire and release for an uncontended lock of capacity 1, each as one autocommit statement,
- * which holds SQLite's write lock half as long as a transaction. If a precondition fails, they
+ * Acquire and release for an uncontended lock of capacity 1, each as one statement. A lone call
+ * autocommits, which holds SQLite's write lock half as long. If a precondition fails, they
  * change nothing and return `undefined`, and the caller falls back to `Queue`.
  * test/engines/model/sqlite.test.ts checks both paths against the memory engine.
  */
 
+function hasChanged(result: unknown): boolean {
+  return (result as { changes: number }).changes > 0
+}
+
 /** Acquires a lock that this engine last saw empty. */
 export function tryFastAcquire(tx: Transaction, claim: Claim): QueueStatus | undefined {
   const { name, shape, identity, ttlMs, ticket, fence } = claim
-  const id = tx.uncontended.get(name)
-  if (id === undefined || shape.capacity !== 1) return undefined
+  const lock = tx.uncontended.get(name)
+  if (lock === undefined || shape.capacity !== 1) return undefined
   if (ticket !== undefined || fence !== undefined) return undefined
   const { nowUs, wallMicros, wallMs } = tx
   const ttlUs = ttlMs * 1000
-  const row = tx.sql.fastAcquire.get(
-    wallMicros,
+  // The statement matches only if this exceeds the stored token.
+  const nextFence = Math.max(lock.fence + 1, wallMicros)
+  if (!Number.isSafeInteger(nextFence)) return undefined
+  const result = tx.sql.fastAcquire.run(
+    nextFence,
     wallMicros,
     nowUs + ttlUs,
     wallMs,
@@ -31,12 +38,16 @@ export function tryFastAcquire(tx: Transaction, claim: Claim): QueueStatus | und
     claim.minHoldMs * 1000,
     claim.lockDelayMs * 1000,
     encodeOwnerInfo(claim),
-    id,
+    lock.id,
     encode(name),
     shape.kind,
     tx.era,
+    nextFence,
   )
-  if (row !== undefined) return { state: 'held', fence: row[0] as number, ttlMs }
+  if (hasChanged(result)) {
+    lock.fence = nextFence
+    return { state: 'held', fence: nextFence, ttlMs }
+  }
   tx.uncontended.delete(name)
   return undefined
 }
@@ -44,10 +55,17 @@ export function tryFastAcquire(tx: Transaction, claim: Claim): QueueStatus | und
 /** Releases a lock that has no waiters. */
 export function tryFastRelease(tx: Transaction, entry: QueueEntry): true | undefined {
   const { name, identity } = entry
-  const id = tx.uncontended.get(name)
-  if (id === undefined || entry.minHoldMs > 0) return undefined
-  const row = tx.sql.fastRelease.get(tx.wallMs, id, encode(name), identity, tx.nowUs, tx.era)
-  if (row !== undefined) return true
+  const lock = tx.uncontended.get(name)
+  if (lock === undefined || entry.minHoldMs > 0) return undefined
+  const result = tx.sql.fastRelease.run(
+    tx.wallMs,
+    lock.id,
+    encode(name),
+    identity,
+    tx.nowUs,
+    tx.era,
+  )
+  if (hasChanged(result)) return true
   tx.uncontended.delete(name)
   return undefined
 }

@@ -127,7 +127,7 @@ export class LockRow {
   save(): void {
     if (this.dirty === 'nothing') return
     const { sql, wallMs, uncontended } = this.#tx
-    if (this.isEmpty) uncontended.set(this.name, this.id)
+    if (this.isEmpty) uncontended.set(this.name, { id: this.id, fence: this.fence })
     const nextExpiryUs = this.isEmpty ? NEVER_US : this.nextExpiryUs
     if (this.dirty === 'counters') {
       sql.saveCounters.get(this.ticket, this.joined, this.waiting, nextExpiryUs, wallMs, this.id)

@@ -31,15 +31,6 @@ export const HOT_STATEMENTS = {
       waiting = ?, quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
       min_hold_us = ?, lock_delay_us = ?, about = ? WHERE id = ?`,
 
-  fastAcquire: `UPDATE lock SET fence = max(fence + 1, ?), ticket = max(ticket + 1, ?), taken = 1,
-      quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
-      min_hold_us = ?, lock_delay_us = ?, about = ?
-      WHERE id = ? AND name = ? AND kind = ? AND era = ? AND capacity = 1
-      AND taken = 0 AND waiting = 0 RETURNING fence`,
-  fastRelease: `UPDATE lock SET taken = 0, quiet_us = 9007199254740991, used_ms = ?, holder = ''
-      WHERE id = ? AND name = ? AND holder = ? AND quiet_us > ? AND era = ? AND capacity = 1
-      AND taken = 1 AND waiting = 0 RETURNING 1`,
-
   waiter: 'SELECT ends_us, ticket, joined FROM waiter WHERE lock = ? AND identity = ?',
   addWaiter: `INSERT INTO waiter (lock, identity, process, permits, ends_us, ticket, joined,
       grant_ttl_us, min_hold_us, lock_delay_us, about) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
@@ -56,6 +47,16 @@ export const HOT_STATEMENTS = {
  * fencing token of any pruned lock. New locks continue from it even if the wall clock goes back.
  */
 export const STATEMENTS = {
+  // These report through the change count, because RETURNING builds a temporary table.
+  fastAcquire: `UPDATE lock SET fence = ?, ticket = max(ticket + 1, ?), taken = 1,
+      quiet_us = ?, used_ms = ?, holder = ?, process = ?, ends_us = ?, granted_us = ?,
+      min_hold_us = ?, lock_delay_us = ?, about = ?
+      WHERE id = ? AND name = ? AND kind = ? AND era = ? AND capacity = 1
+      AND taken = 0 AND waiting = 0 AND fence < ?`,
+  fastRelease: `UPDATE lock SET taken = 0, quiet_us = 9007199254740991, used_ms = ?, holder = ''
+      WHERE id = ? AND name = ? AND holder = ? AND quiet_us > ? AND era = ? AND capacity = 1
+      AND taken = 1 AND waiting = 0`,
+
   rollback: 'ROLLBACK',
 
   meta: 'SELECT version, boot, suspended_us, seen_us, era FROM meta',

@@ -16,6 +16,12 @@ export interface Notification {
   } | null
 }
 
+interface UncontendedLock {
+  readonly id: number
+  /** The last fencing token that this engine saw. The stored one may differ. */
+  fence: number
+}
+
 /** State shared by all transactions of one session. */
 export interface SessionContext {
   readonly sql: Statements
@@ -23,8 +29,8 @@ export interface SessionContext {
   readonly processId: number
   /** Cached lock IDs by name; may be stale. */
   readonly lockIds: Map<string, number>
-  /** The same for locks last seen empty, which are candidates for the fast path. */
-  readonly uncontended: Map<string, number>
+  /** Locks last seen empty, which are candidates for the fast path. */
+  readonly uncontended: Map<string, UncontendedLock>
   readonly meta: Meta
   readonly records: RecordTable
   readonly peers: Peers
@@ -59,7 +65,7 @@ export class Transaction {
   readonly sql: Statements
   readonly processId: number
   readonly lockIds: Map<string, number>
-  readonly uncontended: Map<string, number>
+  readonly uncontended: Map<string, UncontendedLock>
   /** The caller's `Clock.now()`, read before `nowUs` so that deadlines err on the early side. */
   readonly sentAt: number
   /** The basis of fencing tokens and tickets. */
