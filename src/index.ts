@@ -20,6 +20,7 @@ export {
   type LossReason,
   type NodeVote,
   type Outcome,
+  OverloadError,
   QuorumError,
   ReplicaError,
   ResultError,

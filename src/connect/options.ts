@@ -9,7 +9,7 @@ import {
   leaseSettings,
   optionalDuration,
 } from '../core/options/options.ts'
-import { checkObject } from '../core/options/validation.ts'
+import { checkInteger, checkObject } from '../core/options/validation.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
@@ -37,6 +37,11 @@ export interface HoldfastOptions extends LeaseOptions {
    * `requestTimeoutMs`, whichever is less.
    */
   readonly closeTimeoutMs?: number | undefined
+  /**
+   * How many calls may wait for locks at once: 1 to 2147483647, 250000 by default. Further calls
+   * reject with `OverloadError`. Calls made under another lock have a separate, equal allowance.
+   */
+  readonly maxPendingCalls?: number | undefined
   /** Replaces the system clock in tests. The engine must use the same clock. */
   readonly clock?: Clock | undefined
   /** Replaces the system's source of randomness in tests. */
@@ -48,6 +53,7 @@ const HOLDFAST_OPTION_NAMES: Readonly<Record<keyof HoldfastOptions, true>> = {
   namespace: true,
   requestTimeoutMs: true,
   closeTimeoutMs: true,
+  maxPendingCalls: true,
   clock: true,
   random: true,
 }
@@ -91,7 +97,8 @@ export const LAZY_OPTIONS: OptionNames = {
 export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
   checkNamespace(options.namespace)
-  const { random = systemRandom } = options
+  const { random = systemRandom, maxPendingCalls = 250_000 } = options
+  checkInteger('maxPendingCalls', maxPendingCalls, 1, 2_147_483_647)
   const requestTimeoutMs = optionalDuration('requestTimeoutMs', options.requestTimeoutMs, 1) ?? 5000
   const closeTimeoutMs =
     optionalDuration('closeTimeoutMs', options.closeTimeoutMs, 1) ??
@@ -102,6 +109,7 @@ export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, '
     defaults,
     requestTimeoutMs,
     closeTimeoutMs,
+    maxPendingCalls,
     host: hostname(),
     pid: process.pid,
     context: asyncContext(),

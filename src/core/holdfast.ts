@@ -54,6 +54,7 @@ import {
   parseDuration,
 } from './options/validation.ts'
 import { readStatus, type StatusReport } from './status/status.ts'
+import { blockedTotal } from './timing/timeout.ts'
 import { onAbort } from './util/abort.ts'
 
 const EVENTS = [
@@ -419,10 +420,17 @@ export class Holdfast implements AsyncDisposable {
     runtime.startStopping()
     if (runtime.draining) await this.#drain()
     runtime.startClosing()
-    const { clock } = runtime
-    const deadline = clock.now() + runtime.closeTimeoutMs
+    const { clock, closeTimeoutMs, requests } = runtime
+    let deadline = clock.now() + closeTimeoutMs
     const timer = new AbortController()
-    const timeout = sleep(clock, runtime.closeTimeoutMs, timer.signal).catch(() => undefined)
+    const expire = async (): Promise<void> => {
+      for (let ms = closeTimeoutMs; ms > 0; ms = deadline - clock.now()) {
+        await sleep(clock, ms, timer.signal)
+        // A backlog of releases may take longer, as long as the engine keeps replying.
+        deadline = Math.max(deadline, requests.advancedAt + blockedTotal(clock) + closeTimeoutMs)
+      }
+    }
+    const timeout = expire().catch(() => undefined)
     await Promise.race([this.#releaseAll(), timeout])
     runtime.stop()
     const closing = this.#closeEngine(Math.max(0, deadline - clock.now()))
@@ -454,6 +462,6 @@ export class Holdfast implements AsyncDisposable {
     const runtime = this.#runtime
     await Promise.all(runtime.scheduler.participants.map((participant) => participant.shutdown()))
     await runtime.whenIdle()
-    await runtime.drainBackground()
+    await runtime.background.drain()
   }
 }

@@ -92,6 +92,7 @@ const EXIT_CODES: Readonly<Record<ErrorCode, number | undefined>> = {
   HOLDFAST_ENGINE_FAILED: EXIT.unavailable,
   HOLDFAST_TOO_FEW_REPLICAS: EXIT.unavailable,
   HOLDFAST_NO_QUORUM: EXIT.unavailable,
+  HOLDFAST_OVERLOADED: EXIT.unavailable,
   HOLDFAST_STALE_FENCE: undefined,
   HOLDFAST_DEADLOCK: undefined,
   HOLDFAST_CLOSED: undefined,

@@ -62,7 +62,7 @@ async function executeAndRelease(
   }
   if (result === undefined) {
     await lease.discard()
-    await holdfast.runtime.awaitCleanup()
+    await holdfast.runtime.background.settle()
     return undefined
   }
   const { code } = result

@@ -27,7 +27,7 @@ export async function findHolder(
   identifier: string,
 ): Promise<string | undefined> {
   runtime.assertOpen(name)
-  const state = await runtime.withRetry(() => runtime.engine.inspect(name))
+  const state = await runtime.requests.withRetry(() => runtime.engine.inspect(name))
   const identities = state?.holders.map(({ identity }) => identity) ?? []
   const generated = IDENTITY.test(identifier) ? identifier.slice(0, STABLE_DIGITS) : undefined
   const hashed = hashIdentifier(identifier)

@@ -191,7 +191,7 @@ export abstract class Lock {
     const identity = await findHolder(runtime, this.#target.name, this.#identifier)
     if (identity === undefined) return
     const entry = this.#createEntry(runtime, identity)
-    await runtime.withRetry(() =>
+    await runtime.requests.withRetry(() =>
       runtime.engine.release(entry, { force: !isHoldfastIdentity(identity) }),
     )
   }

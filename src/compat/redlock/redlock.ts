@@ -102,7 +102,7 @@ export class Redlock extends EventEmitter {
       Promise.all(
         entries.map(async (entry) => {
           try {
-            return await runtime.releaseWithRetry(() => runtime.engine.release(entry))
+            return await runtime.requests.release(() => runtime.engine.release(entry))
           } catch (error) {
             runtime.releaseInBackground(entry)
             throw error

@@ -125,7 +125,7 @@ export class LockManager {
   async query(): Promise<LockManagerSnapshot> {
     this.#assertOpen()
     await this.#requestOrder.all()
-    await this.#holdfast.runtime.awaitCleanup()
+    await this.#holdfast.runtime.background.settle()
     return await snapshot(this.#holdfast, this.#prefix)
   }
 
@@ -137,7 +137,7 @@ export class LockManager {
     const policy = lockRequest.settings
     const { ifAvailable, signal } = request
     // Requests that were aborted earlier must not make the lock look unavailable.
-    if (ifAvailable) await runtime.awaitCleanup()
+    if (ifAvailable) await runtime.background.settle()
     const entry = runtime.createEntry(lockRequest)
     if (request.steal) return await seize(runtime, entry, policy)
     const timeoutMs = ifAvailable ? 0 : Number.POSITIVE_INFINITY

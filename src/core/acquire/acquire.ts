@@ -1,3 +1,4 @@
+import type { BacklogCall, BacklogSlot } from '../backpressure/backlog.ts'
 import type {
   Absent,
   Claim,
@@ -14,6 +15,7 @@ import {
   closedError,
   EngineError,
   LeaseLostError,
+  OverloadError,
   ReplicaError,
 } from '../contract/errors.ts'
 import type { Grant } from '../lease/grant.ts'
@@ -28,6 +30,7 @@ import {
   responsiveNow,
   SIGNIFICANT_BLOCK_SHARE,
   significantBlockMs,
+  waitAtMost,
 } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { type AcquireRequest, type Caller, reportWaiting, startCall } from './caller.ts'
@@ -80,7 +83,7 @@ export function acquire(runtime: Runtime, request: AcquireRequest): Promise<Leas
 }
 
 /** Drives one queue entry from its first claim until it is granted, refused or cancelled. */
-export class Acquisition implements Participant {
+export class Acquisition implements Participant, BacklogCall {
   entry: QueueEntry
   readonly leased = false
   schedule: Schedule | undefined
@@ -90,6 +93,16 @@ export class Acquisition implements Participant {
   readonly #wait: boolean
   readonly deadline: number
   #settled = false
+  /** Whether `Admission` counts the call. One that brings a ticket is already late. */
+  readonly #needsAdmission: boolean
+  /** Set during a burst. */
+  #slot: BacklogSlot | undefined
+  #isSent = false
+  /** `Requests.replies` at the start, if the first claim had to wait in this process. */
+  #repliesBeforeDelay = Number.POSITIVE_INFINITY
+  /** Whether a cancelled call of this process may still have an entry for the lock. */
+  #followsCancellation = false
+  #isQueued = false
   /** The caller, if its task holds other leases. */
   #nested: Caller | undefined
   /** Whether the claim only tries the lock, because the entry does not list those leases yet. */
@@ -130,6 +143,7 @@ export class Acquisition implements Participant {
     this.entry = request.entry
     this.#listener = listener
     this.#wait = request.timeoutMs > 0
+    this.#needsAdmission = this.#wait && request.ticket === undefined && !listener.isSilent
     this.#repliedAt = startedAt
     this.#blockedAtStart = blockedTotal(runtime.clock, startedAt)
     this.#blockedAtReply = this.#blockedAtStart
@@ -140,8 +154,13 @@ export class Acquisition implements Participant {
     return this.#listener.inCriticalSection
   }
 
+  get throughOutages(): boolean {
+    return this.#wait && this.#request.throughOutages === true
+  }
+
   /** The recovery pause of the last reply, with the time that is left now. */
   get recovery(): Recovery | undefined {
+    if (!this.#hasReply) return this.#slot?.backlog.status?.recovery
     if (this.#pause === undefined) return undefined
     const { endsAt, scope } = this.#pause
     return { remainingMs: Math.max(0, Math.round(endsAt - this.#runtime.clock.now())), scope }
@@ -165,10 +184,48 @@ export class Acquisition implements Participant {
 
   start(): void {
     const { signal } = this.#request
+    const runtime = this.#runtime
     this.#request.onStart?.(this)
-    this.#runtime.scheduler.add(this)
+    runtime.scheduler.add(this)
+    if (this.#needsAdmission) this.#slot = runtime.admission.enter(this, this.#repliedAt)
+    this.#followsCancellation = !this.#wait && runtime.background.has(this.entry.name)
     this.#removeAbortListener = signal && onAbort(signal, () => this.fail(signal.reason as Error))
-    this.#pendingClaim = this.#claim(this.#repliedAt)
+    const slot = this.#slot
+    if (slot?.turn === undefined) this.#pendingClaim = this.#claim(this.#repliedAt)
+    else void this.#claimAfter(slot.turn)
+    if (this.#isSent) return
+    this.#repliesBeforeDelay = runtime.requests.replies
+    slot?.backlog.announce(slot)
+  }
+
+  async #claimAfter(delay: Promise<void>): Promise<void> {
+    await delay
+    if (!this.#settled) this.#claimAgain()
+  }
+
+  onContention({ ahead, occupant, recovery }: Waiting): void {
+    this.#initialAhead = ahead
+    this.#occupant = occupant
+    this.#markQueued()
+    this.#trackRecovery(recovery)
+    if (this.#settled) return
+    reportWaiting(this.#runtime, this.entry, this.#listener.trace, ahead, occupant)
+  }
+
+  /** The call has to wait, in the engine's queue or in a backlog. */
+  #markQueued(): void {
+    if (this.#isQueued) return
+    this.#isQueued = true
+    const nested = this.#nested
+    nested?.watch(
+      (stallMs) => {
+        if (this.#lastWaiting !== undefined) return this.entry
+        this.#slot?.backlog.promote(this.#slot, stallMs, () => nested.describeWait())
+        return undefined
+      },
+      (error) => this.fail(error),
+    )
+    this.#request.onQueued?.()
   }
 
   onStatus(status: EntryStatus | Unknown): void {
@@ -184,6 +241,7 @@ export class Acquisition implements Participant {
     this.#repliedAt = now
     this.#blockedAtReply += blockedMs
     this.#failures = 0
+    this.#slot?.backlog.onReply()
     this.#emitResumed()
     if (mustRestart) {
       this.#unusedGrants += 1
@@ -203,15 +261,21 @@ export class Acquisition implements Participant {
       case 'absent':
         this.#occupant = status.occupant ?? this.#occupant
         // A poll of an expired grant does not show that the lock is taken; only a claim does.
-        if (!this.#wait && isClaimReply) {
-          return this.#settle(() => this.#listener.onUnavailable(status))
-        }
+        if (!this.#wait && isClaimReply) return this.#onRefused(status)
         if (this.#isProbing) this.#endProbe()
         // The engine dropped the entry. Its ticket restores its position in the queue.
         return this.#claimAgain()
       default:
         status satisfies never
     }
+  }
+
+  /** The obstacle may be this process's own cancelled waiter, so try again once that is removed. */
+  #onRefused(status: Absent): void {
+    if (!this.#followsCancellation) return this.#settle(() => this.#listener.onUnavailable(status))
+    const { background, clock, requestTimeoutMs } = this.#runtime
+    this.#followsCancellation = false
+    void this.#claimAfter(waitAtMost(clock, background.settle(this.entry.name), requestTimeoutMs))
   }
 
   #trackRecovery(recovery: Recovery | undefined): void {
@@ -263,7 +327,8 @@ export class Acquisition implements Participant {
     this.#waitController = undefined
     runtime.scheduler.reset(this)
     try {
-      await runtime.withRetry(() => runtime.engine.release(unused, { force: true }), this.deadline)
+      const release = (): Promise<boolean> => runtime.engine.release(unused, { force: true })
+      await runtime.requests.release(release, unused.name, this.deadline)
     } catch (error) {
       runtime.releaseInBackground(unused, { force: true })
       // A waiter is granted the lock when that release gets through.
@@ -283,8 +348,9 @@ export class Acquisition implements Participant {
     call: object = this.#listener,
   ): Error {
     const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
-    if (!this.#hasReply && (blockedMs === 0 || this.#lastError !== undefined)) {
-      return this.#lastError ?? this.#engineError(`no reply within timeoutMs (${timeoutMs} ms)`)
+    const isContended = this.#hasReply || this.#initialAhead !== undefined
+    if (!isContended && (blockedMs === 0 || this.#lastError !== undefined)) {
+      return this.#lastError ?? this.#noReplyError(timeoutMs)
     }
     const ahead = this.#lastWaiting?.ahead ?? this.#initialAhead
     const deadlock = this.#runtime.deadlocks.deadlockOf(call)
@@ -296,6 +362,17 @@ export class Acquisition implements Participant {
       recovery: this.recovery,
     }
     return new AcquireTimeoutError(this.entry.name, timeoutMs, details)
+  }
+
+  #noReplyError(timeoutMs: number): EngineError {
+    const { engine, requests } = this.#runtime
+    if (requests.replies <= this.#repliesBeforeDelay) {
+      return this.#engineError(`no reply within timeoutMs (${timeoutMs} ms)`)
+    }
+    const problem =
+      `timeoutMs (${timeoutMs} ms) passed behind other calls of this process; start fewer at ` +
+      'once, or raise timeoutMs'
+    return new OverloadError(engine.name, this.entry.name, problem)
   }
 
   async shutdown(): Promise<void> {
@@ -310,23 +387,26 @@ export class Acquisition implements Participant {
   /** Sends the claim, retrying transient failures. Never rejects. */
   async #claim(now?: number): Promise<void> {
     const runtime = this.#runtime
-    const ticket = this.#lastWaiting?.ticket ?? this.#request.ticket
+    const ticket = this.#lastWaiting?.ticket ?? this.#request.ticket ?? this.#slot?.ticket
     const { identity, fence } = this.entry
     const queued = this.#wait ? this.#onQueued : undefined
     const wait = this.#wait && !this.#isProbing
     const options = { wait, ticket, identity, fence, queued, isOver: this.#isSettled }
     const claim = createClaim(this.entry, options)
+    const send = (): Promise<EntryStatus> => this.#sendClaim(claim)
+    const info = { operation: 'acquire', lock: claim.name }
     try {
-      const retriesForever = this.#wait && this.#request.throughOutages === true
-      const retryForMs = retriesForever ? Number.POSITIVE_INFINITY : runtime.requestTimeoutMs
-      const endsAt = responsiveNow(runtime.clock, now) + retryForMs
+      const startedAt = responsiveNow(runtime.clock, now)
       let status: EntryStatus
       try {
-        status = await this.#sendClaim(claim)
+        status = await runtime.requests.send(send, info)
       } catch (error) {
-        const send = (): Promise<EntryStatus> => this.#sendClaim(claim)
-        const onFailure = this.#onClaimFailure.bind(this)
-        status = await runtime.retryAfterFailure(error, send, endsAt, this.deadline, onFailure)
+        status = await runtime.requests.retry(error, send, startedAt, {
+          ...info,
+          deadline: this.deadline,
+          retryForMs: this.throughOutages ? Number.POSITIVE_INFINITY : runtime.requestTimeoutMs,
+          onFailure: (failure) => this.#onClaimFailure(failure),
+        })
       }
       this.#pendingClaim = undefined
       if (!this.#settled) this.#handleReply(status, true)
@@ -351,7 +431,8 @@ export class Acquisition implements Participant {
     if (isSameGrant || this.#listener.isRelinquished?.(this.entry) === false) return
     // If this overtook the holder's own release, that one would report the lease as lost.
     const released = Promise.allSettled([this.#listener.releasing])
-    this.#runtime.trackBackground(
+    this.#runtime.background.add(
+      this.entry.name,
       released.then(() => this.#runtime.releaseInBackground(this.entry)),
     )
   }
@@ -367,7 +448,15 @@ export class Acquisition implements Participant {
 
   #sendClaim(claim: Claim): Promise<EntryStatus> {
     if (this.#settled) throw this.#engineError('the call ended before it was sent', 'none')
+    if (!this.#isSent && this.#repliesBeforeDelay !== Number.POSITIVE_INFINITY) this.#endDelay()
+    this.#isSent = true
     return this.#runtime.engine.acquire(claim)
+  }
+
+  /** No grant can have been missed before the first claim was sent. */
+  #endDelay(): void {
+    this.#repliedAt = this.#runtime.clock.now()
+    this.#blockedAtReply = blockedTotal(this.#runtime.clock, this.#repliedAt)
   }
 
   /** Lets a timeout that precedes the reply be reported as contention, not as an outage. */
@@ -383,7 +472,9 @@ export class Acquisition implements Participant {
   #onClaimFailure(error: EngineError): void {
     this.#lastError = error
     if (error.outcome === 'unknown') this.#ambiguousFailure = error
-    if (error.transient) this.#emitStalled(error)
+    if (!error.transient) return
+    this.#emitStalled(error)
+    this.#slot?.backlog.onFailure(error)
   }
 
   #emitStalled(error: EngineError): void {
@@ -411,7 +502,7 @@ export class Acquisition implements Participant {
     this.#grantedFence = fence
     const grant: Grant = { entry: this.entry, fence, validUntil, now, blockedMs }
     this.#settle(() => this.#listener.onGranted(grant))
-    if (this.#pendingClaim !== undefined) this.#runtime.trackBackground(this.#pendingClaim)
+    if (this.#pendingClaim !== undefined) this.#awaitClaim(this.#pendingClaim)
   }
 
   #onExpiredGrant(fence: number, now: number, blockedMs: number): void {
@@ -439,13 +530,7 @@ export class Acquisition implements Participant {
     const { scheduler } = this.#runtime
     this.#expiredGrantsSince = undefined
     const moved = this.#lastWaiting?.ahead !== waiting.ahead
-    if (this.#lastWaiting === undefined) {
-      this.#nested?.watch(
-        () => this.entry,
-        (error) => this.fail(error),
-      )
-      this.#request.onQueued?.()
-    }
+    this.#markQueued()
     this.#lastWaiting = waiting
     // Not every poll names the holder, and the last known one is stale once the queue advances.
     this.#occupant = waiting.occupant ?? (moved ? undefined : this.#occupant)
@@ -456,6 +541,7 @@ export class Acquisition implements Participant {
     if (waiting.lookMs < keepAliveMs) scheduler.schedule(this, waiting.lookMs, 0, now)
     else scheduler.schedule(this, keepAliveMs, keepAliveMs / 2, now)
     if (this.#waitController === undefined) void this.#listen()
+    if (!this.#settled) this.#slot?.backlog.onWaiting(this.#slot, waiting, now)
   }
 
   /** Receives notifications until the call settles. */
@@ -508,8 +594,9 @@ export class Acquisition implements Participant {
     if (error instanceof ReplicaError) return this.fail(error)
     this.#failures++
     this.#emitStalled(error)
+    this.#slot?.backlog.onFailure(error)
     const maxOutageMs = this.entry.waitTtlMs + requestTimeoutMs
-    const retriesForever = this.#request.throughOutages === true && error.transient
+    const retriesForever = this.throughOutages && error.transient
     const now = clock.now()
     const outageMs = now - this.#repliedAt - this.#blockedSinceReply(now)
     if (!retriesForever && outageMs > maxOutageMs) return this.fail(error)
@@ -520,8 +607,13 @@ export class Acquisition implements Participant {
     if (this.#settled) return
     this.#settle(() => this.#listener.fail(reason))
     // A claim in flight cleans up when its reply arrives.
-    if (this.#pendingClaim !== undefined) this.#runtime.trackBackground(this.#pendingClaim)
+    if (this.#pendingClaim !== undefined) this.#awaitClaim(this.#pendingClaim)
     else if (this.#mayBeStored) this.#cleanUp()
+  }
+
+  /** A claim that was never sent needs no cleanup. */
+  #awaitClaim(claim: Promise<void>): void {
+    if (this.#isSent) this.#runtime.background.add(this.entry.name, claim)
   }
 
   /** Whether the engine may have stored the entry. */
@@ -532,6 +624,7 @@ export class Acquisition implements Participant {
   #settle(notify: () => void): void {
     this.#settled = true
     this.#runtime.scheduler.remove(this)
+    if (this.#needsAdmission) this.#runtime.admission.leave(this.#slot)
     this.#removeAbortListener?.()
     notify()
     if (this.#isWaitPending) this.#waitController?.abort(SETTLED)

@@ -49,6 +49,9 @@ export class Caller {
   readonly #runtime: Runtime
   readonly #resolvers: Resolvers
   readonly #enclosing: readonly Lease[] | undefined
+  /** Set if the call exceeds `maxPendingCalls`. */
+  readonly overload: Error | undefined
+  readonly #isNested: boolean
   #lease: Lease | undefined
 
   constructor(
@@ -66,6 +69,8 @@ export class Caller {
     this.startedAt = runtime.clock.now()
     const { timeoutMs, acquired } = request
     this.deadline = timeoutMs > 0 ? this.startedAt + timeoutMs : Number.POSITIVE_INFINITY
+    this.#isNested = enclosing !== undefined || Boolean(acquired?.length)
+    this.overload = runtime.admission.onCallStart(request.entry.name, this.#isNested)
     if (timeoutMs === 0) return
     this.holds = acquired?.length
       ? acquired.concat(enclosing ?? [])
@@ -143,6 +148,7 @@ export class Caller {
   }
 
   #end(outcome: Pick<AcquireTrace, 'result' | 'error'>): void {
+    this.#runtime.admission.onCallEnd(this.#isNested)
     if (this.holds !== undefined) {
       this.#runtime.deadlocks.unwatch(this)
       for (const { keepAlive } of this.#enclosing ?? []) keepAlive.nestedCalls -= 1
@@ -155,7 +161,7 @@ export class Caller {
   }
 }
 
-/** Passes a new `Caller` to `start`, unless the request is aborted or the Holdfast is closing. */
+/** Passes a new `Caller` to `start`, unless the request is aborted or the Holdfast refuses it. */
 export function startCall(
   runtime: Runtime,
   request: AcquireRequest,
@@ -168,9 +174,9 @@ export function startCall(
     const begin = (): Error | undefined => {
       const { entry, signal } = request
       if (signal?.aborted) return signal.reason as Error
-      const closing = runtime.closingError(entry.name)
-      if (closing === undefined) start(caller)
-      return closing
+      const refusal = runtime.closingError(entry.name) ?? caller.overload
+      if (refusal === undefined) start(caller)
+      return refusal
     }
     const error = trace === undefined ? begin() : acquire.begin(trace, begin)
     // Fail only after `begin` has returned, so that subscribers see the start before the end.

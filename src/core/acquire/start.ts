@@ -193,11 +193,12 @@ class PendingStart {
     // Report the loss rather than contention, because no other holder was seen.
     if (this.#losses === MAX_UNUSED_GRANTS) throw loss
     // A call that does not wait would otherwise be refused because of its own unused grant.
-    await waitAtMost(runtime.clock, runtime.awaitCleanup(), runtime.requestTimeoutMs)
+    await waitAtMost(runtime.clock, runtime.background.settle(), runtime.requestTimeoutMs)
   }
 
   #discard(): void {
-    for (const lease of this.#leases) this.#runtime.trackBackground(lease.discard())
+    for (const lease of this.#leases)
+      this.#runtime.background.add(lease.entry.name, lease.discard())
     this.#leases = NONE
   }
 }

@@ -22,7 +22,7 @@ export async function adopt(
 
 /** Renews an entry that the scheduler does not track, with retries. */
 export async function renewEntry(runtime: Runtime, entry: QueueEntry): Promise<EntryStatus> {
-  return await runtime.withRetry(async (): Promise<EntryStatus> => {
+  return await runtime.requests.withRetry(async (): Promise<EntryStatus> => {
     const [status] = await runtime.engine.renew([entry])
     if (status?.state === 'unknown') throw status.error
     return status ?? { state: 'absent' }

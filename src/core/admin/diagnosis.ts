@@ -150,7 +150,7 @@ function trialFailedFinding(error: unknown): Finding {
 }
 
 function claim(runtime: Runtime, entry: QueueEntry, wait: boolean): Promise<EntryStatus> {
-  return runtime.withRetry(() => runtime.engine.acquire({ ...entry, wait }))
+  return runtime.requests.withRetry(() => runtime.engine.acquire({ ...entry, wait }))
 }
 
 function checkGranted(status: EntryStatus): number {
@@ -184,7 +184,7 @@ async function timeRenewals(runtime: Runtime, entries: readonly QueueEntry[]): P
   let slowestMs = 0
   for (let trip = 0; trip < ROUND_TRIPS; trip += 1) {
     const sentAt = responsiveNow(runtime.clock)
-    const [status] = await runtime.withRetry(() => runtime.engine.renew(entries))
+    const [status] = await runtime.requests.withRetry(() => runtime.engine.renew(entries))
     slowestMs = Math.max(slowestMs, responsiveNow(runtime.clock) - sentAt)
     if (status?.state === 'unknown') throw status.error
     if (status?.state !== 'held') throw vanishedFailure()
@@ -193,12 +193,13 @@ async function timeRenewals(runtime: Runtime, entries: readonly QueueEntry[]): P
 }
 
 async function checkInspect(runtime: Runtime, entry: QueueEntry): Promise<void> {
-  const state = await runtime.withRetry(() => runtime.engine.inspect(entry.name))
+  const state = await runtime.requests.withRetry(() => runtime.engine.inspect(entry.name))
   if (state?.holders[0]?.identity !== entry.identity) throw vanishedFailure()
 }
 
 async function checkRelease(runtime: Runtime, entry: QueueEntry): Promise<void> {
-  if (!(await runtime.withRetry(() => runtime.engine.release(entry)))) throw vanishedFailure()
+  if (!(await runtime.requests.withRetry(() => runtime.engine.release(entry))))
+    throw vanishedFailure()
 }
 
 function vanishedFailure(): TrialFailure {

@@ -32,7 +32,9 @@ export interface BreakReport {
 
 export async function inspect(runtime: Runtime, name: string): Promise<LockReport | null> {
   runtime.assertOpen(name)
-  const state = await runtime.withRetry(() => runtime.engine.inspect(name, { maxWaiters: 100 }))
+  const state = await runtime.requests.withRetry(() =>
+    runtime.engine.inspect(name, { maxWaiters: 100 }),
+  )
   return state && toReport(state)
 }
 
@@ -44,7 +46,7 @@ export async function list(runtime: Runtime, options: ListOptions): Promise<Lock
   checkInteger('limit', limit, 1, 10_000)
   runtime.assertOpen()
   const query = { prefix, limit, ...(cursor === undefined ? {} : { cursor }) }
-  const page = await runtime.withRetry(() => runtime.engine.list(query))
+  const page = await runtime.requests.withRetry(() => runtime.engine.list(query))
   return { ...page, names: withoutNamespaced(page.names) }
 }
 
@@ -130,7 +132,7 @@ export async function evictHolder(
     // A cooldown has no identity, so its fencing token selects it.
     ...(identity === '' && fence > 0 ? { fence } : {}),
   }
-  const broken = await runtime.releaseWithRetry(() =>
+  const broken = await runtime.requests.release(() =>
     runtime.engine.release(entry, { force: true }),
   )
   if (broken) notifyLocalHolder(runtime, entry)

@@ -5,12 +5,12 @@ import type { Runtime } from '../lease/runtime.ts'
 
 export async function readRecovery(runtime: Runtime): Promise<Recovery | null> {
   runtime.assertOpen()
-  return await runtime.withRetry(async () => (await runtime.engine.recovery?.()) ?? null)
+  return await runtime.requests.withRetry(async () => (await runtime.engine.recovery?.()) ?? null)
 }
 
 export async function endRecovery(runtime: Runtime): Promise<boolean> {
   runtime.assertOpen()
-  return await runtime.releaseWithRetry(async () => (await runtime.engine.endRecovery?.()) ?? false)
+  return await runtime.requests.release(async () => (await runtime.engine.endRecovery?.()) ?? false)
 }
 
 export function recoveryFinding(recovery: Recovery): Finding {

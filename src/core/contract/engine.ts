@@ -149,6 +149,11 @@ export interface Guarantees {
    * whose `about` starts with `{"owner":`, and once renewed, that holder outlives its process.
    */
   readonly owned?: boolean
+  /**
+   * Tickets are arrival times in microseconds, a claim may bring one that was never issued, and
+   * later arrivals sort behind it. In a burst, this lets surplus calls wait in their own process.
+   */
+  readonly timedTickets?: boolean
   /** The supported kinds of lock. */
   readonly kinds: readonly Kind[]
   /** A sentence for `UnsupportedError` that explains why other kinds are unsupported. */
@@ -301,6 +306,8 @@ export interface Records {
  * are granted from the front, and the first that does not fit blocks all behind it. Any operation
  * that frees permits or removes a waiter, including a poll that finds an expired lease, grants the
  * next entries in the same atomic step.
+ *
+ * Overlapping `acquire` and `release` calls for one lock should take effect in call order.
  *
  * Calls must be idempotent, because core retries after a lost reply: a retried `acquire` finds its
  * entry, and a retried `release` finds nothing. TTLs are durations and deadlines are on the local

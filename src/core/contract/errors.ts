@@ -11,6 +11,7 @@ export type ErrorCode =
   | 'HOLDFAST_ENGINE_FAILED'
   | 'HOLDFAST_TOO_FEW_REPLICAS'
   | 'HOLDFAST_NO_QUORUM'
+  | 'HOLDFAST_OVERLOADED'
   | 'HOLDFAST_SHAPE_MISMATCH'
   | 'HOLDFAST_DEADLOCK'
   | 'HOLDFAST_RESULT_NOT_STORED'
@@ -285,6 +286,21 @@ export class QuorumError extends EngineError {
       'HOLDFAST_NO_QUORUM',
     )
     this.votes = votes
+  }
+}
+
+/**
+ * This process has more calls than it can serve: `maxPendingCalls` was reached, or `timeoutMs`
+ * passed behind its other calls. The engine is responding, and the lock may be free.
+ */
+export class OverloadError extends EngineError {
+  override readonly name = 'OverloadError'
+
+  constructor(engine: string, lock: string, problem: string) {
+    super(
+      { engine, operation: 'acquire', outcome: 'none', transient: true, problem, lock },
+      'HOLDFAST_OVERLOADED',
+    )
   }
 }
 

@@ -9,7 +9,7 @@ const WHOLE_QUEUE: InspectOptions = { maxWaiters: 50_000 }
 export interface LockSource {
   readonly engine: Engine
   assertOpen(): void
-  withRetry<T>(call: () => Promise<T>): Promise<T>
+  readonly requests: { withRetry<T>(call: () => Promise<T>): Promise<T> }
 }
 
 /** Reads the locks for one deadlock check or status report. */
@@ -39,7 +39,7 @@ export class LockReader {
       this.#signal?.throwIfAborted()
       const batch = pending
         .splice(0, this.#concurrency)
-        .map((name) => source.withRetry(() => source.engine.inspect(name, options)))
+        .map((name) => source.requests.withRetry(() => source.engine.inspect(name, options)))
       this.cost.reads += batch.length
       for (const state of await Promise.all(batch)) {
         if (state === null) continue

@@ -143,7 +143,7 @@ export class OnceCall implements Contender {
       stored = await this.#read(() => this.#store.read(key))
       return stored ?? lease
     } finally {
-      if (stored !== null) runtime.trackBackground(lease.discard())
+      if (stored !== null) runtime.background.add(lease.name, lease.discard())
     }
   }
 

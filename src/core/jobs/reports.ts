@@ -74,7 +74,7 @@ async function listNames(runtime: Runtime, prefix: string): Promise<string[]> {
   let cursor: string | undefined
   do {
     const query = { prefix, limit: PAGE_SIZE, ...(cursor === undefined ? {} : { cursor }) }
-    const page = await runtime.withRetry(() => records.list('job', query))
+    const page = await runtime.requests.withRetry(() => records.list('job', query))
     for (const name of withoutNamespaced(page.names)) names.add(name)
     cursor = page.cursor
   } while (cursor !== undefined)

@@ -269,13 +269,16 @@ export class KeepAlive implements Participant {
     const runtime = this.#runtime
     const polling = runtime.waiters.poll(this.#entry.name)
     let sentAt = 0
-    const [status] = await runtime.withRetry(async () => {
-      sentAt = runtime.clock.now()
-      if (ttlMs !== undefined) this.#planExtension(ttlMs, sentAt)
-      const statuses = await runtime.scheduler.renewBatch([this])
-      if (statuses[0]?.state === 'unknown') throw statuses[0].error
-      return statuses
-    }, this.#validUntil)
+    const [status] = await runtime.requests.withRetry(
+      async () => {
+        sentAt = runtime.clock.now()
+        if (ttlMs !== undefined) this.#planExtension(ttlMs, sentAt)
+        const statuses = await runtime.scheduler.renewBatch([this])
+        if (statuses[0]?.state === 'unknown') throw statuses[0].error
+        return statuses
+      },
+      { operation: 'renew', lock: this.#entry.name, deadline: this.#validUntil },
+    )
     if (status !== undefined) this.onStatus(status, sentAt)
     if (polling !== undefined) await polling
   }
@@ -385,8 +388,9 @@ export class KeepAlive implements Participant {
       if (handover !== undefined && (await handover.pass(this.#validUntil))) {
         return this.#onReleased()
       }
-      const releasing = runtime.releaseWithRetry(
+      const releasing = runtime.requests.release(
         () => runtime.engine.release(entry, options),
+        entry.name,
         this.#validUntil,
         now,
       )

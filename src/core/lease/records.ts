@@ -27,7 +27,10 @@ export async function readRecord(
 ): Promise<RecordSnapshot> {
   runtime.assertOpen(name)
   const records = recordsOf(runtime, name)
-  return await runtime.withRetry(() => records.read(kind, name))
+  return await runtime.requests.withRetry(() => records.read(kind, name), {
+    operation: 'read',
+    lock: name,
+  })
 }
 
 /** `Records.write` under the lease of a mutex, with retries for up to `requestTimeoutMs`. */
@@ -38,5 +41,5 @@ export async function writeRecord(
 ): Promise<boolean> {
   const records = recordsOf(runtime, lease.name)
   const write = { ...record, sequence: ++lastSequence }
-  return await runtime.withRetry(() => records.write(lease.keepAlive.entry, write))
+  return await runtime.requests.withRetry(() => records.write(lease.keepAlive.entry, write))
 }

@@ -1,3 +1,5 @@
+import { Admission } from '../backpressure/admission.ts'
+import { Requests } from '../backpressure/requests.ts'
 import type { Clock, Random } from '../contract/clock.ts'
 import type { Context } from '../contract/context.ts'
 import type { HeldLease } from '../contract/deadlock.ts'
@@ -13,9 +15,8 @@ import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import { DeadlockMonitor } from '../deadlock/monitor.ts'
 import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
-import { RetryQueue, retry, retryAfterFailure } from '../timing/retry.ts'
-import { blockedTotal, responsiveNow } from '../timing/timeout.ts'
 import { AbortControllerPool } from '../util/controllers.ts'
+import { BackgroundTasks } from './background.ts'
 import { Events } from './events.ts'
 import { type Hold, Reentry } from './reentry.ts'
 import { Scheduler } from './scheduler.ts'
@@ -35,8 +36,9 @@ export interface RuntimeOptions {
   readonly requestTimeoutMs: number
   /** How much longer the engine's first connection may take. Retries continue for that long. */
   readonly connectRemainingMs?: (() => number) | undefined
-  /** The time limit for `close`, not counting `finishMs`. */
+  /** How long `close` waits for an unresponsive engine. */
   readonly closeTimeoutMs: number
+  readonly maxPendingCalls: number
   readonly host: string
   readonly pid: number
   readonly context: Context<Hold | undefined>
@@ -56,6 +58,10 @@ export class Runtime {
   readonly requestTimeoutMs: number
   readonly closeTimeoutMs: number
   readonly events: Events = new Events()
+  readonly requests: Requests
+  readonly admission: Admission
+  /** `close` waits for these. */
+  readonly background: BackgroundTasks = new BackgroundTasks()
   readonly scheduler: Scheduler
   readonly gate: StartGate
   readonly waiters: WaiterMonitor = new WaiterMonitor(this)
@@ -78,12 +84,8 @@ export class Runtime {
   readonly host: string
   readonly pid: number
   readonly #defaultOwnerInfo: string
-  readonly #connectRemainingMs: RuntimeOptions['connectRemainingMs']
-  readonly #background = new Set<Promise<void>>()
-  readonly #retries = new RetryQueue()
   readonly #closing = new AbortController()
   readonly #stopping = new AbortController()
-  readonly #stopped = new AbortController()
   readonly #removeLossListener: (() => void) | undefined
 
   constructor(options: RuntimeOptions) {
@@ -92,7 +94,8 @@ export class Runtime {
     this.random = options.random
     this.defaults = options.defaults
     this.requestTimeoutMs = options.requestTimeoutMs
-    this.#connectRemainingMs = options.connectRemainingMs
+    this.requests = new Requests(options)
+    this.admission = new Admission(options)
     this.closeTimeoutMs = options.closeTimeoutMs
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
@@ -254,100 +257,23 @@ export class Runtime {
     })
   }
 
-  /**
-   * Retries an engine call for up to `requestTimeoutMs`, but not past `deadline`. Rejects with
-   * `HOLDFAST_CLOSED` if the runtime stops between attempts.
-   */
-  async withRetry<T>(call: () => Promise<T>, deadline?: number): Promise<T> {
-    const endsAt = responsiveNow(this.clock) + this.requestTimeoutMs
-    try {
-      return await call()
-    } catch (error) {
-      return await this.retryAfterFailure(error, call, endsAt, deadline)
-    }
-  }
-
-  /**
-   * The retry loop of `withRetry`, for hot paths that make the first attempt themselves. `endsAt`
-   * is on the `responsiveNow` scale. `onFailure` receives each `EngineError`.
-   */
-  retryAfterFailure<T>(
-    firstError: unknown,
-    call: () => Promise<T>,
-    endsAt: number,
-    deadline: number = Number.POSITIVE_INFINITY,
-    onFailure?: (error: EngineError) => void,
-  ): Promise<T> {
-    const { clock, random } = this
-    const until = (): number => {
-      const connectEndsAt = clock.now() + (this.#connectRemainingMs?.() ?? 0)
-      return Math.min(deadline, Math.max(connectEndsAt, endsAt + blockedTotal(clock)))
-    }
-    const limits = { clock, random, until, signal: this.#stopped.signal, queue: this.#retries }
-    return retryAfterFailure(firstError, call, limits, onFailure)
-  }
-
-  /**
-   * Retries a release and resolves to whether the entry existed. If a retry finds nothing after a
-   * lost reply, the earlier attempt is assumed to have removed the entry.
-   */
-  async releaseWithRetry(
-    release: () => Promise<boolean>,
-    deadline?: number,
-    now?: number,
-  ): Promise<boolean> {
-    const endsAt = responsiveNow(this.clock, now) + this.requestTimeoutMs
-    try {
-      return await release()
-    } catch (error) {
-      let mayHaveRun = false
-      const onFailure = ({ outcome }: EngineError): void => {
-        mayHaveRun ||= outcome !== 'none'
-      }
-      const existed = await this.retryAfterFailure(error, release, endsAt, deadline, onFailure)
-      return existed || mayHaveRun
-    }
-  }
-
-  /** Makes `close` wait for cleanup that outlives its call. `work` must not reject. */
-  trackBackground(work: Promise<void>): void {
-    const task = work.finally(() => this.#background.delete(task))
-    this.#background.add(task)
-  }
-
   /** Retries a release until the engine replies or the entry must have expired. */
   releaseInBackground(entry: QueueEntry, options?: ReleaseOptions): void {
-    const { clock, random } = this
-    const maxLifetimeMs = Math.max(entry.ttlMs + entry.lockDelayMs, entry.waitTtlMs)
-    const endsAt = responsiveNow(clock) + maxLifetimeMs + this.requestTimeoutMs
-    const releasing = retry(() => this.engine.release(entry, options), {
-      clock,
-      random,
-      until: () => endsAt + blockedTotal(clock),
-      signal: this.#stopped.signal,
-      queue: this.#retries,
+    const { name, ttlMs, lockDelayMs, waitTtlMs } = entry
+    const releasing = this.requests.withRetry(() => this.engine.release(entry, options), {
+      operation: 'release',
+      lock: name,
+      retryForMs: Math.max(ttlMs + lockDelayMs, waitTtlMs) + this.requestTimeoutMs,
     })
-    this.trackBackground(
+    this.background.add(
+      name,
       releasing.then(
         () => undefined,
         (error: unknown) => {
-          if (!this.#stopped.signal.aborted) this.events.emit('error', { name: entry.name, error })
+          if (!this.requests.closed) this.events.emit('error', { name, error })
         },
       ),
     )
-  }
-
-  /**
-   * Waits for the cleanup of calls abandoned so far. That takes two rounds: the replies to their
-   * claims, then the releases that those replies trigger.
-   */
-  async awaitCleanup(): Promise<void> {
-    await Promise.all(this.#background)
-    await Promise.all(this.#background)
-  }
-
-  async drainBackground(): Promise<void> {
-    while (this.#background.size > 0) await Promise.all(this.#background)
   }
 
   /** Stops every timer and background call. */
@@ -356,6 +282,6 @@ export class Runtime {
     this.scheduler.close()
     this.waiters.close()
     this.deadlocks.close()
-    this.#stopped.abort(closedError())
+    this.requests.close()
   }
 }

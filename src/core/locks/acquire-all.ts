@@ -72,7 +72,8 @@ export async function acquireAll(
   } finally {
     for (const unsubscribe of subscriptions) unsubscribe()
     // Release in the background, so that the call settles within its timeout.
-    if (!succeeded) for (const lease of acquired) runtime.trackBackground(lease.discard())
+    if (!succeeded)
+      for (const lease of acquired) runtime.background.add(lease.name, lease.discard())
   }
 }
 

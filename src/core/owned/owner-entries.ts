@@ -81,7 +81,10 @@ export class OwnerEntries {
   /** Hands the lock from a placeholder to the owner. Resolves to `null` if another got it first. */
   replace(placeholder: Lease, ttlMs: number): Promise<Ownership | null> {
     const replacing = this.#replace(placeholder, ttlMs)
-    this.#runtime.trackBackground(Promise.allSettled([replacing]).then(() => undefined))
+    this.#runtime.background.add(
+      this.#name,
+      Promise.allSettled([replacing]).then(() => undefined),
+    )
     return replacing
   }
 
@@ -101,7 +104,8 @@ export class OwnerEntries {
       return await this.extend(entry.identity, ttlMs)
     } catch (error) {
       const leaving = this.#claim({ ...entry, ttlMs: 1 }, false)
-      runtime.trackBackground(
+      runtime.background.add(
+        this.#name,
         Promise.allSettled([leaving, placeholder.finish()]).then(() => undefined),
       )
       throw error
@@ -116,13 +120,15 @@ export class OwnerEntries {
   release(identity: string): Promise<boolean> {
     const runtime = this.#runtime
     const entry = this.#entry(identity, DEFAULT_LEASE.ttlMs)
-    return runtime.releaseWithRetry(() => runtime.engine.release(entry, { force: true }))
+    return runtime.requests.release(() => runtime.engine.release(entry, { force: true }))
   }
 
   /** Unlike a release, a claim that does not wait removes a waiter but never a holder. */
   #claim(entry: QueueEntry, wait: boolean): Promise<EntryStatus> {
     const runtime = this.#runtime
-    return runtime.withRetry(() => runtime.engine.acquire({ ...entry, wait, ticket: FRONT_TICKET }))
+    return runtime.requests.withRetry(() =>
+      runtime.engine.acquire({ ...entry, wait, ticket: FRONT_TICKET }),
+    )
   }
 
   #renew(identity: string, ttlMs: number): Promise<EntryStatus> {

@@ -36,6 +36,7 @@ const GUARANTEES: Guarantees = {
   push: true,
   shared: false,
   owned: true,
+  timedTickets: true,
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 

@@ -7,6 +7,7 @@ export const FULL_GUARANTEES: Guarantees = {
   push: true,
   shared: true,
   owned: true,
+  timedTickets: true,
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 

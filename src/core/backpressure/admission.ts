@@ -1,0 +1,70 @@
+import type { Clock } from '../contract/clock.ts'
+import type { Engine } from '../contract/engine.ts'
+import { OverloadError } from '../contract/errors.ts'
+import { Backlog, type BacklogCall, type BacklogSettings, type BacklogSlot } from './backlog.ts'
+
+/** How many waiting calls, over all locks, go straight to the engine before backlogs are used. */
+export const MAX_DIRECT_CALLS = 1000
+
+interface AdmissionSettings {
+  readonly engine: Engine
+  readonly clock: Clock
+  readonly requestTimeoutMs: number
+  readonly maxPendingCalls: number
+}
+
+/** Decides whether a call for a lock goes to the engine, waits in a backlog or is refused. */
+export class Admission {
+  readonly #settings: AdmissionSettings
+  readonly #backlogs = new Map<string, Backlog>()
+  #direct = 0
+  #pending = 0
+  /** Counted separately, so that a full queue cannot fail the work that would drain it. */
+  #pendingNested = 0
+
+  constructor(settings: AdmissionSettings) {
+    this.#settings = settings
+  }
+
+  /** Counts a call until `onCallEnd`, and returns the error to fail it with if it is one too many. */
+  onCallStart(lock: string, isNested: boolean): OverloadError | undefined {
+    const { engine, maxPendingCalls } = this.#settings
+    const count = isNested ? ++this.#pendingNested : ++this.#pending
+    if (count <= maxPendingCalls) return undefined
+    const problem =
+      `${maxPendingCalls} calls of this process are already waiting for locks; start fewer at ` +
+      'once, or raise maxPendingCalls'
+    return new OverloadError(engine.name, lock, problem)
+  }
+
+  onCallEnd(isNested: boolean): void {
+    if (isNested) this.#pendingNested -= 1
+    else this.#pending -= 1
+  }
+
+  /** Registers a waiting call until `leave`. Without a slot, it claims immediately. */
+  enter(call: BacklogCall, now: number): BacklogSlot | undefined {
+    const hasRoom = this.#direct < MAX_DIRECT_CALLS
+    const { name } = call.entry
+    let backlog = this.#backlogs.size === 0 ? undefined : this.#backlogs.get(name)
+    if (!hasRoom) backlog ??= this.#createBacklog(name)
+    if (backlog === undefined) this.#direct += 1
+    return backlog?.add(call, now)
+  }
+
+  leave(slot: BacklogSlot | undefined): void {
+    if (slot === undefined) this.#direct -= 1
+    else slot.backlog.delete(slot)
+  }
+
+  #createBacklog(name: string): Backlog | undefined {
+    const { engine, clock, requestTimeoutMs } = this.#settings
+    const { fifo, timedTickets = false } = engine.guarantees
+    // A deferred call would lose its position in the queue.
+    if (fifo && !timedTickets) return undefined
+    const settings: BacklogSettings = { clock, requestTimeoutMs, usesTickets: fifo }
+    const backlog = new Backlog(settings, () => this.#backlogs.delete(name))
+    this.#backlogs.set(name, backlog)
+    return backlog
+  }
+}

@@ -1,0 +1,250 @@
+import type { Clock } from '../contract/clock.ts'
+import type { QueueEntry, Waiting } from '../contract/engine.ts'
+import type { EngineError } from '../contract/errors.ts'
+import { responsiveNow } from '../timing/timeout.ts'
+import { LinkedList, type ListNode } from '../util/linked-list.ts'
+import { unsentError } from './request-limiter.ts'
+
+/** How many calls of a backlog are in the engine's queue at once. */
+export const WINDOW = 100
+
+/** How many further calls may join that queue early, for deadlock detection. */
+const MAX_PROMOTED = 1000
+
+/** A failing engine triggers at most one scan of the deferred calls in this time. */
+const SCAN_INTERVAL_MS = 100
+
+/** A call that may wait for a lock. */
+export interface BacklogCall {
+  readonly entry: QueueEntry
+  readonly throughOutages: boolean
+  /** Called once for a deferred call, as soon as the lock is known to be contended. */
+  onContention(status: Waiting): void
+  fail(reason: Error): void
+}
+
+export interface BacklogSettings {
+  readonly clock: Clock
+  readonly requestTimeoutMs: number
+  /** Whether deferred calls keep their position with a ticket. Not on an engine without a queue. */
+  readonly usesTickets: boolean
+}
+
+/** One call's position in a backlog. Only the backlog changes it. */
+export class BacklogSlot implements ListNode<BacklogSlot> {
+  readonly call: BacklogCall
+  readonly backlog: Backlog
+  /** The time of the call in microseconds, unique within the backlog. */
+  readonly calledUs: number
+  /** Set for a deferred call. It resolves when the call may claim, or has left. */
+  turn: Promise<void> | undefined
+  /** Set until `turn` resolves. */
+  resume: (() => void) | undefined
+  /** The ticket to claim with. */
+  ticket: number | undefined
+  /** Whether the call claims without a ticket, and the engine has not issued one yet. */
+  awaitsTicket = false
+  /** Set if the call was promoted. */
+  task: string | undefined
+  list: object | undefined
+  previous: BacklogSlot | undefined
+  next: BacklogSlot | undefined
+
+  constructor(call: BacklogCall, backlog: Backlog, calledUs: number) {
+    this.call = call
+    this.backlog = backlog
+    this.calledUs = calledUs
+  }
+}
+
+/**
+ * The waiting calls of one process for one lock during a burst. Every queue entry must be renewed,
+ * so only the first calls have one, and the others are deferred at no cost to the engine.
+ *
+ * A deferred call later claims with a ticket for the time at which it was made. That preserves its
+ * position relative to the waiters of other processes.
+ */
+export class Backlog {
+  readonly #settings: BacklogSettings
+  readonly #onEmpty: () => void
+  readonly #deferred = new LinkedList<BacklogSlot>()
+  /** The tasks that have a promoted call. */
+  readonly #promoted = new Set<string>()
+  #active = 0
+  #awaitingTicket = 0
+  #lastCalledUs = Number.NEGATIVE_INFINITY
+  /** A ticket minus the time of its call. It errs high, by the latency of a claim. */
+  #ticketOffset: number | undefined
+  #latest: { readonly status: Waiting; readonly at: number } | undefined
+  #advancedAt: number
+  /** On the `responsiveNow` scale, like `#scannedAt`. */
+  #failingSince: number | undefined
+  #scannedAt = Number.NEGATIVE_INFINITY
+  /** Set until the calls that were admitted have claimed, so that none is overtaken. */
+  #isRefilling = false
+
+  constructor(settings: BacklogSettings, onEmpty: () => void) {
+    this.#settings = settings
+    this.#onEmpty = onEmpty
+    this.#advancedAt = settings.clock.now()
+  }
+
+  /** The latest status of any call, if one has had to wait, with the pause that is left now. */
+  get status(): Waiting | undefined {
+    if (this.#latest === undefined) return undefined
+    const { status, at } = this.#latest
+    if (status.recovery === undefined) return status
+    const elapsedMs = Math.round(this.#settings.clock.now() - at)
+    const remainingMs = Math.max(0, status.recovery.remainingMs - elapsedMs)
+    return { ...status, recovery: { ...status.recovery, remainingMs } }
+  }
+
+  add(call: BacklogCall, now: number): BacklogSlot {
+    this.#lastCalledUs = Math.max(this.#lastCalledUs + 1, Math.floor(now * 1000))
+    const slot = new BacklogSlot(call, this, this.#lastCalledUs)
+    if (this.#active < WINDOW && this.#deferred.size === 0 && !this.#isRefilling) {
+      this.#active += 1
+      this.#awaitTicket(slot)
+    } else {
+      slot.turn = new Promise((resolve) => {
+        slot.resume = resolve
+      })
+      this.#deferred.add(slot)
+    }
+    return slot
+  }
+
+  /** Reports known contention to the call that was deferred last. */
+  announce(slot: BacklogSlot): void {
+    this.#announce(slot, this.#deferred.size - 1)
+  }
+
+  /** Removes a call that has settled. */
+  delete(slot: BacklogSlot): void {
+    if (!this.#undefer(slot)) {
+      this.#active -= 1
+      this.#advancedAt = this.#settings.clock.now()
+    }
+    this.#stopAwaitingTicket(slot)
+    this.#resume(slot)
+    void this.#refill()
+  }
+
+  /** Records a reply to a call. */
+  onWaiting(slot: BacklogSlot, status: Waiting, now: number): void {
+    const isFirst = this.#latest === undefined
+    this.#latest = { status, at: now }
+    if (slot.awaitsTicket) {
+      const offset = status.ticket - slot.calledUs
+      this.#ticketOffset = Math.max(this.#ticketOffset ?? offset, offset)
+      this.#stopAwaitingTicket(slot)
+      void this.#refill()
+    }
+    if (!isFirst) return
+    for (const [index, deferred] of this.#deferred.toArray().entries()) {
+      this.#announce(deferred, index)
+    }
+  }
+
+  onReply(): void {
+    this.#failingSince = undefined
+  }
+
+  /** Fails the deferred calls that would have given up by now if they had not been deferred. */
+  onFailure(error: EngineError): void {
+    const { clock, requestTimeoutMs } = this.#settings
+    const now = responsiveNow(clock)
+    this.#failingSince ??= now
+    const outageMs = now - this.#failingSince
+    if (outageMs < requestTimeoutMs || now - this.#scannedAt < SCAN_INTERVAL_MS) return
+    this.#scannedAt = now
+    for (const { call, calledUs, resume } of this.#deferred.toArray()) {
+      const { name, waitTtlMs } = call.entry
+      const limitMs = requestTimeoutMs + (this.#latest === undefined ? 0 : waitTtlMs)
+      const hasGivenUp = Math.min(outageMs, clock.now() - calledUs / 1000) >= limitMs
+      if (hasGivenUp && resume !== undefined && !call.throughOutages) {
+        call.fail(unsentError({ operation: 'acquire', lock: name }, error))
+      }
+    }
+  }
+
+  /**
+   * Lets a deferred call claim early if the backlog has not advanced for `stallMs`, because only a
+   * queue entry shows what its task holds. One call per task is enough.
+   */
+  promote(slot: BacklogSlot, stallMs: number, describeTask: () => string): void {
+    const isStalled = this.#settings.clock.now() - this.#advancedAt >= stallMs
+    const hasRoom = this.#mayAdmit && this.#promoted.size < MAX_PROMOTED
+    if (!isStalled || !hasRoom || slot.resume === undefined) return
+    const task = describeTask()
+    if (this.#promoted.has(task)) return
+    this.#promoted.add(task)
+    slot.task = task
+    this.#admit(slot)
+  }
+
+  /** A computed ticket must be larger than those that the engine issues to earlier calls. */
+  get #mayAdmit(): boolean {
+    return this.#ticketOffset === undefined || this.#awaitingTicket === 0
+  }
+
+  /** Waits for a microtask first, so that calls that are cancelled together send nothing. */
+  async #refill(): Promise<void> {
+    if (this.#isRefilling) return
+    if (this.#deferred.size > 0) {
+      this.#isRefilling = true
+      do await Promise.resolve()
+      while (this.#fillWindow())
+      this.#isRefilling = false
+    }
+    if (this.#active === 0) this.#onEmpty()
+  }
+
+  /** Returns whether it admitted any call. */
+  #fillWindow(): boolean {
+    const before = this.#active
+    while (this.#active < WINDOW && this.#mayAdmit) {
+      const slot = this.#deferred.first
+      if (slot === undefined) break
+      this.#undefer(slot)
+      this.#active += 1
+      if (slot.task === undefined) this.#admit(slot)
+    }
+    return this.#active > before
+  }
+
+  #admit(slot: BacklogSlot): void {
+    if (this.#ticketOffset === undefined) this.#awaitTicket(slot)
+    else slot.ticket = slot.calledUs + this.#ticketOffset
+    this.#resume(slot)
+  }
+
+  #undefer(slot: BacklogSlot): boolean {
+    const wasDeferred = this.#deferred.delete(slot)
+    if (wasDeferred && slot.task !== undefined) this.#promoted.delete(slot.task)
+    return wasDeferred
+  }
+
+  #resume(slot: BacklogSlot): void {
+    slot.resume?.()
+    slot.resume = undefined
+  }
+
+  #awaitTicket(slot: BacklogSlot): void {
+    slot.awaitsTicket = this.#settings.usesTickets
+    if (slot.awaitsTicket) this.#awaitingTicket += 1
+  }
+
+  #stopAwaitingTicket(slot: BacklogSlot): void {
+    if (slot.awaitsTicket) this.#awaitingTicket -= 1
+    slot.awaitsTicket = false
+  }
+
+  /** `ahead` is an estimate, because the engine does not know the deferred calls. */
+  #announce(slot: BacklogSlot, deferredAhead: number): void {
+    const { status } = this
+    if (status === undefined || slot.resume === undefined) return
+    const ahead = Math.max(status.ahead + 1, this.#active) + deferredAhead
+    slot.call.onContention({ ...status, ahead })
+  }
+}

@@ -1,0 +1,138 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { EngineError, OverloadError } from 'holdfast'
+import { describe, expect, it } from 'vitest'
+import { countCalls, range } from '../../../test/support/load.ts'
+import { rig, watch } from '../../../test/support/rig.ts'
+import { MAX_IN_FLIGHT, MAX_RETRIES_IN_FLIGHT } from './requests.ts'
+
+const CALLS = 5 * MAX_IN_FLIGHT
+
+describe('a burst on many locks', () => {
+  it('is sent in call order, with a bounded number in flight', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process()
+    const seen = countCalls(engine, clock, 10)
+    const calls = range(CALLS).map((at) => watch(holdfast.mutex(`m${at}`).tryAcquire()))
+    await clock.advance(100)
+    expect(calls.filter(({ value }) => value?.held)).toHaveLength(CALLS)
+    expect(seen.log).toEqual(range(CALLS).map((at) => `acquire m${at}`))
+    expect(seen.maxInFlight).toBe(MAX_IN_FLIGHT)
+  })
+
+  it('does not delay a release or a renewal', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process()
+    const renewed = await holdfast.mutex('renewed', { ttlMs: 300 }).acquire()
+    const released = await holdfast.mutex('released').acquire()
+    const seen = countCalls(engine, clock, 500)
+    for (const at of range(CALLS)) void holdfast.mutex(`m${at}`).tryAcquire()
+    void released.release()
+    expect(seen.log.at(-1)).toBe('release released')
+    await clock.advance(3000)
+    expect(renewed.held).toBe(true)
+  })
+
+  it('sends a queued release before a later acquire of the same lock', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process()
+    const leases = await Promise.all(range(CALLS).map((at) => holdfast.mutex(`m${at}`).acquire()))
+    countCalls(engine, clock, 10)
+    for (const lease of leases) void lease.release()
+    const next = watch(holdfast.mutex(`m${CALLS - 1}`).tryAcquire())
+    await clock.advance(100)
+    expect(next.value?.held).toBe(true)
+  })
+
+  it("sends a delayed call in its caller's async context", async () => {
+    const { holdfast, engine } = rig().process()
+    const storage = new AsyncLocalStorage<string>()
+    const acquire = engine.acquire.bind(engine)
+    const misplaced: string[] = []
+    engine.acquire = (claim) => {
+      if (storage.getStore() !== claim.name) misplaced.push(claim.name)
+      return acquire(claim)
+    }
+    const names = range(2 * MAX_IN_FLIGHT).map((at) => `m${at}`)
+    await Promise.all(names.map((name) => storage.run(name, () => holdfast.mutex(name).acquire())))
+    expect(misplaced).toEqual([])
+  })
+
+  it('counts requestTimeoutMs from when a call is sent', async () => {
+    const { clock, process } = rig()
+    const plan = [{ fromMs: 1900, untilMs: 2100, refuse: 1 }]
+    const { holdfast, engine } = process({ plan, requestTimeoutMs: 1000 })
+    countCalls(engine, clock, 500)
+    const calls = range(4.1 * MAX_IN_FLIGHT).map((at) => watch(holdfast.mutex(`m${at}`).acquire()))
+    await clock.advance(4000)
+    expect(calls.filter(({ value }) => !value?.held)).toEqual([])
+  })
+
+  it('reports a timeout behind other calls as overload, and never sends that call', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process()
+    const seen = countCalls(engine, clock, 100)
+    for (const at of range(CALLS)) void holdfast.mutex(`m${at}`).acquire()
+    const late = watch(holdfast.mutex('late').tryRun(() => 1, { timeoutMs: 250 }))
+    await clock.advance(1000)
+    expect(late.error).toBeInstanceOf(OverloadError)
+    expect(late.error).toMatchObject({ code: 'HOLDFAST_OVERLOADED', lock: 'late', outcome: 'none' })
+    expect(seen.log.filter((call) => call.endsWith('late'))).toEqual([])
+  })
+
+  it('reports a timeout as an engine failure if nothing was answered', async () => {
+    const { clock, process } = rig()
+    const { holdfast } = process({ plan: [{ loseRequest: 1 }] })
+    const calls = range(MAX_IN_FLIGHT + 1).map((at) =>
+      watch(holdfast.mutex(`m${at}`).acquire({ timeoutMs: 250 })),
+    )
+    await clock.advance(300)
+    expect(calls.at(-1)?.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+  })
+})
+
+describe('a burst during an outage', () => {
+  it('fails as a whole, without sending more than the limits allow', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process({ plan: [{ loseRequest: 1 }], requestTimeoutMs: 2000 })
+    const seen = countCalls(engine, clock, 0)
+    const calls = range(2 * CALLS).map((at) => watch(holdfast.mutex(`m${at}`).acquire()))
+    await clock.advance(6000)
+    expect(calls.filter(({ error }) => !(error instanceof EngineError))).toEqual([])
+    expect(calls.at(-1)?.error).toMatchObject({ lock: `m${2 * CALLS - 1}`, outcome: 'none' })
+    expect(seen.log.filter((call) => call.startsWith('acquire')).length).toBeLessThan(CALLS)
+    expect(seen.maxInFlight).toBeLessThanOrEqual(1.25 * (MAX_IN_FLIGHT + MAX_RETRIES_IN_FLIGHT))
+  })
+
+  it('is served if the outage is short', async () => {
+    const { clock, process } = rig()
+    const { holdfast } = process({ plan: [{ loseRequest: 1, untilMs: 2500 }] })
+    const calls = range(CALLS).map((at) => watch(holdfast.mutex(`m${at}`).acquire()))
+    await clock.advance(6000)
+    expect(calls.filter(({ value }) => !value?.held)).toEqual([])
+  })
+})
+
+describe('close() with many leases', () => {
+  it('outlasts closeTimeoutMs while the engine keeps replying', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process({ closeTimeoutMs: 150 })
+    await Promise.all(range(CALLS).map((at) => holdfast.mutex(`m${at}`).acquire()))
+    countCalls(engine, clock, 100)
+    const closing = watch(holdfast.close())
+    await clock.advance(1000)
+    expect(closing.settled).toBe(true)
+    expect((await process().holdfast.list()).names).toEqual([])
+  })
+
+  it('gives up on all of them after closeTimeoutMs without a reply', async () => {
+    const { clock, process } = rig()
+    const plan = [{ operations: ['release' as const], loseRequest: 1 }]
+    const { holdfast } = process({ plan, closeTimeoutMs: 150 })
+    const leases = await Promise.all(range(CALLS).map((at) => holdfast.mutex(`m${at}`).acquire()))
+    const closing = watch(holdfast.close())
+    const last = watch(leases.at(-1)!.release())
+    await clock.advance(160)
+    expect(closing.settled).toBe(true)
+    expect(last.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+})

@@ -1,0 +1,128 @@
+import type { Clock, Random } from '../contract/clock.ts'
+import { closedError, type EngineError } from '../contract/errors.ts'
+import { RetryQueue, retryAfterFailure } from '../timing/retry.ts'
+import { blockedTotal, responsiveNow } from '../timing/timeout.ts'
+import { type RequestInfo, RequestLimiter } from './request-limiter.ts'
+
+/** Enough to keep a distant server busy, and few enough for it to reply well within a timeout. */
+export const MAX_IN_FLIGHT = 1000
+
+/** Retries have their own, smaller limit: they neither add to an overload nor delay new calls. */
+export const MAX_RETRIES_IN_FLIGHT = 250
+
+interface RequestSettings {
+  readonly clock: Clock
+  readonly random: Random
+  readonly requestTimeoutMs: number
+  readonly connectRemainingMs?: (() => number) | undefined
+}
+
+export interface RetryOptions extends RequestInfo {
+  /** When to stop retrying at the latest. */
+  readonly deadline?: number | undefined
+  /** How long to retry. Default: `requestTimeoutMs`. */
+  readonly retryForMs?: number
+  /** Receives each `EngineError`. */
+  readonly onFailure?: (error: EngineError) => void
+}
+
+const ANY_REQUEST: RetryOptions = { operation: 'request' }
+
+/**
+ * Sends the engine calls of one Holdfast, with backpressure and retries. Scheduled renewals do not
+ * come through here, so they never wait behind other calls.
+ */
+export class Requests {
+  readonly #settings: RequestSettings
+  readonly #firstAttempts: RequestLimiter
+  readonly #retries: RequestLimiter
+  readonly #paused = new RetryQueue()
+  readonly #closed = new AbortController()
+
+  constructor(settings: RequestSettings) {
+    const { clock, requestTimeoutMs } = settings
+    this.#settings = settings
+    this.#firstAttempts = new RequestLimiter(clock, MAX_IN_FLIGHT, requestTimeoutMs)
+    this.#retries = new RequestLimiter(clock, MAX_RETRIES_IN_FLIGHT, requestTimeoutMs)
+  }
+
+  /** The number of calls that succeeded at their first attempt. */
+  get replies(): number {
+    return this.#firstAttempts.replies
+  }
+
+  /** See `RequestLimiter.advancedAt`. */
+  get advancedAt(): number {
+    return this.#firstAttempts.advancedAt
+  }
+
+  get closed(): boolean {
+    return this.#closed.signal.aborted
+  }
+
+  /** Makes an idempotent call and retries transient failures, until `close` is called. */
+  async withRetry<T>(call: () => Promise<T>, options: RetryOptions = ANY_REQUEST): Promise<T> {
+    const startedAt = responsiveNow(this.#settings.clock)
+    try {
+      return await this.send(call, options)
+    } catch (error) {
+      return await this.retry(error, call, startedAt, options)
+    }
+  }
+
+  /** The first attempt of `withRetry`, for hot paths that prepare a retry only if it fails. */
+  send<T>(call: () => Promise<T>, info: RequestInfo): Promise<T> {
+    return this.#firstAttempts.send(call, info)
+  }
+
+  /** The remaining attempts. `startedAt` is the time of the call on the `responsiveNow` scale. */
+  retry<T>(
+    firstError: unknown,
+    call: () => Promise<T>,
+    startedAt: number,
+    options: RetryOptions,
+  ): Promise<T> {
+    const { clock, random, requestTimeoutMs, connectRemainingMs } = this.#settings
+    const { deadline = Number.POSITIVE_INFINITY, retryForMs = requestTimeoutMs } = options
+    // Waiting for a slot is not an outage, as long as the engine kept replying.
+    const endsAt = Math.max(startedAt, this.advancedAt) + retryForMs
+    const until = (): number => {
+      const connectEndsAt = clock.now() + (connectRemainingMs?.() ?? 0)
+      return Math.min(deadline, Math.max(connectEndsAt, endsAt + blockedTotal(clock)))
+    }
+    const limits = { clock, random, until, signal: this.#closed.signal, queue: this.#paused }
+    const attempt = (): Promise<T> => this.#retries.send(call, options)
+    return retryAfterFailure(firstError, attempt, limits, options.onFailure)
+  }
+
+  /**
+   * Retries a release and resolves to whether the entry existed. If a retry finds nothing after a
+   * lost reply, the earlier attempt is assumed to have removed the entry.
+   */
+  async release(
+    release: () => Promise<boolean>,
+    lock?: string,
+    deadline?: number,
+    now?: number,
+  ): Promise<boolean> {
+    const startedAt = responsiveNow(this.#settings.clock, now)
+    const info = { operation: 'release', lock }
+    try {
+      return await this.send(release, info)
+    } catch (error) {
+      let mayHaveRun = false
+      const onFailure = ({ outcome }: EngineError): void => {
+        mayHaveRun ||= outcome !== 'none'
+      }
+      const existed = await this.retry(error, release, startedAt, { ...info, deadline, onFailure })
+      return existed || mayHaveRun
+    }
+  }
+
+  /** Rejects the calls that are waiting for a slot or a retry with `HOLDFAST_CLOSED`. */
+  close(): void {
+    this.#closed.abort(closedError())
+    this.#firstAttempts.close()
+    this.#retries.close()
+  }
+}
