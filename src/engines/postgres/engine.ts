@@ -10,13 +10,12 @@ import type {
   LockPage,
   LockState,
   QueueEntry,
-  Records,
   Recovery,
   ReleaseOptions,
   StatusListener,
   Unknown,
 } from '../../core/contract/engine.ts'
-import { closedError, EngineError, ShapeError } from '../../core/contract/errors.ts'
+import { EngineError, ShapeError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
 import { responsiveNow } from '../../core/timing/timeout.ts'
 import { systemClock } from '../../system/clock.ts'
@@ -24,34 +23,27 @@ import { ProcessRef } from '../../system/process-ref.ts'
 import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { Mailboxes } from '../shared/mailboxes.ts'
 import type { Pruner } from '../shared/pruner.ts'
-import { ServerClock } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
+import { Batcher } from './batcher.ts'
+import { CallSender, type LockCall, type Reply } from './call-sender.ts'
 import { diagnoseServer } from './diagnosis.ts'
-import {
-  isOutcomeUnknown,
-  LOCK_NOT_AVAILABLE,
-  type PostgresTask,
-  sqlState,
-  transientError,
-} from './errors.ts'
+import { isOutcomeUnknown, LOCK_NOT_AVAILABLE, sqlState } from './errors.ts'
 import { Executor, type ExecutorSettings } from './executor.ts'
+import { Handshake } from './handshake.ts'
 import { inspectLock, listLocks } from './inspection.ts'
 import type { Listener } from './listener.ts'
 import { Notifications } from './notifications.ts'
 import {
   decodeHeld,
   decodeObstacle,
-  encodeAcquire,
   encodeBarrier,
   encodeRelease,
   encodeRenew,
-  FIELD_SEPARATOR,
   splitReplies,
 } from './protocol.ts'
 import { createPruner } from './pruning.ts'
 import { PostgresRecords } from './records.ts'
 import { endRecovery, readRecovery } from './recovery.ts'
-import { RequestLimiter } from './request-limiter.ts'
 
 export { traffic } from './executor.ts'
 
@@ -73,29 +65,23 @@ const MAX_OPEN_ATTEMPTS = 3
 /** Bounds memory during a long outage. */
 const MAX_IN_DOUBT = 10_000
 
-/** Short enough for clock drift to be negligible. */
-const MAX_CLOCK_SAMPLE_AGE_MS = 60_000
-
-/** Stores locks in PostgreSQL. Every call is one statement in its own transaction. */
+/** Stores locks in PostgreSQL. Every statement is its own transaction. */
 export class PostgresEngine implements Engine {
   readonly name = 'postgres'
   readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees = FULL_GUARANTEES
-  readonly records: Records
+  readonly records: PostgresRecords
   readonly #settings: PostgresSettings
   readonly #executor: Executor
   readonly #pruner: Pruner<string>
   readonly #notifications: Notifications
-  readonly #serverClock: ServerClock
-  readonly #limiter = new RequestLimiter()
+  readonly #handshake: Handshake
+  readonly #batcher: Batcher<LockCall>
   /** The client may have no open socket while a caller waits. */
   readonly #processRef = new ProcessRef()
   readonly #mailboxes = new Mailboxes((waits) => this.#processRef.set(waits > 0))
   /** Identities whose acquire got no reply, and may still be running on the server. */
   readonly #inDoubt = new Set<string>()
-  #pendingHandshake: Promise<void> | undefined
-  #hasTriedUpgrade = false
-  #closed = false
 
   constructor(settings: PostgresSettings) {
     const { clock, listener } = settings
@@ -104,8 +90,11 @@ export class PostgresEngine implements Engine {
     this.#executor = new Executor(settings)
     this.#pruner = createPruner(this.#executor, clock)
     this.#notifications = new Notifications(this.#mailboxes, this.#executor, clock, listener)
-    this.#serverClock = new ServerClock(clock)
-    this.records = new PostgresRecords(this.#executor, (...request) => this.#limit(...request))
+    this.#handshake = new Handshake(this.#executor, clock)
+    this.#batcher = new Batcher(
+      new CallSender(this.#executor, this.#handshake, this.#notifications, clock),
+    )
+    this.records = new PostgresRecords(this.#executor)
   }
 
   /** Installs the schema if needed. Rejects with `EngineError` if the server is unreachable. */
@@ -117,7 +106,7 @@ export class PostgresEngine implements Engine {
       const startedAt = responsiveNow(systemClock)
       try {
         await this.#executor.connect(task)
-        return await this.#handshake(task)
+        return await this.#handshake.run(task)
       } catch (error) {
         // A migration that blocks the schema has often finished by the next attempt.
         const isBlocked = sqlState(error) === LOCK_NOT_AVAILABLE
@@ -137,14 +126,22 @@ export class PostgresEngine implements Engine {
   async acquire(claim: Claim): Promise<EntryStatus> {
     this.#pruner.noteUse(claim.name)
     if (claim.wait) this.#mailboxes.track(claim)
-    const task = { operation: 'acquire', lock: claim.name }
-    const pending = this.#limit(task, () => this.#acquire(claim, task))
-    const status = await pending.catch((error: unknown) => {
+    this.#mailboxes.beforePoll(claim)
+    let status: EntryStatus
+    try {
+      const { fields, sentAt, pid } = await this.#send('acquire', claim, claim)
+      const [state, , kind, capacity] = fields
+      if (state === 'shape') {
+        const stored = { kind: kind as Kind, capacity: Number(capacity) }
+        throw new ShapeError(claim.name, claim.shape, stored)
+      }
+      status = this.#readStatus(claim, fields, sentAt, pid)
+    } catch (error) {
       // After an unknown outcome a grant may still arrive. The caller will retry or release.
       if (isOutcomeUnknown(error)) this.#markInDoubt(claim.identity)
       else this.#mailboxes.markRejected(claim)
       throw error
-    })
+    }
     this.#inDoubt.delete(claim.identity)
     // Polling finds grants until the listener has connected.
     if (status.state === 'waiting') void this.#notifications.listen()
@@ -152,73 +149,27 @@ export class PostgresEngine implements Engine {
     return status
   }
 
-  async #acquire(claim: Claim, task: PostgresTask): Promise<EntryStatus> {
-    const { clock } = this.#settings
-    const serverClock = this.#serverClock
-    // Connect first, because the request carries its deadline.
-    const connecting = this.#executor.reconnect(task)
-    if (connecting !== undefined) await connecting
-    if (claim.isOver?.()) {
-      throw transientError(task, 'none', 'the call ended before it was sent')
-    }
-    this.#mailboxes.beforePoll(claim)
-    if (!serverClock.known) await this.#ensureHandshake(task)
-    for (let attempt = 1; ; attempt++) {
-      const sentAt = clock.now()
-      const { pid } = this.#notifications
-      // Without a deadline, a delayed request could take the lock after its caller has given up.
-      const notAfterUs = serverClock.latestUsAt(sentAt + this.#executor.timeoutMs)
-      const request = encodeAcquire(claim, pid, notAfterUs)
-      const reply = (await this.#executor.call(task, 'acquire', request)).split(FIELD_SEPARATOR)
-      const [state, nowUs, kind, capacity] = reply
-      if (state === 'again') continue
-      const serverUs = Number(nowUs)
-      // No delay can explain a timestamp in the future.
-      const hasClockJumped = state === 'late' && serverUs > serverClock.latestUsAt(clock.now())
-      if (hasClockJumped) serverClock.record(sentAt, serverUs)
-      else serverClock.refine(sentAt, serverUs, MAX_CLOCK_SAMPLE_AGE_MS)
-      if (state === 'shape') {
-        const stored = { kind: kind as Kind, capacity: Number(capacity) }
-        throw new ShapeError(claim.name, claim.shape, stored)
-      }
-      if (state !== 'late') return this.#readStatus(claim, reply, sentAt, pid)
-      if (attempt > 1 || claim.isOver?.()) {
-        throw transientError(
-          task,
-          'none',
-          'requests take longer than commandTimeoutMs to reach the server',
-        )
-      }
-    }
-  }
-
-  async #ensureHandshake(task: PostgresTask): Promise<void> {
-    await this.#pendingHandshake
-    if (this.#serverClock.known) return
-    const handshake = this.#handshake(task)
-    this.#pendingHandshake = handshake.catch(() => undefined)
-    await handshake
-  }
-
-  /** Samples the server's clock and upgrades an outdated schema. */
-  async #handshake(task: PostgresTask): Promise<void> {
-    const sentAt = this.#settings.clock.now()
-    const [serverUs, schema] = (await this.#executor.call(task, 'time', '')).split(' ')
-    this.#serverClock.refine(sentAt, Number(serverUs), MAX_CLOCK_SAMPLE_AGE_MS)
-    if (schema !== 'older' || this.#hasTriedUpgrade) return
-    this.#hasTriedUpgrade = true
-    // The old functions still work if this fails.
-    await this.#executor.upgradeSchema(task).catch(() => undefined)
+  #send(
+    operation: 'acquire' | 'release',
+    { name }: QueueEntry,
+    request: LockCall['request'],
+    isSolo = false,
+  ): Promise<Reply> {
+    return new Promise((resolve, reject) => {
+      const task = { operation, lock: name }
+      this.#batcher.add({ task, request, isSolo, wasLate: false, resolve, reject })
+    })
   }
 
   /** Decodes a status reply, and registers a waiter for its grant. */
   #readStatus(entry: QueueEntry, reply: string[], sentAt: number, sentPid: number): EntryStatus {
     const [state, , ...fields] = reply
+    if (state !== 'waiting') this.#notifications.untrack(entry)
     if (state === 'held') return decodeHeld(reply, sentAt)
     if (state !== 'waiting') return { state: 'absent', ...decodeObstacle(fields) }
     const [ahead, ticket, checkInUs, aliveUntil, storedPid, ...obstacle] = fields
     this.#mailboxes.markWaiting(entry, { sentAt, aliveUntil: Number(aliveUntil) }, storedPid)
-    this.#notifications.track(entry, sentPid, storedPid)
+    this.#notifications.track(entry, Number(ticket), sentPid, storedPid)
     return {
       state,
       ahead: Number(ahead),
@@ -308,18 +259,18 @@ export class PostgresEngine implements Engine {
   async release(entry: QueueEntry, { force = false }: ReleaseOptions = {}): Promise<boolean> {
     this.#pruner.noteUse(entry.name)
     this.#mailboxes.markReleased(entry)
-    const request = encodeRelease(entry, force)
-    const task = { operation: 'release', lock: entry.name }
-    const send = async () => (await this.#executor.call(task, 'release', request)) === '1'
-    return await this.#limit(task, async () => {
-      const existed = await send()
-      if (existed || !this.#inDoubt.has(entry.identity)) return existed
+    this.#notifications.untrack(entry)
+    const request = { name: 'release', argument: encodeRelease(entry, force) } as const
+    let reply = await this.#send('release', entry, request)
+    if (reply.fields[0] !== '1' && this.#inDoubt.has(entry.identity)) {
       // The acquire may have inserted the lock's row and still be waiting for a disk or a replica.
       // A release cannot see that row, so wait for the commit and release again.
-      await this.#executor.call(task, 'acquire', encodeBarrier(entry))
+      await this.#send('release', entry, { name: 'acquire', argument: encodeBarrier(entry) }, true)
       this.#inDoubt.delete(entry.identity)
-      return await send()
-    })
+      reply = await this.#send('release', entry, request)
+    }
+    this.#notifications.pollNow(entry.name)
+    return reply.fields[0] === '1'
   }
 
   #markInDoubt(identity: string): void {
@@ -338,25 +289,25 @@ export class PostgresEngine implements Engine {
 
   async recovery(): Promise<Recovery | null> {
     const task = { operation: 'recovery', lock: undefined }
-    await this.#handshake(task)
+    await this.#handshake.run(task)
     return await readRecovery(this.#executor, task)
   }
 
   async endRecovery(): Promise<boolean> {
     const task = { operation: 'endRecovery', lock: undefined }
-    await this.#handshake(task)
+    await this.#handshake.run(task)
     return await endRecovery(this.#executor, task)
   }
 
   fenceMicros(): number | undefined {
-    return this.#serverClock.latestUs
+    return this.#handshake.serverClock.latestUs
   }
 
   async diagnose(expected: Expectations): Promise<readonly Finding[]> {
     // No finding has the severity "danger", so startup need not wait for them.
     if (expected.quick) return []
     const task = { operation: 'diagnose', lock: undefined }
-    await this.#handshake({ ...task, operation: 'connect' })
+    await this.#handshake.run({ ...task, operation: 'connect' })
     await this.#listenWithTimeout()
     const { listener, isMultiStatement } = this.#settings
     const { pid } = this.#notifications
@@ -376,26 +327,12 @@ export class PostgresEngine implements Engine {
   }
 
   async close(): Promise<void> {
-    this.#closed = true
     this.#pruner.close()
     this.#mailboxes.close()
     this.#processRef.clear()
-    this.#limiter.rejectQueued()
+    this.#batcher.close()
+    this.records.close()
     this.#executor.close()
     await Promise.all([this.#notifications.close(), this.#settings.closePool?.()])
-  }
-
-  #limit<T>(task: PostgresTask, call: () => Promise<T>, isUrgent = false): Promise<T> {
-    return this.#limiter.send(call, {
-      isRelease: isUrgent || task.operation === 'release',
-      unsentError: () =>
-        this.#closed
-          ? closedError(task.lock)
-          : transientError(
-              task,
-              'none',
-              'it was not sent, because earlier calls have received no reply',
-            ),
-    })
   }
 }

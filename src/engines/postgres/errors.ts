@@ -1,4 +1,10 @@
-import { EngineError, type Outcome } from '../../core/contract/errors.ts'
+import {
+  closedError,
+  EngineError,
+  type EngineFailure,
+  HoldfastError,
+  type Outcome,
+} from '../../core/contract/errors.ts'
 
 /** Identifies a call in errors and logs. */
 export interface PostgresTask {
@@ -26,6 +32,8 @@ const UNTRUSTED_CERTIFICATE =
 
 /** The SQLSTATE for an exceeded lock_timeout. */
 export const LOCK_NOT_AVAILABLE = '55P03'
+
+export const INSUFFICIENT_PRIVILEGE = '42501'
 
 const CANNOT_CREATE_SCHEMA =
   'the user lacks permission to create the schema holdfast; as the database ' +
@@ -69,7 +77,7 @@ const SERVER_ADVICE: readonly (readonly [string, string])[] = [
   ['28', 'the server rejected the username or password; check both, and pg_hba.conf'],
   ['3D000', 'there is no such database'],
   [
-    '42501',
+    INSUFFICIENT_PRIVILEGE,
     'the user lacks a privilege; as the schema owner, run: GRANT USAGE ON SCHEMA holdfast TO ' +
       'app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO app; ' +
       'GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO app',
@@ -166,7 +174,7 @@ function rootCause(error: unknown): unknown {
 }
 
 function serverAdvice(state: string, message: string, operation: string): string | undefined {
-  if (state === '42501' && operation === 'install') return CANNOT_CREATE_SCHEMA
+  if (state === INSUFFICIENT_PRIVILEGE && operation === 'install') return CANNOT_CREATE_SCHEMA
   if (state === LOCK_NOT_AVAILABLE && message.includes('primary key')) return INCOMPLETE_SCHEMA
   if (state === '28000' && NOT_ENCRYPTED.test(message)) return TLS_REQUIRED
   // The missing object could also be unrelated to the schema, such as PL/pgSQL.
@@ -201,7 +209,7 @@ export function toEngineError({ operation, lock }: PostgresTask, cause: unknown)
       ? UNREACHABLE
       : 'the connection failed'
   const problem = advice ?? (state === '' ? fallback : 'the server refused the call')
-  return new EngineError({
+  return createError({
     engine,
     operation,
     outcome,
@@ -218,7 +226,30 @@ export function transientError(
   outcome: Outcome,
   problem: string,
 ): EngineError {
-  return new EngineError({ engine, operation, outcome, transient: true, problem, lock })
+  return createError({ engine, operation, outcome, transient: true, problem, lock })
+}
+
+export function unsentError(task: PostgresTask): EngineError {
+  const problem = 'it was not sent, because earlier calls have received no reply'
+  return transientError(task, 'none', problem)
+}
+
+/** An `EngineError` does not expose its problem, which a copy for another call needs. */
+const failures = new WeakMap<object, EngineFailure>()
+
+function createError(failure: EngineFailure): EngineError {
+  const error = new EngineError(failure)
+  failures.set(error, failure)
+  return error
+}
+
+/** Restates the error of a shared statement for one of its calls. */
+export function errorForTask(error: unknown, task: PostgresTask): unknown {
+  if (!(error instanceof HoldfastError)) return error
+  if (error.code === 'HOLDFAST_CLOSED') return closedError(task.lock)
+  const failure = failures.get(error)
+  if (failure === undefined || failure.operation === 'install') return error
+  return createError({ ...failure, ...task })
 }
 
 export function isOutcomeUnknown(error: unknown): boolean {

@@ -17,7 +17,7 @@ import {
 import type { Invoke } from './invocation.ts'
 import { PoolDelay } from './pool-delay.ts'
 import { PROTOCOL } from './protocol.ts'
-import { IS_PUBLISHED, postgresSchema, withUpgradeCheck } from './schema.ts'
+import { IS_PUBLISHED, postgresSchema, withSchemaFlags } from './schema.ts'
 
 export interface ExecutorSettings {
   readonly query: Query
@@ -46,6 +46,7 @@ type FunctionName =
   | 'acquire'
   | 'renew'
   | 'release'
+  | 'batch'
   | 'inspect'
   | 'list'
   | 'look'
@@ -150,7 +151,7 @@ export class Executor {
     const connecting = name === 'renew' ? undefined : this.reconnect(task)
     if (connecting !== undefined) await connecting
     const call = `holdfast.${name}_${PROTOCOL}($1)`
-    const expression = name === 'time' ? withUpgradeCheck(call) : call
+    const expression = name === 'time' ? withSchemaFlags(call) : call
     for (let attempt = 1; ; attempt++) {
       try {
         const preamble = this.#setIsolation + (this.#lastTimedOut ? this.#setLockTimeout : '')
@@ -165,7 +166,8 @@ export class Executor {
           await sleep(this.#settings.clock, attempt * systemRandom.fraction())
           continue
         }
-        if (!MISSING_OBJECT.test(state) || attempt > 1) throw error
+        // Batches are optional, so their absence must not start an upgrade.
+        if (!MISSING_OBJECT.test(state) || attempt > 1 || name === 'batch') throw error
         await this.#installSchema(task)
       }
     }
@@ -175,8 +177,11 @@ export class Executor {
     return this.#run(task, () => this.#settings.query(text, []))
   }
 
-  async upgradeSchema(task: PostgresTask): Promise<void> {
-    if ((await this.query(task, IS_PUBLISHED)).length === 0) await this.#installSchema(task)
+  /** Resolves to `false` if the upgrade is left to the operator. */
+  async upgradeSchema(task: PostgresTask): Promise<boolean> {
+    if ((await this.query(task, IS_PUBLISHED)).length > 0) return false
+    await this.#installSchema(task)
+    return true
   }
 
   async #installSchema(trigger: PostgresTask): Promise<void> {

@@ -1,9 +1,10 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type { QueueEntry } from '../../core/contract/engine.ts'
 import { clearInterval, setInterval } from '../../system/timers.ts'
-import type { Mailboxes } from '../shared/mailboxes.ts'
+import type { EntryKey, Mailboxes } from '../shared/mailboxes.ts'
 import type { Executor } from './executor.ts'
 import type { Listener, Subscriber } from './listener.ts'
+import { PolledWaiters } from './polled-waiters.ts'
 import { escapeText, joinFields } from './protocol.ts'
 
 const POLL_INTERVAL_MS = 20
@@ -14,6 +15,9 @@ export class Notifications implements Subscriber {
   readonly #executor: Executor
   readonly #clock: Clock
   readonly #listener: Listener | undefined
+  readonly #polled = new PolledWaiters()
+  /** The locks that the next poll checks. */
+  readonly #due = new Set<string>()
   #pollTimer: NodeJS.Timeout | undefined
   #isPollPending = false
   #closed = false
@@ -35,12 +39,26 @@ export class Notifications implements Subscriber {
   }
 
   /** Ensures that grants reach a waiter that sent `sentPid` and was queued with `storedPid`. */
-  track(entry: QueueEntry, sentPid: number, storedPid: string | undefined): void {
+  track(entry: QueueEntry, ticket: number, sentPid: number, storedPid: string | undefined): void {
     if (sentPid !== 0 && storedPid === '0') void this.#listener?.reportMissing(sentPid)
     const { pid } = this
     // The listener connected after the request was sent. A renewal stores the new PID.
     if (pid !== sentPid && pid !== 0) this.#mailboxes.notify(entry)
-    if (storedPid !== String(pid) || storedPid === '0') this.#startPolling()
+    if (storedPid === String(pid) && pid !== 0) return this.untrack(entry)
+    if (!this.#mailboxes.isWaiting(entry)) return
+    this.#polled.add(entry, ticket)
+    this.#startPolling()
+  }
+
+  untrack(entry: EntryKey): void {
+    this.#polled.delete(entry)
+  }
+
+  /** After a release, which may have granted the lock to a waiter of this engine. */
+  pollNow(name: string): void {
+    if (!this.#polled.has(name)) return
+    this.#due.add(name)
+    void this.#pollDue()
   }
 
   /** The payload is a grant, or a bare identity that asks the waiter to check its status. */
@@ -56,9 +74,8 @@ export class Notifications implements Subscriber {
   }
 
   onConnectionChange(): void {
-    // `track` covers waiters whose acquire is still in flight.
-    for (const entry of this.#mailboxes.notOnChannel(undefined)) this.#mailboxes.notify(entry)
-    this.#startPolling()
+    // Each reply reaches `track`, as does that of an acquire that is still in flight.
+    for (const entry of this.#mailboxes.waiters()) this.#mailboxes.notify(entry)
   }
 
   hasWaiters(): boolean {
@@ -75,35 +92,47 @@ export class Notifications implements Subscriber {
     if (this.#pollTimer !== undefined || this.#closed) return
     this.#pollTimer = setInterval(() => {
       if (this.#isPollPending) return
-      this.#isPollPending = true
-      void this.#poll().finally(() => {
-        this.#isPollPending = false
-      })
+      for (const name of this.#polled.names) this.#due.add(name)
+      if (this.#polled.size > 0) return void this.#pollDue()
+      clearInterval(this.#pollTimer)
+      this.#pollTimer = undefined
     }, POLL_INTERVAL_MS)
     this.#pollTimer.unref()
   }
 
-  /** Checks all waiters that the listener does not cover, in one statement. */
-  async #poll(): Promise<void> {
-    const { pid } = this
-    const waiters = this.#mailboxes.notOnChannel(pid === 0 ? undefined : String(pid))
-    if (waiters.length === 0) {
-      clearInterval(this.#pollTimer)
-      this.#pollTimer = undefined
-      return
+  async #pollDue(): Promise<void> {
+    if (this.#isPollPending) return
+    this.#isPollPending = true
+    try {
+      do await this.#poll()
+      while (this.#due.size > 0 && !this.#closed)
+    } catch {
+      // The timer tries again.
+    } finally {
+      this.#isPollPending = false
     }
+  }
+
+  /** Checks the first waiters of each lock that is due, in one statement. */
+  async #poll(): Promise<void> {
+    const waiters = [...this.#due].flatMap((name) => this.#polled.front(name))
+    this.#due.clear()
+    if (waiters.length === 0) return
     const task = { operation: 'wait', lock: undefined }
     const fields = waiters.flatMap(({ name, identity }) => [escapeText(name), identity])
     const sentAt = this.#clock.now()
-    const text = await this.#executor.call(task, 'look', joinFields(fields)).catch(() => undefined)
-    if (text === undefined) return
-    for (const [index, reply] of text.split(',').entries()) {
-      const waiter = waiters[index] as (typeof waiters)[number]
-      const [state, fence, ttlUs] = reply.split(' ')
+    const replies = (await this.#executor.call(task, 'look', joinFields(fields))).split(',')
+    for (const [index, waiter] of waiters.entries()) {
+      const [state, fence, ttlUs] = (replies[index] ?? '').split(' ')
       if (state === 'held') {
         const deadline = sentAt + Number(ttlUs) / 1000
         this.#mailboxes.notifyIfWaiting(waiter, { state, fence: Number(fence), deadline })
       } else if (state === 'look') this.#mailboxes.notifyIfWaiting(waiter)
+      if (state === 'held' || !this.#mailboxes.isWaiting(waiter)) this.untrack(waiter)
+      if (waiters[index + 1]?.name === waiter.name) continue
+      // Unless the last waiter checked is still queued, those behind it may have been granted.
+      this.#polled.resizeWindow(waiter.name, state !== '')
+      if (state === 'held') this.#due.add(waiter.name)
     }
   }
 }

@@ -82,6 +82,17 @@ export function encodeRelease(entry: QueueEntry, force: boolean): string {
   ])
 }
 
+/** A call of `acquire_1` or `release_1`. */
+export interface LockRequest {
+  readonly name: 'acquire' | 'release'
+  readonly argument: string
+}
+
+export function encodeBatch(requests: readonly LockRequest[], mayWait: boolean): string {
+  const entries = requests.map(({ name, argument }) => name[0] + argument)
+  return [mayWait ? 'wait' : 'skip', ...entries].join(ENTRY_SEPARATOR)
+}
+
 export function splitReplies(text: string): string[][] {
   return text.split(ENTRY_SEPARATOR).map((reply) => reply.split(FIELD_SEPARATOR))
 }

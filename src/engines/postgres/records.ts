@@ -7,9 +7,15 @@ import type {
   Records,
   RecordWrite,
 } from '../../core/contract/engine.ts'
-import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
+import { closedError, EngineError, UnsupportedError } from '../../core/contract/errors.ts'
 import { columnValue, onPrimary } from './clients/query.ts'
-import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
+import {
+  type PostgresTask,
+  toEngineError,
+  transientError,
+  unsentError,
+  withoutStatement,
+} from './errors.ts'
 import type { Executor } from './executor.ts'
 import {
   ADVISORY_CLASS,
@@ -18,25 +24,23 @@ import {
   joinFields,
   unescapeText,
 } from './protocol.ts'
+import { RequestLimiter } from './request-limiter.ts'
 
 const SCHEMA_STATE = onPrimary(`SELECT CASE
   WHEN pg_catalog.to_regprocedure('holdfast.read_record_1(text)') IS NOT NULL THEN 'current'
   WHEN pg_catalog.pg_try_advisory_xact_lock_shared(${ADVISORY_CLASS}, 0) THEN 'outdated'
   ELSE 'upgrading' END AS state`)
 
-/** Sends a call through the engine's `RequestLimiter`. */
-type Limit = (task: PostgresTask, call: () => Promise<string>, isUrgent: boolean) => Promise<string>
-
 /** Stores records in a logged table, which needs schema version 3. */
 export class PostgresRecords implements Records {
   readonly #executor: Executor
-  readonly #limit: Limit
+  readonly #limiter = new RequestLimiter()
+  #closed = false
   /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
   #schemaCheck: Promise<void> | undefined
 
-  constructor(executor: Executor, limit: Limit) {
+  constructor(executor: Executor) {
     this.#executor = executor
-    this.#limit = limit
   }
 
   async read(kind: RecordKind, name: string): Promise<RecordSnapshot> {
@@ -62,6 +66,12 @@ export class PostgresRecords implements Records {
     return next ? { names, cursor: next } : { names }
   }
 
+  /** Rejects the calls that have not been sent. */
+  close(): void {
+    this.#closed = true
+    this.#limiter.rejectQueued()
+  }
+
   async #call(
     task: PostgresTask,
     name: 'read_record' | 'write_record' | 'list_records',
@@ -74,7 +84,10 @@ export class PostgresRecords implements Records {
     await this.#schemaCheck
     const request = joinFields(fields.map((field) => escapeText(String(field))))
     const send = () => this.#executor.call(task, name, request)
-    const reply = await this.#limit(task, send, name === 'write_record')
+    const reply = await this.#limiter.send(send, {
+      isUrgent: name === 'write_record',
+      unsentError: () => (this.#closed ? closedError(task.lock) : unsentError(task)),
+    })
     return reply.split(FIELD_SEPARATOR).map(unescapeText)
   }
 

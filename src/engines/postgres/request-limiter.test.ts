@@ -22,7 +22,7 @@ class Call {
         return answered
       },
       {
-        isRelease: name.startsWith('release'),
+        isUrgent: name.startsWith('write'),
         unsentError: () => new Error(`${name} was not sent`),
       },
     )
@@ -34,20 +34,20 @@ function calls(limiter: RequestLimiter, names: readonly string[]): readonly Call
   return names.map((name) => new Call(limiter, name))
 }
 
-const many = (count: number): string[] => Array.from({ length: count }, (_, at) => `acquire ${at}`)
+const many = (count: number): string[] => Array.from({ length: count }, (_, at) => `read ${at}`)
 
 const failure = (outcome: 'none' | 'unknown'): EngineError =>
-  new EngineError({ engine: 'x', operation: 'acquire', outcome, transient: true, problem: 'x' })
+  new EngineError({ engine: 'x', operation: 'read', outcome, transient: true, problem: 'x' })
 
-it('sends calls as others are answered, releases first', async () => {
-  const all = calls(new RequestLimiter(), [...many(40), 'release'])
+it('sends calls as others are answered, writes first', async () => {
+  const all = calls(new RequestLimiter(), [...many(40), 'write'])
   expect(Call.sent).toHaveLength(32)
   for (let at = 0; at < all.length; at++) {
     Call.sent[at]?.answer()
     await Call.sent[at]?.done
   }
   const sent = Call.sent.map(({ name }) => name)
-  expect(sent).toEqual([...many(32), 'release', ...many(40).slice(32)])
+  expect(sent).toEqual([...many(32), 'write', ...many(40).slice(32)])
   expect(await Promise.all(all.map(({ done }) => done))).toHaveLength(41)
 })
 
@@ -60,13 +60,13 @@ it('gives up those who wait once the server is silent, and goes on after that', 
   await expect(all[0]?.done).rejects.toThrow()
   expect(Call.sent).toHaveLength(33)
   Call.sent[1]?.answer(failure('unknown'))
-  await expect(all[39]?.done).rejects.toThrow('acquire 39 was not sent')
+  await expect(all[39]?.done).rejects.toThrow('read 39 was not sent')
   expect(Call.sent).toHaveLength(33)
   for (const call of Call.sent) call.answer()
   expect((await settled).filter(({ status }) => status === 'rejected')).toHaveLength(9)
-  const [next] = calls(limiter, ['acquire'])
+  const [next] = calls(limiter, ['read'])
   next?.answer()
-  expect(await next?.done).toBe('acquire')
+  expect(await next?.done).toBe('read')
 })
 
 it('keeps those who wait while other calls are answered', async () => {

@@ -6,12 +6,12 @@ const MAX_IN_FLIGHT = 32
 type Resume = (maySend: boolean) => void
 
 /**
- * Limits concurrent acquires and releases, of which an application may start thousands. A request's
+ * Limits concurrent record calls, of which an application may start thousands. A request's
  * timeout starts only when it is sent.
  */
 export class RequestLimiter {
-  /** Releases have priority, because they unblock waiters. */
-  readonly #releases = new Set<Resume>()
+  /** Writes have priority, because their callers hold a lock. */
+  readonly #urgent = new Set<Resume>()
   readonly #others = new Set<Resume>()
   #inFlight = 0
   #replies = 0
@@ -19,10 +19,10 @@ export class RequestLimiter {
   /** Runs `call` once a slot is free. Rejects without sending if the server stops responding. */
   async send<T>(
     call: () => Promise<T>,
-    { isRelease, unsentError }: { readonly isRelease: boolean; readonly unsentError: () => Error },
+    { isUrgent, unsentError }: { readonly isUrgent: boolean; readonly unsentError: () => Error },
   ): Promise<T> {
     if (this.#inFlight < MAX_IN_FLIGHT) this.#inFlight += 1
-    else if (!(await this.#enqueue(isRelease ? this.#releases : this.#others))) throw unsentError()
+    else if (!(await this.#enqueue(isUrgent ? this.#urgent : this.#others))) throw unsentError()
     const repliesBefore = this.#replies
     try {
       const reply = await call()
@@ -38,7 +38,7 @@ export class RequestLimiter {
   }
 
   rejectQueued(): void {
-    for (const queue of [this.#releases, this.#others]) {
+    for (const queue of [this.#urgent, this.#others]) {
       for (const resume of queue) resume(false)
       queue.clear()
     }
@@ -49,7 +49,7 @@ export class RequestLimiter {
   }
 
   #releaseSlot(): void {
-    const queue = this.#releases.size > 0 ? this.#releases : this.#others
+    const queue = this.#urgent.size > 0 ? this.#urgent : this.#others
     const [resume] = queue
     if (resume === undefined) {
       this.#inFlight -= 1

@@ -48,13 +48,16 @@ END $holdfast$;
 }
 
 /**
- * Appends " older" to the result of an SQL expression if this process should upgrade the schema.
- * It should not without the privileges, which would log a server error at every start, or while
- * another upgrade is running, which may be part of a long migration.
+ * Appends " batch" to the result of an SQL expression if this process can send batches, and
+ * " older" if it should upgrade the schema. It should not without the privileges, which would log a
+ * server error at every start, or while another upgrade is running, which may be part of a long
+ * migration.
  */
-export function withUpgradeCheck(expression: string): string {
+export function withSchemaFlags(expression: string): string {
   const noUpgradeRunning = `pg_catalog.pg_try_advisory_xact_lock_shared(${ADVISORY_CLASS}, 0)`
-  return `concat_ws(' ', ${expression}, (SELECT CASE WHEN ${noUpgradeRunning} THEN 'older' END
+  const batch = `CASE WHEN pg_catalog.has_function_privilege(
+    pg_catalog.to_regprocedure('holdfast.batch_1(text)'), 'EXECUTE') THEN 'batch' END`
+  return `concat_ws(' ', ${expression}, ${batch}, (SELECT CASE WHEN ${noUpgradeRunning} THEN 'older' END
     FROM pg_catalog.pg_proc WHERE oid = pg_catalog.to_regprocedure('${VERSIONED_FUNCTION}')
       AND ${INSTALLED_VERSION} < ${SCHEMA_VERSION} AND pg_catalog.pg_has_role(proowner, 'USAGE')
       AND pg_catalog.has_schema_privilege(pronamespace, 'CREATE')))`

@@ -354,6 +354,47 @@ BEGIN
   RETURN holdfast.spot_1(l, args[5], now_us, w);
 END $ask$;
 
+CREATE OR REPLACE FUNCTION holdfast.batch_1(call text) RETURNS text
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $batch$
+DECLARE
+  entries text[] := string_to_array(call, E'\\001,');
+  may_wait boolean := entries[1] = 'wait';
+  entry text;
+  wanted text[];
+  names text[];
+  reply text;
+  replies text[];
+  is_late boolean := false;
+BEGIN
+  entries := entries[2:];
+  IF NOT may_wait THEN
+    PERFORM holdfast.verify_1();
+    FOREACH entry IN ARRAY entries LOOP
+      wanted := wanted || substr(split_part(entry, E'\\001;', 1), 2);
+    END LOOP;
+    names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (wanted) FOR UPDATE SKIP LOCKED);
+    IF NOT wanted <@ names THEN
+      names := names || holdfast.create_rows_1(entries);
+    END IF;
+  END IF;
+  FOREACH entry IN ARRAY entries LOOP
+    IF NOT (may_wait OR substr(split_part(entry, E'\\001;', 1), 2) = ANY (names)) THEN
+      reply := '';
+    ELSIF starts_with(entry, 'a') THEN
+      LOOP
+        reply := holdfast.acquire_1(substr(entry, 2));
+        EXIT WHEN reply <> 'again';
+      END LOOP;
+      is_late := starts_with(reply, 'late');
+    ELSE
+      reply := CASE WHEN is_late THEN '' ELSE holdfast.release_1(substr(entry, 2)) END;
+    END IF;
+    replies := replies || reply;
+  END LOOP;
+  RETURN array_to_string(replies, E'\\001,');
+END $batch$;
+
 CREATE OR REPLACE FUNCTION holdfast.capacity_1(l holdfast.lock) RETURNS bigint
 LANGUAGE plpgsql AS $capacity$
 DECLARE
@@ -418,6 +459,30 @@ BEGIN
   END IF;
   PERFORM holdfast.forget_2(holdfast.save_meta_1(m), l.name, now_us);
 END $cover$;
+
+CREATE OR REPLACE FUNCTION holdfast.create_rows_1(entries text[]) RETURNS text[]
+LANGUAGE plpgsql
+SET lock_timeout = '2ms' AS $create_rows$
+DECLARE
+  now_us bigint := holdfast.now_1();
+  half int := cardinality(entries) / 2;
+  names text[];
+BEGIN
+  WITH created AS (INSERT INTO holdfast.lock (name, kind, fence, used_us)
+    SELECT wanted.name, wanted.kind,
+        CASE WHEN st.paused_until_us > now_us OR (SELECT 1 FROM holdfast.long_lease WHERE lock = wanted.name LIMIT 1) = 1 OR (SELECT 1 FROM holdfast.holder WHERE lock = wanted.name LIMIT 1) = 1 OR (SELECT 1 FROM holdfast.waiter WHERE lock = wanted.name LIMIT 1) = 1
+          THEN 0 ELSE greatest(st.fence, 1) END, now_us
+      FROM holdfast.state st,
+        (SELECT substr(split_part(entry, E'\\001;', 1), 2) AS name, split_part(entry, E'\\001;', 2) AS kind
+          FROM unnest(entries) entry WHERE starts_with(entry, 'a')) wanted
+      WHERE st.id = 1 AND (SELECT 1 FROM holdfast.lock WHERE name = wanted.name LIMIT 1) IS NULL
+    ON CONFLICT DO NOTHING RETURNING name)
+  SELECT array_agg(name) INTO names FROM created;
+  RETURN names;
+EXCEPTION WHEN lock_not_available THEN
+  IF half = 0 THEN RETURN NULL; END IF;
+  RETURN holdfast.create_rows_1(entries[1 : half]) || holdfast.create_rows_1(entries[half + 1 :]);
+END $create_rows$;
 
 CREATE OR REPLACE FUNCTION holdfast.forget_2(s holdfast.state, a_name text, now_us bigint)
 RETURNS void
@@ -961,7 +1026,7 @@ BEGIN
           AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
           AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
           AND (p.grant_ttl_us >= 3400000 OR queue_length = 1)
-          AND p.process <> 0 AND NOT pg_try_advisory_xact_lock_shared(1213156420, p.process)
+          AND (p.process = 0 OR NOT pg_try_advisory_xact_lock_shared(1213156420, p.process))
         RETURNING p.*)
       UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us, w.fence),
         waiting = waiting - 1, front = w.ticket,
@@ -969,8 +1034,8 @@ BEGIN
         ends_us = now_us + w.grant_ttl_us, granted_us = now_us, min_hold_us = w.min_hold_us,
         delay_us = w.delay_us, about = w.about
         FROM w WHERE k.name = args[1]
-        RETURNING pg_notify('holdfast_' || w.process,
-          concat_ws(' ', w.identity, k.fence, w.grant_ttl_us, w.ends_us))::text INTO notified;
+        RETURNING CASE WHEN w.process <> 0 THEN pg_notify('holdfast_' || w.process,
+          concat_ws(' ', w.identity, k.fence, w.grant_ttl_us, w.ends_us))::text END INTO notified;
       IF FOUND THEN RETURN '1'; END IF;
     END IF;
   END IF;
@@ -1296,9 +1361,13 @@ BEGIN
     IF l.waiting > 0 THEN
       SELECT * INTO w FROM holdfast.waiter WHERE lock = l.name AND identity = a_identity;
     END IF;
-    IF w.lock IS NOT NULL THEN
+    IF l.ticket - w.ticket < w.ticket - l.front THEN
+      SELECT l.waiting - 1 - count(*) INTO ahead FROM holdfast.waiter
+        WHERE lock = l.name AND ticket >= w.ticket AND (ticket, joined) > (w.ticket, w.joined);
+    ELSIF w.lock IS NOT NULL THEN
       SELECT count(*) INTO ahead FROM holdfast.waiter
-        WHERE lock = l.name AND ticket >= l.front AND (ticket, joined) < (w.ticket, w.joined);
+        WHERE lock = l.name AND ticket BETWEEN l.front AND w.ticket
+          AND (ticket, joined) < (w.ticket, w.joined);
     END IF;
   END IF;
   IF is_exclusive THEN
@@ -1400,11 +1469,12 @@ BEGIN
     l.taken := counted;
   END IF;
   IF l.waiting > 0 OR l.fence = 0 THEN
-    FOR w IN DELETE FROM holdfast.waiter WHERE lock = l.name AND ends_us <= now_us RETURNING * LOOP
+    FOR w IN DELETE FROM holdfast.waiter
+      WHERE lock = l.name AND ticket >= l.front AND ends_us <= now_us RETURNING * LOOP
       PERFORM holdfast.tell_1(w);
     END LOOP;
     SELECT least(min(ends_us), next_expiry_us), count(*) INTO next_expiry_us, l.waiting
-      FROM holdfast.waiter WHERE lock = l.name;
+      FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front;
   END IF;
   l.quiet_us := next_expiry_us;
 END $sweep$;

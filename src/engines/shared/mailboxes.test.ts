@@ -111,7 +111,7 @@ describe('news', () => {
     const { mailboxes, next } = setUp()
     const waiting = next()
     mailboxes.markRejected(entry)
-    expect(mailboxes.notOnChannel('there')).toMatchObject([entry])
+    expect(mailboxes.isWaiting(entry)).toBe(true)
     mailboxes.track(entry)
     mailboxes.markWaiting(entry, { sentAt: 1100, aliveUntil: 50_400 })
     mailboxes.notifyGrant('abc', { ...GRANT, aliveUntil: 50_400 })
@@ -176,9 +176,6 @@ describe('a place that waits', () => {
     const { mailboxes, next } = setUp()
     const waiting = next()
     expect(mailboxes.channelOf(entry)).toBe('here')
-    expect(mailboxes.notOnChannel('here')).toEqual([])
-    expect(mailboxes.notOnChannel('there')).toMatchObject([entry])
-    expect(mailboxes.notOnChannel(undefined)).toMatchObject([entry])
     mailboxes.wakeMoved(() => 'here')
     mailboxes.wakeMoved(() => 'there')
     expect(await waiting).toMatchObject(POLL_HINT)
@@ -208,16 +205,16 @@ describe('places of a process', () => {
   const identities = (entries: readonly { identity: string }[]) =>
     entries.map((one) => one.identity)
 
-  it('are told of a channel on which they would hear nothing, unless they know their grant', () => {
+  it('count as waiters from their first reply until their grant arrives', () => {
     const { mailboxes } = setUp()
     mailboxes.track(other)
     // Nobody expects anything for it.
     mailboxes.markWaiting({ name: 'm', identity: 'gone' }, { sentAt: 1000, aliveUntil: 50_300 })
-    expect(identities(mailboxes.notOnChannel('there'))).toEqual(['abc'])
-    expect(identities(mailboxes.notOnChannel('here'))).toEqual([])
+    expect(identities(mailboxes.waiters())).toEqual(['abc'])
+    expect(mailboxes.isWaiting(other)).toBe(false)
     mailboxes.notifyIfWaiting(other)
     mailboxes.notifyGrant('abc', GRANT)
-    expect(identities(mailboxes.notOnChannel(undefined))).toEqual([])
+    expect(identities(mailboxes.waiters())).toEqual([])
   })
 
   it('name each lock once that they wait for without news', () => {

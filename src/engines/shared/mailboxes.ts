@@ -68,6 +68,10 @@ class Mailbox implements IdentityMapNode<Mailbox>, ListNode<Mailbox> {
     this.identity = identity
   }
 
+  get isWaiting(): boolean {
+    return this.list !== undefined && this.exchange !== undefined && this.unread?.state !== 'held'
+  }
+
   /** Whether the entry is tracked, with no notification unread or being acted on. */
   get isIdle(): boolean {
     return this.list !== undefined && !this.isPolling && this.unread === undefined
@@ -235,12 +239,14 @@ export class Mailboxes {
     return this.#boxes.get(identity)?.channel
   }
 
-  /** @internal The waiters that a grant on `channel` would not reach; all if it is `undefined`. */
-  notOnChannel(channel: string | undefined): readonly EntryKey[] {
-    return this.#tracked.toArray().filter((box) => {
-      if (box.exchange === undefined || box.unread?.state === 'held') return false
-      return channel === undefined || box.channel !== channel
-    })
+  /** @internal Whether the last reply left the entry waiting, and no grant has arrived since. */
+  isWaiting({ identity }: EntryKey): boolean {
+    return this.#boxes.get(identity)?.isWaiting === true
+  }
+
+  /** @internal The entries for which `isWaiting` is true. */
+  waiters(): readonly EntryKey[] {
+    return this.#tracked.toArray().filter((box) => box.isWaiting)
   }
 
   /** @internal The names of the locks that have an idle waiter. */

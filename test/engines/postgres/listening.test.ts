@@ -60,8 +60,7 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
   it('looks again for a place that was asked for before the process heard', async () => {
     const url = await database('early')
     const pool = new pg.Pool({ connectionString: url() })
-    const name = freshName()
-    const [holder, first, late] = [queueEntry(name), queueEntry(name), queueEntry(name)]
+    const [first, late] = [queueEntry(freshName()), queueEntry(freshName())]
     let hears = (): void => undefined
     const heard = new Promise<void>((resolve) => {
       hears = resolve
@@ -72,8 +71,10 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
       return answer
     }
     const engine = postgres({ query }, { direct: url() })
-    await engine.acquire({ ...holder, wait: false })
+    for (const { name } of [first, late]) await engine.acquire({ ...queueEntry(name), wait: false })
     const standing = enqueue(engine, late)
+    // Otherwise the two would share a statement.
+    await until(async () => (await engine.inspect(late.name))?.waiting === 1, { what: 'a waiter' })
     await enqueue(engine, first)
     const { signal } = new AbortController()
     // It is told once the connection that listens is there.

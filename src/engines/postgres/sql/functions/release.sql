@@ -36,15 +36,15 @@ BEGIN
     IF queue_length = 0 THEN RETURN '1'; END IF;
     now_us := holdfast.now_1();
     IF next_expiry_us > now_us THEN
-      -- Handoff to a listening waiter: admit_1 and grant_2 in one statement. A short lease takes
-      -- the general path, which wakes the next waiter in time for its expiry.
+      -- Handoff: admit_1 and grant_2 in one statement. A short lease takes the general path,
+      -- which wakes the next waiter in time for its expiry.
       WITH w AS (DELETE FROM holdfast.waiter p USING :STATE_TABLES
         WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
             WHERE lock = :name AND ticket >= front_ticket ORDER BY ticket, joined LIMIT 1)
           AND :IS_VERIFIED AND st.fresh_until_us > now_us
           AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
           AND (p.grant_ttl_us >= :MAX_WAITER_RENEWAL_US OR queue_length = 1)
-          AND p.process <> 0 AND NOT pg_try_advisory_xact_lock_shared(:ADVISORY_CLASS, p.process)
+          AND (p.process = 0 OR NOT pg_try_advisory_xact_lock_shared(:ADVISORY_CLASS, p.process))
         RETURNING p.*)
       UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us, w.fence),
         waiting = waiting - 1, front = w.ticket,
@@ -52,8 +52,8 @@ BEGIN
         ends_us = now_us + w.grant_ttl_us, granted_us = now_us, min_hold_us = w.min_hold_us,
         delay_us = w.delay_us, about = w.about
         FROM w WHERE k.name = :name
-        RETURNING pg_notify(:CHANNEL_PREFIX || w.process,
-          concat_ws(' ', w.identity, k.fence, w.grant_ttl_us, w.ends_us))::text INTO notified;
+        RETURNING CASE WHEN w.process <> 0 THEN pg_notify(:CHANNEL_PREFIX || w.process,
+          concat_ws(' ', w.identity, k.fence, w.grant_ttl_us, w.ends_us))::text END INTO notified;
       IF FOUND THEN RETURN '1'; END IF;
     END IF;
   END IF;

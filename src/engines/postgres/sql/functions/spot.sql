@@ -29,9 +29,14 @@ BEGIN
     IF l.waiting > 0 THEN
       SELECT * INTO w FROM holdfast.waiter WHERE lock = l.name AND identity = a_identity;
     END IF;
-    IF w.lock IS NOT NULL THEN
+    -- Count from the nearer end, so that joining a long queue costs no more than a short one.
+    IF l.ticket - w.ticket < w.ticket - l.front THEN
+      SELECT l.waiting - 1 - count(*) INTO ahead FROM holdfast.waiter
+        WHERE lock = l.name AND ticket >= w.ticket AND (ticket, joined) > (w.ticket, w.joined);
+    ELSIF w.lock IS NOT NULL THEN
       SELECT count(*) INTO ahead FROM holdfast.waiter
-        WHERE lock = l.name AND ticket >= l.front AND (ticket, joined) < (w.ticket, w.joined);
+        WHERE lock = l.name AND ticket BETWEEN l.front AND w.ticket
+          AND (ticket, joined) < (w.ticket, w.joined);
     END IF;
   END IF;
   IF is_exclusive THEN

@@ -64,11 +64,12 @@ BEGIN
     l.taken := counted;
   END IF;
   IF l.waiting > 0 OR l.fence = 0 THEN
-    FOR w IN DELETE FROM holdfast.waiter WHERE lock = l.name AND ends_us <= now_us RETURNING * LOOP
+    FOR w IN DELETE FROM holdfast.waiter
+      WHERE lock = l.name AND ticket >= l.front AND ends_us <= now_us RETURNING * LOOP
       PERFORM holdfast.tell_1(w);
     END LOOP;
     SELECT least(min(ends_us), next_expiry_us), count(*) INTO next_expiry_us, l.waiting
-      FROM holdfast.waiter WHERE lock = l.name;
+      FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front;
   END IF;
   l.quiet_us := next_expiry_us;
 END $sweep$;

@@ -1,0 +1,124 @@
+import type { Clock } from '../../core/contract/clock.ts'
+import type { Claim } from '../../core/contract/engine.ts'
+import type { Call, Transport } from './batcher.ts'
+import { type PostgresTask, transientError } from './errors.ts'
+import type { Executor } from './executor.ts'
+import type { Handshake } from './handshake.ts'
+import type { Notifications } from './notifications.ts'
+import {
+  encodeAcquire,
+  encodeBatch,
+  FIELD_SEPARATOR,
+  type LockRequest,
+  splitReplies,
+} from './protocol.ts'
+
+/** The fields of a reply, and the local time and listener PID with which its request was sent. */
+export interface Reply {
+  readonly fields: string[]
+  readonly sentAt: number
+  readonly pid: number
+}
+
+export interface LockCall extends Call {
+  /** A claim is encoded when it is sent, because it carries its deadline. */
+  readonly request: Claim | LockRequest
+  wasLate: boolean
+  resolve(reply: Reply): void
+}
+
+/** Sends acquires and releases: one by its own function, and several through `batch_1`. */
+export class CallSender implements Transport<LockCall> {
+  readonly #executor: Executor
+  readonly #handshake: Handshake
+  readonly #notifications: Notifications
+  readonly #clock: Clock
+
+  constructor(
+    executor: Executor,
+    handshake: Handshake,
+    notifications: Notifications,
+    clock: Clock,
+  ) {
+    this.#executor = executor
+    this.#handshake = handshake
+    this.#notifications = notifications
+    this.#clock = clock
+  }
+
+  get canBatch(): boolean {
+    return this.#handshake.canBatch
+  }
+
+  async send(given: readonly LockCall[], mayWait: boolean): Promise<readonly LockCall[]> {
+    const task = taskOf(given)
+    // Connect first, because a claim carries its deadline.
+    const connecting = this.#executor.reconnect(task)
+    if (connecting !== undefined) await connecting
+    if (this.#handshake.isDue && given.some(({ request }) => 'identity' in request)) {
+      await this.#handshake.ensure(task)
+    }
+    const calls = given.filter((call) => !rejectIfOver(call))
+    if (calls.length === 0) return calls
+    const sentAt = this.#clock.now()
+    const { pid } = this.#notifications
+    // Without a deadline, a delayed request could take the lock after its caller has given up.
+    const notAfterUs = this.#handshake.serverClock.latestUsAt(sentAt + this.#executor.timeoutMs)
+    const requests = calls.map(({ request }): LockRequest => {
+      if (!('identity' in request)) return request
+      return { name: 'acquire', argument: encodeAcquire(request, pid, notAfterUs) }
+    })
+    const [first] = requests as [LockRequest]
+    const replies =
+      mayWait && calls.length === 1
+        ? [(await this.#executor.call(task, first.name, first.argument)).split(FIELD_SEPARATOR)]
+        : await this.#sendBatch(task, encodeBatch(requests, mayWait))
+    return calls.filter(
+      (call, index) => !this.#settle(call, { fields: replies[index] ?? [], sentAt, pid }),
+    )
+  }
+
+  async #sendBatch(task: PostgresTask, argument: string): Promise<string[][]> {
+    try {
+      return splitReplies(await this.#executor.call(task, 'batch', argument))
+    } catch (error) {
+      this.#handshake.noteBatchFailure(error)
+      throw error
+    }
+  }
+
+  /** Returns `false` if the call must be sent again. */
+  #settle(call: LockCall, reply: Reply): boolean {
+    const [state, nowUs] = reply.fields
+    if (state === '' || state === 'again') return false
+    if ('identity' in call.request) {
+      const isLate = state === 'late'
+      this.#handshake.sampleClock(reply.sentAt, Number(nowUs), isLate)
+      if (isLate) return this.#rejectIfLateAgain(call, call.request)
+    }
+    call.resolve(reply)
+    return true
+  }
+
+  #rejectIfLateAgain(call: LockCall, claim: Claim): boolean {
+    if (!call.wasLate && !claim.isOver?.()) {
+      call.wasLate = true
+      return false
+    }
+    const problem = 'requests take longer than commandTimeoutMs to reach the server'
+    call.reject(transientError(call.task, 'none', problem))
+    return true
+  }
+}
+
+function taskOf(calls: readonly LockCall[]): PostgresTask {
+  const [first] = calls as [LockCall]
+  return calls.length === 1 ? first.task : { operation: 'batch', lock: undefined }
+}
+
+function rejectIfOver(call: LockCall): boolean {
+  const { request, task } = call
+  if (!('identity' in request) || !request.isOver?.()) return false
+  call.reject(transientError(task, 'none', 'the call ended before it was sent'))
+  return true
+}
