@@ -427,7 +427,8 @@ export class Holdfast implements AsyncDisposable {
       for (let ms = closeTimeoutMs; ms > 0; ms = deadline - clock.now()) {
         await sleep(clock, ms, timer.signal)
         // A backlog of releases may take longer, as long as the engine keeps replying.
-        deadline = Math.max(deadline, requests.advancedAt + blockedTotal(clock) + closeTimeoutMs)
+        const repliedAt = requests.limiter.advancedAt + blockedTotal(clock)
+        deadline = Math.max(deadline, repliedAt + closeTimeoutMs)
       }
     }
     const timeout = expire().catch(() => undefined)

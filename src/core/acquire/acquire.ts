@@ -97,9 +97,8 @@ export class Acquisition implements Participant, BacklogCall {
   readonly #needsAdmission: boolean
   /** Set during a burst. */
   #slot: BacklogSlot | undefined
-  #isSent = false
-  /** `Requests.replies` at the start, if the first claim had to wait in this process. */
-  #repliesBeforeDelay = Number.POSITIVE_INFINITY
+  /** The limiter's count of replies at the start, if the first claim had to wait. */
+  #repliesBeforeDelay: number | undefined
   /** Whether a cancelled call of this process may still have an entry for the lock. */
   #followsCancellation = false
   #isQueued = false
@@ -191,16 +190,27 @@ export class Acquisition implements Participant, BacklogCall {
     this.#followsCancellation = !this.#wait && runtime.background.has(this.entry.name)
     this.#removeAbortListener = signal && onAbort(signal, () => this.fail(signal.reason as Error))
     const slot = this.#slot
-    if (slot?.turn === undefined) this.#pendingClaim = this.#claim(this.#repliedAt)
-    else void this.#claimAfter(slot.turn)
-    if (this.#isSent) return
-    this.#repliesBeforeDelay = runtime.requests.replies
-    slot?.backlog.announce(slot)
+    const { limiter } = runtime.requests
+    if (slot?.isDeferred || limiter.isFull) this.#repliesBeforeDelay = limiter.replies
+    if (slot?.isDeferred) slot.backlog.announce(slot)
+    else this.onAdmitted(this.#repliedAt - this.#blockedAtStart)
   }
 
-  async #claimAfter(delay: Promise<void>): Promise<void> {
-    await delay
-    if (!this.#settled) this.#claimAgain()
+  /** Makes the first claim as soon as the limiter has room. */
+  onAdmitted(startedAt: number): void {
+    const { limiter } = this.#runtime.requests
+    if (limiter.isFull) limiter.enqueue(this.#claimFirst.bind(this, startedAt))
+    else this.#claimFirst(startedAt)
+  }
+
+  #claimFirst(startedAt: number): void {
+    if (this.#settled) return
+    if (this.#repliesBeforeDelay !== undefined) {
+      // No grant can have been missed before now.
+      this.#repliedAt = this.#runtime.clock.now()
+      this.#blockedAtReply = blockedTotal(this.#runtime.clock, this.#repliedAt)
+    }
+    this.#pendingClaim = this.#claim(startedAt)
   }
 
   onContention({ ahead, occupant, recovery }: Waiting): void {
@@ -275,7 +285,9 @@ export class Acquisition implements Participant, BacklogCall {
     if (!this.#followsCancellation) return this.#settle(() => this.#listener.onUnavailable(status))
     const { background, clock, requestTimeoutMs } = this.#runtime
     this.#followsCancellation = false
-    void this.#claimAfter(waitAtMost(clock, background.settle(this.entry.name), requestTimeoutMs))
+    void waitAtMost(clock, background.settle(this.entry.name), requestTimeoutMs).then(() => {
+      if (!this.#settled) this.#claimAgain()
+    })
   }
 
   #trackRecovery(recovery: Recovery | undefined): void {
@@ -366,7 +378,8 @@ export class Acquisition implements Participant, BacklogCall {
 
   #noReplyError(timeoutMs: number): EngineError {
     const { engine, requests } = this.#runtime
-    if (requests.replies <= this.#repliesBeforeDelay) {
+    const { replies } = requests.limiter
+    if (replies === (this.#repliesBeforeDelay ?? replies)) {
       return this.#engineError(`no reply within timeoutMs (${timeoutMs} ms)`)
     }
     const problem =
@@ -384,22 +397,21 @@ export class Acquisition implements Participant, BacklogCall {
     this.#pendingClaim ??= this.#claim()
   }
 
-  /** Sends the claim, retrying transient failures. Never rejects. */
-  async #claim(now?: number): Promise<void> {
+  /** Sends the claim, retrying transient failures. Never rejects. See `Requests.retry`. */
+  async #claim(startedAt: number = responsiveNow(this.#runtime.clock)): Promise<void> {
     const runtime = this.#runtime
     const ticket = this.#lastWaiting?.ticket ?? this.#request.ticket ?? this.#slot?.ticket
     const { identity, fence } = this.entry
-    const queued = this.#wait ? this.#onQueued : undefined
+    const queued = this.#wait ? (status: Waiting) => this.#onQueued(status) : undefined
     const wait = this.#wait && !this.#isProbing
-    const options = { wait, ticket, identity, fence, queued, isOver: this.#isSettled }
+    const options = { wait, ticket, identity, fence, queued, isOver: () => this.#settled }
     const claim = createClaim(this.entry, options)
     const send = (): Promise<EntryStatus> => this.#sendClaim(claim)
     const info = { operation: 'acquire', lock: claim.name }
     try {
-      const startedAt = responsiveNow(runtime.clock, now)
       let status: EntryStatus
       try {
-        status = await runtime.requests.send(send, info)
+        status = await runtime.requests.limiter.send(send, info)
       } catch (error) {
         status = await runtime.requests.retry(error, send, startedAt, {
           ...info,
@@ -448,26 +460,16 @@ export class Acquisition implements Participant, BacklogCall {
 
   #sendClaim(claim: Claim): Promise<EntryStatus> {
     if (this.#settled) throw this.#engineError('the call ended before it was sent', 'none')
-    if (!this.#isSent && this.#repliesBeforeDelay !== Number.POSITIVE_INFINITY) this.#endDelay()
-    this.#isSent = true
     return this.#runtime.engine.acquire(claim)
   }
 
-  /** No grant can have been missed before the first claim was sent. */
-  #endDelay(): void {
-    this.#repliedAt = this.#runtime.clock.now()
-    this.#blockedAtReply = blockedTotal(this.#runtime.clock, this.#repliedAt)
-  }
-
   /** Lets a timeout that precedes the reply be reported as contention, not as an outage. */
-  readonly #onQueued = (status: Waiting): void => {
+  #onQueued(status: Waiting): void {
     this.#hasReply = true
     this.#trackRecovery(status.recovery)
     this.#occupant = status.occupant
     this.#initialAhead = status.ahead
   }
-
-  readonly #isSettled = (): boolean => this.#settled
 
   #onClaimFailure(error: EngineError): void {
     this.#lastError = error
@@ -502,7 +504,7 @@ export class Acquisition implements Participant, BacklogCall {
     this.#grantedFence = fence
     const grant: Grant = { entry: this.entry, fence, validUntil, now, blockedMs }
     this.#settle(() => this.#listener.onGranted(grant))
-    if (this.#pendingClaim !== undefined) this.#awaitClaim(this.#pendingClaim)
+    if (this.#pendingClaim) this.#runtime.background.add(this.entry.name, this.#pendingClaim)
   }
 
   #onExpiredGrant(fence: number, now: number, blockedMs: number): void {
@@ -607,13 +609,8 @@ export class Acquisition implements Participant, BacklogCall {
     if (this.#settled) return
     this.#settle(() => this.#listener.fail(reason))
     // A claim in flight cleans up when its reply arrives.
-    if (this.#pendingClaim !== undefined) this.#awaitClaim(this.#pendingClaim)
+    if (this.#pendingClaim) this.#runtime.background.add(this.entry.name, this.#pendingClaim)
     else if (this.#mayBeStored) this.#cleanUp()
-  }
-
-  /** A claim that was never sent needs no cleanup. */
-  #awaitClaim(claim: Promise<void>): void {
-    if (this.#isSent) this.#runtime.background.add(this.entry.name, claim)
   }
 
   /** Whether the engine may have stored the entry. */

@@ -1,21 +1,20 @@
-import type { Clock } from '../contract/clock.ts'
 import type { Engine } from '../contract/engine.ts'
 import { OverloadError } from '../contract/errors.ts'
 import { Backlog, type BacklogCall, type BacklogSettings, type BacklogSlot } from './backlog.ts'
+import type { LimiterSettings } from './request-limiter.ts'
 
 /** How many waiting calls, over all locks, go straight to the engine before backlogs are used. */
 export const MAX_DIRECT_CALLS = 1000
 
-interface AdmissionSettings {
+interface AdmissionSettings extends LimiterSettings {
   readonly engine: Engine
-  readonly clock: Clock
-  readonly requestTimeoutMs: number
   readonly maxPendingCalls: number
 }
 
 /** Decides whether a call for a lock goes to the engine, waits in a backlog or is refused. */
 export class Admission {
   readonly #settings: AdmissionSettings
+  readonly #backlogSettings: BacklogSettings
   readonly #backlogs = new Map<string, Backlog>()
   #direct = 0
   #pending = 0
@@ -24,6 +23,11 @@ export class Admission {
 
   constructor(settings: AdmissionSettings) {
     this.#settings = settings
+    this.#backlogSettings = {
+      ...settings,
+      usesTickets: settings.engine.guarantees.fifo,
+      onEmpty: (lock) => void this.#backlogs.delete(lock),
+    }
   }
 
   /** Counts a call until `onCallEnd`, and returns the error to fail it with if it is one too many. */
@@ -47,7 +51,7 @@ export class Admission {
     const hasRoom = this.#direct < MAX_DIRECT_CALLS
     const { name } = call.entry
     let backlog = this.#backlogs.size === 0 ? undefined : this.#backlogs.get(name)
-    if (!hasRoom) backlog ??= this.#createBacklog(name)
+    if (!hasRoom) backlog ??= this.#createBacklog(name, now)
     if (backlog === undefined) this.#direct += 1
     return backlog?.add(call, now)
   }
@@ -57,13 +61,11 @@ export class Admission {
     else slot.backlog.delete(slot)
   }
 
-  #createBacklog(name: string): Backlog | undefined {
-    const { engine, clock, requestTimeoutMs } = this.#settings
-    const { fifo, timedTickets = false } = engine.guarantees
+  #createBacklog(name: string, now: number): Backlog | undefined {
+    const { fifo, timedTickets = false } = this.#settings.engine.guarantees
     // A deferred call would lose its position in the queue.
     if (fifo && !timedTickets) return undefined
-    const settings: BacklogSettings = { clock, requestTimeoutMs, usesTickets: fifo }
-    const backlog = new Backlog(settings, () => this.#backlogs.delete(name))
+    const backlog = new Backlog(name, this.#backlogSettings, now)
     this.#backlogs.set(name, backlog)
     return backlog
   }

@@ -1,9 +1,8 @@
-import type { Clock } from '../contract/clock.ts'
 import type { QueueEntry, Waiting } from '../contract/engine.ts'
 import type { EngineError } from '../contract/errors.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
-import { unsentError } from './request-limiter.ts'
+import { type LimiterSettings, unsentError } from './request-limiter.ts'
 
 /** How many calls of a backlog are in the engine's queue at once. */
 export const WINDOW = 100
@@ -18,16 +17,17 @@ const SCAN_INTERVAL_MS = 100
 export interface BacklogCall {
   readonly entry: QueueEntry
   readonly throughOutages: boolean
+  /** Called when a deferred call may claim, with the time on the `responsiveNow` scale. */
+  onAdmitted(now: number): void
   /** Called once for a deferred call, as soon as the lock is known to be contended. */
   onContention(status: Waiting): void
   fail(reason: Error): void
 }
 
-export interface BacklogSettings {
-  readonly clock: Clock
-  readonly requestTimeoutMs: number
+export interface BacklogSettings extends LimiterSettings {
   /** Whether deferred calls keep their position with a ticket. Not on an engine without a queue. */
   readonly usesTickets: boolean
+  readonly onEmpty: (lock: string) => void
 }
 
 /** One call's position in a backlog. Only the backlog changes it. */
@@ -36,10 +36,8 @@ export class BacklogSlot implements ListNode<BacklogSlot> {
   readonly backlog: Backlog
   /** The time of the call in microseconds, unique within the backlog. */
   readonly calledUs: number
-  /** Set for a deferred call. It resolves when the call may claim, or has left. */
-  turn: Promise<void> | undefined
-  /** Set until `turn` resolves. */
-  resume: (() => void) | undefined
+  /** Whether the call has to wait for `onAdmitted`. */
+  isDeferred = false
   /** The ticket to claim with. */
   ticket: number | undefined
   /** Whether the call claims without a ticket, and the engine has not issued one yet. */
@@ -66,27 +64,26 @@ export class BacklogSlot implements ListNode<BacklogSlot> {
  */
 export class Backlog {
   readonly #settings: BacklogSettings
-  readonly #onEmpty: () => void
+  readonly #lock: string
   readonly #deferred = new LinkedList<BacklogSlot>()
   /** The tasks that have a promoted call. */
-  readonly #promoted = new Set<string>()
+  #promoted: Set<string> | undefined
   #active = 0
   #awaitingTicket = 0
-  #lastCalledUs = Number.NEGATIVE_INFINITY
+  #lastCalledUs: number | undefined
   /** A ticket minus the time of its call. It errs high, by the latency of a claim. */
   #ticketOffset: number | undefined
   #latest: { readonly status: Waiting; readonly at: number } | undefined
   #advancedAt: number
-  /** On the `responsiveNow` scale, like `#scannedAt`. */
+  /** On the `responsiveNow` scale, like `#nextScanAt`. */
   #failingSince: number | undefined
-  #scannedAt = Number.NEGATIVE_INFINITY
-  /** Set until the calls that were admitted have claimed, so that none is overtaken. */
-  #isRefilling = false
+  #nextScanAt: number | undefined
+  #isRefillPending = false
 
-  constructor(settings: BacklogSettings, onEmpty: () => void) {
+  constructor(lock: string, settings: BacklogSettings, now: number) {
     this.#settings = settings
-    this.#onEmpty = onEmpty
-    this.#advancedAt = settings.clock.now()
+    this.#lock = lock
+    this.#advancedAt = now
   }
 
   /** The latest status of any call, if one has had to wait, with the pause that is left now. */
@@ -100,15 +97,14 @@ export class Backlog {
   }
 
   add(call: BacklogCall, now: number): BacklogSlot {
-    this.#lastCalledUs = Math.max(this.#lastCalledUs + 1, Math.floor(now * 1000))
+    const nowUs = Math.floor(now * 1000)
+    this.#lastCalledUs = Math.max((this.#lastCalledUs ?? nowUs) + 1, nowUs)
     const slot = new BacklogSlot(call, this, this.#lastCalledUs)
-    if (this.#active < WINDOW && this.#deferred.size === 0 && !this.#isRefilling) {
+    if (this.#active < WINDOW && this.#deferred.size === 0) {
       this.#active += 1
       this.#awaitTicket(slot)
     } else {
-      slot.turn = new Promise((resolve) => {
-        slot.resume = resolve
-      })
+      slot.isDeferred = true
       this.#deferred.add(slot)
     }
     return slot
@@ -126,8 +122,8 @@ export class Backlog {
       this.#advancedAt = this.#settings.clock.now()
     }
     this.#stopAwaitingTicket(slot)
-    this.#resume(slot)
-    void this.#refill()
+    slot.isDeferred = false
+    this.#scheduleRefill()
   }
 
   /** Records a reply to a call. */
@@ -138,7 +134,7 @@ export class Backlog {
       const offset = status.ticket - slot.calledUs
       this.#ticketOffset = Math.max(this.#ticketOffset ?? offset, offset)
       this.#stopAwaitingTicket(slot)
-      void this.#refill()
+      this.#scheduleRefill()
     }
     if (!isFirst) return
     for (const [index, deferred] of this.#deferred.toArray().entries()) {
@@ -156,13 +152,13 @@ export class Backlog {
     const now = responsiveNow(clock)
     this.#failingSince ??= now
     const outageMs = now - this.#failingSince
-    if (outageMs < requestTimeoutMs || now - this.#scannedAt < SCAN_INTERVAL_MS) return
-    this.#scannedAt = now
-    for (const { call, calledUs, resume } of this.#deferred.toArray()) {
+    if (outageMs < requestTimeoutMs || now < (this.#nextScanAt ?? now)) return
+    this.#nextScanAt = now + SCAN_INTERVAL_MS
+    for (const { call, calledUs, isDeferred } of this.#deferred.toArray()) {
       const { name, waitTtlMs } = call.entry
       const limitMs = requestTimeoutMs + (this.#latest === undefined ? 0 : waitTtlMs)
       const hasGivenUp = Math.min(outageMs, clock.now() - calledUs / 1000) >= limitMs
-      if (hasGivenUp && resume !== undefined && !call.throughOutages) {
+      if (hasGivenUp && isDeferred && !call.throughOutages) {
         call.fail(unsentError({ operation: 'acquire', lock: name }, error))
       }
     }
@@ -173,9 +169,10 @@ export class Backlog {
    * queue entry shows what its task holds. One call per task is enough.
    */
   promote(slot: BacklogSlot, stallMs: number, describeTask: () => string): void {
+    this.#promoted ??= new Set()
     const isStalled = this.#settings.clock.now() - this.#advancedAt >= stallMs
     const hasRoom = this.#mayAdmit && this.#promoted.size < MAX_PROMOTED
-    if (!isStalled || !hasRoom || slot.resume === undefined) return
+    if (!isStalled || !hasRoom || !slot.isDeferred) return
     const task = describeTask()
     if (this.#promoted.has(task)) return
     this.#promoted.add(task)
@@ -188,46 +185,39 @@ export class Backlog {
     return this.#ticketOffset === undefined || this.#awaitingTicket === 0
   }
 
-  /** Waits for a microtask first, so that calls that are cancelled together send nothing. */
-  async #refill(): Promise<void> {
-    if (this.#isRefilling) return
-    if (this.#deferred.size > 0) {
-      this.#isRefilling = true
-      do await Promise.resolve()
-      while (this.#fillWindow())
-      this.#isRefilling = false
-    }
-    if (this.#active === 0) this.#onEmpty()
+  /** Waits for a microtask, so that calls that are cancelled together send nothing. */
+  #scheduleRefill(): void {
+    if (this.#isRefillPending) return
+    if (this.#deferred.size === 0) return this.#refill()
+    this.#isRefillPending = true
+    void Promise.resolve().then(() => {
+      this.#isRefillPending = false
+      this.#settings.runOutside(() => this.#refill())
+    })
   }
 
-  /** Returns whether it admitted any call. */
-  #fillWindow(): boolean {
-    const before = this.#active
+  #refill(): void {
     while (this.#active < WINDOW && this.#mayAdmit) {
       const slot = this.#deferred.first
       if (slot === undefined) break
       this.#undefer(slot)
       this.#active += 1
-      if (slot.task === undefined) this.#admit(slot)
+      if (slot.isDeferred) this.#admit(slot)
     }
-    return this.#active > before
+    if (this.#active === 0) this.#settings.onEmpty(this.#lock)
   }
 
   #admit(slot: BacklogSlot): void {
     if (this.#ticketOffset === undefined) this.#awaitTicket(slot)
     else slot.ticket = slot.calledUs + this.#ticketOffset
-    this.#resume(slot)
+    slot.isDeferred = false
+    slot.call.onAdmitted(responsiveNow(this.#settings.clock))
   }
 
   #undefer(slot: BacklogSlot): boolean {
     const wasDeferred = this.#deferred.delete(slot)
-    if (wasDeferred && slot.task !== undefined) this.#promoted.delete(slot.task)
+    if (wasDeferred && slot.task !== undefined) this.#promoted?.delete(slot.task)
     return wasDeferred
-  }
-
-  #resume(slot: BacklogSlot): void {
-    slot.resume?.()
-    slot.resume = undefined
   }
 
   #awaitTicket(slot: BacklogSlot): void {
@@ -243,7 +233,7 @@ export class Backlog {
   /** `ahead` is an estimate, because the engine does not know the deferred calls. */
   #announce(slot: BacklogSlot, deferredAhead: number): void {
     const { status } = this
-    if (status === undefined || slot.resume === undefined) return
+    if (status === undefined || !slot.isDeferred) return
     const ahead = Math.max(status.ahead + 1, this.#active) + deferredAhead
     slot.call.onContention({ ...status, ahead })
   }

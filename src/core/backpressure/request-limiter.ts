@@ -11,9 +11,17 @@ export interface RequestInfo {
 }
 
 interface QueuedRequest extends ListNode<QueuedRequest> {
-  readonly info: RequestInfo
-  readonly resolve: () => void
-  readonly reject: (reason: Error) => void
+  readonly resume: () => void
+}
+
+type Refusal = (info: RequestInfo) => Error
+
+export interface LimiterSettings {
+  readonly clock: Clock
+  /** Queued calls are refused once the engine has only failed for this long. */
+  readonly requestTimeoutMs: number
+  /** Leaves the async context of the call that happened to make room. */
+  readonly runOutside: (work: () => void) => void
 }
 
 /** Urgent requests may exceed the limit by this share, so stuck acquires cannot delay a release. */
@@ -28,41 +36,55 @@ export class RequestLimiter {
   replies = 0
   /** When a reply last made room for a queued call, on the `responsiveNow` scale. */
   advancedAt: number = Number.NEGATIVE_INFINITY
-  readonly #clock: Clock
+  readonly #settings: LimiterSettings
   readonly #limit: number
-  readonly #outageMs: number
   readonly #urgent = new LinkedList<QueuedRequest>()
   readonly #normal = new LinkedList<QueuedRequest>()
   #inFlight = 0
-  /** Set until the calls that were given a slot have been sent, so that none is overtaken. */
-  #isDraining = false
+  /** While a queued call resumes: what its `send` does instead of queueing again. */
+  #turn: 'send' | Refusal | undefined
   /** The time of the first failure since the last reply. */
   #failingSince: number | undefined
 
-  /** Queued calls are rejected once the engine has only failed for `outageMs`. */
-  constructor(clock: Clock, limit: number, outageMs: number) {
-    this.#clock = clock
+  constructor(settings: LimiterSettings, limit: number) {
+    this.#settings = settings
     this.#limit = limit
-    this.#outageMs = outageMs
+  }
+
+  /** Whether a call that starts new work would have to queue. */
+  get isFull(): boolean {
+    return this.#mustQueue(this.#normal)
   }
 
   /** Makes the call synchronously if there is room. */
   send<T>(call: () => Promise<T>, info: RequestInfo): Promise<T> {
+    const turn = this.#turn
+    this.#turn = undefined
+    if (turn !== undefined) return turn === 'send' ? this.#start(call) : Promise.reject(turn(info))
     const isUrgent = info.operation !== 'acquire' && info.operation !== 'read'
     const queue = isUrgent ? this.#urgent : this.#normal
-    if (this.#isDraining || queue.size > 0 || !this.#hasRoom(queue)) {
-      return this.#sendLater(call, info, queue)
-    }
-    this.#inFlight += 1
-    return this.#start(call)
+    if (!this.#mustQueue(queue)) return this.#start(call)
+    return new Promise((resolve) => this.enqueue(() => resolve(this.send(call, info)), queue))
+  }
+
+  /**
+   * Queues a call before it is prepared, which takes far less memory than a pending `send`.
+   * `resume` may call `send` once, synchronously.
+   */
+  enqueue(resume: () => void, queue: LinkedList<QueuedRequest> = this.#normal): void {
+    queue.add({ resume, list: undefined, previous: undefined, next: undefined })
   }
 
   close(): void {
-    this.#rejectQueued(({ lock }) => closedError(lock))
+    this.#resumeQueued(({ lock }) => closedError(lock))
   }
 
   get #hasQueued(): boolean {
     return this.#urgent.size > 0 || this.#normal.size > 0
+  }
+
+  #mustQueue(queue: LinkedList<QueuedRequest>): boolean {
+    return queue.size > 0 || !this.#hasRoom(queue)
   }
 
   #hasRoom(queue: LinkedList<QueuedRequest>): boolean {
@@ -70,19 +92,8 @@ export class RequestLimiter {
     return this.#inFlight < this.#limit && this.#urgent.size === 0
   }
 
-  /** Awaiting a promise keeps the call in the async context of its caller. */
-  async #sendLater<T>(
-    call: () => Promise<T>,
-    info: RequestInfo,
-    queue: LinkedList<QueuedRequest>,
-  ): Promise<T> {
-    await new Promise<void>((resolve, reject) => {
-      queue.add({ info, resolve, reject, list: undefined, previous: undefined, next: undefined })
-    })
-    return await this.#start(call)
-  }
-
   #start<T>(call: () => Promise<T>): Promise<T> {
+    this.#inFlight += 1
     let reply: Promise<T>
     try {
       reply = Promise.resolve(call())
@@ -94,53 +105,38 @@ export class RequestLimiter {
   }
 
   readonly #onReply = (): void => {
+    this.#inFlight -= 1
     this.replies += 1
     this.#failingSince = undefined
-    if (this.#hasQueued) this.advancedAt = responsiveNow(this.#clock)
-    this.#freeSlot()
+    if (!this.#hasQueued) return
+    this.advancedAt = responsiveNow(this.#settings.clock)
+    this.#resumeQueued('send')
   }
 
   readonly #onFailure = (error: unknown): void => {
-    if (error instanceof EngineError && error.transient) {
-      const now = responsiveNow(this.#clock)
-      this.#failingSince ??= now
-      // Otherwise the queued calls would have to time out one slot at a time.
-      if (now - this.#failingSince >= this.#outageMs) {
-        this.#rejectQueued((info) => unsentError(info, error))
-      }
-    }
-    this.#freeSlot()
-  }
-
-  #freeSlot(): void {
     this.#inFlight -= 1
-    if (this.#hasQueued && !this.#isDraining) void this.#drain()
+    if (!(error instanceof EngineError && error.transient)) return this.#resumeQueued('send')
+    const { clock, requestTimeoutMs } = this.#settings
+    const now = responsiveNow(clock)
+    this.#failingSince ??= now
+    // In an outage, the queued calls would otherwise have to time out one slot at a time.
+    const isOutage = now - this.#failingSince >= requestTimeoutMs
+    this.#resumeQueued(isOutage ? (info) => unsentError(info, error) : 'send')
   }
 
-  async #drain(): Promise<void> {
-    this.#isDraining = true
-    while (this.#resume(this.#urgent) + this.#resume(this.#normal) > 0) await Promise.resolve()
-    this.#isDraining = false
-  }
-
-  /** Gives the free slots to the front of the queue, and returns how many calls got one. */
-  #resume(queue: LinkedList<QueuedRequest>): number {
-    const before = queue.size
-    for (let next = queue.first; next !== undefined && this.#hasRoom(queue); next = queue.first) {
-      queue.delete(next)
-      this.#inFlight += 1
-      next.resolve()
-    }
-    return before - queue.size
-  }
-
-  #rejectQueued(errorFor: (info: RequestInfo) => Error): void {
-    for (const queue of [this.#urgent, this.#normal]) {
-      for (const request of queue.toArray()) {
-        queue.delete(request)
-        request.reject(errorFor(request.info))
+  /** Resumes as many calls as there is room for, or refuses them all. */
+  #resumeQueued(turn: 'send' | Refusal): void {
+    this.#settings.runOutside(() => {
+      for (const queue of [this.#urgent, this.#normal]) {
+        for (let next = queue.first; next !== undefined; next = queue.first) {
+          if (turn === 'send' && !this.#hasRoom(queue)) break
+          queue.delete(next)
+          this.#turn = turn
+          next.resume()
+          this.#turn = undefined
+        }
       }
-    }
+    })
   }
 }
 

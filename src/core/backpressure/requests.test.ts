@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { EngineError, OverloadError } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { countCalls, range } from '../../../test/support/load.ts'
@@ -43,18 +42,22 @@ describe('a burst on many locks', () => {
     expect(next.value?.held).toBe(true)
   })
 
-  it("sends a delayed call in its caller's async context", async () => {
-    const { holdfast, engine } = rig().process()
-    const storage = new AsyncLocalStorage<string>()
-    const acquire = engine.acquire.bind(engine)
-    const misplaced: string[] = []
-    engine.acquire = (claim) => {
-      if (storage.getStore() !== claim.name) misplaced.push(claim.name)
-      return acquire(claim)
-    }
-    const names = range(2 * MAX_IN_FLIGHT).map((at) => `m${at}`)
-    await Promise.all(names.map((name) => storage.run(name, () => holdfast.mutex(name).acquire())))
-    expect(misplaced).toEqual([])
+  it('does not send a delayed call inside the critical section of another', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process()
+    countCalls(engine, clock, 10)
+    const inside: string[] = []
+    holdfast.on('granted', ({ lease }) => {
+      if (holdfast.runtime.reentry.inCriticalSection) inside.push(lease.name)
+    })
+    const lockAll = () => range(MAX_IN_FLIGHT).map((at) => holdfast.mutex(`m${at}`).acquire())
+    watch(holdfast.mutex('outer').run(() => Promise.all([...lockAll(), new Promise(() => {})])))
+    await clock.advance(15)
+    const delayed = watch(holdfast.mutex('delayed').acquire())
+    await clock.advance(100)
+    expect(delayed.value?.held).toBe(true)
+    expect(inside).toContain('m0')
+    expect(inside).not.toContain('delayed')
   })
 
   it('counts requestTimeoutMs from when a call is sent', async () => {

@@ -1,8 +1,8 @@
-import type { Clock, Random } from '../contract/clock.ts'
+import type { Random } from '../contract/clock.ts'
 import { closedError, type EngineError } from '../contract/errors.ts'
 import { RetryQueue, retryAfterFailure } from '../timing/retry.ts'
 import { blockedTotal, responsiveNow } from '../timing/timeout.ts'
-import { type RequestInfo, RequestLimiter } from './request-limiter.ts'
+import { type LimiterSettings, type RequestInfo, RequestLimiter } from './request-limiter.ts'
 
 /** Enough to keep a distant server busy, and few enough for it to reply well within a timeout. */
 export const MAX_IN_FLIGHT = 1000
@@ -10,10 +10,8 @@ export const MAX_IN_FLIGHT = 1000
 /** Retries have their own, smaller limit: they neither add to an overload nor delay new calls. */
 export const MAX_RETRIES_IN_FLIGHT = 250
 
-interface RequestSettings {
-  readonly clock: Clock
+interface RequestSettings extends LimiterSettings {
   readonly random: Random
-  readonly requestTimeoutMs: number
   readonly connectRemainingMs?: (() => number) | undefined
 }
 
@@ -33,27 +31,17 @@ const ANY_REQUEST: RetryOptions = { operation: 'request' }
  * come through here, so they never wait behind other calls.
  */
 export class Requests {
+  /** For first attempts. Hot paths use it directly, and call `retry` only after a failure. */
+  readonly limiter: RequestLimiter
   readonly #settings: RequestSettings
-  readonly #firstAttempts: RequestLimiter
   readonly #retries: RequestLimiter
   readonly #paused = new RetryQueue()
   readonly #closed = new AbortController()
 
   constructor(settings: RequestSettings) {
-    const { clock, requestTimeoutMs } = settings
     this.#settings = settings
-    this.#firstAttempts = new RequestLimiter(clock, MAX_IN_FLIGHT, requestTimeoutMs)
-    this.#retries = new RequestLimiter(clock, MAX_RETRIES_IN_FLIGHT, requestTimeoutMs)
-  }
-
-  /** The number of calls that succeeded at their first attempt. */
-  get replies(): number {
-    return this.#firstAttempts.replies
-  }
-
-  /** See `RequestLimiter.advancedAt`. */
-  get advancedAt(): number {
-    return this.#firstAttempts.advancedAt
+    this.limiter = new RequestLimiter(settings, MAX_IN_FLIGHT)
+    this.#retries = new RequestLimiter(settings, MAX_RETRIES_IN_FLIGHT)
   }
 
   get closed(): boolean {
@@ -64,15 +52,10 @@ export class Requests {
   async withRetry<T>(call: () => Promise<T>, options: RetryOptions = ANY_REQUEST): Promise<T> {
     const startedAt = responsiveNow(this.#settings.clock)
     try {
-      return await this.send(call, options)
+      return await this.limiter.send(call, options)
     } catch (error) {
       return await this.retry(error, call, startedAt, options)
     }
-  }
-
-  /** The first attempt of `withRetry`, for hot paths that prepare a retry only if it fails. */
-  send<T>(call: () => Promise<T>, info: RequestInfo): Promise<T> {
-    return this.#firstAttempts.send(call, info)
   }
 
   /** The remaining attempts. `startedAt` is the time of the call on the `responsiveNow` scale. */
@@ -85,7 +68,7 @@ export class Requests {
     const { clock, random, requestTimeoutMs, connectRemainingMs } = this.#settings
     const { deadline = Number.POSITIVE_INFINITY, retryForMs = requestTimeoutMs } = options
     // Waiting for a slot is not an outage, as long as the engine kept replying.
-    const endsAt = Math.max(startedAt, this.advancedAt) + retryForMs
+    const endsAt = Math.max(startedAt, this.limiter.advancedAt) + retryForMs
     const until = (): number => {
       const connectEndsAt = clock.now() + (connectRemainingMs?.() ?? 0)
       return Math.min(deadline, Math.max(connectEndsAt, endsAt + blockedTotal(clock)))
@@ -108,7 +91,7 @@ export class Requests {
     const startedAt = responsiveNow(this.#settings.clock, now)
     const info = { operation: 'release', lock }
     try {
-      return await this.send(release, info)
+      return await this.limiter.send(release, info)
     } catch (error) {
       let mayHaveRun = false
       const onFailure = ({ outcome }: EngineError): void => {
@@ -122,7 +105,7 @@ export class Requests {
   /** Rejects the calls that are waiting for a slot or a retry with `HOLDFAST_CLOSED`. */
   close(): void {
     this.#closed.abort(closedError())
-    this.#firstAttempts.close()
+    this.limiter.close()
     this.#retries.close()
   }
 }

@@ -94,14 +94,15 @@ export class Runtime {
     this.random = options.random
     this.defaults = options.defaults
     this.requestTimeoutMs = options.requestTimeoutMs
-    this.requests = new Requests(options)
-    this.admission = new Admission(options)
     this.closeTimeoutMs = options.closeTimeoutMs
     this.traces = options.traces
     this.captureCallSite = options.captureCallSite
     this.warn = options.warn
     this.usageError = options.usageError
     this.reentry = new Reentry(options.context)
+    const runOutside = (work: () => void): void => this.reentry.runOutside(work)
+    this.requests = new Requests({ ...options, runOutside })
+    this.admission = new Admission({ ...options, runOutside })
     this.scheduler = new Scheduler(
       options.engine,
       options.clock,
