@@ -1,0 +1,12 @@
+// @module-tag postgresql
+import { afterAll, beforeAll } from 'vitest'
+import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
+import { burstTests } from '../contract/burst.ts'
+
+let server: RunningPostgres
+beforeAll(async () => {
+  server = await startPostgres()
+})
+afterAll(() => server[Symbol.asyncDispose]())
+
+burstTests(() => server.url)
