@@ -7,7 +7,7 @@
 // written.
 import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { basename, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
@@ -103,16 +103,25 @@ function withNumbers(line, constants, done) {
 
 /**
  * The pieces of a file, each include in place and once, without comments, indentation and blank
- * lines. `from` is the include that a piece is a part of.
+ * lines. `from` is the file that a piece is a part of. `-- @script name` inserts another script
+ * exactly as it is sent on its own, with its includes.
  */
 function piecesOf(lua, includes, done, open = [], constants = constantsIn(includes)) {
   const pieces = []
   let piece
   for (const line of lua.lines) {
+    const script = /^\s*--\s*@script\s+(\S+)\s*$/.exec(line)?.[1]
+    if (script !== undefined) {
+      const path = join(includes, '..', `${script}.lua`)
+      if (!existsSync(path)) throw new ScriptError(`${lua.file}: there is no script "${script}".`)
+      pieces.push(...piecesOf(readLua(path), includes, new Set(), [], constants))
+      piece = undefined
+      continue
+    }
     const name = /^\s*--\s*@include\s+(\S+)\s*$/.exec(line)?.[1]
     if (name === undefined) {
       if (line.trim() === '' || /^\s*--/.test(line)) continue
-      if (!piece) pieces.push((piece = { from: open.at(-1), text: '' }))
+      if (!piece) pieces.push((piece = { from: basename(lua.file, '.lua'), text: '' }))
       piece.text += `${withNumbers(line.trim(), constants, done)}\n`
       continue
     }
@@ -177,7 +186,7 @@ const escaped = (text) => text.replace(/[\\`]|\$(?=\{)/g, '\\$&')
 function sharedPieces(scripts) {
   const uses = new Map()
   for (const { text, from } of scripts.flatMap(({ pieces }) => pieces)) {
-    if (from) uses.set(text, { from, count: (uses.get(text)?.count ?? 0) + 1 })
+    uses.set(text, { from, count: (uses.get(text)?.count ?? 0) + 1 })
   }
   const shared = new Map()
   const taken = new Map()

@@ -85,6 +85,18 @@ describe('embed-lua', () => {
     }
   })
 
+  it('inserts a script with its own includes, and stores its text once', () => {
+    const files = {
+      'a.lua': `${header}-- @include one\nreturn one + 41\n`,
+      'b.lua': `${header}-- @include one\nlocal function a()\n  -- @script a\nend\n`,
+      'includes/one.lua': '-- The first.\nlocal one = 1\n',
+    }
+    expect(embed(files)).toBe('embedded')
+    const source = 'local one = 1\nlocal function a()\nlocal one = 1\nreturn one + 41\nend\n'
+    expect(generated()).toContain(createHash('sha1').update(source).digest('hex'))
+    expect(generated().split('one + 41').length).toBe(2)
+  })
+
   it('reads names over several lines', () => {
     const long = '-- Does a thing.\n-- KEYS: lock\n-- ARGV: a,\n--   b,\n--   c...\n-- Returns 1.\n'
     expect(embed({ 'a.lua': `${long}return 1\n` })).toBe('embedded')
@@ -117,6 +129,7 @@ describe('embed-lua', () => {
     ['an unnamed argument', { 'a.lua': `${header}return ARGV[3]\n` }, 'header names 2 ARGV'],
     ['a long string', { 'a.lua': `${header}return [[\n-- x\n]]\n` }, 'no [[ ]]'],
     ['an unknown include', { 'a.lua': `${header}-- @include now\n` }, 'no include "now"'],
+    ['an unknown script', { 'a.lua': `${header}-- @script b\n` }, 'no script "b"'],
     ['camelCase', { 'aB.lua': `${header}return 1\n` }, 'kebab-case'],
     ['no scripts', { 'a.txt': '' }, 'no .lua files'],
     [

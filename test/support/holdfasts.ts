@@ -9,7 +9,13 @@ import {
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { acquire, inspect, release, renew } from '../../src/engines/redis/scripts.generated.ts'
+import {
+  acquire,
+  batch,
+  inspect,
+  release,
+  renew,
+} from '../../src/engines/redis/scripts.generated.ts'
 import type { ProxiedRequest } from './proxy.ts'
 import type { RunningServer } from './servers.ts'
 
@@ -85,7 +91,7 @@ export async function take(holdfast: Holdfast, name: string, settings = {}): Pro
   return lease
 }
 
-const scripts = { acquire, inspect, release, renew }
+const scripts = { acquire, batch, inspect, release, renew }
 
 /** Tells requests that run one of the engine's scripts, whichever way it is sent. */
 export function script(name: keyof typeof scripts): (request: ProxiedRequest) => boolean {

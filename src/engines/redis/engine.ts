@@ -25,11 +25,12 @@ import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
 import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { describeAclError } from './acl-errors.ts'
+import { KeyGroups } from './batching/key-groups.ts'
 import { PollBatcher } from './batching/polls.ts'
 import { renewInBatches } from './batching/renewals.ts'
-import { slotOfKey } from './clients/base/slots.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
+import { Dispatcher, type LockCall } from './dispatcher.ts'
 import { transientError } from './errors.ts'
 import { FenceRetention } from './fence-retention.ts'
 import { waitForServer } from './first-connection.ts'
@@ -55,7 +56,7 @@ import {
   parseTime,
   serverTimeOf,
 } from './replies.ts'
-import { Requests, type ScriptResult } from './requests.ts'
+import { Requests } from './requests.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 
@@ -74,6 +75,13 @@ const IDENTITY = /^[0-9a-f]{32}$/
 interface CheckedCall extends ScriptCall {
   /** By server: the handshake that the call's `recovery` argument was built from. */
   readonly states?: ReadonlyMap<string, ServerState | undefined>
+}
+
+/** A call, and what its last attempt was built with. */
+interface SentCall<Channel> extends LockCall {
+  sentAt: number
+  channel: Channel
+  states: CheckedCall['states']
 }
 
 /**
@@ -99,6 +107,8 @@ export class RedisEngine implements Engine {
   readonly #grantChannels: GrantChannels
   readonly #polls = new PollBatcher((entries) => this.renew(entries))
   readonly #retention: FenceRetention
+  readonly #keyGroups: KeyGroups
+  readonly #dispatcher: Dispatcher
   #closing: Promise<void> | undefined
 
   constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
@@ -110,6 +120,13 @@ export class RedisEngine implements Engine {
     this.#settings = settings
     this.#retention = new FenceRetention(transport, settings)
     this.#requests = new Requests(transport, settings, replicas)
+    this.#keyGroups = new KeyGroups(transport, settings.prefix)
+    this.#dispatcher = new Dispatcher(
+      this.#requests,
+      this.#retention,
+      this.#keyGroups,
+      settings.clock,
+    )
     this.#replicas = new ReplicaPolicy(replicas?.settings)
     this.#clocks = new ServerClocks(settings.clock)
     this.#trustsGrants = replicas === undefined
@@ -241,49 +258,18 @@ export class RedisEngine implements Engine {
 
   /** With `lost`, reclaims that lease after data loss and never grants a new one. */
   async #acquire(claim: Claim, lost?: HeldLease): Promise<EntryStatus> {
-    const { commandTimeoutMs, clock } = this.#settings
-    const retention = this.#retention
-    let keys = this.#keys(claim.name)
-    let serverClock = this.#clockOf(claim.name)
+    const request = this.#replicas.adjustTtl(claim)
+    const call = this.#acquireCall(claim, request, lost)
     for (let resynced = false, swept = false, retries = 0; ; ) {
-      const handshake = this.#ensureHandshake('acquire', claim)
-      if (handshake !== undefined) {
-        await handshake
-        serverClock = this.#clockOf(claim.name)
-      }
-      if (!serverClock.known) {
-        await this.#syncClock('acquire', claim.name)
-        serverClock = this.#clockOf(claim.name)
-      }
-      const sentAt = clock.now()
-      const notAfterMs = serverClock.serverMs(commandTimeoutMs, sentAt)
-      const channel = this.#storedChannel(claim)
-      const request = this.#replicas.adjustTtl(claim)
-      const fenceTtlMs = claim.fence ? retention.uncoveredTtlMs : retention.ttlMs
-      const build = (recovery?: string) =>
-        scriptsFor(claim.shape).acquire(keys, request, {
-          fenceTtlMs,
-          notAfterMs,
-          channel,
-          recovery,
-        })
-      const call = this.#withRecovery(claim, build, lost && (() => lost))
-      let result: ScriptResult
-      try {
-        result = await this.#requests.grant('acquire', call, claim.name)
-      } catch (error) {
-        await retention.fallBack(error, keys)
-        keys = this.#keys(claim.name)
-        continue
-      }
+      const result = await this.#dispatcher.run(call)
       const { replicas, server } = result
+      const { sentAt, channel } = call
       const reply = expandAcquireReply(result.reply, request.ttlMs)
       // After a redirection, the times in the reply are from another server's clock.
-      serverClock = this.#clocks.of(server)
+      const serverClock = this.#clocks.of(server)
       if (reply[0] === 'history') {
         await this.#repeatHandshake('acquire', claim.name, server, retries)
         retries += 1
-        serverClock = this.#clockOf(claim.name)
       } else if (reply[0] === 'shape') {
         const found = parseShape(reply[1])
         if (swept) throw new ShapeError(claim.name, claim.shape, found)
@@ -310,6 +296,50 @@ export class RedisEngine implements Engine {
         return status
       }
     }
+  }
+
+  #acquireCall(claim: Claim, request: Claim, lost: HeldLease | undefined): SentCall<string> {
+    const call: SentCall<string> = {
+      operation: 'acquire',
+      lock: claim.name,
+      needsReplicas: !this.#trustsGrants,
+      sentAt: 0,
+      channel: '',
+      states: undefined,
+      prepare: () =>
+        this.#ensureHandshake('acquire', claim)?.then(() => this.#ensureClock(claim.name)) ??
+        this.#ensureClock(claim.name),
+      build: (keys, sentAt) => {
+        if (!lost && claim.isOver?.()) {
+          throw transientError('acquire', claim.name, 'none', 'the call ended before it was sent')
+        }
+        const retention = this.#retention
+        const fenceTtlMs = claim.fence ? retention.uncoveredTtlMs : retention.ttlMs
+        const notAfterMs = this.#clockOf(claim.name).serverMs(
+          this.#settings.commandTimeoutMs,
+          sentAt,
+        )
+        const channel = this.#storedChannel(claim)
+        const build = (recovery?: string) =>
+          scriptsFor(claim.shape).acquire(keys, request, {
+            fenceTtlMs,
+            notAfterMs,
+            channel,
+            recovery,
+          })
+        const checked = this.#withRecovery(claim, build, lost && (() => lost))
+        call.sentAt = sentAt
+        call.channel = channel
+        call.states = checked.states
+        return checked
+      },
+    }
+    return call
+  }
+
+  /** Returns a promise if the server's clock, which an acquire's deadline needs, is unknown. */
+  #ensureClock(lock: string): Promise<void> | undefined {
+    return this.#clockOf(lock).known ? undefined : this.#syncClock('acquire', lock)
   }
 
   /** A long lease that replicas did not confirm must not keep its lock, or its minimum hold. */
@@ -405,12 +435,9 @@ export class RedisEngine implements Engine {
    */
   #groupOf(entry: QueueEntry): string {
     const { name, shape } = entry
-    const { keyPrefix, topology } = this.#transport
-    const key = keyPrefix + this.#settings.prefix + name
-    const slot = topology === 'cluster' ? slotOfKey(key) : 0
     const state = this.#protection && this.#handshakes.stateOf(this.#serverOf(name))
     const recovery = state ? `${pauseEndFor(state, spanOf(entry))} ${isLong(entry)}` : ''
-    return `${slot} ${shape.kind === 'mutex'} ${recovery}`
+    return `${this.#keyGroups.of(name)} ${shape.kind === 'mutex'} ${recovery}`
   }
 
   async #renew(
@@ -502,40 +529,50 @@ export class RedisEngine implements Engine {
     lease?: HeldLease,
     retries = 0,
   ): Promise<boolean> {
-    const handshake = this.#ensureHandshake('release', entry)
-    if (handshake !== undefined) await handshake
-    const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#storedChannel(entry)
-    const { clock } = this.#settings
-    const fenceTtlMs = this.#retention.ttlMs
-    const keys = this.#keys(entry.name)
-    const sentAt = clock.now()
-    const build = (recovery?: string) =>
-      scriptsFor(entry.shape).release(keys, entry, {
-        fenceTtlMs,
-        force,
-        channel,
-        recovery,
-      })
-    const call = this.#withRecovery(entry, build, (state) =>
-      // Describing the lease disables the fast handoff, so do it only if it may be lost.
-      lease?.replicationId === state?.replicationId ? undefined : lease,
-    )
+    const call = this.#releaseCall(entry, force, lease)
     try {
-      const result = await this.#requests.run('release', call, entry.name)
-      const { reply, server } = result
+      const { reply, server } = await this.#dispatcher.run(call)
       if (reply[0] === 'history') {
         await this.#repeatHandshake('release', entry.name, server, retries)
         return await this.#release(entry, force, lease, retries + 1)
       }
-      if (reply.length > 1) this.#clocks.of(server).record(sentAt, Number(reply[1]))
+      if (reply.length > 1) this.#clocks.of(server).record(call.sentAt, Number(reply[1]))
       if (reply.length > 2) deliver(this.#mailboxes, asText(reply[2]), this.#trustsGrants)
       return reply[0] === 1
     } catch (error) {
       // The lost reply may have carried a grant for a waiter in this process.
-      if (channel !== undefined) this.#mailboxes.wakeLock(entry.name)
-      await this.#retention.fallBack(error, keys)
-      return await this.#release(entry, force, lease, retries)
+      if (call.channel !== undefined) this.#mailboxes.wakeLock(entry.name)
+      throw error
     }
+  }
+
+  #releaseCall(
+    entry: QueueEntry,
+    force: boolean,
+    lease: HeldLease | undefined,
+  ): SentCall<string | undefined> {
+    const call: SentCall<string | undefined> = {
+      operation: 'release',
+      lock: entry.name,
+      needsReplicas: false,
+      sentAt: 0,
+      channel: undefined,
+      states: undefined,
+      prepare: () => this.#ensureHandshake('release', entry),
+      build: (keys, sentAt) => {
+        const channel = this.#mailboxes.trackedCount === 0 ? undefined : this.#storedChannel(entry)
+        const fenceTtlMs = this.#retention.ttlMs
+        const build = (recovery?: string) =>
+          scriptsFor(entry.shape).release(keys, entry, { fenceTtlMs, force, channel, recovery })
+        call.sentAt = sentAt
+        call.channel = channel
+        return this.#withRecovery(entry, build, (state) =>
+          // Describing the lease disables the fast handoff, so do it only if it may be lost.
+          lease?.replicationId === state?.replicationId ? undefined : lease,
+        )
+      },
+    }
+    return call
   }
 
   async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {

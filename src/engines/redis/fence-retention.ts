@@ -1,14 +1,12 @@
 import { EngineError } from '../../core/contract/errors.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { isKeyDenied } from './acl-errors.ts'
+import { isCrossShard } from './batching/key-groups.ts'
 import { RedisFailure, type Transport } from './clients/base/transport.ts'
 import { clockMarkKey, createKeyCache, type LockKeys } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 
 const DAY_MS = 86_400_000
-
-/** How clustered services and proxies refuse a script whose keys are on different shards. */
-const CROSS_SHARD = /CROSSSLOT|same (hash )?(slot|shard|node|server)|cross[- ](slot|shard)/i
 
 /**
  * Decides how long fence keys outlive their locks, and which clock mark covers them afterwards. See
@@ -48,7 +46,7 @@ export class FenceRetention {
   async fallBack(error: unknown, { mark }: LockKeys): Promise<void> {
     const failure = error instanceof EngineError ? error.cause : undefined
     if (mark === undefined || !(failure instanceof RedisFailure)) throw error
-    if (CROSS_SHARD.test(failure.message)) this.#dropMark()
+    if (isCrossShard(failure)) this.#dropMark()
     else if (isKeyDenied(failure)) await (this.#permissionCheck ??= this.#checkPermission(mark))
     else throw error
     if (this.#usesMark) throw error

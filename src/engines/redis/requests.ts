@@ -6,6 +6,7 @@ import { engineError } from './errors.ts'
 import { FirstConnection } from './first-connection.ts'
 import type { RedisSettings } from './options.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
+import { ScriptCache } from './script-cache.ts'
 import type { ScriptCall } from './script-calls.ts'
 
 /** A script's reply, and the server that ran it. */
@@ -25,6 +26,7 @@ type PortCommand = Parameters<Transport['command']>
 /** Sends the engine's scripts and commands, and converts failures to `EngineError`. */
 export class Requests {
   readonly firstConnection: FirstConnection
+  readonly scripts: ScriptCache
   readonly #transport: Transport
   readonly #replicas: ReplicaWrites | undefined
   readonly #commandTimeoutMs: number
@@ -33,6 +35,7 @@ export class Requests {
 
   constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
     this.firstConnection = new FirstConnection(settings)
+    this.scripts = new ScriptCache(transport)
     this.#transport = transport
     this.#replicas = replicas
     this.#commandTimeoutMs = settings.commandTimeoutMs
@@ -141,56 +144,27 @@ export class Requests {
           }
         : options
     const { sha1, source } = script
-    for (let attempt = 1; ; attempt++) {
+    for (let attempt = 1, sendsSource = false; ; attempt++) {
       try {
-        const reply = await command('evalsha', buildArgs(sha1), routing(sha1))
+        const text = sendsSource ? source : sha1
+        const pending = command(sendsSource ? 'eval' : 'evalsha', buildArgs(text), routing(text))
+        if (sendsSource) this.scripts.trackLoad(script, key, pending)
+        const reply = toArray(await pending)
         this.firstConnection.hasReplied = true
-        return { reply: toArray(reply), server }
+        this.scripts.add(script, server)
+        return { reply, server }
       } catch (error) {
-        try {
-          if (!isNoScript(error)) throw error
-          this.firstConnection.hasReplied = true
-          const loads = scriptLoadsOf(this.#transport)
-          const loadKey = `${sha1} ${this.#transport.serverOf(key)}`
-          const loading = loads.get(loadKey)
-          if (loading === undefined || attempt === MAX_EVALSHA_ATTEMPTS) {
-            const reply = command('eval', buildArgs(source), routing(source))
-            trackLoad(loads, loadKey, reply)
-            return { reply: toArray(await reply), server }
-          }
-          await loading
-        } catch (failure) {
-          const cause = withAclHint(failure, script, keys)
+        if (sendsSource || !isNoScript(error)) {
+          const cause = withAclHint(error, script, keys)
           throw this.firstConnection.observe(engineError(operation, cause, lock))
         }
+        this.firstConnection.hasReplied = true
+        this.scripts.forget()
+        // Resend without waiting for the load, so that requests keep their order.
+        sendsSource = attempt === MAX_EVALSHA_ATTEMPTS || !this.scripts.isLoading(script, key)
       }
     }
   }
-}
-
-/** EVAL commands in flight, by script and server. */
-type ScriptLoads = Map<string, Promise<void>>
-
-const scriptLoads = new WeakMap<object, ScriptLoads>()
-
-/**
- * After a restart or failover, every call gets NOSCRIPT, and thousands sending the source at once
- * would time out. So one call sends it, and the others on the same connections wait.
- */
-function scriptLoadsOf(transport: Transport): ScriptLoads {
-  const connections = transport.connections ?? transport
-  const loads: ScriptLoads = scriptLoads.get(connections) ?? new Map()
-  scriptLoads.set(connections, loads)
-  return loads
-}
-
-function trackLoad(loads: ScriptLoads, loadKey: string, reply: Promise<unknown>): void {
-  const settled = reply
-    .catch(() => undefined)
-    .then(() => {
-      if (loads.get(loadKey) === settled) loads.delete(loadKey)
-    })
-  loads.set(loadKey, settled)
 }
 
 /** The script is not cached: first use, restart, failover or SCRIPT FLUSH. */
@@ -198,7 +172,7 @@ function isNoScript(error: unknown): boolean {
   return error instanceof RedisFailure && error.kind === 'noscript'
 }
 
-function toArray(reply: Reply): readonly Reply[] {
+export function toArray(reply: Reply): readonly Reply[] {
   return Array.isArray(reply) ? (reply as readonly Reply[]) : [reply]
 }
 

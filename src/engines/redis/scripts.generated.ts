@@ -516,6 +516,73 @@ return reclaim.fence
 end
 `
 
+const acquirePermitsLua = `mark_key = KEYS[8]
+local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
+local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
+local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
+local entry = parse_entry(table.concat(record, ' '))
+if replid_changed(ARGV[16]) then return { 'history' } end
+if now > tonumber(ARGV[8]) then return { 'late', now_us } end
+local keys = keys_at(1, 7)
+local lock, conflict = load_lock(keys, shape, true)
+if not lock then return conflict end
+local function move_cooldown_aside()
+local name = '~' .. identity
+while redis.call('HEXISTS', keys.leases, name) == 1 do name = '~' .. name end
+redis.call('HSET', keys.leases, name, redis.call('HGET', keys.leases, identity))
+redis.call('ZADD', keys.holders, redis.call('ZSCORE', keys.holders, identity), name)
+redis.call('HDEL', keys.leases, identity)
+redis.call('ZREM', keys.holders, identity)
+end
+local function try_acquire()
+if paused_until > 0 or lock.head then return nil end
+if lock.taken + entry.permits > entry.capacity then return nil end
+local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
+local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, tonumber(ARGV[13]))
+if not fence then return nil, failure end
+add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
+return fence
+end
+local function acquire()
+local lease = find_lease(lock, identity)
+if lease and lease.expires_at > now then
+local remaining = extend(lock, identity, lease, ttl, fence_ttl, 0)
+admit(lock, fence_ttl)
+return lease.fence, remaining
+end
+if reclaim then return reclaim_permits(lock, identity, entry, ttl, fence_ttl), ttl end
+if lease then move_cooldown_aside() end
+local has_position = ARGV[10] ~= '' or redis.call('ZSCORE', keys.queue, identity)
+if not has_position then
+admit(lock, fence_ttl)
+local fence, failure = try_acquire()
+if fence or failure then return fence, failure or ttl end
+end
+if wait or has_position then enqueue(keys, identity, ARGV[10], table.concat(record, ' ')) end
+if wait then keep_alive(keys, identity, ARGV[4]) end
+local fence = has_position and admit(lock, fence_ttl, identity, ttl)
+if not fence and not wait then
+dequeue(keys, identity)
+admit(lock, fence_ttl)
+end
+return fence, ttl
+end
+local fence, remaining = acquire()
+if not fence and type(remaining) == 'table' then return remaining end
+save_lock(lock)
+if fence then return { 'held', fence, remaining, now_us } end
+if lock.has_more_expired and not wait then return { 'again', now_us } end
+local holder = redis.call('ZRANGE', keys.holders, 0, 0)[1] or ''
+local holder_lease = holder ~= '' and find_lease(lock, holder)
+if holder_lease and holder_lease.expires_at <= now then holder = '~' .. holder end
+local holder_info = holder_lease and holder_lease.owner_info or ''
+local pause = pause_ms(lock.taken + entry.permits <= entry.capacity)
+if not wait then return { 'absent', now_us, holder, 1, holder_info, pause } end
+local ahead, ticket = rank(keys, identity)
+local poll_ms = (ahead or 0) == 0 and next_poll_ms(lock) or IDLE_POLL_MS
+return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info, pause }
+`
+
 const advanceMarkLua = `local function advance_mark(key, time_text)
 local last
 if redis.REDIS_VERSION_NUM then
@@ -530,6 +597,76 @@ if last < time_text then return true end
 local lead_ms = math.max(0, ((tonumber(last) or 0) - time_text) / 1000)
 redis.pcall('SET', key, last, 'PX', string.format('%.0f', 86400000 + lead_ms))
 return false
+end
+`
+
+const freeMutexLua = `local function is_plain_claim(args)
+if not args[10] or args[9] ~= '0' then return not args[9] end
+local info = redis.pcall('INFO', 'replication')
+return type(info) == 'string' and string.find(info, 'master_replid:' .. args[10], 1, true)
+end
+local function grant_free(lock_key, fence_key, args, fence, granted_at)
+local record = fence .. ' ' .. args[1] .. ' ' .. granted_at .. ' 0 ' .. args[6]
+local last
+if redis.REDIS_VERSION_NUM then
+last = redis.pcall('SET', fence_key, record, 'PX', args[5], 'GET')
+else
+last = redis.call('GET', fence_key)
+redis.call('SET', fence_key, record, 'PX', args[5])
+end
+if last and last.err then return last end
+if not last or string.find(last, ' ', 1, true) == #fence + 1 and last < fence then
+redis.call('SET', lock_key, args[1], 'PX', args[4])
+return true
+end
+redis.call('SET', fence_key, last, 'PX', args[5])
+return false
+end
+`
+
+const acquireLua = `if now > tonumber(ARGV[2]) then return { 'late', now_us } end
+local now_text = time[1] .. string.sub('00000' .. time[2], -6)
+local min_text = ARGV[8] or ''
+local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
+local is_plain = is_plain_claim(ARGV)
+if is_free and is_plain and #min_text <= #now_text
+and (not KEYS[6] or advance_mark(KEYS[6], now_text))
+then
+local fence = now_text
+if #min_text == #fence and min_text > fence then fence = min_text end
+local granted = grant_free(KEYS[1], KEYS[2], ARGV, fence, string.sub(now_text, 1, -4))
+if granted == true then
+return fence == min_text and { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } or now_us
+end
+if granted then return granted end
+end
+local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
+if grant_ttl and not is_free and is_plain then
+local holder, holder_info =
+string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
+local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
+local all_alive = not last
+or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
+if holder and holder ~= ARGV[1] and redis.pcall('GET', KEYS[1]) == holder
+and all_alive and (not last or tonumber(last) < now_us)
+and redis.call('ZADD', KEYS[3], 'NX', now_text, ARGV[1]) == 1
+then
+local delay, owner_info = string.match(ARGV[6], '^(%d+)( .*)$')
+entry = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. entry .. owner_info
+redis.call('HSET', KEYS[5], ARGV[1], entry)
+redis.call('ZADD', KEYS[4], now + wait_ttl, ARGV[1])
+local quarter = 60000 * 250
+if not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
+for i = 3, 5 do redis.call('PEXPIRE', KEYS[i], '60000') end
+end
+if last then
+local ahead = redis.call('ZRANK', KEYS[3], ARGV[1])
+return { 'waiting', ahead, 60000, now_us, now_us, holder, 1, holder_info }
+end
+local remaining = redis.call('PTTL', KEYS[1])
+return { 'waiting', 0, remaining < 0 and 250 or remaining + 1,
+now_us, now_us, holder, 1, holder_info }
+end
 end
 `
 
@@ -653,176 +790,7 @@ return after_pause(ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POL
 end
 `
 
-const checkFenceLua = `local seen = redis.call('GET', KEYS[1])
-local later = seen and tonumber(seen) > tonumber(ARGV[1]) and seen
-if not later then
-if ARGV[2] == '0' then
-redis.call('SET', KEYS[1], ARGV[1])
-else
-redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
-end
-end
-`
-
-const renewAllLua = `local function renew_all(key_count, arg_count, renew)
-if #KEYS % key_count == 1 then mark_key = KEYS[#KEYS] end
-local reply = { now_us }
-for i = 1, #KEYS / key_count do
-local offset = arg_count * (i - 1) + 3
-local ok, status = pcall(renew, offset, keys_at(i, key_count))
-if not ok then
-local message = type(status) == 'table' and status.err or tostring(status)
-for _, code in ipairs({ 'READONLY', 'MISCONF', 'NOREPLICAS', 'MASTERDOWN', 'NOPERM' }) do
-if string.find(message, code, 1, true) then error(status) end
-end
-status = { 'unknown', message }
-end
-reply[i + 1] = status
-end
-return reply
-end
-`
-
-/** Acquires permits, or queues for them. */
-export const acquirePermits: Script = {
-  name: 'acquire-permits',
-  sha1: 'a167bd67857929cd996dd19c59dc603680835e9f',
-  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
-  args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
-  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}mark_key = KEYS[8]
-local identity, owner_info, shape = ARGV[1], ARGV[12], ARGV[14]
-local ttl, fence_ttl, wait = tonumber(ARGV[2]), tonumber(ARGV[7]), ARGV[9] == '1'
-local record = { shape, ARGV[15], ARGV[3], ARGV[5], ARGV[6], ARGV[11], owner_info }
-local entry = parse_entry(table.concat(record, ' '))
-if replid_changed(ARGV[16]) then return { 'history' } end
-if now > tonumber(ARGV[8]) then return { 'late', now_us } end
-local keys = keys_at(1, 7)
-local lock, conflict = load_lock(keys, shape, true)
-if not lock then return conflict end
-local function move_cooldown_aside()
-local name = '~' .. identity
-while redis.call('HEXISTS', keys.leases, name) == 1 do name = '~' .. name end
-redis.call('HSET', keys.leases, name, redis.call('HGET', keys.leases, identity))
-redis.call('ZADD', keys.holders, redis.call('ZSCORE', keys.holders, identity), name)
-redis.call('HDEL', keys.leases, identity)
-redis.call('ZREM', keys.holders, identity)
-end
-local function try_acquire()
-if paused_until > 0 or lock.head then return nil end
-if lock.taken + entry.permits > entry.capacity then return nil end
-local key_ttl = lock_ttl(ttl, entry.delay, entry.min_hold)
-local fence, failure = issue_fences(lock, 1, key_ttl, fence_ttl, tonumber(ARGV[13]))
-if not fence then return nil, failure end
-add_holders(lock, { { identity = identity, entry = entry, fence = fence, ttl = ttl } })
-return fence
-end
-local function acquire()
-local lease = find_lease(lock, identity)
-if lease and lease.expires_at > now then
-local remaining = extend(lock, identity, lease, ttl, fence_ttl, 0)
-admit(lock, fence_ttl)
-return lease.fence, remaining
-end
-if reclaim then return reclaim_permits(lock, identity, entry, ttl, fence_ttl), ttl end
-if lease then move_cooldown_aside() end
-local has_position = ARGV[10] ~= '' or redis.call('ZSCORE', keys.queue, identity)
-if not has_position then
-admit(lock, fence_ttl)
-local fence, failure = try_acquire()
-if fence or failure then return fence, failure or ttl end
-end
-if wait or has_position then enqueue(keys, identity, ARGV[10], table.concat(record, ' ')) end
-if wait then keep_alive(keys, identity, ARGV[4]) end
-local fence = has_position and admit(lock, fence_ttl, identity, ttl)
-if not fence and not wait then
-dequeue(keys, identity)
-admit(lock, fence_ttl)
-end
-return fence, ttl
-end
-local fence, remaining = acquire()
-if not fence and type(remaining) == 'table' then return remaining end
-save_lock(lock)
-if fence then return { 'held', fence, remaining, now_us } end
-if lock.has_more_expired and not wait then return { 'again', now_us } end
-local holder = redis.call('ZRANGE', keys.holders, 0, 0)[1] or ''
-local holder_lease = holder ~= '' and find_lease(lock, holder)
-if holder_lease and holder_lease.expires_at <= now then holder = '~' .. holder end
-local holder_info = holder_lease and holder_lease.owner_info or ''
-local pause = pause_ms(lock.taken + entry.permits <= entry.capacity)
-if not wait then return { 'absent', now_us, holder, 1, holder_info, pause } end
-local ahead, ticket = rank(keys, identity)
-local poll_ms = (ahead or 0) == 0 and next_poll_ms(lock) or IDLE_POLL_MS
-return { 'waiting', ahead or 0, poll_ms, now_us, ticket or '0', holder, 1, holder_info, pause }
-`,
-}
-
-/** Acquires a mutex, or queues for it. */
-export const acquire: Script = {
-  name: 'acquire',
-  sha1: '554f17f6e9489c0d398cd9a8d3774f133b3f10b9',
-  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
-  args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
-  source: `${nowLua}${advanceMarkLua}if now > tonumber(ARGV[2]) then return { 'late', now_us } end
-local now_text = time[1] .. string.sub('00000' .. time[2], -6)
-local min_text = ARGV[8] or ''
-local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
-local is_plain = not ARGV[9]
-if ARGV[10] and ARGV[9] == '0' then
-local info = redis.pcall('INFO', 'replication')
-is_plain = type(info) == 'string' and string.find(info, 'master_replid:' .. ARGV[10], 1, true)
-end
-if is_free and is_plain and #min_text <= #now_text
-and (not KEYS[6] or advance_mark(KEYS[6], now_text))
-then
-local fence = now_text
-if #min_text == #fence and min_text > fence then fence = min_text end
-local granted_at = string.sub(now_text, 1, -4)
-local record = fence .. ' ' .. ARGV[1] .. ' ' .. granted_at .. ' 0 ' .. ARGV[6]
-local last
-if redis.REDIS_VERSION_NUM then
-last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
-else
-last = redis.call('GET', KEYS[2])
-redis.call('SET', KEYS[2], record, 'PX', ARGV[5])
-end
-if last and last.err then return last end
-if not last or string.find(last, ' ', 1, true) == #fence + 1 and last < fence then
-redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[4])
-if fence == min_text then return { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } end
-return now_us
-end
-redis.call('SET', KEYS[2], last, 'PX', ARGV[5])
-end
-local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
-if grant_ttl and not is_free and is_plain then
-local holder, holder_info =
-string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
-local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
-local all_alive = not last
-or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
-if holder and holder ~= ARGV[1] and redis.pcall('GET', KEYS[1]) == holder
-and all_alive and (not last or tonumber(last) < now_us)
-and redis.call('ZADD', KEYS[3], 'NX', now_text, ARGV[1]) == 1
-then
-local delay, owner_info = string.match(ARGV[6], '^(%d+)( .*)$')
-entry = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. entry .. owner_info
-redis.call('HSET', KEYS[5], ARGV[1], entry)
-redis.call('ZADD', KEYS[4], now + wait_ttl, ARGV[1])
-local quarter = 60000 * 250
-if not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
-for i = 3, 5 do redis.call('PEXPIRE', KEYS[i], '60000') end
-end
-if last then
-local ahead = redis.call('ZRANK', KEYS[3], ARGV[1])
-return { 'waiting', ahead, 60000, now_us, now_us, holder, 1, holder_info }
-end
-local remaining = redis.call('PTTL', KEYS[1])
-return { 'waiting', 0, remaining < 0 and 250 or remaining + 1,
-now_us, now_us, holder, 1, holder_info }
-end
-end
-${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}mark_key = KEYS[6]
+const acquireLua2 = `mark_key = KEYS[6]
 if replid_changed(ARGV[10]) then return { 'history' } end
 local identity, ttl, fence_ttl = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
 local min_fence, min_hold = tonumber(min_text) or 0, tonumber(ARGV[9] or 0)
@@ -887,6 +855,355 @@ local ahead, own_ticket = rank(keys, identity)
 local poll_ms = (ahead or 0) == 0 and next_poll_ms(keys, grant) or IDLE_POLL_MS
 return { 'waiting', ahead or 0, poll_ms, now_us, own_ticket or '0',
 holder or '', ours, holder_info, pause }
+`
+
+const plainReleaseLua = `local function is_plain_release(args)
+return not args[4] or args[3] ~= '1' and args[4] == '0' and args[5] == '0'
+end
+`
+
+const releaseLua = `local identity = ARGV[1]
+local holder = redis.pcall('GET', KEYS[1])
+local dead_channel
+if holder == identity and is_plain_release(ARGV) then
+if redis.call('EXISTS', KEYS[3]) == 0 then
+redis.call('DEL', KEYS[1])
+return 1
+end
+`
+
+const releaseLua2 = `local function fast_handoff()
+local info = ARGV[7] and redis.call('INFO', 'replication')
+if info and not string.find(info, 'master_replid:' .. ARGV[7], 1, true) then return nil end
+local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
+local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
+'^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
+if not ttl then return nil end
+local time = redis.call('TIME')
+local now_us = time[1] * 1000000 + time[2]
+local fence = time[1] .. string.sub('00000' .. time[2], -6)
+local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
+if alive_until * 1000 <= now_us then return nil end
+local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
+if channel ~= ARGV[3] then
+local listeners = string.sub(channel, -1) ~= '?' and redis.pcall(command, channel, '')
+if listeners == 0 then dead_channel = channel end
+if dead_channel or type(listeners) ~= 'number' then return nil end
+end
+if second and #ttl < 5 then
+local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
+if tonumber(ttl) < (until_ms * 1000 - now_us) / 3000 then return nil end
+end
+local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
+local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
+if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
+if KEYS[6] and not advance_mark(KEYS[6], fence) then return nil end
+local last
+if redis.REDIS_VERSION_NUM then
+last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
+else
+last = redis.call('GET', KEYS[2])
+redis.call('SET', KEYS[2], fence .. grant, 'PX', fence_ttl)
+end
+if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
+if KEYS[6] then fence_ttl = math.max(tonumber(fence_ttl), 86400000) end
+if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
+return nil
+end
+redis.call('SET', KEYS[1], head, 'PX', ttl)
+if second then
+redis.call('HDEL', KEYS[5], head)
+redis.call('ZREM', KEYS[4], head)
+redis.call('ZREM', KEYS[3], head)
+else
+redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
+end
+local message = head .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. alive_until
+if channel == ARGV[3] then return now_us, message end
+redis.pcall(command, channel, message)
+return now_us
+end
+local ok, now_us, message = pcall(fast_handoff)
+if ok and now_us then return { 1, now_us, message } end
+end
+`
+
+const releaseLua3 = `mark_key = KEYS[6]
+if replid_changed(ARGV[7]) then return { 'history' } end
+local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV[2])
+local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
+local no_cooldown = force or min_hold == 0 and (ARGV[5] or '0') == '0'
+local function start_cooldown(cooldown_ms)
+redis.call('PEXPIRE', keys.lock, cooldown_ms)
+redis.pcall('SET', keys.lock, '~' .. identity, 'PX', cooldown_ms)
+wake_head(keys)
+return { 1, now_us }
+end
+local function revoke_fence()
+local fence, suffix = string.match(redis.call('GET', keys.fence) or '', '^(%d+)(.*)$')
+if not fence then return end
+redis.pcall('SET', keys.fence, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL')
+end
+local function release_and_advance()
+redis.call('DEL', keys.lock)
+if force then revoke_fence() end
+advance(keys, fence_ttl, nil, nil, dead_channel)
+return { 1, now_us }
+end
+if holder == identity then
+if no_cooldown then return release_and_advance() end
+local value, grant = read_lock(keys)
+if value ~= identity then
+if not value then advance(keys, fence_ttl) end
+return { 0, now_us }
+end
+local cooldown_ms = grant and grant.granted_at + min_hold - now or 0
+if cooldown_ms > 0 then return start_cooldown(cooldown_ms) end
+return release_and_advance()
+end
+if force then
+local value, grant = read_lock(keys)
+local in_cooldown = grant and value == '~' .. grant.identity
+local fence = tonumber(ARGV[6] or 0)
+local matches_fence = in_cooldown and identity == '' and (fence == 0 or fence == grant.fence)
+if in_cooldown and (matches_fence or identity == grant.identity) then
+dequeue(keys, identity)
+return release_and_advance()
+end
+holder = value
+end
+sweep(keys)
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+local found = dequeue(keys, identity) or reclaim and is_latest_grant(keys, read_lock(keys))
+if not holder then
+advance(keys, fence_ttl)
+elseif head == identity then
+wake_head(keys)
+end
+return { found and 1 or 0, now_us }
+`
+
+const releasePermitsLua = `mark_key = KEYS[8]
+if replid_changed(ARGV[7]) then return { 'history' } end
+local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+local force = ARGV[4] == '1'
+local keys = keys_at(1, 7)
+local REVOCATION_MARGIN_MS = 60000
+local MAX_REVOKED_BYTES = 3100
+local function revoke(lock, name)
+local last, revoked = read_fence(lock)
+local until_ms = (redis.call('ZSCORE', keys.holders, name) or now) + REVOCATION_MARGIN_MS
+local lease = find_lease(lock, name)
+remove_holders(lock, { name })
+if last == 0 or not lease then return end
+revoked = revoked .. string.format('!%.0f:%.0f', lease.fence, until_ms)
+revoked = string.match(string.sub(revoked, -MAX_REVOKED_BYTES), '!.*')
+redis.pcall('SET', keys.fence, string.format('%.0f', last + 1) .. revoked, 'KEEPTTL')
+end
+local function clear_own_cooldowns(lock)
+local name, cleared = find_lease(lock, identity) and identity or '~' .. identity, false
+while redis.call('HEXISTS', keys.leases, name) == 1 do
+revoke(lock, name)
+name, cleared = '~' .. name, true
+end
+return cleared
+end
+local function clear_all_cooldowns(lock, fence)
+local cleared = false
+for _, name in ipairs(redis.call('ZRANGE', keys.holders, 0, -1)) do
+local lease = find_lease(lock, name)
+local in_cooldown = lease.expires_at <= now or string.sub(name, 1, 1) == '~'
+if in_cooldown and (fence == 0 or fence == lease.fence) then
+revoke(lock, name)
+cleared = true
+end
+end
+return cleared
+end
+sweep(keys)
+local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
+local found = dequeue(keys, identity)
+local lock = load_lock(keys, ARGV[5])
+if not lock then return { found and 1 or 0, now_us } end
+local lease, in_cooldown = find_lease(lock, identity), false
+if lease and lease.expires_at > now then
+found = true
+local cooldown_ms = force and 0 or lease.granted_at + min_hold - now
+in_cooldown = cooldown_ms > 0
+if in_cooldown then
+lease.expires_at = 0
+redis.call('ZADD', keys.holders, now + cooldown_ms, identity)
+redis.call('HSET', keys.leases, identity, format_lease(lease))
+lock.changed = true
+elseif force then
+revoke(lock, identity)
+else
+remove_holders(lock, { identity })
+end
+end
+if ARGV[7] and not lease then
+local permits, capacity = tonumber(ARGV[8]), tonumber(string.match(ARGV[5], '%d+$'))
+found = resolve_lost_lease(lock, identity, permits == capacity) or found
+end
+if force then
+local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
+or identity ~= '' and clear_own_cooldowns(lock)
+found = found or cleared
+end
+admit(lock, fence_ttl)
+save_lock(lock)
+if lock.head and (head == identity or in_cooldown or paused_until > 0) then wake_head(keys) end
+return { found and 1 or 0, now_us }
+`
+
+const checkFenceLua = `local seen = redis.call('GET', KEYS[1])
+local later = seen and tonumber(seen) > tonumber(ARGV[1]) and seen
+if not later then
+if ARGV[2] == '0' then
+redis.call('SET', KEYS[1], ARGV[1])
+else
+redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
+end
+end
+`
+
+const renewAllLua = `local function renew_all(key_count, arg_count, renew)
+if #KEYS % key_count == 1 then mark_key = KEYS[#KEYS] end
+local reply = { now_us }
+for i = 1, #KEYS / key_count do
+local offset = arg_count * (i - 1) + 3
+local ok, status = pcall(renew, offset, keys_at(i, key_count))
+if not ok then
+local message = type(status) == 'table' and status.err or tostring(status)
+for _, code in ipairs({ 'READONLY', 'MISCONF', 'NOREPLICAS', 'MASTERDOWN', 'NOPERM' }) do
+if string.find(message, code, 1, true) then error(status) end
+end
+status = { 'unknown', message }
+end
+reply[i + 1] = status
+end
+return reply
+end
+`
+
+/** Acquires permits, or queues for them. */
+export const acquirePermits: Script = {
+  name: 'acquire-permits',
+  sha1: 'a167bd67857929cd996dd19c59dc603680835e9f',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
+  args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${acquirePermitsLua}`,
+}
+
+/** Acquires a mutex, or queues for it. */
+export const acquire: Script = {
+  name: 'acquire',
+  sha1: '4582f4b05de392bc5c4fecbdaa8b8009f9468ec0',
+  keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
+  args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
+  source: `${nowLua}${advanceMarkLua}${freeMutexLua}${acquireLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${acquireLua2}`,
+}
+
+/** Runs several acquires and releases in order, each as its own script would. */
+export const batch: Script = {
+  name: 'batch',
+  sha1: 'a99de718325af5f432c590f44a7cf289750a5d3e',
+  keys: ['keys...'],
+  args: ['plan', 'rest...'],
+  source: `local probe = redis.pcall('ZADD', KEYS[3], 'XX', '0', '')
+if type(probe) == 'table' and not string.find(probe.err, 'WRONGTYPE', 1, true) then return probe end
+local scripts = {}
+scripts['acquire'] = function(KEYS, ARGV)
+${nowLua}${advanceMarkLua}${freeMutexLua}${acquireLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${acquireLua2}end
+scripts['release'] = function(KEYS, ARGV)
+${plainReleaseLua}${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}end
+scripts['acquire-permits'] = function(KEYS, ARGV)
+${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${acquirePermitsLua}end
+scripts['release-permits'] = function(KEYS, ARGV)
+${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${releasePermitsLua}end
+${advanceMarkLua}${freeMutexLua}${plainReleaseLua}local KEYS, ARGV, pcall, byte = KEYS, ARGV, pcall, string.byte
+local plan = ARGV[1]
+local templates, code, at = {}, byte('0'), #plan + 2
+while ARGV[at] do
+local name, args, count = ARGV[at], { '' }, tonumber(ARGV[at + 2])
+for i = 2, count do args[i] = ARGV[at + 1 + i] end
+templates[code] = {
+script = scripts[name], key_count = tonumber(ARGV[at + 1]), args = args,
+acquires = name == 'acquire' and (args[8] or '0') == '0',
+releases = name == 'release' and is_plain_release(args),
+}
+code, at = code + 1, at + 2 + count
+end
+local required_absent, absent_count, seen, has_repeats, base = {}, 0, {}, false, 0
+for i = 1, #plan do
+local template, lock_key = templates[byte(plan, i)], KEYS[base + 1]
+if seen[lock_key] then has_repeats = true end
+seen[lock_key] = true
+if template.acquires then
+required_absent[absent_count + 1], required_absent[absent_count + 2] = lock_key, KEYS[base + 3]
+absent_count = absent_count + 2
+elseif template.releases then
+absent_count = absent_count + 1
+required_absent[absent_count] = KEYS[base + 3]
+end
+base = base + template.key_count
+end
+local mark_key = KEYS[base + 1]
+local is_uncontended = absent_count > 0 and not has_repeats
+and redis.pcall('EXISTS', unpack(required_absent)) == 0
+local now_us, now_text, granted_at, is_covered
+local function can_share_token(args)
+if not now_us then
+local time = redis.call('TIME')
+now_us = time[1] * 1000000 + time[2]
+now_text = time[1] .. string.sub('00000' .. time[2], -6)
+granted_at = string.sub(now_text, 1, -4)
+is_covered = not mark_key or advance_mark(mark_key, now_text)
+end
+local is_late = tonumber(granted_at) > tonumber(args[2])
+return is_covered and not is_late and is_plain_claim(args) or false
+end
+local keys, replies, released_keys, released_calls = {}, {}, {}, {}
+local function run(i, template)
+local args, lock_key = template.args, KEYS[base + 1]
+args[1] = ARGV[i + 1]
+if template.acquires then
+if is_uncontended or redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
+if template.shares_token == nil then template.shares_token = can_share_token(args) end
+local granted = template.shares_token
+and grant_free(lock_key, KEYS[base + 2], args, now_text, granted_at)
+if granted then return granted == true and now_us or granted end
+end
+elseif template.releases and is_uncontended and redis.pcall('GET', lock_key) == args[1] then
+local index = #released_keys + 1
+released_keys[index], released_calls[index] = lock_key, i
+return 1
+end
+local key_count = template.key_count
+for k = 1, key_count do keys[k] = KEYS[base + k] end
+keys[key_count + 1] = mark_key
+return template.script(keys, args)
+end
+local function as_error(failure, raised)
+return { 'error', type(failure) == 'table' and failure.err or tostring(failure), raised }
+end
+base = 0
+for i = 1, #plan do
+local template = templates[byte(plan, i)]
+local ok, reply = pcall(run, i, template)
+if not ok then
+reply = as_error(reply, 1)
+elseif type(reply) == 'table' and reply.err then
+reply = as_error(reply, 0)
+end
+replies[i] = reply
+base = base + template.key_count
+end
+local deleted = released_keys[1] and redis.pcall('DEL', unpack(released_keys))
+if type(deleted) == 'table' then
+for _, i in ipairs(released_calls) do replies[i] = as_error(deleted, 1) end
+end
+return replies
 `,
 }
 
@@ -1194,203 +1511,16 @@ export const releasePermits: Script = {
   sha1: '3c10fe9a9f039f20259cf106ad1b0e389d9969bc',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
   args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
-  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}mark_key = KEYS[8]
-if replid_changed(ARGV[7]) then return { 'history' } end
-local identity, min_hold, fence_ttl = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-local force = ARGV[4] == '1'
-local keys = keys_at(1, 7)
-local REVOCATION_MARGIN_MS = 60000
-local MAX_REVOKED_BYTES = 3100
-local function revoke(lock, name)
-local last, revoked = read_fence(lock)
-local until_ms = (redis.call('ZSCORE', keys.holders, name) or now) + REVOCATION_MARGIN_MS
-local lease = find_lease(lock, name)
-remove_holders(lock, { name })
-if last == 0 or not lease then return end
-revoked = revoked .. string.format('!%.0f:%.0f', lease.fence, until_ms)
-revoked = string.match(string.sub(revoked, -MAX_REVOKED_BYTES), '!.*')
-redis.pcall('SET', keys.fence, string.format('%.0f', last + 1) .. revoked, 'KEEPTTL')
-end
-local function clear_own_cooldowns(lock)
-local name, cleared = find_lease(lock, identity) and identity or '~' .. identity, false
-while redis.call('HEXISTS', keys.leases, name) == 1 do
-revoke(lock, name)
-name, cleared = '~' .. name, true
-end
-return cleared
-end
-local function clear_all_cooldowns(lock, fence)
-local cleared = false
-for _, name in ipairs(redis.call('ZRANGE', keys.holders, 0, -1)) do
-local lease = find_lease(lock, name)
-local in_cooldown = lease.expires_at <= now or string.sub(name, 1, 1) == '~'
-if in_cooldown and (fence == 0 or fence == lease.fence) then
-revoke(lock, name)
-cleared = true
-end
-end
-return cleared
-end
-sweep(keys)
-local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
-local found = dequeue(keys, identity)
-local lock = load_lock(keys, ARGV[5])
-if not lock then return { found and 1 or 0, now_us } end
-local lease, in_cooldown = find_lease(lock, identity), false
-if lease and lease.expires_at > now then
-found = true
-local cooldown_ms = force and 0 or lease.granted_at + min_hold - now
-in_cooldown = cooldown_ms > 0
-if in_cooldown then
-lease.expires_at = 0
-redis.call('ZADD', keys.holders, now + cooldown_ms, identity)
-redis.call('HSET', keys.leases, identity, format_lease(lease))
-lock.changed = true
-elseif force then
-revoke(lock, identity)
-else
-remove_holders(lock, { identity })
-end
-end
-if ARGV[7] and not lease then
-local permits, capacity = tonumber(ARGV[8]), tonumber(string.match(ARGV[5], '%d+$'))
-found = resolve_lost_lease(lock, identity, permits == capacity) or found
-end
-if force then
-local cleared = identity == '' and clear_all_cooldowns(lock, tonumber(ARGV[6]))
-or identity ~= '' and clear_own_cooldowns(lock)
-found = found or cleared
-end
-admit(lock, fence_ttl)
-save_lock(lock)
-if lock.head and (head == identity or in_cooldown or paused_until > 0) then wake_head(keys) end
-return { found and 1 or 0, now_us }
-`,
+  source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${releasePermitsLua}`,
 }
 
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: 'b0fc8151c6c5482590fdfa5130e3ad547c118ed7',
+  sha1: '78311be5f86a40da15dcf39f13365478668cd92e',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
-  source: `local identity = ARGV[1]
-local holder = redis.pcall('GET', KEYS[1])
-local dead_channel
-local is_plain = not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0'
-if holder == identity and is_plain then
-if redis.call('EXISTS', KEYS[3]) == 0 then
-redis.call('DEL', KEYS[1])
-return 1
-end
-${advanceMarkLua}local function fast_handoff()
-local info = ARGV[7] and redis.call('INFO', 'replication')
-if info and not string.find(info, 'master_replid:' .. ARGV[7], 1, true) then return nil end
-local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
-local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
-'^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
-if not ttl then return nil end
-local time = redis.call('TIME')
-local now_us = time[1] * 1000000 + time[2]
-local fence = time[1] .. string.sub('00000' .. time[2], -6)
-local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
-if alive_until * 1000 <= now_us then return nil end
-local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
-if channel ~= ARGV[3] then
-local listeners = string.sub(channel, -1) ~= '?' and redis.pcall(command, channel, '')
-if listeners == 0 then dead_channel = channel end
-if dead_channel or type(listeners) ~= 'number' then return nil end
-end
-if second and #ttl < 5 then
-local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
-if tonumber(ttl) < (until_ms * 1000 - now_us) / 3000 then return nil end
-end
-local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
-local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
-if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
-if KEYS[6] and not advance_mark(KEYS[6], fence) then return nil end
-local last
-if redis.REDIS_VERSION_NUM then
-last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
-else
-last = redis.call('GET', KEYS[2])
-redis.call('SET', KEYS[2], fence .. grant, 'PX', fence_ttl)
-end
-if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
-if KEYS[6] then fence_ttl = math.max(tonumber(fence_ttl), 86400000) end
-if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
-return nil
-end
-redis.call('SET', KEYS[1], head, 'PX', ttl)
-if second then
-redis.call('HDEL', KEYS[5], head)
-redis.call('ZREM', KEYS[4], head)
-redis.call('ZREM', KEYS[3], head)
-else
-redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
-end
-local message = head .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. alive_until
-if channel == ARGV[3] then return now_us, message end
-redis.pcall(command, channel, message)
-return now_us
-end
-local ok, now_us, message = pcall(fast_handoff)
-if ok and now_us then return { 1, now_us, message } end
-end
-${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}mark_key = KEYS[6]
-if replid_changed(ARGV[7]) then return { 'history' } end
-local keys, fence_ttl = keys_at(1, 5), tonumber(ARGV[2])
-local force, min_hold = ARGV[3] == '1', tonumber(ARGV[4] or 0)
-local no_cooldown = force or min_hold == 0 and (ARGV[5] or '0') == '0'
-local function start_cooldown(cooldown_ms)
-redis.call('PEXPIRE', keys.lock, cooldown_ms)
-redis.pcall('SET', keys.lock, '~' .. identity, 'PX', cooldown_ms)
-wake_head(keys)
-return { 1, now_us }
-end
-local function revoke_fence()
-local fence, suffix = string.match(redis.call('GET', keys.fence) or '', '^(%d+)(.*)$')
-if not fence then return end
-redis.pcall('SET', keys.fence, string.format('%.0f', fence + 1) .. suffix, 'KEEPTTL')
-end
-local function release_and_advance()
-redis.call('DEL', keys.lock)
-if force then revoke_fence() end
-advance(keys, fence_ttl, nil, nil, dead_channel)
-return { 1, now_us }
-end
-if holder == identity then
-if no_cooldown then return release_and_advance() end
-local value, grant = read_lock(keys)
-if value ~= identity then
-if not value then advance(keys, fence_ttl) end
-return { 0, now_us }
-end
-local cooldown_ms = grant and grant.granted_at + min_hold - now or 0
-if cooldown_ms > 0 then return start_cooldown(cooldown_ms) end
-return release_and_advance()
-end
-if force then
-local value, grant = read_lock(keys)
-local in_cooldown = grant and value == '~' .. grant.identity
-local fence = tonumber(ARGV[6] or 0)
-local matches_fence = in_cooldown and identity == '' and (fence == 0 or fence == grant.fence)
-if in_cooldown and (matches_fence or identity == grant.identity) then
-dequeue(keys, identity)
-return release_and_advance()
-end
-holder = value
-end
-sweep(keys)
-local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
-local found = dequeue(keys, identity) or reclaim and is_latest_grant(keys, read_lock(keys))
-if not holder then
-advance(keys, fence_ttl)
-elseif head == identity then
-wake_head(keys)
-end
-return { found and 1 or 0, now_us }
-`,
+  source: `${plainReleaseLua}${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}`,
 }
 
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */

@@ -27,10 +27,11 @@ const ODD: Shape = { kind: 'semaphore', capacity: 2 }
 /** Capacities of the places of one semaphore: mostly the same, as before and after a change. */
 const CAPACITIES = [3, 3, 3, 1, 2, 4]
 
-/** Histories of calls on locks of these kinds. */
+/** Histories of calls on locks of these kinds. With `concurrent`, some calls share a tick. */
 export function histories(
   kinds: readonly Kind[],
   shortMs: number,
+  concurrent = false,
 ): fc.Arbitrary<Iterable<Command>> {
   const shapes = SHAPES.filter(({ kind }) => kinds.includes(kind))
   const manner = fc.oneof(
@@ -72,6 +73,29 @@ export function histories(
         const shape = usual.kind === 'semaphore' ? { ...usual, capacity } : usual
         return new Arrive({ lock, shape, ...details })
       })
+  const together = (firstShape: number) => {
+    const once = fc.constant<Manner>('once')
+    const call = fc.oneof(
+      arrival(firstShape).map(({ details }) => new Arrive({ ...details, manner: 'once' })),
+      // Equal options share a template in a Redis batch, and take its fast paths.
+      arrival(firstShape).map(({ details }) => {
+        const ms = details.lives.ttlMs
+        const lives = { ttlMs: ms, waitTtlMs: ms, grantTtlMs: ms, minHoldMs: 0, lockDelayMs: 0 }
+        return new Arrive({ ...details, lives, manner: 'once' })
+      }),
+      fc
+        .record({ actor, wait: fc.boolean(), ticket: fc.boolean(), manner: once })
+        .map((details) => new Again(details)),
+      fc.record({ actor, manner: once, force }).map((details) => new Release(details)),
+    )
+    const calls = fc.oneof(
+      fc.array(call, { minLength: 3, maxLength: 4 }),
+      fc.array(call, { minLength: 3, maxLength: 24, size: 'max' }),
+    )
+    return fc
+      .tuple(fc.nat(PROCESSES - 1), calls)
+      .map(([process, commands]) => new Together(process, commands))
+  }
   return fc
     .nat(shapes.length - 1)
     .chain((firstShape) =>
@@ -79,6 +103,7 @@ export function histories(
         [
           arrival(firstShape),
           arrival(firstShape),
+          ...(concurrent ? [together(firstShape)] : []),
           fc
             .record({ actor, wait: fc.boolean(), ticket: fc.boolean(), manner })
             .map((details) => new Again(details)),
@@ -254,6 +279,57 @@ class Release implements Command {
   toString(): string {
     const { actor, manner, force } = this.details
     return `release #${actor}${force ? ' by force' : ''}, ${manner}`
+  }
+}
+
+/**
+ * One process makes several calls in one tick, which must have the results of calls made one after
+ * the other. Each call reaches the reference before its first await.
+ */
+class Together implements Command {
+  readonly process: number
+  readonly commands: readonly (Arrive | Again | Release)[]
+
+  constructor(process: number, commands: Together['commands']) {
+    this.process = process
+    this.commands = commands
+  }
+
+  check(): boolean {
+    return true
+  }
+
+  async run(reference: Reference, system: System): Promise<void> {
+    if (system.blurred) return
+    const { process } = this
+    // A conflict between kinds takes several requests, which later calls may overtake.
+    const hasOneKind = (lock: number, { kind }: Shape) =>
+      reference.actors.every((actor) => actor.lock !== lock || actor.place.shape.kind === kind)
+    // The core never has two claims of one identity in flight.
+    const known = reference.actors.length
+    const claimed = new Set<Actor>()
+    const start = async (command: Arrive | Again | Release): Promise<void> => {
+      if (command instanceof Arrive) {
+        if (!hasOneKind(command.details.lock, command.details.shape)) return
+        return await new Arrive({ ...command.details, process }).run(reference, system)
+      }
+      const own = reference.actors.filter(
+        (actor) =>
+          actor.process === process && !actor.left && hasOneKind(actor.lock, actor.place.shape),
+      )
+      if (own.length === 0) return
+      const actor = pick(own, command.details.actor)
+      if (command instanceof Release)
+        return await release(reference, system, actor, command.details)
+      if (actor.number >= known || claimed.has(actor)) return
+      claimed.add(actor)
+      await acquire(reference, system, actor, command.details)
+    }
+    await Promise.all(this.commands.map(start))
+  }
+
+  toString(): string {
+    return `p${this.process} together [${this.commands.join('; ')}]`
   }
 }
 

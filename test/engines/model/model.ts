@@ -23,6 +23,8 @@ export interface ModelOptions {
    * pauses are not compared any further, so that a slow machine never fails a test. Default: 300.
    */
   readonly shortMs?: number
+  /** Whether to include concurrent calls of one process, which must run in call order. */
+  readonly concurrent?: boolean
 }
 
 /** What came of a comparison. */
@@ -38,7 +40,7 @@ export interface ModelReport {
  * every call says. Throws with the shortest history that it can find to tell the two apart.
  */
 export async function engineModel(options: ModelOptions): Promise<ModelReport> {
-  const { name, start, kinds, runs, file, shortMs = 300 } = options
+  const { name, start, kinds, runs, file, shortMs = 300, concurrent } = options
   const given = process.env['HOLDFAST_SEED']
   const seed = given === undefined ? Math.floor(Math.random() * 2 ** 31) : Number(given)
   assert.ok(Number.isInteger(seed), `HOLDFAST_SEED is no whole number: ${given}`)
@@ -46,7 +48,7 @@ export async function engineModel(options: ModelOptions): Promise<ModelReport> {
   console.log(`model of ${name}: seed ${seed}, repeat with ${repeat}`)
   let steps = 0
   let blurred = 0
-  const property = fc.asyncProperty(histories(kinds, shortMs), async (commands) => {
+  const property = fc.asyncProperty(histories(kinds, shortMs, concurrent), async (commands) => {
     const world = await start()
     try {
       const system = await System.start(world, shortMs)

@@ -1,6 +1,13 @@
 import type { ContractEnvironment } from 'holdfast/testing'
-import type { Engine } from '../../../src/core/contract/engine.ts'
+import type { Engine, Waiting } from '../../../src/core/contract/engine.ts'
 import * as scripts from '../../../src/engines/redis/scripts.generated.ts'
+import {
+  acquire,
+  enqueue,
+  freshName,
+  queueEntry,
+  renew,
+} from '../../../src/testing/contract/steps.ts'
 import type { RunningServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import { redisWorld } from '../contract/redis-world.ts'
@@ -40,6 +47,21 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
 end
 `
 
+/** An engine's first waiter polls once it is subscribed, and so reports a later status. */
+async function subscribed(engine: Engine): Promise<Engine> {
+  const name = freshName()
+  const [holder, waiter] = [queueEntry(name), queueEntry(name)]
+  await acquire(engine, holder)
+  await enqueue(engine, waiter)
+  // A waiter without a subscription is told to poll soon.
+  await until(async () => ((await renew(engine, waiter)) as Waiting).lookMs > 1000, {
+    what: 'the subscription',
+  })
+  await engine.release(waiter)
+  await engine.release(holder)
+  return engine
+}
+
 /** A world whose processes serve one history after another. */
 export interface AgingWorld {
   /** The world of the next history, which throws at its end when that left more than fences. */
@@ -64,7 +86,7 @@ export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
         ...world,
         async engine() {
           const at = next++
-          engines[at] ??= await world.engine()
+          engines[at] ??= await subscribed(await world.engine())
           return engines[at]
         },
         async advance(ms) {

@@ -32,6 +32,7 @@ describeServers('the redis engine', (name) => {
         runs: RUNS,
         file: 'test/engines/model/redis.test.ts',
         shortMs: SHORT_MS,
+        concurrent: true,
       })
       await world.stop()
       console.log(`${name}: seed ${seed}, ${RUNS} histories, ${steps} steps compared`)

@@ -20,47 +20,27 @@
 -- `pause ms` is present only if a recovery pause prevents the grant.
 -- @include now
 -- @include advance-mark
+-- @include free-mutex
 
 -- The caller has timed out and would never release this grant.
 if now > tonumber(ARGV[2]) then return { 'late', now_us } end
 
--- Fast path for a free lock: an inlined `grant_to_caller`. It precedes the includes because every
--- run pays for the functions that it defines. Tokens stay strings, since formatting a number costs
--- as much as a redis.call; with 16 digits (until 2286) they compare correctly as text.
--- test/engines/model/redis.test.ts checks the fast and general paths against the memory engine.
+-- The fast paths precede the other includes, because every run pays for the functions it defines.
 local now_text = time[1] .. string.sub('00000' .. time[2], -6)
 -- A composite engine proposes a token so that all its nodes issue the same one.
 local min_text = ARGV[8] or ''
 local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
-local is_plain = not ARGV[9]
-if ARGV[10] and ARGV[9] == '0' then
-  -- Matches only if `recovery` is this server's replication ID, without a pause or a reclaim.
-  local info = redis.pcall('INFO', 'replication')
-  is_plain = type(info) == 'string' and string.find(info, 'master_replid:' .. ARGV[10], 1, true)
-end
+local is_plain = is_plain_claim(ARGV)
 if is_free and is_plain and #min_text <= #now_text
   and (not KEYS[6] or advance_mark(KEYS[6], now_text))
 then
   local fence = now_text
   if #min_text == #fence and min_text > fence then fence = min_text end
-  local granted_at = string.sub(now_text, 1, -4)
-  local record = fence .. ' ' .. ARGV[1] .. ' ' .. granted_at .. ' 0 ' .. ARGV[6]
-  -- On OOM, this fails before the lock changes.
-  local last
-  if redis.REDIS_VERSION_NUM then
-    last = redis.pcall('SET', KEYS[2], record, 'PX', ARGV[5], 'GET')
-  else
-    last = redis.call('GET', KEYS[2])
-    redis.call('SET', KEYS[2], record, 'PX', ARGV[5])
+  local granted = grant_free(KEYS[1], KEYS[2], ARGV, fence, string.sub(now_text, 1, -4))
+  if granted == true then
+    return fence == min_text and { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } or now_us
   end
-  if last and last.err then return last end
-  if not last or string.find(last, ' ', 1, true) == #fence + 1 and last < fence then
-    redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[4])
-    if fence == min_text then return { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } end
-    return now_us
-  end
-  -- The clock went backwards or the token was raised. Undo, and use the general path.
-  redis.call('SET', KEYS[2], last, 'PX', ARGV[5])
+  if granted then return granted end
 end
 
 -- Fast path for a new waiter behind a lease without a cooldown: inlined `enqueue` and `keep_alive`.

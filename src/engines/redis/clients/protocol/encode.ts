@@ -13,11 +13,18 @@ export function encodeCommand(name: string, args: CommandArguments): string {
   )
 }
 
+/** The end of one line and the length of the next argument, for common lengths. */
+const SEPARATORS = Array.from({ length: 256 }, (_, length) => separator(length))
+
+function separator(length: number): string {
+  return ['\r\n$', length, '\r\n'].join('')
+}
+
 function buildFrame(name: string, args: CommandArguments): string {
-  let frame = `*${args.length + 1}\r\n$${name.length}\r\n${name}\r\n`
+  let frame = `*${args.length + 1}${SEPARATORS[name.length]}${name}`
   for (const arg of args) {
     const text = typeof arg === 'string' ? arg : `${arg}`
-    frame += `$${text.length}\r\n${text}\r\n`
+    frame += (SEPARATORS[text.length] ?? separator(text.length)) + text
   }
-  return frame
+  return `${frame}\r\n`
 }

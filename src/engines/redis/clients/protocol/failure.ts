@@ -94,7 +94,7 @@ export function withoutCredentials(text: string): string {
 }
 
 /** Omits the cause, because a library's error can hold the password passed to AUTH or HELLO. */
-function serverFailure(text: string): RedisFailure {
+export function serverFailure(text: string): RedisFailure {
   const kind = kindOf(text)
   const fromScript = /user_script|\bscript\b/i.test(text)
   // A rejected command has no effect. Only a script can fail partway through.

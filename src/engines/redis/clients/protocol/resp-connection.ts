@@ -33,6 +33,7 @@ const READ_BUFFER_BYTES = 65_536
 
 /** Small batches let the server process one write while this process prepares the next. */
 const MAX_COMMANDS_PER_WRITE = 8
+const MAX_BUFFERED_BYTES = 2048
 
 /** `access` overrides the settings that `resolve` returns. */
 export function createDial(resolve: ResolveTarget, purpose: Purpose, access?: AccessOptions): Dial {
@@ -255,7 +256,8 @@ class RespConnection implements Connection {
     this.#isFlushScheduled = true
     this.#batch += frame
     this.#batchSize += 1
-    if (this.#batchSize === MAX_COMMANDS_PER_WRITE) this.#flush()
+    if (this.#batchSize === MAX_COMMANDS_PER_WRITE || this.#batch.length > MAX_BUFFERED_BYTES)
+      this.#flush()
   }
 
   readonly #scheduledFlush = (): void => {

@@ -1,0 +1,290 @@
+import type { Clock } from '../../core/contract/clock.ts'
+import { EngineError } from '../../core/contract/errors.ts'
+import { isLogging, logCommand } from '../../system/command-log.ts'
+import { nextTick } from '../../system/timers.ts'
+import { failureIn, toBatchCall } from './batch-call.ts'
+import { isCrossShard, type KeyGroups } from './batching/key-groups.ts'
+import { LockTable, type LockTableNode, lockBucket } from './batching/lock-table.ts'
+import { RedisFailure, type Reply } from './clients/base/transport.ts'
+import { engineError } from './errors.ts'
+import type { FenceRetention } from './fence-retention.ts'
+import type { LockKeys } from './keys.ts'
+import { type Requests, type ScriptResult, toArray } from './requests.ts'
+import type { ScriptCall } from './script-calls.ts'
+
+/**
+ * Limited because a running script blocks the server. Small batches also let the server run one
+ * while this process prepares the next.
+ */
+export const MAX_BATCH_SIZE = 16
+
+/** An acquire or a release. */
+export interface LockCall {
+  readonly operation: 'acquire' | 'release'
+  readonly lock: string
+  /** Whether replicas must confirm it. Such calls have their own connection, and share a WAIT. */
+  readonly needsReplicas: boolean
+  /** Returns a promise if another request, such as a handshake, must complete first. */
+  prepare(): Promise<unknown> | undefined
+  /** Called just before each attempt is sent. If it throws, only this call fails. */
+  build(keys: LockKeys, sentAt: number): ScriptCall
+}
+
+interface PendingCall extends LockTableNode<PendingCall> {
+  readonly call: LockCall
+  readonly resolve: (result: ScriptResult) => void
+  readonly reject: (error: unknown) => void
+  batch: Batch | undefined
+  isAlone: boolean
+  /** It has waited for a request that got no reply, and must not wait for another timeout. */
+  isOverdue: boolean
+}
+
+/** Calls that share one command. */
+class Batch {
+  readonly calls: PendingCall[]
+  /** Later calls for the same locks, which wait until this batch has settled. */
+  followers: PendingCall[] | undefined
+  hasSeveralLocks = false
+  /** Set once the batch is sent. */
+  request: ScriptCall | undefined
+  epoch = 0
+
+  constructor(first: PendingCall) {
+    this.calls = [first]
+  }
+}
+
+/**
+ * Sends the acquires and releases of one tick as batches, and keeps the calls for each lock in
+ * order. A call is pipelined behind an earlier one for its lock, unless that one may be refused and
+ * sent again. See docs/internals/redis.md.
+ */
+export class Dispatcher {
+  readonly #requests: Requests
+  readonly #retention: FenceRetention
+  readonly #groups: KeyGroups
+  readonly #clock: Clock
+  /** The batches that still accept calls, by key group. */
+  #open = new Map<number | string, Batch>()
+  /** The last call for each lock that is in an unsettled batch. */
+  readonly #latest = new LockTable<PendingCall>()
+  #isFlushScheduled = false
+
+  constructor(requests: Requests, retention: FenceRetention, groups: KeyGroups, clock: Clock) {
+    this.#requests = requests
+    this.#retention = retention
+    this.#groups = groups
+    this.#clock = clock
+  }
+
+  /** Settles as `Requests.run` would for the call's own script. */
+  run(call: LockCall): Promise<ScriptResult> {
+    return new Promise((resolve, reject) => {
+      this.#submit({
+        call,
+        resolve,
+        reject,
+        batch: undefined,
+        isAlone: call.needsReplicas,
+        isOverdue: false,
+        lock: call.lock,
+        bucket: lockBucket(call.lock),
+        nextInBucket: undefined,
+      })
+    })
+  }
+
+  #submit(pending: PendingCall, isPrepared = false): void {
+    const { call } = pending
+    const previous = pending.isOverdue ? undefined : this.#latest.find(pending)?.batch
+    const group = this.#groups.of(call.lock)
+    const open = pending.isAlone ? undefined : this.#open.get(group)
+    if (previous && (previous.followers || (previous !== open && !this.#isFinal(previous, call)))) {
+      this.#follow(previous, pending)
+      return
+    }
+    const preparing = isPrepared ? undefined : call.prepare()
+    if (preparing !== undefined) this.#submitAfter(preparing, pending)
+    else if (open !== undefined) this.#join(open, pending, group)
+    // Without other calls in flight, this is usually the only one, and latency matters.
+    else if (pending.isAlone || this.#latest.size === 0) this.#send(this.#startBatch(pending))
+    else {
+      this.#open.set(group, this.#startBatch(pending))
+      if (!this.#isFlushScheduled) nextTick(this.#flush)
+      this.#isFlushScheduled = true
+    }
+  }
+
+  /**
+   * Whether a batch will reach the server before `next`, if that is sent now. The server refuses a
+   * script that it has not cached, and all calls of a batch if it denies the keys of one lock.
+   */
+  #isFinal({ request, calls, hasSeveralLocks, epoch }: Batch, next: LockCall): boolean {
+    if (request === undefined || hasSeveralLocks) return false
+    if (calls[0]?.call.needsReplicas !== next.needsReplicas) return false
+    const { scripts } = this.#requests
+    return epoch === scripts.epoch && scripts.has(request.script, request.keys[0] as string)
+  }
+
+  #follow(batch: Batch, pending: PendingCall): void {
+    batch.followers ??= []
+    batch.followers.push(pending)
+  }
+
+  #startBatch(pending: PendingCall): Batch {
+    const batch = new Batch(pending)
+    pending.batch = batch
+    this.#latest.set(pending)
+    return batch
+  }
+
+  #join(batch: Batch, pending: PendingCall, group: number | string): void {
+    pending.batch = batch
+    this.#latest.set(pending)
+    batch.hasSeveralLocks ||= pending.lock !== batch.calls[0]?.lock
+    if (batch.calls.push(pending) < MAX_BATCH_SIZE) return
+    this.#open.delete(group)
+    this.#send(batch)
+  }
+
+  /** An unsent batch keeps the call's position meanwhile. */
+  #submitAfter(preparing: Promise<unknown>, pending: PendingCall): void {
+    const placeholder = this.#startBatch(pending)
+    preparing.then(
+      () => {
+        this.#remove(placeholder)
+        this.#submit(pending, true)
+        this.#resumeFollowers(placeholder)
+      },
+      (error: unknown) => this.#fail(placeholder, error),
+    )
+  }
+
+  /** Not a microtask: the callers of one batch of replies resume several microtasks apart. */
+  readonly #flush = (): void => {
+    this.#isFlushScheduled = false
+    for (const [group, batch] of this.#open) {
+      this.#open.delete(group)
+      this.#send(batch)
+    }
+    // A long-lived Map would keep its discarded tables alive.
+    this.#open = new Map()
+  }
+
+  #send(batch: Batch): void {
+    const sentAt = this.#clock.now()
+    const sent: PendingCall[] = []
+    const parts: ScriptCall[] = []
+    let keys: LockKeys | undefined
+    for (const pending of batch.calls) {
+      try {
+        keys = this.#retention.keys(pending.call.lock)
+        parts.push(pending.call.build(keys, sentAt))
+        sent.push(pending)
+      } catch (error) {
+        pending.reject(error)
+      }
+    }
+    batch.epoch = this.#requests.scripts.epoch
+    if (keys === undefined || sent.length === 0) this.#finish(batch)
+    else if (sent.length > 1) this.#sendTogether(batch, sent, parts, keys)
+    else this.#sendAlone(batch, sent[0] as PendingCall, parts[0] as ScriptCall, keys)
+  }
+
+  #sendAlone(batch: Batch, pending: PendingCall, request: ScriptCall, keys: LockKeys): void {
+    const { operation, lock, needsReplicas } = pending.call
+    batch.request = request
+    const result = needsReplicas
+      ? this.#requests.grant(operation, request, lock)
+      : this.#requests.run(operation, request, lock)
+    result.then(
+      (value) => {
+        pending.resolve(value)
+        this.#finish(batch)
+      },
+      (error: unknown) =>
+        this.#retention.fallBack(error, keys).then(
+          () => this.#resend(batch, [pending]),
+          () => this.#fail(batch, error),
+        ),
+    )
+  }
+
+  #sendTogether(
+    batch: Batch,
+    sent: readonly PendingCall[],
+    parts: readonly ScriptCall[],
+    { mark }: LockKeys,
+  ): void {
+    batch.request = toBatchCall(parts, mark)
+    const result = this.#requests.run('batch', batch.request)
+    if (isLogging) {
+      for (const { operation, lock } of sent.map(({ call }) => call))
+        void logCommand({ engine: 'redis', operation, lock, script: 'batch.lua' }, result)
+    }
+    result.then(
+      ({ reply: replies, server }) => {
+        for (let index = 0; index < sent.length; index++) {
+          const { call, resolve, reject } = sent[index] as PendingCall
+          const reply = toArray(replies[index] as Reply)
+          const failure = failureIn(reply, parts[index] as ScriptCall)
+          if (failure === undefined) resolve({ reply, server })
+          else reject(engineError(call.operation, failure, call.lock))
+        }
+        this.#finish(batch)
+      },
+      (error: unknown) => this.#handleBatchError(batch, sent, error),
+    )
+  }
+
+  #handleBatchError(batch: Batch, sent: readonly PendingCall[], error: unknown): void {
+    const cause = error instanceof EngineError ? error.cause : undefined
+    if (cause instanceof RedisFailure && mayAcceptSingleCalls(cause)) {
+      // Services word their restrictions differently, so any unknown refusal counts.
+      if (cause.kind === 'other') this.#groups.separate(sent.map(({ call }) => call.lock))
+      for (const pending of sent) pending.isAlone = true
+      this.#resend(batch, sent)
+      return
+    }
+    for (const { call, reject } of sent) {
+      reject(cause === undefined ? error : engineError(call.operation, cause, call.lock))
+    }
+    this.#finish(batch, error)
+  }
+
+  #resend(batch: Batch, calls: readonly PendingCall[]): void {
+    this.#remove(batch)
+    for (const pending of calls) this.#submit(pending)
+    this.#resumeFollowers(batch)
+  }
+
+  #fail(batch: Batch, error: unknown): void {
+    for (const { reject } of batch.calls) reject(error)
+    this.#finish(batch, error)
+  }
+
+  #finish(batch: Batch, error?: unknown): void {
+    this.#remove(batch)
+    if (error instanceof EngineError && error.transient) {
+      for (const pending of batch.followers ?? []) pending.isOverdue = true
+    }
+    this.#resumeFollowers(batch)
+  }
+
+  #remove(batch: Batch): void {
+    for (const pending of batch.calls) this.#latest.delete(pending)
+  }
+
+  #resumeFollowers({ followers }: Batch): void {
+    if (followers !== undefined) for (const pending of followers) this.#submit(pending)
+  }
+}
+
+/** Whether no call of the batch has run, and the reason may not apply to each of them. */
+function mayAcceptSingleCalls(failure: RedisFailure): boolean {
+  const { kind, mayHaveRun, message } = failure
+  if (kind === 'other') return !mayHaveRun || isCrossShard(failure)
+  // TRYAGAIN: a migrating slot has only some of the keys.
+  return kind === 'memory' || kind === 'permission' || message.startsWith('TRYAGAIN')
+}

@@ -1,0 +1,134 @@
+-- Runs several acquires and releases in order, each as its own script would.
+-- KEYS: keys...
+-- ARGV: plan, rest...
+--
+--   keys  the KEYS of each call without the clock mark, and then the mark if it is in use
+--   plan  one character per call: the index of its template, counted from '0'
+--   rest  the identity of each call, and then the templates. Calls that differ only in their keys
+--         and identity share a template: script name, key count, ARGV count, ARGV after the first
+--
+-- Returns one element per call: the reply of its script, or
+--   error, message, raised (1 if the script was interrupted, 0 if it returned the error)
+-- An error reply to the whole batch means that no call has run.
+
+-- After one write, a script is exempt from OOM errors, so a release would let the acquires behind
+-- it exceed maxmemory. This write changes nothing, but fails on a full server and on a replica.
+local probe = redis.pcall('ZADD', KEYS[3], 'XX', '0', '')
+if type(probe) == 'table' and not string.find(probe.err, 'WRONGTYPE', 1, true) then return probe end
+
+local scripts = {}
+scripts['acquire'] = function(KEYS, ARGV)
+  -- @script acquire
+end
+scripts['release'] = function(KEYS, ARGV)
+  -- @script release
+end
+scripts['acquire-permits'] = function(KEYS, ARGV)
+  -- @script acquire-permits
+end
+scripts['release-permits'] = function(KEYS, ARGV)
+  -- @script release-permits
+end
+
+-- @include advance-mark
+-- @include free-mutex
+-- @include plain-release
+
+-- Globals cost a table lookup.
+local KEYS, ARGV, pcall, byte = KEYS, ARGV, pcall, string.byte
+local plan = ARGV[1]
+
+local templates, code, at = {}, byte('0'), #plan + 2
+while ARGV[at] do
+  local name, args, count = ARGV[at], { '' }, tonumber(ARGV[at + 2])
+  for i = 2, count do args[i] = ARGV[at + 1 + i] end
+  templates[code] = {
+    script = scripts[name], key_count = tonumber(ARGV[at + 1]), args = args,
+    -- A proposed token needs the script's own fast path.
+    acquires = name == 'acquire' and (args[8] or '0') == '0',
+    releases = name == 'release' and is_plain_release(args),
+  }
+  code, at = code + 1, at + 2 + count
+end
+
+-- The fast paths need a free lock to acquire, and an empty queue. Usually one EXISTS can confirm
+-- that for all calls, unless one of them depends on another.
+local required_absent, absent_count, seen, has_repeats, base = {}, 0, {}, false, 0
+for i = 1, #plan do
+  local template, lock_key = templates[byte(plan, i)], KEYS[base + 1]
+  if seen[lock_key] then has_repeats = true end
+  seen[lock_key] = true
+  if template.acquires then
+    required_absent[absent_count + 1], required_absent[absent_count + 2] = lock_key, KEYS[base + 3]
+    absent_count = absent_count + 2
+  elseif template.releases then
+    absent_count = absent_count + 1
+    required_absent[absent_count] = KEYS[base + 3]
+  end
+  base = base + template.key_count
+end
+local mark_key = KEYS[base + 1]
+local is_uncontended = absent_count > 0 and not has_repeats
+  and redis.pcall('EXISTS', unpack(required_absent)) == 0
+
+-- Free mutexes share one reading of the clock as their token, and one update of the mark.
+local now_us, now_text, granted_at, is_covered
+
+local function can_share_token(args)
+  if not now_us then
+    local time = redis.call('TIME')
+    now_us = time[1] * 1000000 + time[2]
+    now_text = time[1] .. string.sub('00000' .. time[2], -6)
+    granted_at = string.sub(now_text, 1, -4)
+    is_covered = not mark_key or advance_mark(mark_key, now_text)
+  end
+  local is_late = tonumber(granted_at) > tonumber(args[2])
+  return is_covered and not is_late and is_plain_claim(args) or false
+end
+
+local keys, replies, released_keys, released_calls = {}, {}, {}, {}
+
+-- Runs call `i`, whose keys follow KEYS[base].
+local function run(i, template)
+  local args, lock_key = template.args, KEYS[base + 1]
+  args[1] = ARGV[i + 1]
+  if template.acquires then
+    if is_uncontended or redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
+      if template.shares_token == nil then template.shares_token = can_share_token(args) end
+      local granted = template.shares_token
+        and grant_free(lock_key, KEYS[base + 2], args, now_text, granted_at)
+      if granted then return granted == true and now_us or granted end
+    end
+  elseif template.releases and is_uncontended and redis.pcall('GET', lock_key) == args[1] then
+    local index = #released_keys + 1
+    released_keys[index], released_calls[index] = lock_key, i
+    return 1
+  end
+  local key_count = template.key_count
+  for k = 1, key_count do keys[k] = KEYS[base + k] end
+  keys[key_count + 1] = mark_key
+  return template.script(keys, args)
+end
+
+local function as_error(failure, raised)
+  return { 'error', type(failure) == 'table' and failure.err or tostring(failure), raised }
+end
+
+base = 0
+for i = 1, #plan do
+  local template = templates[byte(plan, i)]
+  local ok, reply = pcall(run, i, template)
+  if not ok then
+    reply = as_error(reply, 1)
+  elseif type(reply) == 'table' and reply.err then
+    reply = as_error(reply, 0)
+  end
+  replies[i] = reply
+  base = base + template.key_count
+end
+
+local deleted = released_keys[1] and redis.pcall('DEL', unpack(released_keys))
+if type(deleted) == 'table' then
+  for _, i in ipairs(released_calls) do replies[i] = as_error(deleted, 1) end
+end
+return replies
