@@ -1,8 +1,9 @@
 import { AcquireTimeoutError, DeadlockError, EngineError, OverloadError } from 'holdfast'
 import { memory } from 'holdfast/memory'
+import { seededRandom } from 'holdfast/testing'
 import { describe, expect, it } from 'vitest'
 import { countCalls, range } from '../../../test/support/load.ts'
-import { rig, watch } from '../../../test/support/rig.ts'
+import { type Outcome, rig, watch } from '../../../test/support/rig.ts'
 import { sleep } from '../contract/clock.ts'
 import { MAX_DIRECT_CALLS } from './admission.ts'
 import { WINDOW } from './backlog.ts'
@@ -173,6 +174,47 @@ describe('a burst on one lock', () => {
     await gate.release()
     await clock.advance(10)
     expect(calls.filter(({ value }) => value !== 'ran')).toEqual([])
+  })
+})
+
+describe.each([false, true])('random bursts, with faults: %s', (hasFaults) => {
+  it.each([1, 2, 3])('settle every call and leave nothing behind, seed %d', async (seed) => {
+    const { clock, process } = rig(seed)
+    const random = seededRandom(seed)
+    const below = (limit: number): number => Math.floor(random.fraction() * limit)
+    const plan = hasFaults ? [{ loseReply: 0.02, refuse: 0.02, delayMs: 2, patienceMs: 20 }] : []
+    const { holdfast, engine } = process({ plan })
+    countCalls(engine, clock, 1)
+    const locks = [holdfast.mutex('a'), holdfast.semaphore('b', { capacity: 3 })].map((lock) => ({
+      lock,
+      order: [] as number[],
+      holders: 0,
+      maxHolders: 0,
+    }))
+    const calls: Outcome<void>[] = []
+    for (const round of range(20)) {
+      const controller = new AbortController()
+      for (const _ of range(round % 10 === 0 ? CALLS : below(100))) {
+        const target = locks[below(2)]!
+        const call = calls.length
+        const limits = [{}, {}, { signal: controller.signal }, { timeoutMs: 1 + below(500) }]
+        const work = async (): Promise<void> => {
+          target.order.push(call)
+          target.maxHolders = Math.max(target.maxHolders, ++target.holders)
+          await sleep(clock, 1)
+          target.holders -= 1
+        }
+        calls.push(watch(target.lock.run(work, limits[below(4)])))
+      }
+      await clock.advance(below(200))
+      controller.abort('cancelled')
+    }
+    await clock.advance(60_000)
+    expect(calls.filter(({ settled }) => !settled)).toEqual([])
+    expect(locks.map(({ maxHolders }) => maxHolders)).toEqual([1, 3])
+    expect((await process().holdfast.list()).names).toEqual([])
+    if (hasFaults) return
+    for (const { order } of locks) expect(order).toEqual(order.toSorted((a, b) => a - b))
   })
 })
 
