@@ -169,6 +169,7 @@ export class PostgresEngine implements Engine {
     if (state !== 'waiting') return { state: 'absent', ...decodeObstacle(fields) }
     const [ahead, ticket, checkInUs, aliveUntil, storedPid, ...obstacle] = fields
     this.#mailboxes.markWaiting(entry, { sentAt, aliveUntil: Number(aliveUntil) }, storedPid)
+    this.#mailboxes.setTicket(entry, Number(ticket))
     this.#notifications.track(entry, Number(ticket), sentPid, storedPid)
     return {
       state,
@@ -187,19 +188,27 @@ export class PostgresEngine implements Engine {
     entries: readonly QueueEntry[],
     onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
-    // Holders and waiters are renewed separately, so that a long queue cannot delay a lease.
-    const groups = new Map<boolean, number[]>()
-    for (const [index, entry] of entries.entries()) {
-      const isWaiter = this.#mailboxes.channelOf(entry) !== undefined
-      const group = groups.get(isWaiter)
-      if (group === undefined) groups.set(isWaiter, [index])
-      else group.push(index)
+    const holders: number[] = []
+    const waiters: number[] = []
+    const tickets = entries.map((entry) => this.#mailboxes.ticketOf(entry))
+    for (const [index, ticket] of tickets.entries()) {
+      const group = ticket === undefined ? holders : waiters
+      group.push(index)
     }
-    if (groups.size < 2 && entries.length <= MAX_RENEWAL_BATCH) {
+    // The server counts each waiter's position from the previous one of the same lock.
+    waiters.sort((a, b) => {
+      const [first, second] = [entries[a]?.name ?? '', entries[b]?.name ?? '']
+      if (first !== second) return first < second ? -1 : 1
+      return (tickets[a] as number) - (tickets[b] as number)
+    })
+    // Holders and waiters are renewed separately, so that a long queue cannot delay a lease.
+    const groups = [holders, waiters].filter((group) => group.length > 0)
+    const isOneBatch = groups.length < 2 && entries.length <= MAX_RENEWAL_BATCH
+    if (isOneBatch && waiters.every((index, position) => index === position)) {
       return await this.#renewBatch(entries, onStatus)
     }
     const statuses: (EntryStatus | Unknown)[] = []
-    const renewals = [...groups.values()].map(async (group) => {
+    const renewals = groups.map(async (group) => {
       for (let start = 0; start < group.length; start += MAX_RENEWAL_BATCH) {
         const batch = group.slice(start, start + MAX_RENEWAL_BATCH)
         const results = await this.#tryRenewBatch(

@@ -34,8 +34,6 @@ const SIMPLE_PROTOCOL =
 
 const TRANSACTION_STATUS = onPrimary('SELECT pg_catalog.txid_status($1::text::bigint) AS answer')
 
-const TEXT_OID = 25
-
 const OPEN_TRANSACTION =
   'the client used a connection with an open transaction, whose ROLLBACK would undo the ' +
   'lock; pass Holdfast the pool rather than a transaction, and start transactions with your ' +
@@ -60,19 +58,32 @@ export function invokeOnSharedPool(query: Query, queryOthers: Query): Invoke {
   }
 }
 
+/**
+ * Query options that record the transaction state. PGlite reads `parsers` after the statement and
+ * before the next queued one, which could be a ROLLBACK. A real parser would do too, but PGlite
+ * then copies its whole table of parsers, which takes almost as long as the statement.
+ */
+class TransactionProbe {
+  isOpen = true
+  readonly #client: PGlite
+
+  constructor(client: PGlite) {
+    this.#client = client
+  }
+
+  get parsers(): undefined {
+    this.isOpen = this.#client.isInTransaction()
+    return undefined
+  }
+}
+
 /** PGlite runs in this process, so its transaction state costs no second statement. */
 export function invokeOnPGlite(client: PGlite): Invoke {
   return async ({ task, expression, argument }) => {
-    let isOpen = true
-    // Parsers run before PGlite starts the next queued statement, which could be a ROLLBACK.
-    const parse = (value: string): string => {
-      isOpen = client.isInTransaction()
-      return value
-    }
-    const options = { parsers: { [TEXT_OID]: parse } }
+    const probe = new TransactionProbe(client)
     const text = inlineParameters(`SELECT ${expression} AS answer`, [argument])
-    const [result] = await client.exec(text, options)
-    if (isOpen) throw transientError(task, 'unknown', OPEN_TRANSACTION)
+    const [result] = await client.exec(text, probe)
+    if (probe.isOpen) throw transientError(task, 'unknown', OPEN_TRANSACTION)
     return String(columnValue(result?.rows[0], 'answer'))
   }
 }

@@ -133,9 +133,10 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off 
 DECLARE
   args text[] := string_to_array(call, E'\\001;');
   now_us bigint := holdfast.now_1();
+  new_fence bigint;
   l holdfast.lock;
 BEGIN
-  IF args[14] = '' AND args[12] = '0' AND args[9] = '0' AND args[2] IN ('mutex', 'election')
+  IF args[12] = '0' AND args[9] = '0' AND args[2] IN ('mutex', 'election')
     AND now_us <= args[16]::bigint THEN
     UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us), taken = 1, used_us = now_us,
       quiet_us = now_us + args[6]::bigint, holder = args[5], rest = false,
@@ -143,20 +144,21 @@ BEGIN
       delay_us = args[10]::bigint, about = args[11]
       FROM holdfast.state st, holdfast.meta mt
       WHERE k.name = args[1] AND k.kind = args[2] AND k.taken = 0 AND k.waiting = 0 AND k.fence > 0
-        AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
+        AND args[14] = '' AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
         AND st.longest_us >= args[6]::bigint + args[10]::bigint
-      RETURNING k.fence INTO l.fence;
+      RETURNING k.fence INTO new_fence;
     IF FOUND THEN
       IF holdfast.now_1() <= args[16]::bigint THEN
-        RETURN concat_ws(E'\\001;', 'held', now_us, l.fence, args[6]);
+        RETURN concat_ws(E'\\001;', 'held', now_us, new_fence, args[6]);
       END IF;
       UPDATE holdfast.lock SET taken = 0, quiet_us = 9007199254740991 WHERE name = args[1];
     ELSIF args[13] = '1' THEN
-      UPDATE holdfast.lock k SET ticket = greatest(k.ticket + 1, now_us), joined = k.joined + 1,
-        waiting = k.waiting + 1, quiet_us = least(k.quiet_us, now_us + args[7]::bigint),
-        used_us = now_us
+      UPDATE holdfast.lock k SET ticket = coalesce(nullif(args[14], '')::bigint, greatest(k.ticket + 1, now_us)),
+        joined = k.joined + 1, waiting = k.waiting + 1,
+        quiet_us = least(k.quiet_us, now_us + args[7]::bigint), used_us = now_us
         WHERE k.name = args[1] AND k.kind = args[2] AND k.taken = 1 AND k.quiet_us > now_us
-          AND k.holder <> args[5] RETURNING * INTO l;
+          AND k.holder <> args[5] AND k.ticket <= coalesce(nullif(args[14], '')::bigint, 9007199254740991)
+        RETURNING * INTO l;
       IF FOUND THEN
         IF holdfast.now_1() <= args[16]::bigint THEN
           args[15] := holdfast.heard_1(args[15]);
@@ -815,7 +817,7 @@ BEGIN
 END $migrate$;
 
 CREATE OR REPLACE FUNCTION holdfast.now_1() RETURNS bigint
-LANGUAGE sql AS 'SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint';
+LANGUAGE sql AS $now$SELECT (date_part('epoch', clock_timestamp()) * 1000000)::bigint$now$;
 
 CREATE OR REPLACE FUNCTION holdfast.origin_1() RETURNS holdfast.origin
 LANGUAGE plpgsql AS $origin$

@@ -52,6 +52,7 @@ class Mailbox implements IdentityMapNode<Mailbox>, ListNode<Mailbox> {
   waits: readonly PendingWait[] = NO_WAITS
   /** The notification channel that the server has stored for this waiter. */
   channel: string | undefined
+  ticket: number | undefined
   /** The exchange that set the waiter's current expiry time. */
   exchange: Exchange | undefined
   /** A grant that matches no exchange yet; it may have overtaken the reply. */
@@ -237,6 +238,17 @@ export class Mailboxes {
   /** The channel last passed to `markWaiting` for this entry. */
   channelOf({ identity }: EntryKey): string | undefined {
     return this.#boxes.get(identity)?.channel
+  }
+
+  /** @internal Stores a tracked waiter's ticket for `ticketOf`. */
+  setTicket({ identity }: EntryKey, ticket: number): void {
+    const box = this.#boxes.get(identity)
+    if (box !== undefined) box.ticket = ticket
+  }
+
+  /** @internal */
+  ticketOf({ identity }: EntryKey): number | undefined {
+    return this.#boxes.get(identity)?.ticket
   }
 
   /** @internal Whether the last reply left the entry waiting, and no grant has arrived since. */

@@ -4,6 +4,7 @@
 -- JIT is off because, with enable_nestloop off, the join looks costly enough to be compiled.
 
 \ir ../includes/acquire-request.sql
+\set GIVEN_TICKET nullif(:ticket, '')::bigint
 
 CREATE OR REPLACE FUNCTION holdfast.acquire_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -11,9 +12,10 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off 
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   now_us bigint := holdfast.now_1();
+  new_fence bigint;
   l holdfast.lock;
 BEGIN
-  IF :ticket = '' AND :min_fence = '0' AND :min_hold_us = '0' AND :kind IN :EXCLUSIVE_KINDS
+  IF :min_fence = '0' AND :min_hold_us = '0' AND :kind IN :EXCLUSIVE_KINDS
     AND now_us <= :not_after_us::bigint THEN
     -- Fast path: the lock is free.
     UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us), taken = 1, used_us = now_us,
@@ -22,23 +24,24 @@ BEGIN
       delay_us = :lock_delay_us::bigint, about = :about
       FROM :STATE_TABLES
       WHERE k.name = :name AND k.kind = :kind AND k.taken = 0 AND k.waiting = 0 AND k.fence > 0
-        AND :IS_VERIFIED AND st.fresh_until_us > now_us
+        AND :ticket = '' AND :IS_VERIFIED AND st.fresh_until_us > now_us
         AND st.longest_us >= :ttl_us::bigint + :lock_delay_us::bigint
-      RETURNING k.fence INTO l.fence;
+      RETURNING k.fence INTO new_fence;
     IF FOUND THEN
       -- Check again after waiting for the row. The caller may have given up and released in the
       -- meantime, so the grant would leak.
       IF holdfast.now_1() <= :not_after_us::bigint THEN
-        RETURN concat_ws(:FIELD_SEPARATOR, 'held', now_us, l.fence, :ttl_us);
+        RETURN concat_ws(:FIELD_SEPARATOR, 'held', now_us, new_fence, :ttl_us);
       END IF;
       UPDATE holdfast.lock SET taken = 0, quiet_us = :NEVER WHERE name = :name;
     ELSIF :wait = '1' THEN
       -- Fast path: join the end of the queue.
-      UPDATE holdfast.lock k SET ticket = greatest(k.ticket + 1, now_us), joined = k.joined + 1,
-        waiting = k.waiting + 1, quiet_us = least(k.quiet_us, now_us + :wait_ttl_us::bigint),
-        used_us = now_us
+      UPDATE holdfast.lock k SET ticket = coalesce(:GIVEN_TICKET, greatest(k.ticket + 1, now_us)),
+        joined = k.joined + 1, waiting = k.waiting + 1,
+        quiet_us = least(k.quiet_us, now_us + :wait_ttl_us::bigint), used_us = now_us
         WHERE k.name = :name AND k.kind = :kind AND k.taken = 1 AND k.quiet_us > now_us
-          AND k.holder <> :identity RETURNING * INTO l;
+          AND k.holder <> :identity AND k.ticket <= coalesce(:GIVEN_TICKET, :NEVER)
+        RETURNING * INTO l;
       IF FOUND THEN
         IF holdfast.now_1() <= :not_after_us::bigint THEN
           :listener_pid := holdfast.heard_1(:listener_pid);
