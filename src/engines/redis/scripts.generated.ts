@@ -640,32 +640,34 @@ return fence == min_text and { 'held', tonumber(fence), tonumber(ARGV[3]), now_u
 end
 if granted then return granted end
 end
-local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
+local grant_ttl, wait_ttl, ticket, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 ([%d-]+) (%S+)$')
 if grant_ttl and not is_free and is_plain then
+local has_ticket = ticket ~= '-'
 local holder, holder_info =
 string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
 local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
 local all_alive = not last
 or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
 if holder and holder ~= ARGV[1] and redis.pcall('GET', KEYS[1]) == holder
-and all_alive and (not last or tonumber(last) < now_us)
-and redis.call('ZADD', KEYS[3], 'NX', now_text, ARGV[1]) == 1
+and all_alive and (has_ticket or not last or tonumber(last) < now_us)
+and redis.call('ZADD', KEYS[3], 'NX', has_ticket and ticket or now_text, ARGV[1]) == 1
 then
 local delay, owner_info = string.match(ARGV[6], '^(%d+)( .*)$')
 entry = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. entry .. owner_info
 redis.call('HSET', KEYS[5], ARGV[1], entry)
 redis.call('ZADD', KEYS[4], now + wait_ttl, ARGV[1])
 local quarter = 60000 * 250
-if not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
+if has_ticket or not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
 for i = 3, 5 do redis.call('PEXPIRE', KEYS[i], '60000') end
 end
-if last then
-local ahead = redis.call('ZRANK', KEYS[3], ARGV[1])
-return { 'waiting', ahead, 60000, now_us, now_us, holder, 1, holder_info }
+if not has_ticket then ticket = now_us end
+local ahead = last and redis.call('ZRANK', KEYS[3], ARGV[1]) or 0
+if ahead > 0 then
+return { 'waiting', ahead, 60000, now_us, ticket, holder, 1, holder_info }
 end
 local remaining = redis.call('PTTL', KEYS[1])
 return { 'waiting', 0, remaining < 0 and 250 or remaining + 1,
-now_us, now_us, holder, 1, holder_info }
+now_us, ticket, holder, 1, holder_info }
 end
 end
 `
@@ -1098,7 +1100,7 @@ export const acquirePermits: Script = {
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: '4582f4b05de392bc5c4fecbdaa8b8009f9468ec0',
+  sha1: 'b24d5eec414ea9da60756b4a81cc76fed032da8e',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}${advanceMarkLua}${freeMutexLua}${acquireLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${acquireLua2}`,
@@ -1107,7 +1109,7 @@ export const acquire: Script = {
 /** Runs several acquires and releases in order, each as its own script would. */
 export const batch: Script = {
   name: 'batch',
-  sha1: 'a99de718325af5f432c590f44a7cf289750a5d3e',
+  sha1: '6dd3b6fd295da59da2a4570b6593333ac8a7e06d',
   keys: ['keys...'],
   args: ['plan', 'rest...'],
   source: `local probe = redis.pcall('ZADD', KEYS[3], 'XX', '0', '')

@@ -44,8 +44,9 @@ then
 end
 
 -- Fast path for a new waiter behind a lease without a cooldown: inlined `enqueue` and `keep_alive`.
-local grant_ttl, wait_ttl, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 %- (%S+)$')
+local grant_ttl, wait_ttl, ticket, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 ([%d-]+) (%S+)$')
 if grant_ttl and not is_free and is_plain then
+  local has_ticket = ticket ~= '-'
   local holder, holder_info =
     string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
   local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
@@ -53,8 +54,8 @@ if grant_ttl and not is_free and is_plain then
   local all_alive = not last
     or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
   if holder and holder ~= ARGV[1] and redis.pcall('GET', KEYS[1]) == holder
-    and all_alive and (not last or tonumber(last) < now_us)
-    and redis.call('ZADD', KEYS[3], 'NX', now_text, ARGV[1]) == 1
+    and all_alive and (has_ticket or not last or tonumber(last) < now_us)
+    and redis.call('ZADD', KEYS[3], 'NX', has_ticket and ticket or now_text, ARGV[1]) == 1
   then
     local delay, owner_info = string.match(ARGV[6], '^(%d+)( .*)$')
     entry = 'mutex 1 1 ' .. grant_ttl .. ' ' .. delay .. ' 0 ' .. entry .. owner_info
@@ -63,17 +64,18 @@ if grant_ttl and not is_free and is_plain then
     -- Refresh the TTLs once per quarter of QUEUE_TTL. The last ticket is a time in us, so it shows
     -- whether another waiter has done so in this quarter.
     local quarter = QUEUE_TTL * 250
-    if not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
+    if has_ticket or not last or math.floor(last / quarter) ~= math.floor(now_us / quarter) then
       for i = 3, 5 do redis.call('PEXPIRE', KEYS[i], 'QUEUE_TTL') end
     end
-    if last then
-      local ahead = redis.call('ZRANK', KEYS[3], ARGV[1])
-      return { 'waiting', ahead, IDLE_POLL_MS, now_us, now_us, holder, 1, holder_info }
+    if not has_ticket then ticket = now_us end
+    local ahead = last and redis.call('ZRANK', KEYS[3], ARGV[1]) or 0
+    if ahead > 0 then
+      return { 'waiting', ahead, IDLE_POLL_MS, now_us, ticket, holder, 1, holder_info }
     end
     local remaining = redis.call('PTTL', KEYS[1])
     -- A key without a TTL is polled like a foreign holder.
     return { 'waiting', 0, remaining < 0 and FOREIGN_POLL_MS or remaining + 1,
-      now_us, now_us, holder, 1, holder_info }
+      now_us, ticket, holder, 1, holder_info }
   end
 end
 
