@@ -3,6 +3,7 @@ import type {
   Engine,
   EntryStatus,
   Guarantees,
+  Held,
   InspectOptions,
   ListQuery,
   LockPage,
@@ -56,7 +57,7 @@ import {
   parseTime,
   serverTimeOf,
 } from './replies.ts'
-import { Requests } from './requests.ts'
+import { Requests, type ScriptResult } from './requests.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 import { inspect } from './scripts.generated.ts'
 
@@ -82,6 +83,14 @@ interface SentCall<Channel> extends LockCall {
   sentAt: number
   channel: Channel
   states: CheckedCall['states']
+}
+
+interface AcquireCall extends SentCall<string> {
+  readonly claim: Claim
+  /** The claim as it is sent. */
+  readonly request: Claim
+  /** If set, the call reclaims this lease after data loss and never grants a new one. */
+  readonly lost: HeldLease | undefined
 }
 
 /**
@@ -143,7 +152,8 @@ export class RedisEngine implements Engine {
       this.#protection = new LeaseProtection(this.#handshakes, this.#requests, settings, {
         serverOf: (name) => this.#serverOf(name),
         renew: (entries) => this.renew(entries),
-        reclaim: (entry, lease) => this.#acquire({ ...entry, wait: false }, lease),
+        reclaim: (entry, lease) =>
+          this.#acquire(this.#acquireCall({ ...entry, wait: false }, lease)),
         release: (entry, force, lease) => this.#release(entry, force, lease),
       })
     }
@@ -208,7 +218,9 @@ export class RedisEngine implements Engine {
   async acquire(claim: Claim): Promise<EntryStatus> {
     if (claim.wait) this.#mailboxes.track(claim)
     try {
-      let status = await this.#acquire(claim)
+      const call = this.#acquireCall(claim)
+      const result = await this.#dispatcher.run(call)
+      let status = this.#readFastGrant(call, result) ?? (await this.#acquire(call, result))
       if (status.state === 'waiting' && !this.#isNotified(claim)) {
         claim.queued?.(status)
         if (await this.#grantChannels.waitUntilSubscribed(this.#channel(claim)))
@@ -232,11 +244,13 @@ export class RedisEngine implements Engine {
     this.#mailboxes.beforePoll(claim)
     const status =
       (await this.#polls.poll(claim)) ??
-      (await this.#acquire({ ...claim, ticket: joined.ticket }).catch((error: unknown) => {
-        if (!(error instanceof EngineError && error.transient)) throw error
-        // The entry is still queued. Poll as soon as the server is reachable.
-        return { ...joined, lookMs: 0 }
-      }))
+      (await this.#acquire(this.#acquireCall({ ...claim, ticket: joined.ticket })).catch(
+        (error: unknown) => {
+          if (!(error instanceof EngineError && error.transient)) throw error
+          // The entry is still queued. Poll as soon as the server is reachable.
+          return { ...joined, lookMs: 0 }
+        },
+      ))
     // Keep `occupant`, which renewal replies do not include.
     const { occupant } = joined
     return status.state === 'waiting' && occupant ? { occupant, ...status } : status
@@ -256,12 +270,22 @@ export class RedisEngine implements Engine {
     return stored === channel && this.#grantChannels.storedName(channel) === channel
   }
 
-  /** With `lost`, reclaims that lease after data loss and never grants a new one. */
-  async #acquire(claim: Claim, lost?: HeldLease): Promise<EntryStatus> {
-    const request = this.#replicas.adjustTtl(claim)
-    const call = this.#acquireCall(claim, request, lost)
+  /** The grant of a free mutex, if nothing has to confirm it. Saves a promise in the usual case. */
+  #readFastGrant(
+    { claim, sentAt }: AcquireCall,
+    { reply, server }: ScriptResult,
+  ): Held | undefined {
+    const fence = reply[0]
+    if (typeof fence !== 'number' || this.#protection || !this.#trustsGrants) return undefined
+    this.#clocks.of(server).record(sentAt, fence)
+    return { state: 'held', fence, deadline: sentAt + claim.ttlMs }
+  }
+
+  /** Sends the call until it has a status. `first` is the result of an attempt already made. */
+  async #acquire(call: AcquireCall, first?: ScriptResult): Promise<EntryStatus> {
+    const { claim, request, lost } = call
+    let result = first ?? (await this.#dispatcher.run(call))
     for (let resynced = false, swept = false, retries = 0; ; ) {
-      const result = await this.#dispatcher.run(call)
       const { replicas, server } = result
       const { sentAt, channel } = call
       const reply = expandAcquireReply(result.reply, request.ttlMs)
@@ -295,11 +319,16 @@ export class RedisEngine implements Engine {
         if (recording) await (lost ? recording : this.#releaseIfUnconfirmed(claim, recording))
         return status
       }
+      result = await this.#dispatcher.run(call)
     }
   }
 
-  #acquireCall(claim: Claim, request: Claim, lost: HeldLease | undefined): SentCall<string> {
-    const call: SentCall<string> = {
+  #acquireCall(claim: Claim, lost?: HeldLease): AcquireCall {
+    const request = this.#replicas.adjustTtl(claim)
+    const call: AcquireCall = {
+      claim,
+      request,
+      lost,
       operation: 'acquire',
       lock: claim.name,
       needsReplicas: !this.#trustsGrants,

@@ -50,12 +50,12 @@ export interface LockScripts {
 const MUTEX: LockScripts = {
   acquire: (keys, claim, context) => ({
     script: scripts.acquire,
-    keys: withMark(mutexKeys(keys), keys),
+    keys: mutexCallKeys(keys),
     args: mutexAcquireArguments(claim, context),
   }),
   release: (keys, entry, context) => ({
     script: scripts.release,
-    keys: withMark(mutexKeys(keys), keys),
+    keys: mutexCallKeys(keys),
     args: mutexReleaseArguments(entry, context),
   }),
   renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
@@ -153,6 +153,12 @@ function mutexKeys({ lock, fence, queue, alive, entries }: LockKeys): string[] {
   return [lock, fence, queue, alive, entries]
 }
 
+/** A literal, because appending the mark would reallocate the array on every call. */
+function mutexCallKeys(keys: LockKeys): string[] {
+  const { lock, fence, queue, alive, entries, mark } = keys
+  return mark === undefined ? mutexKeys(keys) : [lock, fence, queue, alive, entries, mark]
+}
+
 function withMark(list: string[], keys: LockKeys | undefined): string[] {
   if (keys?.mark !== undefined) list.push(keys.mark)
   return list
@@ -164,7 +170,7 @@ function optional(value: string | undefined): readonly string[] {
 
 /** Packs and omits arguments, because passing them costs as much as running the fast path. */
 function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArguments {
-  const { identity, ttlMs, lockDelayMs, minHoldMs, about, fence = 0 } = claim
+  const { identity, ttlMs, lockDelayMs, minHoldMs, fence = 0 } = claim
   const keyTtlMs = Math.max(ttlMs + lockDelayMs, minHoldMs)
   const fenceMs = Math.max(context.fenceTtlMs, keyTtlMs)
   const args: (string | number)[] = [
@@ -173,7 +179,7 @@ function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArg
     ttlMs,
     keyTtlMs,
     fenceMs,
-    `${lockDelayMs} ${withTtls(about, keyTtlMs, fenceMs)}`,
+    formatDelayAndOwner(claim, keyTtlMs, fenceMs),
     formatWaitOptions(claim, context),
   ]
   if (context.recovery !== undefined) args.push(fence, minHoldMs, context.recovery)
@@ -182,23 +188,34 @@ function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArg
   return args
 }
 
-let lastOwnerInfo = { about: '', keyTtlMs: 0, fenceMs: 0, text: '' }
+let lastOwner = { about: '', lockDelayMs: 0, keyTtlMs: 0, fenceMs: 0, text: '' }
+
+/** Caches the last result, which also lets a batch compare the arguments by reference. */
+function formatDelayAndOwner(
+  { about, lockDelayMs }: Claim,
+  keyTtlMs: number,
+  fenceMs: number,
+): string {
+  const last = lastOwner
+  const isSame =
+    last.about === about &&
+    last.lockDelayMs === lockDelayMs &&
+    last.keyTtlMs === keyTtlMs &&
+    last.fenceMs === fenceMs
+  if (isSame) return last.text
+  const text = `${lockDelayMs} ${withTtls(about, keyTtlMs, fenceMs)}`
+  lastOwner = { about, lockDelayMs, keyTtlMs, fenceMs, text }
+  return text
+}
 
 /**
  * Adds the TTLs of the lock key and the fence key to the owner info, so that scripts can
- * reconstruct a lost TTL. The result is still JSON that every version can read. Caches the last
- * result.
+ * reconstruct a lost TTL. The result is still JSON that every version can read.
  */
 function withTtls(about: string, keyTtlMs: number, fenceMs: number): string {
-  const last = lastOwnerInfo
-  if (last.about === about && last.keyTtlMs === keyTtlMs && last.fenceMs === fenceMs)
-    return last.text
   const ttls = `{"ms":[${keyTtlMs},${fenceMs}]`
-  let text = about
-  if (about === '') text = `${ttls}}`
-  else if (about.startsWith('{"')) text = `${ttls},${about.slice(1)}`
-  lastOwnerInfo = { about, keyTtlMs, fenceMs, text }
-  return text
+  if (about === '') return `${ttls}}`
+  return about.startsWith('{"') ? `${ttls},${about.slice(1)}` : about
 }
 
 let lastWaitOptions = { grantTtlMs: 0, waitTtlMs: 0, wait: false, channel: '', text: '' }
