@@ -1,3 +1,4 @@
+import { createClaim } from '../../core/acquire/claim.ts'
 import type {
   EntryStatus,
   QueueEntry,
@@ -190,7 +191,11 @@ function unknownStatus(context: QuorumContext, renewal: Renewal, replies: BatchR
 function repair({ clock }: QuorumContext, node: Node, { entry, record }: Renewal): void {
   if (record?.state !== 'held' || clock.now() >= record.deadline) return
   if (record.repairs.has(node) || record.rollbacks.has(node)) return
-  const claim = { ...entry, ...record.entry, ttlMs: entry.ttlMs, fence: record.fence, wait: false }
+  // `record.entry` is the original claim, whose `isOver` would now stop the request.
+  const claim = createClaim(
+    { ...entry, ...record.entry, ttlMs: entry.ttlMs },
+    { wait: false, ticket: undefined, identity: record.entry.identity, fence: record.fence },
+  )
   const request = node.call((engine) => engine.acquire(claim))
   record.repairs.set(node, request)
   const onSettled = () => record.repairs.delete(node)
