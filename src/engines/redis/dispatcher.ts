@@ -16,7 +16,7 @@ import type { ScriptCall } from './script-calls.ts'
  * Limited because a running script blocks the server. Small batches also let the server run one
  * while this process prepares the next.
  */
-export const MAX_BATCH_SIZE = 16
+export const MAX_BATCH_SIZE = 32
 
 /** An acquire or a release. */
 export interface LockCall {

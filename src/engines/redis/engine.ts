@@ -552,27 +552,26 @@ export class RedisEngine implements Engine {
     return this.#protection?.release(entry, force) ?? this.#release(entry, force)
   }
 
-  async #release(
-    entry: QueueEntry,
-    force = false,
-    lease?: HeldLease,
-    retries = 0,
-  ): Promise<boolean> {
+  /** Not an async function, whose frame would be the largest allocation of a release. */
+  #release(entry: QueueEntry, force = false, lease?: HeldLease, retries = 0): Promise<boolean> {
     const call = this.#releaseCall(entry, force, lease)
-    try {
-      const { reply, server } = await this.#dispatcher.run(call)
-      if (reply[0] === 'history') {
-        await this.#repeatHandshake('release', entry.name, server, retries)
-        return await this.#release(entry, force, lease, retries + 1)
-      }
-      if (reply.length > 1) this.#clocks.of(server).record(call.sentAt, Number(reply[1]))
-      if (reply.length > 2) deliver(this.#mailboxes, asText(reply[2]), this.#trustsGrants)
-      return reply[0] === 1
-    } catch (error) {
-      // The lost reply may have carried a grant for a waiter in this process.
-      if (call.channel !== undefined) this.#mailboxes.wakeLock(entry.name)
-      throw error
-    }
+    return this.#dispatcher.run(call).then(
+      ({ reply, server }) => {
+        if (reply[0] === 'history') {
+          return this.#repeatHandshake('release', entry.name, server, retries).then(() =>
+            this.#release(entry, force, lease, retries + 1),
+          )
+        }
+        if (reply.length > 1) this.#clocks.of(server).record(call.sentAt, Number(reply[1]))
+        if (reply.length > 2) deliver(this.#mailboxes, asText(reply[2]), this.#trustsGrants)
+        return reply[0] === 1
+      },
+      (error: unknown) => {
+        // The lost reply may have carried a grant for a waiter in this process.
+        if (call.channel !== undefined) this.#mailboxes.wakeLock(entry.name)
+        throw error
+      },
+    )
   }
 
   #releaseCall(

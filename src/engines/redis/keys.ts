@@ -69,15 +69,15 @@ export function lockKeys(
   const tag = tagFor(clientPrefix, lock)
   // Unless the tag is the whole key, several locks may share it, so append the lock key.
   const suffix = tag === clientPrefix + lock ? '' : `:${lock}`
-  const derived = (part: string) => `{${tag}}~${part}${suffix}`
+  const stem = `{${tag}}~`
   const keys: { -readonly [K in keyof LockKeys]: LockKeys[K] } = {
     lock,
-    fence: derived('fence'),
-    queue: derived('line'),
-    alive: derived('alive'),
-    entries: derived('places'),
-    holders: derived('holders'),
-    leases: derived('leases'),
+    fence: `${stem}fence${suffix}`,
+    queue: `${stem}line${suffix}`,
+    alive: `${stem}alive${suffix}`,
+    entries: `${stem}places${suffix}`,
+    holders: `${stem}holders${suffix}`,
+    leases: `${stem}leases${suffix}`,
   }
   if (markOf) keys.mark = markOf(lock)
   return keys

@@ -129,25 +129,23 @@ export class Requests {
         server = name
       },
     }
-    // Loops are faster here than spread or concat.
-    const buildArgs = (shaOrSource: string, scriptArgs = args): (string | number)[] => {
-      const all: (string | number)[] = [shaOrSource, keys.length]
-      for (const value of keys) all.push(value)
-      for (const value of scriptArgs) all.push(value)
-      return all
-    }
     const routing = (shaOrSource: string): PortCommand[2] =>
       argsFor
         ? {
             ...options,
-            argsFor: (target, asking) => buildArgs(shaOrSource, argsFor(target, asking)),
+            argsFor: (target, asking) =>
+              commandArguments(shaOrSource, keys, argsFor(target, asking)),
           }
         : options
     const { sha1, source } = script
     for (let attempt = 1, sendsSource = false; ; attempt++) {
       try {
         const text = sendsSource ? source : sha1
-        const pending = command(sendsSource ? 'eval' : 'evalsha', buildArgs(text), routing(text))
+        const pending = command(
+          sendsSource ? 'eval' : 'evalsha',
+          commandArguments(text, keys, args),
+          routing(text),
+        )
         if (sendsSource) this.scripts.trackLoad(script, key, pending)
         const reply = toArray(await pending)
         this.firstConnection.hasReplied = true
@@ -165,6 +163,21 @@ export class Requests {
       }
     }
   }
+}
+
+/** Fills an array of the final size, which is faster than spread, concat or push. */
+function commandArguments(
+  shaOrSource: string,
+  keys: readonly string[],
+  args: ScriptCall['args'],
+): (string | number)[] {
+  const all = new Array<string | number>(2 + keys.length + args.length)
+  all[0] = shaOrSource
+  all[1] = keys.length
+  let at = 2
+  for (const value of keys) all[at++] = value
+  for (const value of args) all[at++] = value
+  return all
 }
 
 /** The script is not cached: first use, restart, failover or SCRIPT FLUSH. */

@@ -20,11 +20,16 @@ function separator(length: number): string {
   return ['\r\n$', length, '\r\n'].join('')
 }
 
+/** Joins an array: concatenation would allocate two nodes per argument, and then flatten them. */
 function buildFrame(name: string, args: CommandArguments): string {
-  let frame = `*${args.length + 1}${SEPARATORS[name.length]}${name}`
+  const parts = new Array<string>(2 * args.length + 2)
+  parts[0] = `*${args.length + 1}${SEPARATORS[name.length]}${name}`
+  let at = 1
   for (const arg of args) {
     const text = typeof arg === 'string' ? arg : `${arg}`
-    frame += (SEPARATORS[text.length] ?? separator(text.length)) + text
+    parts[at++] = SEPARATORS[text.length] ?? separator(text.length)
+    parts[at++] = text
   }
-  return `${frame}\r\n`
+  parts[at] = '\r\n'
+  return parts.join('')
 }
