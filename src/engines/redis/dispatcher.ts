@@ -234,15 +234,24 @@ export class Dispatcher {
         }
         this.#finish(batch)
       },
-      (error: unknown) => this.#handleBatchError(batch, sent, error),
+      (error: unknown) => this.#handleBatchError(batch, sent, error, mark !== undefined),
     )
   }
 
-  #handleBatchError(batch: Batch, sent: readonly PendingCall[], error: unknown): void {
+  #handleBatchError(
+    batch: Batch,
+    sent: readonly PendingCall[],
+    error: unknown,
+    hasMark: boolean,
+  ): void {
     const cause = error instanceof EngineError ? error.cause : undefined
     if (cause instanceof RedisFailure && mayAcceptSingleCalls(cause)) {
       // Services word their restrictions differently, so any unknown refusal counts.
-      if (cause.kind === 'other') this.#groups.separate(sent.map(({ call }) => call.lock))
+      if (cause.kind === 'other')
+        this.#groups.separate(
+          sent.map(({ lock }) => lock),
+          hasMark,
+        )
       for (const pending of sent) pending.isAlone = true
       this.#resend(batch, sent)
       return

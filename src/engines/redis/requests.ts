@@ -171,6 +171,7 @@ function commandArguments(
   keys: readonly string[],
   args: ScriptCall['args'],
 ): (string | number)[] {
+  // oxlint-disable-next-line unicorn/no-new-array -- Array.from is several times slower.
   const all = new Array<string | number>(2 + keys.length + args.length)
   all[0] = shaOrSource
   all[1] = keys.length

@@ -23,10 +23,14 @@ export class KeyGroups {
     return this.#scope === 'slot' ? slotOfKey(this.#prefix + name) : name
   }
 
-  /** Makes the groups smaller, after the server refused a script with the keys of these locks. */
-  separate(names: readonly string[]): void {
+  /**
+   * Makes the groups smaller, after the server refused a script with the keys of these locks. If
+   * they share a slot, a clock mark among the keys is the more likely reason.
+   */
+  separate(names: readonly string[], hasMark: boolean): void {
     if (new Set(names).size === 1 || this.#scope === 'lock') return
     const slots = new Set(names.map((name) => slotOfKey(this.#prefix + name)))
-    this.#scope = slots.size > 1 ? 'slot' : 'lock'
+    if (slots.size > 1) this.#scope = 'slot'
+    else if (!hasMark) this.#scope = 'lock'
   }
 }

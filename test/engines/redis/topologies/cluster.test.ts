@@ -149,7 +149,7 @@ describeTwoServers('a Cluster', (name) => {
       expect(lease.held).toBe(true)
       expect(await lease.release()).toBe(true)
       // A release that precedes the new subscription skips both, and either may rejoin first.
-      expect(await Promise.all(waits.map(async (wait) => (await wait).release()))).toEqual([
+      expect(await Promise.all(waits.map(async (wait) => await (await wait).release()))).toEqual([
         true,
         true,
       ])

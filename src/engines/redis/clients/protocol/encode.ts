@@ -22,6 +22,7 @@ function separator(length: number): string {
 
 /** Joins an array: concatenation would allocate two nodes per argument, and then flatten them. */
 function buildFrame(name: string, args: CommandArguments): string {
+  // oxlint-disable-next-line unicorn/no-new-array -- Array.from is several times slower.
   const parts = new Array<string>(2 * args.length + 2)
   parts[0] = `*${args.length + 1}${SEPARATORS[name.length]}${name}`
   let at = 1
