@@ -1,3 +1,4 @@
+import { RequestLimiter } from '../../core/backpressure/request-limiter.ts'
 import type {
   ListQuery,
   LockPage,
@@ -7,15 +8,10 @@ import type {
   Records,
   RecordWrite,
 } from '../../core/contract/engine.ts'
-import { closedError, EngineError, UnsupportedError } from '../../core/contract/errors.ts'
+import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
+import { systemClock } from '../../system/clock.ts'
 import { columnValue, onPrimary } from './clients/query.ts'
-import {
-  type PostgresTask,
-  toEngineError,
-  transientError,
-  unsentError,
-  withoutStatement,
-} from './errors.ts'
+import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
 import type { Executor } from './executor.ts'
 import {
   ADVISORY_CLASS,
@@ -24,7 +20,9 @@ import {
   joinFields,
   unescapeText,
 } from './protocol.ts'
-import { RequestLimiter } from './request-limiter.ts'
+
+/** More would time out in the pool's queue, and delay renewals and the application's queries. */
+const MAX_IN_FLIGHT = 32
 
 const SCHEMA_STATE = onPrimary(`SELECT CASE
   WHEN pg_catalog.to_regprocedure('holdfast.read_record_1(text)') IS NOT NULL THEN 'current'
@@ -34,8 +32,11 @@ const SCHEMA_STATE = onPrimary(`SELECT CASE
 /** Stores records in a logged table, which needs schema version 3. */
 export class PostgresRecords implements Records {
   readonly #executor: Executor
-  readonly #limiter = new RequestLimiter()
-  #closed = false
+  /** After a failure, the queued calls go back to the core, which decides whether to retry. */
+  readonly #limiter = new RequestLimiter(
+    { clock: systemClock, requestTimeoutMs: 0, runOutside: (work) => work() },
+    MAX_IN_FLIGHT,
+  )
   /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
   #schemaCheck: Promise<void> | undefined
 
@@ -68,8 +69,7 @@ export class PostgresRecords implements Records {
 
   /** Rejects the calls that have not been sent. */
   close(): void {
-    this.#closed = true
-    this.#limiter.rejectQueued()
+    this.#limiter.close()
   }
 
   async #call(
@@ -84,10 +84,8 @@ export class PostgresRecords implements Records {
     await this.#schemaCheck
     const request = joinFields(fields.map((field) => escapeText(String(field))))
     const send = () => this.#executor.call(task, name, request)
-    const reply = await this.#limiter.send(send, {
-      isUrgent: name === 'write_record',
-      unsentError: () => (this.#closed ? closedError(task.lock) : unsentError(task)),
-    })
+    const operation = name === 'write_record' ? task.operation : 'read'
+    const reply = await this.#limiter.send(send, { operation, lock: task.lock })
     return reply.split(FIELD_SEPARATOR).map(unescapeText)
   }
 
