@@ -65,8 +65,8 @@ export class Dispatcher {
   readonly #retention: FenceRetention
   readonly #groups: KeyGroups
   readonly #clock: Clock
-  /** The batches that still accept calls, by key group. */
-  #open = new Map<number | string, Batch>()
+  /** The key groups of this tick, with the batch that still accepts calls, if any. */
+  #open = new Map<number | string, Batch | undefined>()
   /** The last call for each lock that is in an unsettled batch. */
   readonly #latest = new LockTable<PendingCall>()
   #isFlushScheduled = false
@@ -110,9 +110,13 @@ export class Dispatcher {
     // Without other calls in flight, this is usually the only one, and latency matters.
     else if (pending.isAlone || this.#latest.size === 0) this.#send(this.#startBatch(pending))
     else {
-      this.#open.set(group, this.#startBatch(pending))
+      const batch = this.#startBatch(pending)
+      // Most slots get one call per tick, which would gain nothing by waiting.
+      const waits = this.#groups.spansSlots || this.#open.has(group)
+      this.#open.set(group, waits ? batch : undefined)
       if (!this.#isFlushScheduled) nextTick(this.#flush)
       this.#isFlushScheduled = true
+      if (!waits) this.#send(batch)
     }
   }
 
@@ -144,7 +148,7 @@ export class Dispatcher {
     this.#latest.set(pending)
     batch.hasSeveralLocks ||= pending.lock !== batch.calls[0]?.lock
     if (batch.calls.push(pending) < MAX_BATCH_SIZE) return
-    this.#open.delete(group)
+    this.#open.set(group, undefined)
     this.#send(batch)
   }
 
@@ -163,13 +167,11 @@ export class Dispatcher {
 
   /** Not a microtask: the callers of one batch of replies resume several microtasks apart. */
   readonly #flush = (): void => {
-    this.#isFlushScheduled = false
-    for (const [group, batch] of this.#open) {
-      this.#open.delete(group)
-      this.#send(batch)
-    }
+    const open = this.#open
     // A long-lived Map would keep its discarded tables alive.
     this.#open = new Map()
+    this.#isFlushScheduled = false
+    for (const batch of open.values()) if (batch !== undefined) this.#send(batch)
   }
 
   #send(batch: Batch): void {

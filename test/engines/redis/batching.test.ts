@@ -291,7 +291,7 @@ it('batches by slot after a clustered service behind one address refuses a batch
   await server.call('config', 'resetstat')
   const entries = [...entriesFor(3), ...entriesFor(5, '{tag}')]
   expect(new Set(await tryTogether(engine, entries))).toEqual(new Set(['held']))
-  expect(await timesRun(server, 'evalsha')).toBeLessThanOrEqual(1 + 3 + 1)
+  expect(await timesRun(server, 'evalsha')).toBeLessThanOrEqual(1 + 3 + 2)
   expect(await engine.renew(entries)).toMatchObject(entries.map(() => ({ state: 'held' })))
   expect(await server.cli('info', 'errorstats')).not.toContain('CROSSSLOT')
 })

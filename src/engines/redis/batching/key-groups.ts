@@ -18,6 +18,10 @@ export class KeyGroups {
     this.#scope = topology === 'cluster' ? 'slot' : 'server'
   }
 
+  get spansSlots(): boolean {
+    return this.#scope === 'server'
+  }
+
   of(name: string): number | string {
     if (this.#scope === 'server') return -1
     return this.#scope === 'slot' ? slotOfKey(this.#prefix + name) : name
