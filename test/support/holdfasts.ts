@@ -1,6 +1,7 @@
 import {
   connect,
   createHoldfast,
+  type Engine,
   type Holdfast,
   type HoldfastEvents,
   type HoldfastOptions,
@@ -9,6 +10,8 @@ import {
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { PROBE_MARKERS } from '../../src/engines/redis/batching/shard-probe.ts'
+import { traffic } from '../../src/engines/redis/clients/protocol/resp-connection.ts'
 import {
   acquire,
   batch,
@@ -16,8 +19,10 @@ import {
   release,
   renew,
 } from '../../src/engines/redis/scripts.generated.ts'
+import { queueEntry } from '../../src/testing/contract/steps.ts'
 import type { ProxiedRequest } from './proxy.ts'
 import type { RunningServer } from './servers.ts'
+import { until } from './until.ts'
 
 /** How a user makes a Holdfast on Redis. */
 export const ways = ['a URL', 'ioredis', 'node-redis'] as const
@@ -102,6 +107,20 @@ export function script(name: keyof typeof scripts): (request: ProxiedRequest) =>
 /** Puts the engine's scripts into the server's cache, so that each call is one request. */
 export async function loadScripts(server: RunningServer): Promise<void> {
   for (const { source } of Object.values(scripts)) await server.call('script', 'load', source)
+}
+
+/** Makes concurrent calls until an engine on one server has verified that it may batch them. */
+export async function enableBatching(engine: Engine): Promise<Engine> {
+  const entries = Array.from({ length: 2 * PROBE_MARKERS }, (_, at) => queueEntry(`ok:probe:${at}`))
+  const commandsFor = async (): Promise<number> => {
+    const before = traffic.commands
+    await Promise.all(entries.map((entry) => engine.release(entry)))
+    return traffic.commands - before
+  }
+  await until(async () => (await commandsFor()) < PROBE_MARKERS / 4, { what: 'batching' })
+  // Loading the batch script requires another probe.
+  await until(async () => (await commandsFor()) < PROBE_MARKERS / 4, { what: 'batching' })
+  return engine
 }
 
 /** How often a server ran a command since it was started, as far as clients sent it. */

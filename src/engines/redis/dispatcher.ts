@@ -3,7 +3,7 @@ import { EngineError } from '../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { nextTick } from '../../system/timers.ts'
 import { failureIn, toBatchCall } from './batch-call.ts'
-import { isCrossShard, type KeyGroups } from './batching/key-groups.ts'
+import { ALL_LOCKS, isCrossShard, type KeyGroups } from './batching/key-groups.ts'
 import { LockTable, type LockTableNode, lockBucket } from './batching/lock-table.ts'
 import { RedisFailure, type Reply } from './clients/base/transport.ts'
 import { engineError } from './errors.ts'
@@ -112,11 +112,13 @@ export class Dispatcher {
     else {
       const batch = this.#startBatch(pending)
       // Most slots get one call per tick, which would gain nothing by waiting.
-      const waits = this.#groups.spansSlots || this.#open.has(group)
+      const waits = group === ALL_LOCKS || this.#open.has(group)
       this.#open.set(group, waits ? batch : undefined)
       if (!this.#isFlushScheduled) nextTick(this.#flush)
       this.#isFlushScheduled = true
-      if (!waits) this.#send(batch)
+      if (waits) return
+      this.#send(batch)
+      this.#groups.noteMissed(group)
     }
   }
 

@@ -129,7 +129,7 @@ export class RedisEngine implements Engine {
     this.#settings = settings
     this.#retention = new FenceRetention(transport, settings)
     this.#requests = new Requests(transport, settings, replicas)
-    this.#keyGroups = new KeyGroups(transport, settings.prefix)
+    this.#keyGroups = new KeyGroups(transport, this.#requests, settings.prefix)
     this.#dispatcher = new Dispatcher(
       this.#requests,
       this.#retention,
@@ -466,7 +466,7 @@ export class RedisEngine implements Engine {
     const { name, shape } = entry
     const state = this.#protection && this.#handshakes.stateOf(this.#serverOf(name))
     const recovery = state ? `${pauseEndFor(state, spanOf(entry))} ${isLong(entry)}` : ''
-    return `${this.#keyGroups.of(name)} ${shape.kind === 'mutex'} ${recovery}`
+    return `${this.#keyGroups.ofRenewal(name)} ${shape.kind === 'mutex'} ${recovery}`
   }
 
   async #renew(
@@ -498,10 +498,15 @@ export class RedisEngine implements Engine {
     )
     // Name the lock in errors only if the request has a single entry.
     const lock = entries.length > 1 ? undefined : first.name
-    const result = await this.#requests
-      .grant('renew', call, lock, maxTimeoutMs)
-      .catch((error: unknown) => this.#retention.fallBack(error, keys))
-    if (!result) return await this.#renew(entries, maxTimeoutMs, retries)
+    let result: ScriptResult
+    try {
+      result = await this.#requests.grant('renew', call, lock, maxTimeoutMs)
+    } catch (error) {
+      const names = entries.map(({ name }) => name)
+      if (this.#keyGroups.separateRenewal(names, error)) return await this.renew(entries)
+      await this.#retention.fallBack(error, keys)
+      return await this.#renew(entries, maxTimeoutMs, retries)
+    }
     if (result.reply[0] === 'history') {
       await this.#repeatHandshake('renew', first.name, result.server, retries)
       return await this.#renew(entries, maxTimeoutMs, retries + 1)

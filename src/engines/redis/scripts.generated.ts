@@ -1626,6 +1626,18 @@ return renew_all(5, 6, renew)
 `,
 }
 
+/** Sets several markers, or deletes one. */
+export const shardProbe: Script = {
+  name: 'shard-probe',
+  sha1: '60ad67493e9192b9ab6064c66e19b7fbbc437f4a',
+  keys: ['markers...'],
+  args: ['action'],
+  source: `if ARGV[1] == 'delete' then return redis.call('DEL', KEYS[1]) end
+for _, key in ipairs(KEYS) do redis.call('SET', key, '', 'PX', 10000) end
+return #KEYS
+`,
+}
+
 /** Replaces a record if the caller holds the mutex. */
 export const writeRecord: Script = {
   name: 'write-record',

@@ -287,14 +287,14 @@ export class Mailboxes {
 
   /** Makes every waiter poll, for when messages may have been lost. Buffered grants are kept. */
   wakeAll(): void {
-    for (const box of this.#boxes.toArray()) this.#deliver(box, POLL)
+    for (const box of this.#oldestFirst()) this.#deliver(box, POLL)
   }
 
   /**
    * @internal Like `wakeAll`, but discards buffered grants too, as is necessary after data loss.
    */
   reset(): void {
-    for (const box of this.#boxes.toArray()) {
+    for (const box of this.#oldestFirst()) {
       box.unread = undefined
       this.#deliver(box, POLL)
     }
@@ -309,7 +309,7 @@ export class Mailboxes {
       void Promise.resolve().then(() => {
         const locks = this.#locksToWake
         this.#locksToWake = new Set()
-        for (const box of this.#boxes.toArray()) {
+        for (const box of this.#oldestFirst()) {
           if (locks.has(box.name)) this.#deliver(box, POLL)
         }
       })
@@ -319,7 +319,7 @@ export class Mailboxes {
 
   /** @internal Makes every waiter poll whose stored channel is out of date. */
   wakeMoved(channelFor: (entry: EntryKey) => string): void {
-    for (const box of this.#boxes.toArray()) {
+    for (const box of this.#oldestFirst()) {
       if (box.channel !== undefined && box.channel !== channelFor(box)) this.#deliver(box, POLL)
     }
   }
@@ -392,6 +392,12 @@ export class Mailboxes {
   #countWaits(delta: number): void {
     this.#pendingWaits += delta
     this.#onWaitsChange(this.#pendingWaits)
+  }
+
+  /** Waiters that the server dropped rejoin in the order in which they are woken. */
+  #oldestFirst(): Mailbox[] {
+    const untracked = this.#boxes.toArray().filter(({ list }) => list === undefined)
+    return this.#tracked.toArray().concat(untracked)
   }
 
   #getOrCreate(entry: EntryKey): Mailbox {

@@ -3,6 +3,7 @@ import { type Engine, EngineError } from 'holdfast'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import type { Claim, QueueEntry } from '../../../src/core/contract/engine.ts'
+import { PROBE_MARKERS } from '../../../src/engines/redis/batching/shard-probe.ts'
 import { MAX_BATCH_SIZE } from '../../../src/engines/redis/dispatcher.ts'
 import { connectRedis, redis } from '../../../src/engines/redis/index.ts'
 import {
@@ -18,10 +19,11 @@ import {
   tryAcquire,
 } from '../../../src/testing/contract/steps.ts'
 import { type ClusterNode, startCluster } from '../../support/cluster.ts'
-import { loadScripts, script, timesRun } from '../../support/holdfasts.ts'
+import { enableBatching, loadScripts, script, timesRun } from '../../support/holdfasts.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
+import { startShardingProxy } from '../../support/sharding-proxy.ts'
 import { until } from '../../support/until.ts'
 
 const PATIENT = { commandTimeoutMs: 30_000 }
@@ -32,6 +34,10 @@ afterEach(async () => {
 })
 
 async function open(url: string, options: object = {}): Promise<Engine> {
+  return await enableBatching(await openCold(url, options))
+}
+
+async function openCold(url: string, options: object = {}): Promise<Engine> {
   const engine = await connectRedis(url, { ...PATIENT, ...options })
   engines.push(engine)
   return engine
@@ -168,7 +174,7 @@ describeServers('batching', (name) => {
   })
 
   it('fails only the calls whose keys the ACL denies, and keeps the order', async () => {
-    const engine = await openAs('~*holdfast:ok*')
+    const engine = await openAs('~*holdfast:ok*', '~*holdfast:~probe*')
     const [results] = await Promise.all([
       tryTogether(engine, [queueEntry('ok:a'), queueEntry('denied'), queueEntry('ok:b')]),
       expectCallOrder(engine, ['ok:c', 'ok:d']),
@@ -234,7 +240,7 @@ describeServers('batching', (name) => {
     async ({ source }) => {
       await server.call('script', 'flush')
       await server.call('script', 'load', source)
-      await expectCallOrder(await open(server.url), ['a'])
+      await expectCallOrder(await openCold(server.url), ['a'])
     },
   )
 
@@ -265,7 +271,7 @@ describeServers('batching', (name) => {
 it('keeps the call order across the connection that waits for replicas', async () => {
   await using server = await startServer()
   await using _replica = await startReplica(server)
-  const engine = await open(server.url, { replicas: { min: 1, timeoutMs: 20_000 } })
+  const engine = await openCold(server.url, { replicas: { min: 1, timeoutMs: 20_000 } })
   await expectCallOrder(engine, ['a', 'b'], 5)
 })
 
@@ -280,14 +286,17 @@ it('fails each call of a batch on a replica', async () => {
   expect(results).toMatchObject(entriesFor(3).map(() => ({ transient: true })))
 })
 
-it('batches by slot after a clustered service behind one address refuses a batch', async () => {
+it('batches by hash tag on a clustered service behind one address', async () => {
   await using server = await startServer({ args: ['--cluster-enabled', 'yes'] })
   await server.call('cluster', 'addslotsrange', 0, 16_383)
   await until(async () => (await server.cli('cluster', 'info')).includes('cluster_state:ok'), {
     what: 'the cluster to start',
   })
-  const engine = await open(server.url)
+  const engine = await openCold(server.url)
   await expectCallOrder(engine, ['a', 'b', 'c'])
+  const held = entriesFor(3)
+  for (const entry of held) await acquire(engine, entry)
+  expect(await engine.renew(held)).toMatchObject(held.map(() => ({ state: 'held' })))
   await server.call('config', 'resetstat')
   const entries = [...entriesFor(3), ...entriesFor(5, '{tag}')]
   expect(new Set(await tryTogether(engine, entries))).toEqual(new Set(['held']))
@@ -296,9 +305,22 @@ it('batches by slot after a clustered service behind one address refuses a batch
   expect(await server.cli('info', 'errorstats')).not.toContain('CROSSSLOT')
 })
 
+it('keeps each lock on its shard behind a proxy that routes scripts by their first key', async () => {
+  await using proxy = await startShardingProxy()
+  const [engine, other] = [await openCold(proxy.url), await openCold(proxy.url)]
+  for (let round = 0; round < 3; round++) {
+    const entries = entriesFor(2 * PROBE_MARKERS)
+    expect(new Set(await tryTogether(engine, entries))).toEqual(new Set(['held']))
+    for (const { name } of entries) {
+      expect(await tryAcquire(other, queueEntry(name))).toMatchObject({ state: 'absent' })
+    }
+    expect(await engine.renew(entries)).toMatchObject(entries.map(() => ({ state: 'held' })))
+  }
+})
+
 it('batches by slot on a Cluster, and follows a slot that moves', async () => {
   await using cluster = await startCluster()
-  const engine = await open(cluster.url.replace('redis:', 'redis+cluster:'))
+  const engine = await openCold(cluster.url.replace('redis:', 'redis+cluster:'))
   const names = ['a', 'b', '{tag}c', '{tag}d']
   await expectCallOrder(engine, names)
   for (const { server } of cluster.nodes) {

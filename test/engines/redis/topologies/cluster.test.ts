@@ -148,11 +148,7 @@ describeTwoServers('a Cluster', (name) => {
       })
       expect(lease.held).toBe(true)
       expect(await lease.release()).toBe(true)
-      // A release that precedes the new subscription skips both, and either may rejoin first.
-      expect(await Promise.all(waits.map(async (wait) => await (await wait).release()))).toEqual([
-        true,
-        true,
-      ])
+      for (const wait of waits) expect(await (await wait).release()).toBe(true)
       expect((await beside).held).toBe(true)
       const all = [...told, ...other.told]
       expect(all.filter((each) => /^(lost|error)|CROSSSLOT|\b(ASK|MOVED) \d/.test(each))).toEqual(

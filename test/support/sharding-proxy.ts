@@ -1,0 +1,55 @@
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { connect, createServer, type Socket } from 'node:net'
+import { hashTag } from '../../src/engines/redis/clients/base/slots.ts'
+import { freePort } from './ports.ts'
+import { FrameReader } from './resp.ts'
+import { startServer } from './servers.ts'
+
+/**
+ * Two servers behind one address. Like some sharding proxies, it routes a script by the hash tag of
+ * its first key and does not check the others. All other commands go to the first server.
+ */
+export async function startShardingProxy(): Promise<AsyncDisposable & { url: string }> {
+  const shards = await Promise.all([startServer(), startServer()])
+  const sockets = new Set<Socket>()
+  const track = (socket: Socket): Socket => {
+    sockets.add(socket)
+    return socket.setNoDelay().on('error', () => {})
+  }
+  const proxy = createServer((client) => {
+    /** The shard of each request that has not been answered. */
+    const order: number[] = []
+    const upstreams = shards.map(({ host, port }) => {
+      const replies: Buffer[] = []
+      const reader = new FrameReader()
+      const socket = track(connect(port, host)).on('data', (chunk: Buffer) => {
+        replies.push(...reader.push(chunk).map(({ raw }) => raw))
+        while (upstreams[order[0] ?? 0]!.replies.length > 0) {
+          client.write(upstreams[order.shift() ?? 0]!.replies.shift()!)
+        }
+      })
+      return { socket, replies }
+    })
+    const reader = new FrameReader()
+    track(client).on('data', (chunk: Buffer) => {
+      for (const { value, raw } of reader.push(chunk)) {
+        const [command = '', , , key = ''] = value as string[]
+        const digest = createHash('md5').update(hashTag(key) ?? key)
+        const shard = /^eval/i.test(command) ? digest.digest()[0]! % shards.length : 0
+        order.push(shard)
+        upstreams[shard]!.socket.write(raw)
+      }
+    })
+  })
+  const port = await freePort()
+  await once(proxy.listen(port, '127.0.0.1'), 'listening')
+  return {
+    url: `redis://127.0.0.1:${port}`,
+    async [Symbol.asyncDispose]() {
+      for (const socket of sockets) socket.destroy()
+      proxy.close()
+      await Promise.all(shards.map((shard) => shard.stop()))
+    },
+  }
+}
