@@ -17,7 +17,7 @@ function setUp(reply: () => number) {
     server,
     groups,
     count: () => new Set(['{a}1', '{a}2', 'b'].map((name) => groups.of(name))).size,
-    async missCalls(): Promise<void> {
+    missCalls: async (): Promise<void> => {
       for (let call = 0; call < PROBE_MARKERS; call++) groups.noteMissed(call)
       await setImmediate()
     },
