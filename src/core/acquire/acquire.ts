@@ -398,7 +398,7 @@ export class Acquisition implements Participant, BacklogCall {
   }
 
   /** Sends the claim, retrying transient failures. Never rejects. See `Requests.retry`. */
-  async #claim(startedAt: number = responsiveNow(this.#runtime.clock)): Promise<void> {
+  #claim(startedAt: number = responsiveNow(this.#runtime.clock)): Promise<void> {
     const runtime = this.#runtime
     const ticket = this.#lastWaiting?.ticket ?? this.#request.ticket ?? this.#slot?.ticket
     const { identity, fence } = this.entry
@@ -408,26 +408,35 @@ export class Acquisition implements Participant, BacklogCall {
     const claim = createClaim(this.entry, options)
     const send = (): Promise<EntryStatus> => this.#sendClaim(claim)
     const info = { operation: 'acquire', lock: claim.name }
-    try {
-      let status: EntryStatus
-      try {
-        status = await runtime.requests.limiter.send(send, info)
-      } catch (error) {
-        status = await runtime.requests.retry(error, send, startedAt, {
+    const onReply = (status: EntryStatus): void => this.#onClaimReply(status)
+    // Not async, because this runs for every call and a suspended function is large.
+    return runtime.requests.limiter.send(send, info).then(onReply, (error: unknown) =>
+      runtime.requests
+        .retry(error, send, startedAt, {
           ...info,
           deadline: this.deadline,
           retryForMs: this.throughOutages ? Number.POSITIVE_INFINITY : runtime.requestTimeoutMs,
           onFailure: (failure) => this.#onClaimFailure(failure),
         })
-      }
-      this.#pendingClaim = undefined
+        .then(onReply, (failure: unknown) => this.#onClaimError(failure)),
+    )
+  }
+
+  #onClaimReply(status: EntryStatus): void {
+    this.#pendingClaim = undefined
+    try {
       if (!this.#settled) this.#handleReply(status, true)
       else if (status.state !== 'absent') this.#cleanUp(status)
     } catch (error) {
-      this.#pendingClaim = undefined
-      if (this.#settled && this.#mayBeStored) this.#cleanUp()
-      this.fail(this.#overallError(error as Error))
+      // A custom engine may reply with anything.
+      this.#onClaimError(error)
     }
+  }
+
+  #onClaimError(error: unknown): void {
+    this.#pendingClaim = undefined
+    if (this.#settled && this.#mayBeStored) this.#cleanUp()
+    this.fail(this.#overallError(error as Error))
   }
 
   /**

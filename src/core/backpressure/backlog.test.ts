@@ -354,6 +354,20 @@ describe('a cancelled wait', () => {
     expect(next.value?.held).toBe(true)
   })
 
+  it('lets the next try be aborted while it waits for the removal', async () => {
+    const { clock, engine, mutex } = await contended()
+    const seen = countCalls(engine, clock, 10)
+    const [first, second] = [new AbortController(), new AbortController()]
+    watch(mutex.acquire({ signal: first.signal }))
+    first.abort()
+    const next = watch(mutex.tryAcquire({ signal: second.signal }))
+    await clock.advance(15)
+    second.abort('cancelled')
+    await clock.advance(100)
+    expect(next.error).toBe('cancelled')
+    expect(seen.log.filter((call) => call === 'acquire m')).toHaveLength(2)
+  })
+
   it('delays the refusal of a held lock only until its entry is removed', async () => {
     const { clock, engine, mutex } = await contended()
     countCalls(engine, clock, 10)

@@ -1,5 +1,5 @@
 import { EngineError, OverloadError } from 'holdfast'
-import { describe, expect, it } from 'vitest'
+import { assert, describe, expect, it } from 'vitest'
 import { countCalls, range } from '../../../test/support/load.ts'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { MAX_IN_FLIGHT, MAX_RETRIES_IN_FLIGHT } from './requests.ts'
@@ -113,6 +113,17 @@ describe('a burst during an outage', () => {
     await clock.advance(6000)
     expect(calls.filter(({ value }) => !value?.held)).toEqual([])
   })
+})
+
+it.each([
+  ['throws', () => assert.fail('broken')],
+  ['replies with nothing', () => undefined],
+])('rejects the calls of an engine that %s, and frees their slots', async (_, acquire) => {
+  const { holdfast, engine } = rig().process()
+  Object.assign(engine, { acquire })
+  const calls = range(2 * MAX_IN_FLIGHT).map((at) => holdfast.mutex(`m${at}`).tryAcquire())
+  const outcomes = await Promise.allSettled(calls)
+  expect(new Set(outcomes.map(({ status }) => status))).toEqual(new Set(['rejected']))
 })
 
 describe('close() with many leases', () => {

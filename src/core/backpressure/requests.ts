@@ -82,7 +82,7 @@ export class Requests {
    * Retries a release and resolves to whether the entry existed. If a retry finds nothing after a
    * lost reply, the earlier attempt is assumed to have removed the entry.
    */
-  async release(
+  release(
     release: () => Promise<boolean>,
     lock?: string,
     deadline?: number,
@@ -90,16 +90,14 @@ export class Requests {
   ): Promise<boolean> {
     const startedAt = responsiveNow(this.#settings.clock, now)
     const info = { operation: 'release', lock }
-    try {
-      return await this.limiter.send(release, info)
-    } catch (error) {
+    return this.limiter.send(release, info).catch(async (error: unknown) => {
       let mayHaveRun = false
       const onFailure = ({ outcome }: EngineError): void => {
         mayHaveRun ||= outcome !== 'none'
       }
       const existed = await this.retry(error, release, startedAt, { ...info, deadline, onFailure })
       return existed || mayHaveRun
-    }
+    })
   }
 
   /** Rejects the calls that are waiting for a slot or a retry with `HOLDFAST_CLOSED`. */

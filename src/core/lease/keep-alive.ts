@@ -370,7 +370,7 @@ export class KeepAlive implements Participant {
   }
 
   /** Hands the lock over to a local waiter, or releases it to the engine. */
-  async #release(options: ReleaseOptions | undefined): Promise<boolean> {
+  #release(options: ReleaseOptions | undefined): Promise<boolean> {
     const { entry } = this
     const runtime = this.#runtime
     const now = runtime.clock.now()
@@ -379,37 +379,53 @@ export class KeepAlive implements Participant {
       // An unconfirmed renewal may have kept the lease alive on the engine.
       const isUnused = this.#loss !== undefined && options?.force === true
       if (isUnused || this.#loss?.reason === 'expired') runtime.releaseInBackground(entry, options)
-      return false
+      return Promise.resolve(false)
     }
     this.#state = 'released'
     runtime.scheduler.remove(this)
     const handover = options?.force === true ? undefined : this.#handover
-    try {
-      if (handover !== undefined && (await handover.pass(this.#validUntil))) {
-        return this.#onReleased()
-      }
-      const releasing = runtime.requests.release(
-        () => runtime.engine.release(entry, options),
-        entry.name,
-        this.#validUntil,
-        now,
-      )
-      // Called after the release has started, so that the next local claim follows it.
-      this.#handover?.endTurn()
-      if (await releasing) return this.#onReleased()
-      // Work that ends before its next renewal learns of a forced release only here. Past the
-      // deadline, though, a missing entry is explained by expiry.
-      this.#loss = this.#lossError(runtime.clock.now() < this.#validUntil ? 'refused' : 'expired')
-      this.#endTrace(this.#loss)
-      runtime.events.emit('lost', { lease: this.#lease, error: this.#loss })
-      return false
-    } catch (error) {
-      runtime.releaseInBackground(entry, options)
-      this.#endTrace(error)
-      throw error
-    } finally {
-      runtime.onLeaseEnd()
-    }
+    if (handover === undefined) return this.#releaseToEngine(entry, options, now)
+    return this.#handOver(handover, entry, now)
+  }
+
+  async #handOver(handover: HandoverHooks, entry: QueueEntry, now: number): Promise<boolean> {
+    if (await handover.pass(this.#validUntil)) return this.#onReleased()
+    return await this.#releaseToEngine(entry, undefined, now)
+  }
+
+  /** Not async, because this runs for every lease and a suspended function is large. */
+  #releaseToEngine(
+    entry: QueueEntry,
+    options: ReleaseOptions | undefined,
+    now: number,
+  ): Promise<boolean> {
+    const runtime = this.#runtime
+    const release = (): Promise<boolean> => runtime.engine.release(entry, options)
+    const releasing = runtime.requests.release(release, entry.name, this.#validUntil, now)
+    // Called after the release has started, so that the next local claim follows it.
+    this.#handover?.endTurn()
+    return releasing.then(
+      (existed) => (existed ? this.#onReleased() : this.#onNotFound()),
+      (error: unknown) => {
+        runtime.releaseInBackground(entry, options)
+        this.#endTrace(error)
+        runtime.onLeaseEnd()
+        throw error
+      },
+    )
+  }
+
+  /**
+   * Work that ends before its next renewal learns of a forced release only here. Past the deadline,
+   * though, a missing entry is explained by expiry.
+   */
+  #onNotFound(): false {
+    const runtime = this.#runtime
+    this.#loss = this.#lossError(runtime.clock.now() < this.#validUntil ? 'refused' : 'expired')
+    this.#endTrace(this.#loss)
+    runtime.events.emit('lost', { lease: this.#lease, error: this.#loss })
+    runtime.onLeaseEnd()
+    return false
   }
 
   #onReleased(): true {
@@ -418,6 +434,7 @@ export class KeepAlive implements Participant {
       events.emit('released', { lease: this.#lease, heldMs: clock.now() - this.#grantedAt })
     }
     this.#endTrace()
+    this.#runtime.onLeaseEnd()
     return true
   }
 
