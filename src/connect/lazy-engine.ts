@@ -42,6 +42,8 @@ export function lazyEngine(options: LazyOptions): Engine {
     release: (entry, how) => lazy.use((engine) => engine.release(entry, how)),
     inspect: (...args) => lazy.use((engine) => engine.inspect(...args)),
     list: (query) => lazy.use((engine) => engine.list(query)),
+    currentTicket: () => lazy.engine?.currentTicket?.(),
+    shardOf: (lock) => lazy.engine?.shardOf?.(lock) ?? '',
     onLoss(listener) {
       lazy.lossListeners.add(listener)
       return () => void lazy.lossListeners.delete(listener)

@@ -59,6 +59,8 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
         .inspect(names.prefix + name, ...rest)
         .then((lock) => lock && { ...lock, name }, names.rethrow),
     list: (query) => names.list(query, (stored) => engine.list(stored)),
+    currentTicket: engine.currentTicket?.bind(engine),
+    shardOf: (name) => engine.shardOf?.(names.prefix + name) ?? '',
     onLoss: engine.onLoss?.bind(engine),
     recovery: engine.recovery?.bind(engine),
     endRecovery: engine.endRecovery && (() => refuseEndRecovery(engine, namespace)),

@@ -370,7 +370,8 @@ export class Holdfast implements AsyncDisposable {
   /**
    * Releases all leases and aborts their signals, rejects waiting calls with `HOLDFAST_CLOSED`, and
    * closes the connections that Holdfast opened. It is idempotent and never rejects. If the engine
-   * does not respond within `closeTimeoutMs`, the remaining leases are left to expire.
+   * does not respond for `closeTimeoutMs`, the remaining leases are left to expire. Releasing
+   * thousands of leases can take longer than that in total.
    *
    * For a graceful shutdown, `finishMs` first waits up to that long for leases to be released. They
    * keep renewing, and `run` callbacks may still acquire locks, but all other acquisitions reject
@@ -427,7 +428,7 @@ export class Holdfast implements AsyncDisposable {
       for (let ms = closeTimeoutMs; ms > 0; ms = deadline - clock.now()) {
         await sleep(clock, ms, timer.signal)
         // A backlog of releases may take longer, as long as the engine keeps replying.
-        const repliedAt = requests.limiter.advancedAt + blockedTotal(clock)
+        const repliedAt = requests.advancedAt + blockedTotal(clock)
         deadline = Math.max(deadline, repliedAt + closeTimeoutMs)
       }
     }

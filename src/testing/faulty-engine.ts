@@ -90,6 +90,7 @@ class FaultyEngine implements Engine {
   readonly name: string
   readonly guarantees: Guarantees
   declare readonly records?: Records
+  declare readonly currentTicket?: () => number | undefined
   declare readonly recovery?: () => Promise<Recovery | null>
   declare readonly endRecovery?: () => Promise<boolean>
   readonly #engine: Engine
@@ -105,6 +106,7 @@ class FaultyEngine implements Engine {
     this.#random = random
     this.#clock = clock
     this.#plan = plan
+    if (engine.currentTicket) this.currentTicket = engine.currentTicket.bind(engine)
     const recovery = engine.recovery?.bind(engine)
     if (recovery) this.recovery = () => this.#inject('inspect', recovery)
     const endRecovery = engine.endRecovery?.bind(engine)

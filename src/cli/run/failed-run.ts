@@ -39,7 +39,7 @@ async function endMinimumHold({ holdfast }: Session, name: string, run: JobRun):
   const { runtime, engine } = holdfast
   const request = holdfast.mutex(name).request(runtime, undefined)
   const entry = runtime.createEntry({ ...request, identity: run.identity })
-  await runtime.requests.withRetry(() => engine.release(entry, { force: true }))
+  await runtime.requests.release(() => engine.release(entry, { force: true }), entry.name)
 }
 
 function describe({ outcome, host, error }: JobRun): string {

@@ -191,8 +191,9 @@ export abstract class Lock {
     const identity = await findHolder(runtime, this.#target.name, this.#identifier)
     if (identity === undefined) return
     const entry = this.#createEntry(runtime, identity)
-    await runtime.requests.withRetry(() =>
-      runtime.engine.release(entry, { force: !isHoldfastIdentity(identity) }),
+    await runtime.requests.release(
+      () => runtime.engine.release(entry, { force: !isHoldfastIdentity(identity) }),
+      entry.name,
     )
   }
 

@@ -94,6 +94,14 @@ export class ClientEngine implements Engine {
     return await this.#engine('list').list(query)
   }
 
+  currentTicket(): number | undefined {
+    return this.#inner?.currentTicket?.()
+  }
+
+  shardOf(name: string): string {
+    return this.#inner?.shardOf?.(name) ?? ''
+  }
+
   fenceMicros(): number | undefined {
     return this.#ended ? undefined : this.#inner?.fenceMicros?.()
   }

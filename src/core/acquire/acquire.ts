@@ -1,4 +1,5 @@
 import type { BacklogCall, BacklogSlot } from '../backpressure/backlog.ts'
+import { type RequestLimiter, unsentError } from '../backpressure/request-limiter.ts'
 import type {
   Absent,
   Claim,
@@ -93,12 +94,13 @@ export class Acquisition implements Participant, BacklogCall {
   readonly #wait: boolean
   readonly deadline: number
   #settled = false
-  /** Whether `Admission` counts the call. One that brings a ticket is already late. */
+  /** Whether `Admission` counts the call. One with a ticket already has a queue position. */
   readonly #needsAdmission: boolean
   /** Set during a burst. */
   #slot: BacklogSlot | undefined
-  /** The limiter's count of replies at the start, if the first claim had to wait. */
-  #repliesBeforeDelay: number | undefined
+  readonly #limiter: RequestLimiter
+  /** Whether the first claim had to wait in this process. */
+  #wasDelayed = false
   /** Whether a cancelled call of this process may still have an entry for the lock. */
   #followsCancellation = false
   #isQueued = false
@@ -142,6 +144,7 @@ export class Acquisition implements Participant, BacklogCall {
     this.entry = request.entry
     this.#listener = listener
     this.#wait = request.timeoutMs > 0
+    this.#limiter = runtime.requests.limiterFor(request.entry.name)
     this.#needsAdmission = this.#wait && request.ticket === undefined && !listener.isSilent
     this.#repliedAt = startedAt
     this.#blockedAtStart = blockedTotal(runtime.clock, startedAt)
@@ -190,22 +193,21 @@ export class Acquisition implements Participant, BacklogCall {
     this.#followsCancellation = !this.#wait && runtime.background.has(this.entry.name)
     this.#removeAbortListener = signal && onAbort(signal, () => this.fail(signal.reason as Error))
     const slot = this.#slot
-    const { limiter } = runtime.requests
-    if (slot?.isDeferred || limiter.isFull) this.#repliesBeforeDelay = limiter.replies
+    this.#wasDelayed = slot?.isDeferred === true || this.#limiter.isFull
     if (slot?.isDeferred) slot.backlog.announce(slot)
     else this.onAdmitted(this.#repliedAt - this.#blockedAtStart)
   }
 
   /** Makes the first claim as soon as the limiter has room. */
   onAdmitted(startedAt: number): void {
-    const { limiter } = this.#runtime.requests
+    const limiter = this.#limiter
     if (limiter.isFull) limiter.enqueue(this.#claimFirst.bind(this, startedAt))
     else this.#claimFirst(startedAt)
   }
 
   #claimFirst(startedAt: number): void {
     if (this.#settled) return
-    if (this.#repliesBeforeDelay !== undefined) {
+    if (this.#wasDelayed) {
       // No grant can have been missed before now.
       this.#repliedAt = this.#runtime.clock.now()
       this.#blockedAtReply = blockedTotal(this.#runtime.clock, this.#repliedAt)
@@ -251,7 +253,7 @@ export class Acquisition implements Participant, BacklogCall {
     this.#repliedAt = now
     this.#blockedAtReply += blockedMs
     this.#failures = 0
-    this.#slot?.backlog.onReply()
+    this.#slot?.backlog.onReply(now - this.#blockedAtReply)
     this.#emitResumed()
     if (mustRestart) {
       this.#unusedGrants += 1
@@ -360,6 +362,8 @@ export class Acquisition implements Participant, BacklogCall {
     call: object = this.#listener,
   ): Error {
     const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
+    const failure = this.#isUnsent ? this.#slot?.backlog.failure : undefined
+    if (failure) return unsentError({ operation: 'acquire', lock: this.entry.name }, failure)
     const isContended = this.#hasReply || this.#initialAhead !== undefined
     if (!isContended && (blockedMs === 0 || this.#lastError !== undefined)) {
       return this.#lastError ?? this.#noReplyError(timeoutMs)
@@ -376,16 +380,25 @@ export class Acquisition implements Participant, BacklogCall {
     return new AcquireTimeoutError(this.entry.name, timeoutMs, details)
   }
 
+  get #isUnsent(): boolean {
+    return this.#pendingClaim === undefined && !this.#hasReply
+  }
+
+  /** Overload, if the call mostly waited in this process while the engine served earlier ones. */
   #noReplyError(timeoutMs: number): EngineError {
-    const { engine, requests } = this.#runtime
-    const { replies } = requests.limiter
-    if (replies === (this.#repliesBeforeDelay ?? replies)) {
-      return this.#engineError(`no reply within timeoutMs (${timeoutMs} ms)`)
+    const { clock, engine } = this.#runtime
+    const halfTime = responsiveNow(clock) - timeoutMs / 2
+    const wasSentLate = this.#isUnsent || this.#repliedAt - this.#blockedAtReply > halfTime
+    const servedAt = Math.max(this.#limiter.advancedAt, this.#slot?.backlog.repliedAt ?? halfTime)
+    const outcome = this.#isUnsent ? 'none' : 'unknown'
+    if (!this.#wasDelayed || !wasSentLate || servedAt <= halfTime) {
+      const to = this.#isUnsent ? ' to earlier requests' : ''
+      return this.#engineError(`no reply${to} within timeoutMs (${timeoutMs} ms)`, outcome)
     }
     const problem =
       `timeoutMs (${timeoutMs} ms) passed behind other calls of this process; start fewer at ` +
       'once, or raise timeoutMs'
-    return new OverloadError(engine.name, this.entry.name, problem)
+    return new OverloadError(engine.name, this.entry.name, problem, outcome)
   }
 
   async shutdown(): Promise<void> {
@@ -410,7 +423,7 @@ export class Acquisition implements Participant, BacklogCall {
     const info = { operation: 'acquire', lock: claim.name }
     const onReply = (status: EntryStatus): void => this.#onClaimReply(status)
     // Not async, because this runs for every call and a suspended function is large.
-    return runtime.requests.limiter.send(send, info).then(onReply, (error: unknown) =>
+    return this.#limiter.send(send, info).then(onReply, (error: unknown) =>
       runtime.requests
         .retry(error, send, startedAt, {
           ...info,

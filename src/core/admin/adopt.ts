@@ -22,9 +22,12 @@ export async function adopt(
 
 /** Renews an entry that the scheduler does not track, with retries. */
 export async function renewEntry(runtime: Runtime, entry: QueueEntry): Promise<EntryStatus> {
-  return await runtime.requests.withRetry(async (): Promise<EntryStatus> => {
-    const [status] = await runtime.engine.renew([entry])
-    if (status?.state === 'unknown') throw status.error
-    return status ?? { state: 'absent' }
-  })
+  return await runtime.requests.withRetry(
+    async (): Promise<EntryStatus> => {
+      const [status] = await runtime.engine.renew([entry])
+      if (status?.state === 'unknown') throw status.error
+      return status ?? { state: 'absent' }
+    },
+    { operation: 'renew', lock: entry.name },
+  )
 }

@@ -25,7 +25,6 @@ export class Admission {
     this.#settings = settings
     this.#backlogSettings = {
       ...settings,
-      usesTickets: settings.engine.guarantees.fifo,
       onEmpty: (lock) => void this.#backlogs.delete(lock),
     }
   }
@@ -62,9 +61,9 @@ export class Admission {
   }
 
   #createBacklog(name: string, now: number): Backlog | undefined {
-    const { fifo, timedTickets = false } = this.#settings.engine.guarantees
+    const { engine } = this.#settings
     // A deferred call would lose its position in the queue.
-    if (fifo && !timedTickets) return undefined
+    if (engine.guarantees.fifo && engine.currentTicket === undefined) return undefined
     const backlog = new Backlog(name, this.#backlogSettings, now)
     this.#backlogs.set(name, backlog)
     return backlog

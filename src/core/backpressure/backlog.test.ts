@@ -83,6 +83,27 @@ describe('a burst on one lock', () => {
     expect(calls[CALLS - 10]?.settled).toBe(true)
   })
 
+  it('reports a timeout while a large semaphore fills as overload', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process()
+    countCalls(engine, clock, 10)
+    const semaphore = holdfast.semaphore('s', { capacity: 10_000 })
+    for (const _ of range(3 * AT_ENGINE)) void semaphore.acquire()
+    const late = watch(semaphore.acquire({ timeoutMs: 95 }))
+    await clock.advance(100)
+    expect(late.error).toBeInstanceOf(OverloadError)
+  })
+
+  it('keeps the order if the engine cannot estimate a ticket', async () => {
+    const { clock, engine, gate, mutex } = await contended()
+    Object.assign(engine, { currentTicket: () => undefined })
+    const order: number[] = []
+    for (const call of range(CALLS)) void mutex.run(() => order.push(call))
+    await gate.release()
+    await clock.advance(100)
+    expect(order).toEqual(range(CALLS))
+  })
+
   it('reports every call as waiting', async () => {
     const { clock, holdfast, burst } = await contended()
     const ahead: number[] = []
@@ -161,12 +182,12 @@ describe('a burst on one lock', () => {
   })
 
   it.each([
-    ['sends every call to an engine whose tickets are opaque', { timedTickets: undefined }, CALLS],
-    ['defers calls without tickets on an engine with no queue', { fifo: false }, AT_ENGINE],
-  ])('%s', async (_, changes, waiting) => {
+    ['sends every call to an engine whose tickets are opaque', true, CALLS],
+    ['defers calls without tickets on an engine with no queue', false, AT_ENGINE],
+  ])('%s', async (_, fifo, waiting) => {
     const { clock, store, process, other, gate } = await contended()
     const engine = memory({ clock, store })
-    Object.assign(engine, { guarantees: { ...engine.guarantees, ...changes } })
+    Object.assign(engine, { guarantees: { ...engine.guarantees, fifo }, currentTicket: undefined })
     const mutex = process({ engine }).holdfast.mutex('m')
     const calls = range(CALLS).map(() => watch(mutex.run(() => 'ran')))
     await clock.advance(10)
@@ -239,6 +260,29 @@ describe('deferred calls during an outage', () => {
     expect(calls.filter(({ settled }) => settled)).toEqual([])
     await clock.advance(10_000)
     expect(calls.filter(({ error }) => !(error instanceof EngineError))).toEqual([])
+  })
+
+  it('report it instead of contention if they time out', async () => {
+    const { clock, mutex, burst } = await contended({ plan: [{ refuse: 1, fromMs: 100 }] })
+    burst()
+    await clock.advance(8000)
+    const call = watch(mutex.tryRun(() => 1, { timeoutMs: 1000 }))
+    await clock.advance(1000)
+    expect(call.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', outcome: 'none' })
+  })
+
+  it('keep their order relative to another process if the burst starts during it', async () => {
+    const plan = [{ refuse: 1, untilMs: 3000 }]
+    const { clock, other, gate, mutex, burst } = await contended({ plan })
+    const order: string[] = []
+    burst()
+    await clock.advance(8000)
+    void mutex.run(() => order.push('earlier'))
+    await clock.advance(100)
+    void other.mutex('m').run(() => order.push('later'))
+    await gate.release()
+    await clock.advance(100)
+    expect(order).toEqual(['earlier', 'later'])
   })
 
   it('are served if it is short', async () => {

@@ -1,4 +1,4 @@
-import type { QueueEntry, Waiting } from '../contract/engine.ts'
+import type { Engine, QueueEntry, Waiting } from '../contract/engine.ts'
 import type { EngineError } from '../contract/errors.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
@@ -25,8 +25,7 @@ export interface BacklogCall {
 }
 
 export interface BacklogSettings extends LimiterSettings {
-  /** Whether deferred calls keep their position with a ticket. Not on an engine without a queue. */
-  readonly usesTickets: boolean
+  readonly engine: Engine
   readonly onEmpty: (lock: string) => void
 }
 
@@ -34,8 +33,7 @@ export interface BacklogSettings extends LimiterSettings {
 export class BacklogSlot implements ListNode<BacklogSlot> {
   readonly call: BacklogCall
   readonly backlog: Backlog
-  /** The time of the call in microseconds, unique within the backlog. */
-  readonly calledUs: number
+  readonly calledAt: number
   /** Whether the call has to wait for `onAdmitted`. */
   isDeferred = false
   /** The ticket to claim with. */
@@ -48,10 +46,10 @@ export class BacklogSlot implements ListNode<BacklogSlot> {
   previous: BacklogSlot | undefined
   next: BacklogSlot | undefined
 
-  constructor(call: BacklogCall, backlog: Backlog, calledUs: number) {
+  constructor(call: BacklogCall, backlog: Backlog, calledAt: number) {
     this.call = call
     this.backlog = backlog
-    this.calledUs = calledUs
+    this.calledAt = calledAt
   }
 }
 
@@ -63,6 +61,10 @@ export class BacklogSlot implements ListNode<BacklogSlot> {
  * position relative to the waiters of other processes.
  */
 export class Backlog {
+  /** The latest failure, if no call has had a reply since. */
+  failure: EngineError | undefined
+  /** When a call last had a reply, on the `responsiveNow` scale. */
+  repliedAt: number | undefined
   readonly #settings: BacklogSettings
   readonly #lock: string
   readonly #deferred = new LinkedList<BacklogSlot>()
@@ -70,9 +72,8 @@ export class Backlog {
   #promoted: Set<string> | undefined
   #active = 0
   #awaitingTicket = 0
-  #lastCalledUs: number | undefined
-  /** A ticket minus the time of its call. It errs high, by the latency of a claim. */
-  #ticketOffset: number | undefined
+  /** The largest ticket of any call, once one has had to wait. */
+  #lastTicket: number | undefined
   #latest: { readonly status: Waiting; readonly at: number } | undefined
   #advancedAt: number
   /** On the `responsiveNow` scale, like `#nextScanAt`. */
@@ -97,9 +98,7 @@ export class Backlog {
   }
 
   add(call: BacklogCall, now: number): BacklogSlot {
-    const nowUs = Math.floor(now * 1000)
-    this.#lastCalledUs = Math.max((this.#lastCalledUs ?? nowUs) + 1, nowUs)
-    const slot = new BacklogSlot(call, this, this.#lastCalledUs)
+    const slot = new BacklogSlot(call, this, now)
     if (this.#active < WINDOW && this.#deferred.size === 0) {
       this.#active += 1
       this.#awaitTicket(slot)
@@ -131,8 +130,7 @@ export class Backlog {
     const isFirst = this.#latest === undefined
     this.#latest = { status, at: now }
     if (slot.awaitsTicket) {
-      const offset = status.ticket - slot.calledUs
-      this.#ticketOffset = Math.max(this.#ticketOffset ?? offset, offset)
+      this.#lastTicket = Math.max(this.#lastTicket ?? 0, status.ticket)
       this.#stopAwaitingTicket(slot)
       this.#scheduleRefill()
     }
@@ -142,7 +140,9 @@ export class Backlog {
     }
   }
 
-  onReply(): void {
+  onReply(repliedAt: number): void {
+    this.repliedAt = repliedAt
+    this.failure = undefined
     this.#failingSince = undefined
   }
 
@@ -150,14 +150,15 @@ export class Backlog {
   onFailure(error: EngineError): void {
     const { clock, requestTimeoutMs } = this.#settings
     const now = responsiveNow(clock)
+    this.failure = error
     this.#failingSince ??= now
     const outageMs = now - this.#failingSince
     if (outageMs < requestTimeoutMs || now < (this.#nextScanAt ?? now)) return
     this.#nextScanAt = now + SCAN_INTERVAL_MS
-    for (const { call, calledUs, isDeferred } of this.#deferred.toArray()) {
+    for (const { call, calledAt, isDeferred } of this.#deferred.toArray()) {
       const { name, waitTtlMs } = call.entry
       const limitMs = requestTimeoutMs + (this.#latest === undefined ? 0 : waitTtlMs)
-      const hasGivenUp = Math.min(outageMs, clock.now() - calledUs / 1000) >= limitMs
+      const hasGivenUp = Math.min(outageMs, clock.now() - calledAt) >= limitMs
       if (hasGivenUp && isDeferred && !call.throughOutages) {
         call.fail(unsentError({ operation: 'acquire', lock: name }, error))
       }
@@ -182,7 +183,7 @@ export class Backlog {
 
   /** A computed ticket must be larger than those that the engine issues to earlier calls. */
   get #mayAdmit(): boolean {
-    return this.#ticketOffset === undefined || this.#awaitingTicket === 0
+    return this.#lastTicket === undefined || this.#awaitingTicket === 0
   }
 
   /** Waits for a microtask, so that calls that are cancelled together send nothing. */
@@ -208,10 +209,25 @@ export class Backlog {
   }
 
   #admit(slot: BacklogSlot): void {
-    if (this.#ticketOffset === undefined) this.#awaitTicket(slot)
-    else slot.ticket = slot.calledUs + this.#ticketOffset
+    if (this.#lastTicket === undefined) this.#awaitTicket(slot)
+    else this.#assignTickets(slot, this.#lastTicket)
     slot.isDeferred = false
     slot.call.onAdmitted(responsiveNow(this.#settings.clock))
+  }
+
+  /** Includes any earlier calls without a ticket, which a promoted call must not overtake. */
+  #assignTickets(last: BacklogSlot, lastTicket: number): void {
+    const { clock, engine } = this.#settings
+    const slots: BacklogSlot[] = []
+    let slot: BacklogSlot | undefined = last
+    for (; slot !== undefined && slot.ticket === undefined; slot = slot.previous) slots.push(slot)
+    const offsetUs = (engine.currentTicket?.() ?? 0) - clock.now() * 1000
+    let ticket = lastTicket
+    for (const each of slots.reverse()) {
+      ticket = Math.max(ticket + 1, Math.round(each.calledAt * 1000 + offsetUs))
+      each.ticket = ticket
+    }
+    this.#lastTicket = ticket
   }
 
   #undefer(slot: BacklogSlot): boolean {
@@ -221,7 +237,7 @@ export class Backlog {
   }
 
   #awaitTicket(slot: BacklogSlot): void {
-    slot.awaitsTicket = this.#settings.usesTickets
+    slot.awaitsTicket = this.#settings.engine.guarantees.fifo
     if (slot.awaitsTicket) this.#awaitingTicket += 1
   }
 

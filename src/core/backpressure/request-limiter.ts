@@ -5,7 +5,7 @@ import { LinkedList, type ListNode } from '../util/linked-list.ts'
 
 /** Describes an engine call, for its priority and for the error if it is never sent. */
 export interface RequestInfo {
-  /** `acquire` and `read` start new work, so every other operation goes before them. */
+  /** `release`, `renew` and `write` serve a current holder, so they go before all others. */
   readonly operation: string
   readonly lock?: string | undefined
 }
@@ -32,8 +32,6 @@ const URGENT_RESERVE = 0.25
  * timeout when it receives a call, so a burst waits here instead of timing out there.
  */
 export class RequestLimiter {
-  /** The number of calls that have succeeded. */
-  replies = 0
   /** When a reply last made room for a queued call, on the `responsiveNow` scale. */
   advancedAt: number = Number.NEGATIVE_INFINITY
   readonly #settings: LimiterSettings
@@ -61,7 +59,8 @@ export class RequestLimiter {
     const turn = this.#turn
     this.#turn = undefined
     if (turn !== undefined) return turn === 'send' ? this.#start(call) : Promise.reject(turn(info))
-    const isUrgent = info.operation !== 'acquire' && info.operation !== 'read'
+    const { operation } = info
+    const isUrgent = operation === 'release' || operation === 'renew' || operation === 'write'
     const queue = isUrgent ? this.#urgent : this.#normal
     if (!this.#mustQueue(queue)) return this.#start(call)
     return new Promise((resolve) => this.enqueue(() => resolve(this.send(call, info)), queue))
@@ -106,7 +105,6 @@ export class RequestLimiter {
 
   readonly #onReply = (): void => {
     this.#inFlight -= 1
-    this.replies += 1
     this.#failingSince = undefined
     if (!this.#hasQueued) return
     this.advancedAt = responsiveNow(this.#settings.clock)

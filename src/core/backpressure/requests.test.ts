@@ -89,7 +89,45 @@ describe('a burst on many locks', () => {
       watch(holdfast.mutex(`m${at}`).acquire({ timeoutMs: 250 })),
     )
     await clock.advance(300)
-    expect(calls.at(-1)?.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    expect(calls.at(-1)?.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', outcome: 'none' })
+  })
+
+  it.each([
+    [15, 'HOLDFAST_OVERLOADED'],
+    [1000, 'HOLDFAST_ENGINE_FAILED'],
+  ])(
+    'reports a delayed call that was sent and times out after %d ms as %s',
+    async (timeoutMs, code) => {
+      const { clock, process } = rig()
+      const { holdfast, engine } = process({
+        plan: [{ fromMs: 5, loseReply: 1, patienceMs: 5000 }],
+      })
+      countCalls(engine, clock, 10)
+      for (const at of range(MAX_IN_FLIGHT)) void holdfast.mutex(`m${at}`).acquire()
+      const late = watch(holdfast.mutex('late').acquire({ timeoutMs }))
+      await clock.advance(timeoutMs)
+      expect(late.error).toMatchObject({ code, outcome: 'unknown' })
+    },
+  )
+
+  it('does not let reads delay a release or a renewal', async () => {
+    const { clock, process } = rig()
+    const plan = [{ operations: ['inspect' as const], delayMs: 500 }]
+    const { holdfast } = process({ plan })
+    const lease = await holdfast.mutex('m').acquire()
+    for (const _ of range(CALLS)) void holdfast.inspect('m')
+    const done = watch(lease.renew().then(() => lease.release()))
+    await clock.advance(0)
+    expect(done.value).toBe(true)
+  })
+
+  it('does not let an unresponsive shard delay another', async () => {
+    const { holdfast, engine } = rig().process()
+    const acquire = engine.acquire.bind(engine)
+    engine.shardOf = (name) => name.slice(0, 1)
+    engine.acquire = (claim) => (claim.name === 'b' ? acquire(claim) : new Promise(() => {}))
+    for (const at of range(CALLS)) void holdfast.mutex(`a${at}`).acquire()
+    expect((await holdfast.mutex('b').acquire()).held).toBe(true)
   })
 })
 

@@ -1,4 +1,5 @@
 import type { Random } from '../contract/clock.ts'
+import type { Engine } from '../contract/engine.ts'
 import { closedError, type EngineError } from '../contract/errors.ts'
 import { RetryQueue, retryAfterFailure } from '../timing/retry.ts'
 import { blockedTotal, responsiveNow } from '../timing/timeout.ts'
@@ -11,6 +12,7 @@ export const MAX_IN_FLIGHT = 1000
 export const MAX_RETRIES_IN_FLIGHT = 250
 
 interface RequestSettings extends LimiterSettings {
+  readonly engine: Engine
   readonly random: Random
   readonly connectRemainingMs?: (() => number) | undefined
 }
@@ -24,6 +26,11 @@ export interface RetryOptions extends RequestInfo {
   readonly onFailure?: (error: EngineError) => void
 }
 
+interface Limiters {
+  readonly first: RequestLimiter
+  readonly retries: RequestLimiter
+}
+
 const ANY_REQUEST: RetryOptions = { operation: 'request' }
 
 /**
@@ -31,28 +38,48 @@ const ANY_REQUEST: RetryOptions = { operation: 'request' }
  * come through here, so they never wait behind other calls.
  */
 export class Requests {
-  /** For first attempts. Hot paths use it directly, and call `retry` only after a failure. */
-  readonly limiter: RequestLimiter
   readonly #settings: RequestSettings
-  readonly #retries: RequestLimiter
+  readonly #shards = new Map<string, Limiters>()
   readonly #paused = new RetryQueue()
   readonly #closed = new AbortController()
 
   constructor(settings: RequestSettings) {
     this.#settings = settings
-    this.limiter = new RequestLimiter(settings, MAX_IN_FLIGHT)
-    this.#retries = new RequestLimiter(settings, MAX_RETRIES_IN_FLIGHT)
+  }
+
+  /** The latest `RequestLimiter.advancedAt` of any shard. */
+  get advancedAt(): number {
+    return Math.max(...[...this.#shards.values()].map(({ first }) => first.advancedAt))
   }
 
   get closed(): boolean {
     return this.#closed.signal.aborted
   }
 
+  /** For first attempts. Hot paths use it directly, and call `retry` only after a failure. */
+  limiterFor(lock: string | undefined): RequestLimiter {
+    return this.#limitersFor(lock).first
+  }
+
+  #limitersFor(lock: string | undefined): Limiters {
+    const settings = this.#settings
+    const shard = (lock && settings.engine.shardOf?.(lock)) ?? ''
+    let limiters = this.#shards.get(shard)
+    if (limiters === undefined) {
+      limiters = {
+        first: new RequestLimiter(settings, MAX_IN_FLIGHT),
+        retries: new RequestLimiter(settings, MAX_RETRIES_IN_FLIGHT),
+      }
+      this.#shards.set(shard, limiters)
+    }
+    return limiters
+  }
+
   /** Makes an idempotent call and retries transient failures, until `close` is called. */
   async withRetry<T>(call: () => Promise<T>, options: RetryOptions = ANY_REQUEST): Promise<T> {
     const startedAt = responsiveNow(this.#settings.clock)
     try {
-      return await this.limiter.send(call, options)
+      return await this.limiterFor(options.lock).send(call, options)
     } catch (error) {
       return await this.retry(error, call, startedAt, options)
     }
@@ -67,14 +94,15 @@ export class Requests {
   ): Promise<T> {
     const { clock, random, requestTimeoutMs, connectRemainingMs } = this.#settings
     const { deadline = Number.POSITIVE_INFINITY, retryForMs = requestTimeoutMs } = options
+    const { first, retries } = this.#limitersFor(options.lock)
     // Waiting for a slot is not an outage, as long as the engine kept replying.
-    const endsAt = Math.max(startedAt, this.limiter.advancedAt) + retryForMs
+    const endsAt = Math.max(startedAt, first.advancedAt) + retryForMs
     const until = (): number => {
       const connectEndsAt = clock.now() + (connectRemainingMs?.() ?? 0)
       return Math.min(deadline, Math.max(connectEndsAt, endsAt + blockedTotal(clock)))
     }
     const limits = { clock, random, until, signal: this.#closed.signal, queue: this.#paused }
-    const attempt = (): Promise<T> => this.#retries.send(call, options)
+    const attempt = (): Promise<T> => retries.send(call, options)
     return retryAfterFailure(firstError, attempt, limits, options.onFailure)
   }
 
@@ -90,20 +118,28 @@ export class Requests {
   ): Promise<boolean> {
     const startedAt = responsiveNow(this.#settings.clock, now)
     const info = { operation: 'release', lock }
-    return this.limiter.send(release, info).catch(async (error: unknown) => {
-      let mayHaveRun = false
-      const onFailure = ({ outcome }: EngineError): void => {
-        mayHaveRun ||= outcome !== 'none'
-      }
-      const existed = await this.retry(error, release, startedAt, { ...info, deadline, onFailure })
-      return existed || mayHaveRun
-    })
+    return this.limiterFor(lock)
+      .send(release, info)
+      .catch(async (error: unknown) => {
+        let mayHaveRun = false
+        const onFailure = ({ outcome }: EngineError): void => {
+          mayHaveRun ||= outcome !== 'none'
+        }
+        const existed = await this.retry(error, release, startedAt, {
+          ...info,
+          deadline,
+          onFailure,
+        })
+        return existed || mayHaveRun
+      })
   }
 
   /** Rejects the calls that are waiting for a slot or a retry with `HOLDFAST_CLOSED`. */
   close(): void {
     this.#closed.abort(closedError())
-    this.limiter.close()
-    this.#retries.close()
+    for (const { first, retries } of this.#shards.values()) {
+      first.close()
+      retries.close()
+    }
   }
 }

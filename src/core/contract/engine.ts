@@ -149,11 +149,6 @@ export interface Guarantees {
    * whose `about` starts with `{"owner":`, and once renewed, that holder outlives its process.
    */
   readonly owned?: boolean
-  /**
-   * Tickets are arrival times in microseconds, a claim may bring one that was never issued, and
-   * later arrivals sort behind it. In a burst, this lets surplus calls wait in their own process.
-   */
-  readonly timedTickets?: boolean
   /** The supported kinds of lock. */
   readonly kinds: readonly Kind[]
   /** A sentence for `UnsupportedError` that explains why other kinds are unsupported. */
@@ -367,6 +362,17 @@ export interface Engine {
    * issued. Returns `undefined` if unknown. A composite engine uses it to propose tokens.
    */
   fenceMicros?(): number | undefined
+  /**
+   * Estimates, without I/O, the ticket of a claim that arrives now, or returns `undefined` if
+   * unknown. Implement it only if tickets are arrival times in microseconds, and a claim may bring
+   * one that was never issued. In a burst, surplus calls can then wait in their own process.
+   */
+  currentTicket?(): number | undefined
+  /**
+   * Names the server that stores a lock, if the engine has several. Each has its own limit on
+   * requests in flight, so that an unresponsive one does not delay the others.
+   */
+  shardOf?(name: string): string
   /**
    * Identifies the underlying store, for example by a server's run ID, or resolves to `undefined`
    * if unknown. A composite engine uses it to avoid counting the same store twice.

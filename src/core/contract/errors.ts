@@ -291,14 +291,14 @@ export class QuorumError extends EngineError {
 
 /**
  * This process has more calls than it can serve: `maxPendingCalls` was reached, or `timeoutMs`
- * passed behind its other calls. The engine is responding, and the lock may be free.
+ * passed behind its other calls. The work did not start, and the lock may be free.
  */
 export class OverloadError extends EngineError {
   override readonly name = 'OverloadError'
 
-  constructor(engine: string, lock: string, problem: string) {
+  constructor(engine: string, lock: string, problem: string, outcome: Outcome = 'none') {
     super(
-      { engine, operation: 'acquire', outcome: 'none', transient: true, problem, lock },
+      { engine, operation: 'acquire', outcome, transient: true, problem, lock },
       'HOLDFAST_OVERLOADED',
     )
   }

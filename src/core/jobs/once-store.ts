@@ -71,7 +71,10 @@ export class ResultStore {
     const deadline = clock.now() + entry.ttlMs
     for (let failures = 1; ; failures++) {
       try {
-        return await runtime.requests.withRetry(() => recordsOf(runtime).write(entry, record))
+        return await runtime.requests.withRetry(() => recordsOf(runtime).write(entry, record), {
+          operation: 'write',
+          lock: entry.name,
+        })
       } catch (error) {
         if (!isTransient(error) || clock.now() >= deadline) throw error
         await sleep(clock, retryDelayMs(failures, random), runtime.closing)

@@ -41,5 +41,8 @@ export async function writeRecord(
 ): Promise<boolean> {
   const records = recordsOf(runtime, lease.name)
   const write = { ...record, sequence: ++lastSequence }
-  return await runtime.requests.withRetry(() => records.write(lease.keepAlive.entry, write))
+  return await runtime.requests.withRetry(() => records.write(lease.keepAlive.entry, write), {
+    operation: 'write',
+    lock: lease.name,
+  })
 }

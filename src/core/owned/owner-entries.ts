@@ -126,8 +126,10 @@ export class OwnerEntries {
   /** Unlike a release, a claim that does not wait removes a waiter but never a holder. */
   #claim(entry: QueueEntry, wait: boolean): Promise<EntryStatus> {
     const runtime = this.#runtime
-    return runtime.requests.withRetry(() =>
-      runtime.engine.acquire({ ...entry, wait, ticket: FRONT_TICKET }),
+    return runtime.requests.withRetry(
+      () => runtime.engine.acquire({ ...entry, wait, ticket: FRONT_TICKET }),
+      // Urgent, because a placeholder is holding the lock meanwhile.
+      { operation: 'write', lock: entry.name },
     )
   }
 

@@ -36,7 +36,6 @@ const GUARANTEES: Guarantees = {
   push: true,
   shared: false,
   owned: true,
-  timedTickets: true,
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 
@@ -98,6 +97,10 @@ export class MemoryEngine implements Engine {
   async list(query: ListQuery): Promise<LockPage> {
     this.#assertOpen()
     return this.#store.list(query)
+  }
+
+  currentTicket(): number {
+    return this.#store.nowMicros()
   }
 
   fenceMicros(): number {

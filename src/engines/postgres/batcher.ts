@@ -176,7 +176,7 @@ export class Batcher<C extends Call> {
     calls: readonly C[],
     error: unknown,
     wasSolo: boolean,
-    isSilent: boolean,
+    hadNoReply: boolean,
   ): readonly C[] {
     const failure = error instanceof EngineError ? error : undefined
     if (!wasSolo && failure?.transient === false && sqlState(failure) !== '') {
@@ -186,7 +186,7 @@ export class Batcher<C extends Call> {
     }
     for (const call of calls) call.reject(errorForTask(error, call.task))
     // No statement got a reply meanwhile, so the queued calls would only fail in turn.
-    if (failure?.transient === true && isSilent) {
+    if (failure?.transient === true && hadNoReply) {
       this.#rejectQueued((task) =>
         failure.outcome === 'none' ? errorForTask(failure, task) : unsentError(task),
       )

@@ -308,6 +308,10 @@ export class PostgresEngine implements Engine {
     return await endRecovery(this.#executor, task)
   }
 
+  currentTicket(): number | undefined {
+    return this.fenceMicros()
+  }
+
   fenceMicros(): number | undefined {
     return this.#handshake.serverClock.latestUs
   }

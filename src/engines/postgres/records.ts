@@ -84,7 +84,7 @@ export class PostgresRecords implements Records {
     await this.#schemaCheck
     const request = joinFields(fields.map((field) => escapeText(String(field))))
     const send = () => this.#executor.call(task, name, request)
-    const operation = name === 'write_record' ? task.operation : 'read'
+    const operation = name === 'write_record' ? 'write' : 'read'
     const reply = await this.#limiter.send(send, { operation, lock: task.lock })
     return reply.split(FIELD_SEPARATOR).map(unescapeText)
   }

@@ -670,6 +670,14 @@ export class RedisEngine implements Engine {
     )
   }
 
+  currentTicket(): number | undefined {
+    return this.fenceMicros()
+  }
+
+  shardOf(name: string): string {
+    return this.#transport.topology === 'cluster' ? this.#serverOf(name) : ''
+  }
+
   fenceMicros(): number | undefined {
     return this.#clocks.latestUs
   }

@@ -7,7 +7,6 @@ export const FULL_GUARANTEES: Guarantees = {
   push: true,
   shared: true,
   owned: true,
-  timedTickets: true,
   kinds: ['mutex', 'semaphore', 'read-write', 'election'],
 }
 

@@ -188,6 +188,10 @@ export class SqliteEngine implements Engine {
     this.#database.close()
   }
 
+  currentTicket(): number {
+    return this.#settings.wallMicros()
+  }
+
   async #prunePage(afterId = 0): Promise<number | undefined> {
     // A deleted database is recreated only when a call needs it.
     if (!existsSync(this.#settings.path)) return undefined

@@ -112,19 +112,6 @@ function tickets({ describe, property }: Suite, lock: ExclusiveLock): void {
       },
     )
 
-    const timed = { ...needs, timedTickets: true } as const
-    property('sorts by a ticket that was never issued', timed, async (env) => {
-      const [a, b] = await openEngines(env, 2)
-      const make = entryFactory(lock)
-      await acquire(a!, make())
-      const { ticket } = await enqueue(a!, make())
-      const join = async (laterUs: number): Promise<number> =>
-        asWaiting(await b!.acquire({ ...make(), wait: true, ticket: ticket + laterUs })).ahead
-      assert.equal(await join(120_000_000), 1)
-      assert.equal(await join(60_000_000), 1)
-      assert.equal((await enqueue(a!, make())).ahead, 3)
-    })
-
     property('puts ticket 0 ahead of all waiters', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)

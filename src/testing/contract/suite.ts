@@ -42,7 +42,6 @@ export interface Requirements {
   readonly push?: true
   readonly fence?: true
   readonly owned?: true
-  readonly timedTickets?: true
   readonly loseReply?: true
   readonly records?: true
 }
@@ -73,6 +72,5 @@ export function missingGuarantee(needs: Requirements, has: Guarantees): string |
   if (needs.push === true && !has.push) return 'push'
   if (needs.fence === true && !has.fence) return 'fence'
   if (needs.owned === true && has.owned !== true) return 'owned locks'
-  if (needs.timedTickets === true && has.timedTickets !== true) return 'timed tickets'
   return undefined
 }

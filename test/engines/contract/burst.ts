@@ -25,7 +25,7 @@ export function burstTests(url: () => string): void {
       ...SLOW,
       what: 'the first calls to queue',
     })
-    // The tickets of deferred calls err late, by the time that the first calls took to arrive.
+    // The tickets of deferred calls err late, by the latency of a request.
     const errorMs = performance.now() - startedAt
     await until(async () => (await waitedMs()) > 2 * errorMs, { ...SLOW, what: 'time to pass' })
     calls.push(other.mutex('burst').run(() => order.push(CALLS)))
