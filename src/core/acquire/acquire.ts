@@ -1,5 +1,9 @@
 import type { BacklogCall, BacklogSlot } from '../backpressure/backlog.ts'
-import { type RequestLimiter, unsentError } from '../backpressure/request-limiter.ts'
+import {
+  overloadTimeout,
+  type RequestLimiter,
+  unsentError,
+} from '../backpressure/request-limiter.ts'
 import type {
   Absent,
   Claim,
@@ -15,8 +19,8 @@ import {
   AcquireTimeoutError,
   closedError,
   EngineError,
+  type EngineFailure,
   LeaseLostError,
-  OverloadError,
   ReplicaError,
 } from '../contract/errors.ts'
 import type { Grant } from '../lease/grant.ts'
@@ -352,7 +356,7 @@ export class Acquisition implements Participant, BacklogCall {
   }
 
   expire(): void {
-    this.fail(this.timeoutError(this.#request.timeoutMs))
+    this.fail(this.timeoutError(this.#request.totalTimeoutMs ?? this.#request.timeoutMs))
   }
 
   /** Blames the engine if it never replied; otherwise contention, a pause or a blocked loop. */
@@ -391,14 +395,14 @@ export class Acquisition implements Participant, BacklogCall {
     const wasSentLate = this.#isUnsent || this.#repliedAt - this.#blockedAtReply > halfTime
     const servedAt = Math.max(this.#limiter.advancedAt, this.#slot?.backlog.repliedAt ?? halfTime)
     const outcome = this.#isUnsent ? 'none' : 'unknown'
-    if (!this.#wasDelayed || !wasSentLate || servedAt <= halfTime) {
+    if (!wasSentLate || servedAt <= halfTime) {
       const to = this.#isUnsent ? ' to earlier requests' : ''
-      return this.#engineError(`no reply${to} within timeoutMs (${timeoutMs} ms)`, outcome)
+      return this.#engineError(`no reply${to} within timeoutMs (${timeoutMs} ms)`, {
+        outcome,
+        transient: true,
+      })
     }
-    const problem =
-      `timeoutMs (${timeoutMs} ms) passed behind other calls of this process; start fewer at ` +
-      'once, or raise timeoutMs'
-    return new OverloadError(engine.name, this.entry.name, problem, outcome)
+    return overloadTimeout(engine.name, this.entry.name, timeoutMs, outcome)
   }
 
   async shutdown(): Promise<void> {
@@ -477,11 +481,15 @@ export class Acquisition implements Participant, BacklogCall {
     if (!ambiguous || !(error instanceof EngineError) || error.outcome === 'unknown') return error
     // Prefer a specific error: a QuorumError carries the votes of the nodes.
     if (ambiguous.code !== 'HOLDFAST_ENGINE_FAILED') return ambiguous
-    return this.#engineError('earlier requests received no reply, and the last one failed')
+    return this.#engineError(
+      'earlier requests received no reply, and the last one failed; check the server',
+      { transient: error.transient },
+    )
   }
 
   #sendClaim(claim: Claim): Promise<EntryStatus> {
-    if (this.#settled) throw this.#engineError('the call ended before it was sent', 'none')
+    if (this.#settled)
+      throw this.#engineError('the call ended before it was sent', { outcome: 'none' })
     return this.#runtime.engine.acquire(claim)
   }
 
@@ -623,8 +631,15 @@ export class Acquisition implements Participant, BacklogCall {
     const retriesForever = this.throughOutages && error.transient
     const now = clock.now()
     const outageMs = now - this.#repliedAt - this.#blockedSinceReply(now)
-    if (!retriesForever && outageMs > maxOutageMs) return this.fail(error)
+    if (!retriesForever && outageMs > maxOutageMs) return this.fail(this.#pollError(error))
     scheduler.schedule(this, retryDelayMs(this.#failures, random))
+  }
+
+  /** The error of a batch of polls names no lock. */
+  #pollError(error: EngineError): EngineError {
+    if (error.lock !== undefined || error.code !== 'HOLDFAST_ENGINE_FAILED') return error
+    const problem = `its queue entry could not be renewed (${error.message.replace(/\.$/, '')})`
+    return this.#engineError(problem, { outcome: 'none', transient: error.transient })
   }
 
   fail(reason: Error): void {
@@ -649,12 +664,15 @@ export class Acquisition implements Participant, BacklogCall {
     if (this.#isWaitPending) this.#waitController?.abort(SETTLED)
   }
 
-  #engineError(problem: string, outcome: 'none' | 'unknown' = 'unknown'): EngineError {
+  #engineError(
+    problem: string,
+    { outcome = 'unknown', transient = false }: Partial<EngineFailure> = {},
+  ): EngineError {
     return new EngineError({
       engine: this.#runtime.engine.name,
       operation: 'acquire',
       outcome,
-      transient: false,
+      transient,
       problem,
       lock: this.entry.name,
       cause: this.#lastError,

@@ -13,6 +13,8 @@ export interface AcquireRequest {
   readonly policy: HoldPolicy & Pick<LeaseSettings, 'onDeadlock'>
   /** `Infinity` waits forever; 0 tries once. */
   readonly timeoutMs: number
+  /** The caller's own timeout, for errors, if `timeoutMs` is only what remains of it. */
+  readonly totalTimeoutMs?: number
   readonly signal: AbortSignal | undefined
   /** Whether to keep waiting while the engine is unreachable. */
   readonly throughOutages?: boolean

@@ -128,7 +128,9 @@ class PendingStart {
     const leases = this.#leases
     let needsRenewal = false
     for (const lease of leases) {
-      runtime.assertOpen(lease.entry.name)
+      // A grant that arrived just before `close({ finishMs })` is not running work yet.
+      const closing = runtime.closingError(lease.entry.name)
+      if (closing !== undefined) throw closing
       const loss = lease.lossAt(now)
       if (loss !== undefined) return this.#retry(loss)
       needsRenewal ||= lease.needsRenewal(now)

@@ -258,8 +258,9 @@ describe('deferred calls during an outage', () => {
     const calls = burst(5 * AT_ENGINE)
     await clock.advance(14_000)
     expect(calls.filter(({ settled }) => settled)).toEqual([])
-    await clock.advance(10_000)
+    await clock.advance(5000)
     expect(calls.filter(({ error }) => !(error instanceof EngineError))).toEqual([])
+    expect(calls[0]?.error).toMatchObject({ lock: 'm', transient: true })
   })
 
   it('report it instead of contention if they time out', async () => {

@@ -17,8 +17,8 @@ const SCAN_INTERVAL_MS = 100
 export interface BacklogCall {
   readonly entry: QueueEntry
   readonly throughOutages: boolean
-  /** Called when a deferred call may claim, with the time on the `responsiveNow` scale. */
-  onAdmitted(now: number): void
+  /** Called when a deferred call may claim. See `Requests.retry` for `startedAt`. */
+  onAdmitted(startedAt: number): void
   /** Called once for a deferred call, as soon as the lock is known to be contended. */
   onContention(status: Waiting): void
   fail(reason: Error): void
@@ -152,7 +152,7 @@ export class Backlog {
     const now = responsiveNow(clock)
     this.failure = error
     this.#failingSince ??= now
-    const outageMs = now - this.#failingSince
+    const outageMs = this.#outageMs
     if (outageMs < requestTimeoutMs || now < (this.#nextScanAt ?? now)) return
     this.#nextScanAt = now + SCAN_INTERVAL_MS
     for (const { call, calledAt, isDeferred } of this.#deferred.toArray()) {
@@ -179,6 +179,11 @@ export class Backlog {
     this.#promoted.add(task)
     slot.task = task
     this.#admit(slot)
+  }
+
+  get #outageMs(): number {
+    const now = responsiveNow(this.#settings.clock)
+    return now - (this.#failingSince ?? now)
   }
 
   /** A computed ticket must be larger than those that the engine issues to earlier calls. */
@@ -212,7 +217,10 @@ export class Backlog {
     if (this.#lastTicket === undefined) this.#awaitTicket(slot)
     else this.#assignTickets(slot, this.#lastTicket)
     slot.isDeferred = false
-    slot.call.onAdmitted(responsiveNow(this.#settings.clock))
+    // The outage so far counts against the call's retries, or each window would wait it out again.
+    const { clock } = this.#settings
+    const outageMs = Math.min(this.#outageMs, clock.now() - slot.calledAt)
+    slot.call.onAdmitted(responsiveNow(clock) - outageMs)
   }
 
   /** Includes any earlier calls without a ticket, which a promoted call must not overtake. */

@@ -1,5 +1,5 @@
 import type { Clock } from '../contract/clock.ts'
-import { closedError, EngineError } from '../contract/errors.ts'
+import { closedError, EngineError, type Outcome, OverloadError } from '../contract/errors.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
 
@@ -149,4 +149,17 @@ export function unsentError({ operation, lock }: RequestInfo, cause: EngineError
     lock,
     cause,
   })
+}
+
+/** The error for a call that timed out while the engine was serving earlier ones. */
+export function overloadTimeout(
+  engine: string,
+  lock: string,
+  timeoutMs: number,
+  outcome?: Outcome,
+): OverloadError {
+  const problem =
+    `timeoutMs (${timeoutMs} ms) passed behind other calls of this process; start fewer at ` +
+    'once, or raise timeoutMs'
+  return new OverloadError(engine, lock, problem, outcome)
 }

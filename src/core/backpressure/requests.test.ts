@@ -110,6 +110,18 @@ describe('a burst on many locks', () => {
     },
   )
 
+  it('reports timeouts of once() as overload, with the timeout that was given', async () => {
+    const { clock, process } = rig()
+    const { holdfast } = process({ plan: [{ delayMs: 20 }] })
+    const calls = range(2 * CALLS).map((at) =>
+      watch(holdfast.once(`k${at}`, () => 1, { timeoutMs: 100 })),
+    )
+    await clock.advance(2000)
+    const errors = calls.flatMap(({ error }) => (error ? [String(error)] : []))
+    expect(errors.length).toBeGreaterThan(CALLS)
+    expect(errors.filter((error) => !/^OverloadError.*\(100 ms\)/.test(error))).toEqual([])
+  })
+
   it('does not let reads delay a release or a renewal', async () => {
     const { clock, process } = rig()
     const plan = [{ operations: ['inspect' as const], delayMs: 500 }]
@@ -165,6 +177,22 @@ it.each([
 })
 
 describe('close() with many leases', () => {
+  it('with finishMs, starts no work whose grant was waiting for its turn', async () => {
+    const { holdfast } = rig().process()
+    let closing: Promise<void> | undefined
+    const work = (): void => {
+      closing ??= holdfast.close({ finishMs: 1000 })
+    }
+    const outcomes = await Promise.allSettled(
+      range(10).map((at) => holdfast.mutex(`m${at}`).run(work)),
+    )
+    await closing
+    expect(outcomes[0]?.status).toBe('fulfilled')
+    expect(outcomes.slice(1)).toMatchObject(
+      range(9).map(() => ({ reason: { code: 'HOLDFAST_CLOSED' } })),
+    )
+  })
+
   it('outlasts closeTimeoutMs while the engine keeps replying', async () => {
     const { clock, process } = rig()
     const { holdfast, engine } = process({ closeTimeoutMs: 150 })

@@ -2,6 +2,7 @@ import { acquire } from '../acquire/acquire.ts'
 import { markCompleted, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { FRONT_TICKET } from '../admin/seize.ts'
+import { overloadTimeout } from '../backpressure/request-limiter.ts'
 import { sleep } from '../contract/clock.ts'
 import {
   AcquireTimeoutError,
@@ -15,7 +16,7 @@ import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { retryDelayMs } from '../timing/retry.ts'
-import { startTimeout } from '../timing/timeout.ts'
+import { responsiveNow, startTimeout } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import { decodeResult, encodeResult } from './once-result.ts'
 import { type Completion, isTransient, type ResultStore } from './once-store.ts'
@@ -132,7 +133,15 @@ export class OnceCall implements Contender {
     const onStart = (acquisition: Contender): void => {
       this.#acquisition = acquisition
     }
-    const request = { entry, policy: settings, timeoutMs, signal, throughOutages, onStart }
+    const request = {
+      entry,
+      policy: settings,
+      timeoutMs,
+      totalTimeoutMs: this.#request.timeoutMs,
+      signal,
+      throughOutages,
+      onStart,
+    }
     const lease = await acquire(runtime, isSaving ? { ...request, ticket: FRONT_TICKET } : request)
     if (!(lease instanceof Lease)) throw new AcquireTimeoutError(key, 0, lease)
     this.#acquisition = undefined
@@ -182,10 +191,12 @@ export class OnceCall implements Contender {
 
   /** Each read gets the whole timeout, so that a late grant is not reported as an outage. */
   #read(read: () => Promise<string | null>): Promise<string | null> {
-    const { engine, clock, random } = this.#runtime
+    const { engine, clock, random, requests } = this.#runtime
     const { key, timeoutMs, throughOutages } = this.#request
-    const timeoutError = () =>
-      new EngineError({
+    const timeoutError = (): EngineError => {
+      const isServing = requests.limiterFor(key).advancedAt > responsiveNow(clock) - timeoutMs / 2
+      if (isServing) return overloadTimeout(engine.name, key, timeoutMs)
+      return new EngineError({
         engine: engine.name,
         operation: 'read record',
         outcome: 'none',
@@ -193,6 +204,7 @@ export class OnceCall implements Contender {
         problem: `there was no reply within timeoutMs (${timeoutMs} ms)`,
         lock: key,
       })
+    }
     return this.#within(timeoutMs, timeoutError, async (hasEnded) => {
       for (let failures = 1; !hasEnded(); failures++) {
         try {
