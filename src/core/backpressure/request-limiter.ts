@@ -1,4 +1,4 @@
-import type { Clock } from '../contract/clock.ts'
+import type { Clock, Timer } from '../contract/clock.ts'
 import { closedError, EngineError, type Outcome, OverloadError } from '../contract/errors.ts'
 import { responsiveNow } from '../timing/timeout.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
@@ -36,6 +36,7 @@ export class RequestLimiter {
   advancedAt: number = Number.NEGATIVE_INFINITY
   readonly #settings: LimiterSettings
   readonly #limit: number
+  readonly #failurePauseMs: number
   readonly #urgent = new LinkedList<QueuedRequest>()
   readonly #normal = new LinkedList<QueuedRequest>()
   #inFlight = 0
@@ -43,10 +44,14 @@ export class RequestLimiter {
   #turn: 'send' | Refusal | undefined
   /** The time of the first failure since the last reply. */
   #failingSince: number | undefined
+  /** Slots that stay taken after a failure, until the timer fires. */
+  #pause: { slots: number; readonly timer: Timer } | undefined
 
-  constructor(settings: LimiterSettings, limit: number) {
+  /** `failurePauseMs` limits the rate at which a backlog is sent to an engine that fails fast. */
+  constructor(settings: LimiterSettings, limit: number, failurePauseMs = 0) {
     this.#settings = settings
     this.#limit = limit
+    this.#failurePauseMs = failurePauseMs
   }
 
   /** Whether a call that starts new work would have to queue. */
@@ -75,6 +80,7 @@ export class RequestLimiter {
   }
 
   close(): void {
+    this.#pause?.timer.cancel()
     this.#resumeQueued(({ lock }) => closedError(lock))
   }
 
@@ -117,9 +123,26 @@ export class RequestLimiter {
     const { clock, requestTimeoutMs } = this.#settings
     const now = responsiveNow(clock)
     this.#failingSince ??= now
+    if (this.#failurePauseMs > 0 && this.#hasQueued) this.#pauseSlot()
     // In an outage, the queued calls would otherwise have to time out one slot at a time.
     const isOutage = now - this.#failingSince >= requestTimeoutMs
     this.#resumeQueued(isOutage ? (info) => unsentError(info, error) : 'send')
+  }
+
+  #pauseSlot(): void {
+    const end = (): void => {
+      this.#inFlight -= pause.slots
+      this.#pause = undefined
+      this.#resumeQueued('send')
+    }
+    const { clock } = this.#settings
+    const pause = this.#pause ?? {
+      slots: 0,
+      timer: clock.setTimer(end, this.#failurePauseMs, true),
+    }
+    this.#pause = pause
+    pause.slots += 1
+    this.#inFlight += 1
   }
 
   /** Resumes as many calls as there is room for, or refuses them all. */

@@ -156,6 +156,18 @@ describe('a burst during an outage', () => {
     expect(seen.maxInFlight).toBeLessThanOrEqual(1.25 * (MAX_IN_FLIGHT + MAX_RETRIES_IN_FLIGHT))
   })
 
+  it('retries at a bounded rate if the engine fails fast, and stops on close', async () => {
+    const { clock, process } = rig()
+    const { holdfast, engine } = process({ plan: [{ refuse: 1 }] })
+    const seen = countCalls(engine, clock, 10)
+    const calls = range(CALLS).map((at) => watch(holdfast.mutex(`m${at}`).acquire()))
+    await clock.advance(1000)
+    expect(seen.log.length - CALLS).toBeLessThanOrEqual(11 * MAX_RETRIES_IN_FLIGHT)
+    watch(holdfast.close())
+    await clock.advance(3000)
+    expect(calls.filter(({ settled }) => !settled)).toEqual([])
+  })
+
   it('is served if the outage is short', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ loseRequest: 1, untilMs: 2500 }] })

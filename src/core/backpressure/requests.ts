@@ -11,6 +11,9 @@ export const MAX_IN_FLIGHT = 1000
 /** Retries have their own, smaller limit: they neither add to an overload nor delay new calls. */
 export const MAX_RETRIES_IN_FLIGHT = 250
 
+/** Failures are costly, so a backlog of fast ones would otherwise keep the event loop blocked. */
+const RETRY_PAUSE_MS = 100
+
 interface RequestSettings extends LimiterSettings {
   readonly engine: Engine
   readonly random: Random
@@ -68,7 +71,7 @@ export class Requests {
     if (limiters === undefined) {
       limiters = {
         first: new RequestLimiter(settings, MAX_IN_FLIGHT),
-        retries: new RequestLimiter(settings, MAX_RETRIES_IN_FLIGHT),
+        retries: new RequestLimiter(settings, MAX_RETRIES_IN_FLIGHT, RETRY_PAUSE_MS),
       }
       this.#shards.set(shard, limiters)
     }
