@@ -263,6 +263,16 @@ describe('deferred calls during an outage', () => {
     expect(calls[0]?.error).toMatchObject({ lock: 'm', transient: true })
   })
 
+  it('pass on the error of a poll that names its lock', async () => {
+    const { clock, engine, burst } = await contended()
+    const failure = { engine: 'test', operation: 'renew', problem: 'down', lock: 'm' }
+    const error = new EngineError({ ...failure, outcome: 'none', transient: true })
+    const [call] = burst(1)
+    engine.renew = () => Promise.reject(error)
+    await clock.advance(20_000)
+    expect(call?.error).toBe(error)
+  })
+
   it('report it instead of contention if they time out', async () => {
     const { clock, mutex, burst } = await contended({ plan: [{ refuse: 1, fromMs: 100 }] })
     burst()

@@ -117,7 +117,7 @@ describe('a burst on many locks', () => {
       watch(holdfast.once(`k${at}`, () => 1, { timeoutMs: 100 })),
     )
     await clock.advance(2000)
-    const errors = calls.flatMap(({ error }) => (error ? [String(error)] : []))
+    const errors = calls.flatMap(({ error }) => (error ? [String(error as Error)] : []))
     expect(errors.length).toBeGreaterThan(CALLS)
     expect(errors.filter((error) => !/^OverloadError.*\(100 ms\)/.test(error))).toEqual([])
   })

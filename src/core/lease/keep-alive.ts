@@ -18,7 +18,6 @@ import {
 } from '../options/options.ts'
 import { retryDelayMs } from '../timing/retry.ts'
 import { blockedTotal, significantBlockMs } from '../timing/timeout.ts'
-import { liveController } from '../util/live-signal.ts'
 import type { Grant, HandoverHooks } from './grant.ts'
 import type { Lease, LeaseState } from './lease.ts'
 import type { Runtime } from './runtime.ts'
@@ -168,7 +167,7 @@ export class KeepAlive implements Participant {
     this.#runtime.assertUsable(this.#entry.name)
     this.#checkDeadline()
     if (this.#controller === undefined) {
-      this.#controller = liveController(() => this.#checkDeadline())
+      this.#controller = this.#runtime.leaseSignals.take(() => this.#checkDeadline())
       if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason)
     }
     return this.#controller.signal
@@ -404,6 +403,7 @@ export class KeepAlive implements Participant {
     const releasing = runtime.requests.release(release, entry.name, this.#validUntil, now)
     // Called after the release has started, so that the next local claim follows it.
     this.#handover?.endTurn()
+    if (this.#controller !== undefined) runtime.leaseSignals.prepare()
     return releasing.then(
       (existed) => (existed ? this.#onReleased() : this.#onNotFound()),
       (error: unknown) => {

@@ -16,6 +16,7 @@ import { DeadlockMonitor } from '../deadlock/monitor.ts'
 import { type OptionNames, type Warn, warnUnknownOptions } from '../options/option-names.ts'
 import type { LeaseSettings } from '../options/options.ts'
 import { AbortControllerPool } from '../util/controllers.ts'
+import { LiveControllers } from '../util/live-signal.ts'
 import { BackgroundTasks } from './background.ts'
 import { Events } from './events.ts'
 import { type Hold, Reentry } from './reentry.ts'
@@ -73,6 +74,7 @@ export class Runtime {
   readonly usageError: RuntimeOptions['usageError']
   /** Supplies the signals for `Engine.wait`. */
   readonly controllers: AbortControllerPool = new AbortControllerPool()
+  readonly leaseSignals: LiveControllers = new LiveControllers()
   /** Leases that parent processes hold until this one exits. Set by a nested `holdfast run`. */
   inheritedHolds: readonly HeldLease[] | undefined
   /** Set by `close({ finishMs })`: running work may finish, but no new work starts. */

@@ -32,15 +32,39 @@ function createLivePrototype(original: object): object {
   return live
 }
 
+function createController(): AbortController {
+  const controller = new AbortController()
+  const { signal } = controller
+  const original = Object.getPrototypeOf(signal) as object
+  Object.setPrototypeOf(signal, prototypes.get(original) ?? createLivePrototype(original))
+  return controller
+}
+
 /**
  * A controller whose signal calls `check` before every read, so that `check` can abort it when a
  * blocked event loop has kept a timer from doing so. It remains a native `AbortSignal`.
  */
-export function liveController(check: () => unknown): AbortController {
-  const controller = new AbortController()
+export function liveController(
+  check: () => unknown,
+  controller: AbortController = createController(),
+): AbortController {
   const signal = controller.signal as LiveSignal
   signal[CHECK] = check
-  const original = Object.getPrototypeOf(signal) as object
-  Object.setPrototypeOf(signal, prototypes.get(original) ?? createLivePrototype(original))
   return controller
+}
+
+/** Supplies live controllers, of which one can be created in advance. */
+export class LiveControllers {
+  #spare: AbortController | undefined
+
+  take(check: () => unknown): AbortController {
+    const spare = this.#spare
+    this.#spare = undefined
+    return liveController(check, spare)
+  }
+
+  /** Signals are slow to create, so do it while waiting for a reply instead of under a lock. */
+  prepare(): void {
+    this.#spare ??= createController()
+  }
 }

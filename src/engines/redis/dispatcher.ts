@@ -98,8 +98,10 @@ export class Dispatcher {
   #submit(pending: PendingCall, isPrepared = false): void {
     const { call } = pending
     const previous = pending.isOverdue ? undefined : this.#latest.find(pending)?.batch
-    const group = this.#groups.of(call.lock)
-    const open = pending.isAlone ? undefined : this.#open.get(group)
+    // Without other calls in flight, this is usually the only one, and latency matters.
+    const isIdle = this.#latest.size === 0
+    const group = isIdle ? ALL_LOCKS : this.#groups.of(call.lock)
+    const open = pending.isAlone || isIdle ? undefined : this.#open.get(group)
     if (previous && (previous.followers || (previous !== open && !this.#isFinal(previous, call)))) {
       this.#follow(previous, pending)
       return
@@ -107,8 +109,7 @@ export class Dispatcher {
     const preparing = isPrepared ? undefined : call.prepare()
     if (preparing !== undefined) this.#submitAfter(preparing, pending)
     else if (open !== undefined) this.#join(open, pending, group)
-    // Without other calls in flight, this is usually the only one, and latency matters.
-    else if (pending.isAlone || this.#latest.size === 0) this.#send(this.#startBatch(pending))
+    else if (pending.isAlone || isIdle) this.#send(this.#startBatch(pending))
     else {
       const batch = this.#startBatch(pending)
       // Most slots get one call per tick, which would gain nothing by waiting.
