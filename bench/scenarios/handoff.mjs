@@ -95,8 +95,9 @@ async function measureLatency(context, delayMs) {
     'redis-semaphore',
     ...TUNED_PEERS,
   ])) {
-    // Outlasts the scenario, because not every library renews.
-    const workers = await Workers.start(context, backend, contender, { ttlMs: 300_000 })
+    // The leases of other libraries must outlast the scenario, because not all of them renew.
+    const options = contender.kind === 'peer' ? { ttlMs: 300_000 } : {}
+    const workers = await Workers.start(context, backend, contender, options)
     await warmUp(workers, context.scaled(400))
     await workers.run('connectPair', { url: `redis://127.0.0.1:${port}` })
     groups.push(workers)
@@ -152,7 +153,7 @@ export const handoffScenarios = [
     name: `latency-${delayMs}`,
     aliases: [`distance-${delayMs}`],
     title: `Redis: time from release to the next grant, with ${delayMs} ms of latency each way`,
-    note: 'The waiter has only just started to wait, so a long retry interval counts almost in full.',
+    note: 'The waiter has only just started to wait, so a long retry interval counts almost in full. Holdfast uses its default TTL: above 20 seconds, it extends a grant before the work starts, which takes another round trip.',
     columns: { roundTrips: 'Round trips', ms: 'ms' },
     budgetMs: 9000 + 600 * delayMs,
     run: (context) => measureLatency(context, delayMs),
