@@ -28,6 +28,8 @@ export interface LockCall {
   prepare(): Promise<unknown> | undefined
   /** Called just before each attempt is sent. If it throws, only this call fails. */
   build(keys: LockKeys, sentAt: number): ScriptCall
+  /** Whether to send the call again after this result, ahead of later calls for its lock. */
+  shouldResend?(result: ScriptResult): boolean
 }
 
 interface PendingCall extends LockTableNode<PendingCall> {
@@ -205,6 +207,7 @@ export class Dispatcher {
       : this.#requests.run(operation, request, lock)
     result.then(
       (value) => {
+        if (pending.call.shouldResend?.(value)) return this.#resend(batch, [pending])
         pending.resolve(value)
         this.#finish(batch)
       },
@@ -230,14 +233,18 @@ export class Dispatcher {
     }
     result.then(
       ({ reply: replies, server }) => {
+        const unsettled: PendingCall[] = []
         for (let index = 0; index < sent.length; index++) {
-          const { call, resolve, reject } = sent[index] as PendingCall
+          const pending = sent[index] as PendingCall
+          const { call, resolve, reject } = pending
           const reply = toArray(replies[index] as Reply)
           const failure = failureIn(reply, parts[index] as ScriptCall)
-          if (failure === undefined) resolve({ reply, server })
-          else reject(engineError(call.operation, failure, call.lock))
+          const own = { reply, server }
+          if (failure !== undefined) reject(engineError(call.operation, failure, call.lock))
+          else if (call.shouldResend?.(own)) unsettled.push(pending)
+          else resolve(own)
         }
-        this.#finish(batch)
+        this.#resend(batch, unsettled)
       },
       (error: unknown) => this.#handleBatchError(batch, sent, error, mark !== undefined),
     )

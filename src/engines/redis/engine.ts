@@ -91,6 +91,7 @@ interface AcquireCall extends SentCall<string> {
   readonly request: Claim
   /** If set, the call reclaims this lease after data loss and never grants a new one. */
   readonly lost: HeldLease | undefined
+  wasLate: boolean
 }
 
 /**
@@ -285,7 +286,7 @@ export class RedisEngine implements Engine {
   async #acquire(call: AcquireCall, first?: ScriptResult): Promise<EntryStatus> {
     const { claim, request, lost } = call
     let result = first ?? (await this.#dispatcher.run(call))
-    for (let resynced = false, swept = false, retries = 0; ; ) {
+    for (let swept = false, retries = 0; ; ) {
       const { replicas, server } = result
       const { sentAt, channel } = call
       const reply = expandAcquireReply(result.reply, request.ttlMs)
@@ -302,11 +303,8 @@ export class RedisEngine implements Engine {
         await this.#release({ ...claim, shape: found })
         swept = true
       } else if (reply[0] === 'late') {
-        // The request was slow, or the server's clock jumped. Resynchronize and retry once.
-        serverClock.record(sentAt, Number(reply[1]))
         const problem = 'requests take longer than commandTimeoutMs to reach the server'
-        if (resynced) throw transientError('acquire', claim.name, 'none', problem)
-        resynced = true
+        throw transientError('acquire', claim.name, 'none', problem)
       } else if (reply[0] === 'held' && this.#replicas.areTooFew(replicas)) {
         // Treat a reclaimed lease like an unconfirmed renewal: do not roll it back.
         if (lost) throw this.#replicas.error('renew', claim.name, replicas, 'unknown')
@@ -329,6 +327,7 @@ export class RedisEngine implements Engine {
       claim,
       request,
       lost,
+      wasLate: false,
       operation: 'acquire',
       lock: claim.name,
       needsReplicas: !this.#trustsGrants,
@@ -361,6 +360,14 @@ export class RedisEngine implements Engine {
         call.channel = channel
         call.states = checked.states
         return checked
+      },
+      shouldResend: ({ reply, server }) => {
+        if (reply[0] !== 'late') return false
+        // The request was slow, or the server's clock jumped. Resynchronize and retry once.
+        this.#clocks.of(server).record(call.sentAt, Number(reply[1]))
+        const isFirst = !call.wasLate
+        call.wasLate = true
+        return isFirst
       },
     }
     return call

@@ -244,6 +244,19 @@ describeServers('batching', (name) => {
     },
   )
 
+  it('keeps the call order if a blocked event loop makes a resent batch late', async () => {
+    const engine = await openCold(server.url, { commandTimeoutMs: 2000 })
+    await server.call('script', 'flush')
+    await acquire(engine, queueEntry('a'))
+    const entries = Array.from({ length: 3 * MAX_BATCH_SIZE }, () => queueEntry('a'))
+    const joining = entries.map((entry) => engine.acquire({ ...entry, wait: true }))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2200)
+    await Promise.all(joining)
+    expect((await engine.inspect('a'))?.waiters.map(({ identity }) => identity)).toEqual(
+      entries.map(({ identity }) => identity),
+    )
+  })
+
   it.each([1, 3])('keeps the call order of %i locks after SCRIPT FLUSH', async (count) => {
     const engine = await open(server.url)
     const names = entriesFor(count).map((entry) => entry.name)
