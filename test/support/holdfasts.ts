@@ -10,7 +10,6 @@ import {
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
-import { PROBE_MARKERS } from '../../src/engines/redis/batching/shard-probe.ts'
 import { traffic } from '../../src/engines/redis/clients/protocol/resp-connection.ts'
 import {
   acquire,
@@ -19,6 +18,7 @@ import {
   release,
   renew,
 } from '../../src/engines/redis/scripts.generated.ts'
+import { PROBE_MARKERS } from '../../src/engines/redis/shard-probe.ts'
 import { queueEntry } from '../../src/testing/contract/steps.ts'
 import type { ProxiedRequest } from './proxy.ts'
 import type { RunningServer } from './servers.ts'

@@ -1,8 +1,8 @@
 import { EngineError } from '../../core/contract/errors.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { isKeyDenied } from './acl-errors.ts'
-import { isCrossShard } from './batching/key-groups.ts'
 import { RedisFailure, type Transport } from './clients/base/transport.ts'
+import { isCrossShard } from './key-groups.ts'
 import { clockMarkKey, createKeyCache, type LockKeys } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 

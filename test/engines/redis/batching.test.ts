@@ -3,7 +3,6 @@ import { type Engine, EngineError } from 'holdfast'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
 import type { Claim, QueueEntry } from '../../../src/core/contract/engine.ts'
-import { PROBE_MARKERS } from '../../../src/engines/redis/batching/shard-probe.ts'
 import { MAX_BATCH_SIZE } from '../../../src/engines/redis/dispatcher.ts'
 import { connectRedis, redis } from '../../../src/engines/redis/index.ts'
 import {
@@ -11,6 +10,7 @@ import {
   batch,
   release,
 } from '../../../src/engines/redis/scripts.generated.ts'
+import { PROBE_MARKERS } from '../../../src/engines/redis/shard-probe.ts'
 import {
   acquire,
   freshName,

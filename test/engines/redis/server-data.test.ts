@@ -154,8 +154,7 @@ describeServers('data that changes under a lock', (name) => {
     await forget()
     const released = await Promise.all(leases.map((each) => each.release()))
     expect(released).toEqual(names.map(() => true))
-    // Each time, the first call's own script and the batch script.
-    expect((await timesRun(server, 'eval')) - before).toBe(4)
+    expect((await timesRun(server, 'eval')) - before).toBe(2)
   })
 
   it('knows a lease again after a restart that kept the data', async () => {

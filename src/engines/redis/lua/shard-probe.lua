@@ -1,4 +1,4 @@
--- Sets several markers, or deletes one. See batching/shard-probe.ts.
+-- Sets several markers, or deletes one. See shard-probe.ts.
 -- KEYS: markers...
 -- ARGV: action
 -- `action` is `set` or `delete`. Returns the number of markers affected.

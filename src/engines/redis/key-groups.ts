@@ -1,6 +1,6 @@
-import { hashTag, slotOfKey } from '../clients/base/slots.ts'
-import { RedisFailure, type Transport } from '../clients/base/transport.ts'
-import type { Requests } from '../requests.ts'
+import { hashTag, slotOfKey } from './clients/base/slots.ts'
+import { RedisFailure, type Transport } from './clients/base/transport.ts'
+import type { Requests } from './requests.ts'
 import { isUnsharded, PROBE_MARKERS } from './shard-probe.ts'
 
 /** How clustered services and proxies refuse a script whose keys are on different shards. */

@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import type { Transport } from '../clients/base/transport.ts'
-import type { Requests } from '../requests.ts'
+import type { Transport } from './clients/base/transport.ts'
 import { KeyGroups } from './key-groups.ts'
+import type { Requests } from './requests.ts'
 import { PROBE_MARKERS } from './shard-probe.ts'
 
 function setUp(reply: () => number) {

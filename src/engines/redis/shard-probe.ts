@@ -1,7 +1,7 @@
-import { systemRandom } from '../../../system/random.ts'
-import { lockKeys } from '../keys.ts'
-import type { Requests } from '../requests.ts'
-import { shardProbe } from '../scripts.generated.ts'
+import { systemRandom } from '../../system/random.ts'
+import { lockKeys } from './keys.ts'
+import type { Requests } from './requests.ts'
+import { shardProbe } from './scripts.generated.ts'
 
 /** Enough to miss a shard with a tenth of the keys once in 700,000 probes. */
 export const PROBE_MARKERS = 128
