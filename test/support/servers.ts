@@ -198,7 +198,14 @@ class ServerProcess implements RunningServer {
 
   async restart(options: { keepData: boolean; whileLoading?: boolean }): Promise<void> {
     const { keepData, whileLoading = false } = options
-    if (keepData) await this.call('save')
+    if (keepData) {
+      // SAVE fails until the server has reaped the process that synchronized a replica.
+      const persistence = async () => String(await this.call('info', 'persistence'))
+      await until(async () => (await persistence()).includes('rdb_bgsave_in_progress:0'), {
+        what: 'the background save to end',
+      })
+      await this.call('save')
+    }
     await this.kill()
     if (!keepData) {
       await rm(join(this.dir, 'dump.rdb'), { force: true })
