@@ -9,6 +9,7 @@ import {
   type RunningServer,
   type ServerName,
   startServer,
+  untilReplicated,
 } from './servers.ts'
 import { until } from './until.ts'
 
@@ -276,6 +277,9 @@ class Cluster implements RunningCluster {
       },
       { what: `${count} replicas to be linked`, timeoutMs: 30_000, everyMs: 20 },
     )
+    for (const { server } of this.nodes) {
+      if (/connected_slaves:[1-9]/.test(await server.cli('info'))) await untilReplicated(server)
+    }
   }
 
   async stop(): Promise<void> {

@@ -2,7 +2,13 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { type RunningCluster, startCluster } from './cluster.ts'
 import { type Proxy, startProxy } from './proxy.ts'
 import { connect } from './raw-redis.ts'
-import { type RunningServer, type ServerName, startReplica, startServer } from './servers.ts'
+import {
+  type RunningServer,
+  type ServerName,
+  startReplica,
+  startServer,
+  untilReplicated,
+} from './servers.ts'
 import { until } from './until.ts'
 
 export interface PairOptions {
@@ -174,10 +180,10 @@ class RunningPair implements Pair {
     await until(
       async () =>
         (await replica.cli('info', 'replication')).includes('master_link_status:up') &&
-        (await primary.cli('info', 'replication')).includes('state=online') &&
         (id === undefined || (await primary.cli('cluster', 'replicas', id))),
       { what: 'the replica to be in step with its primary', timeoutMs: 20_000 },
     )
+    await untilReplicated(primary)
   }
 }
 

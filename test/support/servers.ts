@@ -95,19 +95,29 @@ export async function startReplica(
   await until(async () => (await replica.cli('info', 'replication')).includes('link_status:up'), {
     what: `the replica on port ${replica.port} to be linked to port ${primary.port}`,
   })
+  await untilReplicated(primary)
   return replica
 }
 
-/** Waits until a replica has all earlier writes. WAIT covers only those of its own connection. */
+/**
+ * Waits until every connected replica has acknowledged all earlier writes. After a full
+ * synchronization the link is up, but the primary may stream nothing to it for another second.
+ */
 export async function untilReplicated(primary: RunningServer): Promise<void> {
-  const read = async (offset: RegExp): Promise<number> =>
-    Number(offset.exec(await primary.cli('info', 'replication'))?.[1])
-  const written = await read(/master_repl_offset:(\d+)/)
-  await until(async () => (await read(/state=online,offset=(\d+)/)) >= written, {
-    what: `a replica of port ${primary.port} to catch up`,
-    timeoutMs: 30_000,
-    everyMs: 25,
-  })
+  // A WAIT that blocks adds a request for acknowledgement to the stream, without writing a key.
+  await primary.call('wait', 1000, 1)
+  const replication = () => primary.cli('info', 'replication')
+  const written = Number(/master_repl_offset:(\d+)/.exec(await replication())?.[1])
+  await until(
+    async () => {
+      const replicas = [...(await replication()).matchAll(/state=(\w+),offset=(\d+)/g)]
+      return (
+        replicas.length > 0 &&
+        replicas.every(([, state, offset]) => state === 'online' && Number(offset) >= written)
+      )
+    },
+    { what: `the replicas of port ${primary.port} to catch up`, timeoutMs: 30_000, everyMs: 25 },
+  )
 }
 
 export class PortTakenError extends Error {

@@ -4,12 +4,7 @@ import { redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
-import {
-  type RunningServer,
-  startReplica,
-  startServer,
-  untilReplicated,
-} from '../../support/servers.ts'
+import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
 import { cutReplication, endFirstPause, promote } from '../redis/recovery/support.ts'
 import { onceAcrossProcesses, open, RECORD, read, store } from './support.ts'
 
@@ -90,8 +85,6 @@ it('with failover protection, waits for a slow replica without failing', async (
   const primary = await start()
   const replica = await start(primary)
   await endFirstPause(primary.url)
-  // Only a replica that the primary lists as online is waited for.
-  await untilReplicated(primary)
   const holdfast = await open(primary.url, { afterFailover: 'wait' })
   const pausedAt = await holdfast.once('a', () => {
     replica.pause()

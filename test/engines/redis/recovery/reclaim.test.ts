@@ -154,8 +154,6 @@ describe('a long lease', () => {
   it.each(['+wait', '-wait'])('is granted only once it is replicated (%s)', async (rule) => {
     await using pair = await startPair()
     await pair.primary.call('acl', 'setuser', 'default', rule)
-    const isOnline = async () => (await pair.primary.cli('info')).includes('state=online')
-    await until(isOnline, { what: 'the initial synchronization' })
     await endFirstPause(pair.url)
     await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
     await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: HOUR_MS }), { what: 'a grant' })
