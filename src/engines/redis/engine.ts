@@ -27,7 +27,7 @@ import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { describeAclError } from './acl-errors.ts'
 import { PollBatcher } from './batching/polls.ts'
-import { renewInBatches } from './batching/renewals.ts'
+import { renewInBatches, renewOnOwnShards } from './batching/renewals.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { Dispatcher, type LockCall } from './dispatcher.ts'
@@ -462,7 +462,12 @@ export class RedisEngine implements Engine {
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const maxTimeoutMs = renewalTimeoutMs(entries)
     const renew = (batch: readonly QueueEntry[]) => this.#renew(batch, maxTimeoutMs)
-    return renewInBatches(entries, (entry) => this.#groupOf(entry), renew, onStatus)
+    return renewInBatches(
+      entries,
+      (entry) => this.#groupOf(entry),
+      (batch) => renewOnOwnShards(batch, this.#keyGroups, renew),
+      onStatus,
+    )
   }
 
   /**

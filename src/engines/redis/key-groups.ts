@@ -50,9 +50,14 @@ export class KeyGroups {
     return this.#unshardedEpoch === this.#requests.scripts.epoch ? ALL_LOCKS : this.#shardOf(name)
   }
 
-  /** The group for a renewal. It needs no proof, because it finds no lease on the wrong shard. */
+  /** The group for a renewal. It needs no proof, because it grants nothing on the wrong shard. */
   ofRenewal(name: string): number | string {
     return this.#isSharded ? this.#shardOf(name) : ALL_LOCKS
+  }
+
+  /** Whether a script that is routed by the lock `first` may miss the shard of the lock `name`. */
+  mayMisroute(first: string, name: string): boolean {
+    return this.of(first) !== this.of(name)
   }
 
   /** Notes a call that is sent alone although others are in flight. */
@@ -68,15 +73,22 @@ export class KeyGroups {
    */
   separate(names: readonly string[], hasMark: boolean): void {
     if (new Set(names).size === 1) return
-    if (this.#spanShards(names)) this.#markSharded()
+    if (this.#spanShards(names)) this.markSharded()
     else if (!hasMark) this.#refusesSharedTags = true
   }
 
   /** Returns whether a renewal of these locks failed because it must be split. */
   separateRenewal(names: readonly string[], error: unknown): boolean {
     const mustSplit = isCrossShardError(error) && this.#spanShards(names)
-    if (mustSplit) this.#markSharded()
+    if (mustSplit) this.markSharded()
     return mustSplit
+  }
+
+  /** Keeps locks with different hash tags apart, until a probe finds one server. */
+  markSharded(): void {
+    this.#isSharded = true
+    this.#unshardedEpoch = undefined
+    this.#callsPerProbe *= PROBE_BACKOFF
   }
 
   #spanShards(names: readonly string[]): boolean {
@@ -90,21 +102,15 @@ export class KeyGroups {
     return this.#isCluster ? slotOfKey(key) : (hashTag(key) ?? key)
   }
 
-  #markSharded(): void {
-    this.#isSharded = true
-    this.#unshardedEpoch = undefined
-    this.#callsPerProbe *= PROBE_BACKOFF
-  }
-
   async #probe(): Promise<void> {
     this.#isProbing = true
     try {
       if (await isUnsharded(this.#requests, this.#prefix, this.#clientPrefix)) {
         this.#isSharded = false
         this.#unshardedEpoch = this.#requests.scripts.epoch
-      } else this.#markSharded()
+      } else this.markSharded()
     } catch (error) {
-      if (isCrossShardError(error)) this.#markSharded()
+      if (isCrossShardError(error)) this.markSharded()
       else this.#callsPerProbe *= 2
     }
     this.#missedCalls = 0

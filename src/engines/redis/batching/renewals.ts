@@ -27,10 +27,9 @@ export async function renewInBatches<G>(
   const statuses: (EntryStatus | Unknown)[] = []
   await Promise.all(
     batches.map(async ({ group, entries: members, indexes }) => {
-      const results = await renew(members, group).catch((error: unknown) => {
-        if (!(error instanceof EngineError)) throw error
-        return members.map(() => ({ state: 'unknown', error }) as const)
-      })
+      const results = await renew(members, group).catch((error: unknown) =>
+        toUnknown(members, error),
+      )
       for (const [position, index] of indexes.entries()) {
         const status = results[position] ?? { state: 'absent' }
         statuses[index] = status
@@ -39,6 +38,42 @@ export async function renewInBatches<G>(
     }),
   )
   return statuses
+}
+
+interface Shards {
+  mayMisroute(first: string, name: string): boolean
+  markSharded(): void
+}
+
+/**
+ * Renews a batch, and then each absent entry on its own if the batch may have missed its shard. A
+ * proxy that routes a script by its first key would otherwise make valid leases look lost.
+ */
+export async function renewOnOwnShards(
+  entries: readonly QueueEntry[],
+  shards: Shards,
+  renew: (entries: readonly QueueEntry[]) => Promise<Statuses>,
+): Promise<Statuses> {
+  const statuses = await renew(entries)
+  const first = entries[0]?.name ?? ''
+  const isDoubtful = ({ name }: QueueEntry, index: number): boolean =>
+    statuses[index]?.state === 'absent' && shards.mayMisroute(first, name)
+  if (!entries.some(isDoubtful)) return statuses
+  return await Promise.all(
+    entries.map(async (entry, index) => {
+      if (!isDoubtful(entry, index)) return statuses[index] as Statuses[number]
+      const [status = { state: 'absent' } as const] = await renew([entry]).catch((error: unknown) =>
+        toUnknown([entry], error),
+      )
+      if (status.state === 'held' || status.state === 'waiting') shards.markSharded()
+      return status
+    }),
+  )
+}
+
+function toUnknown(entries: readonly QueueEntry[], error: unknown): Statuses {
+  if (!(error instanceof EngineError)) throw error
+  return entries.map(() => ({ state: 'unknown', error }))
 }
 
 interface Batch<G> {
