@@ -11,12 +11,14 @@ import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { traffic } from '../../src/engines/redis/clients/protocol/resp-connection.ts'
+import { CONTENTION_BACKOFF } from '../../src/engines/redis/dispatcher.ts'
 import {
   acquire,
   batch,
   inspect,
   release,
   renew,
+  uncontended,
 } from '../../src/engines/redis/scripts.generated.ts'
 import { PROBE_MARKERS } from '../../src/engines/redis/shard-probe.ts'
 import { queueEntry } from '../../src/testing/contract/steps.ts'
@@ -96,7 +98,7 @@ export async function take(holdfast: Holdfast, name: string, settings = {}): Pro
   return lease
 }
 
-const scripts = { acquire, batch, inspect, release, renew }
+const scripts = { acquire, batch, inspect, release, renew, uncontended }
 
 /** Tells requests that run one of the engine's scripts, whichever way it is sent. */
 export function script(name: keyof typeof scripts): (request: ProxiedRequest) => boolean {
@@ -118,8 +120,18 @@ export async function enableBatching(engine: Engine): Promise<Engine> {
     return traffic.commands - before
   }
   await until(async () => (await commandsFor()) < PROBE_MARKERS / 4, { what: 'batching' })
-  // Loading the batch script requires another probe.
+  // Loading a batch script requires another probe.
   await until(async () => (await commandsFor()) < PROBE_MARKERS / 4, { what: 'batching' })
+  return engine
+}
+
+/** Sends uncontended batches until an engine that batches tries uncontended.lua again. */
+export async function endContention(engine: Engine): Promise<Engine> {
+  const entries = Array.from({ length: 3 }, (_, at) => queueEntry(`ok:probe:${at}`))
+  for (let batches = 0; batches < CONTENTION_BACKOFF; batches += 2) {
+    await Promise.all(entries.map((entry) => engine.acquire({ ...entry, wait: false })))
+    await Promise.all(entries.map((entry) => engine.release(entry)))
+  }
   return engine
 }
 

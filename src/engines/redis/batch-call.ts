@@ -55,7 +55,7 @@ function batchArguments(calls: readonly ScriptCall[]): (string | number)[] {
   return args
 }
 
-function differOnlyInIdentity(one: ScriptCall, other: ScriptCall): boolean {
+export function differOnlyInIdentity(one: ScriptCall, other: ScriptCall): boolean {
   if (one.script !== other.script || one.args.length !== other.args.length) return false
   for (let index = one.args.length - 1; index > 0; index--) {
     if (one.args[index] !== other.args[index]) return false

@@ -4,19 +4,26 @@ import { isLogging, logCommand } from '../../system/command-log.ts'
 import { nextTick } from '../../system/timers.ts'
 import { failureIn, toBatchCall } from './batch-call.ts'
 import { LockTable, type LockTableNode, lockBucket } from './batching/lock-table.ts'
-import { RedisFailure, type Reply } from './clients/base/transport.ts'
+import { RedisFailure } from './clients/base/transport.ts'
 import { engineError } from './errors.ts'
 import type { FenceRetention } from './fence-retention.ts'
 import { ALL_LOCKS, isCrossShard, type KeyGroups } from './key-groups.ts'
 import type { LockKeys } from './keys.ts'
 import { type Requests, type ScriptResult, toArray } from './requests.ts'
 import type { ScriptCall } from './script-calls.ts'
+import { splitUncontendedReply, toUncontendedCall } from './uncontended-call.ts'
 
 /**
  * Limited because a running script blocks the server. Small batches also let the server run one
  * while this process prepares the next.
  */
 export const MAX_BATCH_SIZE = 32
+
+/**
+ * uncontended.lua is cheaper than batch.lua, but wastes a round trip if it meets contention. It is
+ * tried again after this many batches in a row have met none.
+ */
+export const CONTENTION_BACKOFF = 16
 
 /** An acquire or a release. */
 export interface LockCall {
@@ -38,6 +45,8 @@ interface PendingCall extends LockTableNode<PendingCall> {
   readonly reject: (error: unknown) => void
   batch: Batch | undefined
   isAlone: boolean
+  /** uncontended.lua has skipped it. */
+  wasSkipped: boolean
   /** It has waited for a request that got no reply, and must not wait for another timeout. */
   isOverdue: boolean
 }
@@ -48,12 +57,15 @@ class Batch {
   /** Later calls for the same locks, which wait until this batch has settled. */
   followers: PendingCall[] | undefined
   hasSeveralLocks = false
+  /** It has several calls for one lock, or a call that was skipped before. */
+  isContended: boolean
   /** Set once the batch is sent. */
   request: ScriptCall | undefined
   epoch = 0
 
   constructor(first: PendingCall) {
     this.calls = [first]
+    this.isContended = first.wasSkipped
   }
 }
 
@@ -72,6 +84,7 @@ export class Dispatcher {
   /** The last call for each lock that is in an unsettled batch. */
   readonly #latest = new LockTable<PendingCall>()
   #isFlushScheduled = false
+  #batchesSinceContention = CONTENTION_BACKOFF
 
   constructor(requests: Requests, retention: FenceRetention, groups: KeyGroups, clock: Clock) {
     this.#requests = requests
@@ -89,6 +102,7 @@ export class Dispatcher {
         reject,
         batch: undefined,
         isAlone: call.needsReplicas,
+        wasSkipped: false,
         isOverdue: false,
         lock: call.lock,
         bucket: lockBucket(call.lock),
@@ -150,7 +164,8 @@ export class Dispatcher {
 
   #join(batch: Batch, pending: PendingCall, group: number | string): void {
     pending.batch = batch
-    this.#latest.set(pending)
+    const replaced = this.#latest.set(pending)
+    batch.isContended ||= pending.wasSkipped || replaced !== undefined
     batch.hasSeveralLocks ||= pending.lock !== batch.calls[0]?.lock
     if (batch.calls.push(pending) < MAX_BATCH_SIZE) return
     this.#open.set(group, undefined)
@@ -225,19 +240,31 @@ export class Dispatcher {
     parts: readonly ScriptCall[],
     { mark }: LockKeys,
   ): void {
-    batch.request = toBatchCall(parts, mark)
+    const expectsContention = batch.isContended || this.#batchesSinceContention < CONTENTION_BACKOFF
+    const uncontended = expectsContention ? undefined : toUncontendedCall(parts, mark)
+    batch.request = uncontended ?? toBatchCall(parts, mark)
     const result = this.#requests.run('batch', batch.request)
     if (isLogging) {
+      const script = `${batch.request.script.name}.lua`
       for (const { operation, lock } of sent.map(({ call }) => call))
-        void logCommand({ engine: 'redis', operation, lock, script: 'batch.lua' }, result)
+        void logCommand({ engine: 'redis', operation, lock, script }, result)
     }
     result.then(
-      ({ reply: replies, server }) => {
+      ({ reply: combined, server }) => {
+        const replies = uncontended ? splitUncontendedReply(parts, combined) : combined.map(toArray)
         const unsettled: PendingCall[] = []
+        this.#batchesSinceContention += 1
         for (let index = 0; index < sent.length; index++) {
           const pending = sent[index] as PendingCall
           const { call, resolve, reject } = pending
-          const reply = toArray(replies[index] as Reply)
+          const reply = replies[index]
+          // Only the fast paths for an uncontended mutex reply with a single value.
+          if (reply?.length !== 1) this.#batchesSinceContention = 0
+          if (reply === undefined) {
+            pending.wasSkipped = true
+            unsettled.push(pending)
+            continue
+          }
           const failure = failureIn(reply, parts[index] as ScriptCall)
           const own = { reply, server }
           if (failure !== undefined) reject(engineError(call.operation, failure, call.lock))

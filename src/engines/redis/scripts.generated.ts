@@ -859,15 +859,11 @@ return { 'waiting', ahead or 0, poll_ms, now_us, own_ticket or '0',
 holder or '', ours, holder_info, pause }
 `
 
-const plainReleaseLua = `local function is_plain_release(args)
-return not args[4] or args[3] ~= '1' and args[4] == '0' and args[5] == '0'
-end
-`
-
 const releaseLua = `local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
 local dead_channel
-if holder == identity and is_plain_release(ARGV) then
+local is_plain = not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0'
+if holder == identity and is_plain then
 if redis.call('EXISTS', KEYS[3]) == 0 then
 redis.call('DEL', KEYS[1])
 return 1
@@ -1109,7 +1105,7 @@ export const acquire: Script = {
 /** Runs several acquires and releases in order, each as its own script would. */
 export const batch: Script = {
   name: 'batch',
-  sha1: '6dd3b6fd295da59da2a4570b6593333ac8a7e06d',
+  sha1: 'cf99fa88ef3c50b72da93f23115ddbcd8ee5aad1',
   keys: ['keys...'],
   args: ['plan', 'rest...'],
   source: `local probe = redis.pcall('ZADD', KEYS[3], 'XX', '0', '')
@@ -1118,12 +1114,12 @@ local scripts = {}
 scripts['acquire'] = function(KEYS, ARGV)
 ${nowLua}${advanceMarkLua}${freeMutexLua}${acquireLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${acquireLua2}end
 scripts['release'] = function(KEYS, ARGV)
-${plainReleaseLua}${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}end
+${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}end
 scripts['acquire-permits'] = function(KEYS, ARGV)
 ${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${acquirePermitsLua}end
 scripts['release-permits'] = function(KEYS, ARGV)
 ${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${releasePermitsLua}end
-${advanceMarkLua}${freeMutexLua}${plainReleaseLua}local KEYS, ARGV, pcall, byte = KEYS, ARGV, pcall, string.byte
+${advanceMarkLua}${freeMutexLua}local KEYS, ARGV, pcall, byte = KEYS, ARGV, pcall, string.byte
 local plan = ARGV[1]
 local templates, code, at = {}, byte('0'), #plan + 2
 while ARGV[at] do
@@ -1132,27 +1128,12 @@ for i = 2, count do args[i] = ARGV[at + 1 + i] end
 templates[code] = {
 script = scripts[name], key_count = tonumber(ARGV[at + 1]), args = args,
 acquires = name == 'acquire' and (args[8] or '0') == '0',
-releases = name == 'release' and is_plain_release(args),
 }
 code, at = code + 1, at + 2 + count
 end
-local required_absent, absent_count, seen, has_repeats, base = {}, 0, {}, false, 0
-for i = 1, #plan do
-local template, lock_key = templates[byte(plan, i)], KEYS[base + 1]
-if seen[lock_key] then has_repeats = true end
-seen[lock_key] = true
-if template.acquires then
-required_absent[absent_count + 1], required_absent[absent_count + 2] = lock_key, KEYS[base + 3]
-absent_count = absent_count + 2
-elseif template.releases then
-absent_count = absent_count + 1
-required_absent[absent_count] = KEYS[base + 3]
-end
-base = base + template.key_count
-end
-local mark_key = KEYS[base + 1]
-local is_uncontended = absent_count > 0 and not has_repeats
-and redis.pcall('EXISTS', unpack(required_absent)) == 0
+local key_total = 0
+for i = 1, #plan do key_total = key_total + templates[byte(plan, i)].key_count end
+local mark_key = KEYS[key_total + 1]
 local now_us, now_text, granted_at, is_covered
 local function can_share_token(args)
 if not now_us then
@@ -1165,21 +1146,15 @@ end
 local is_late = tonumber(granted_at) > tonumber(args[2])
 return is_covered and not is_late and is_plain_claim(args) or false
 end
-local keys, replies, released_keys, released_calls = {}, {}, {}, {}
+local keys, replies, base = {}, {}, 0
 local function run(i, template)
 local args, lock_key = template.args, KEYS[base + 1]
 args[1] = ARGV[i + 1]
-if template.acquires then
-if is_uncontended or redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
+if template.acquires and redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
 if template.shares_token == nil then template.shares_token = can_share_token(args) end
 local granted = template.shares_token
 and grant_free(lock_key, KEYS[base + 2], args, now_text, granted_at)
 if granted then return granted == true and now_us or granted end
-end
-elseif template.releases and is_uncontended and redis.pcall('GET', lock_key) == args[1] then
-local index = #released_keys + 1
-released_keys[index], released_calls[index] = lock_key, i
-return 1
 end
 local key_count = template.key_count
 for k = 1, key_count do keys[k] = KEYS[base + k] end
@@ -1189,7 +1164,6 @@ end
 local function as_error(failure, raised)
 return { 'error', type(failure) == 'table' and failure.err or tostring(failure), raised }
 end
-base = 0
 for i = 1, #plan do
 local template = templates[byte(plan, i)]
 local ok, reply = pcall(run, i, template)
@@ -1200,10 +1174,6 @@ reply = as_error(reply, 0)
 end
 replies[i] = reply
 base = base + template.key_count
-end
-local deleted = released_keys[1] and redis.pcall('DEL', unpack(released_keys))
-if type(deleted) == 'table' then
-for _, i in ipairs(released_calls) do replies[i] = as_error(deleted, 1) end
 end
 return replies
 `,
@@ -1519,10 +1489,10 @@ export const releasePermits: Script = {
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: '78311be5f86a40da15dcf39f13365478668cd92e',
+  sha1: 'b0fc8151c6c5482590fdfa5130e3ad547c118ed7',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
-  source: `${plainReleaseLua}${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}`,
+  source: `${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}`,
 }
 
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
@@ -1635,6 +1605,46 @@ export const shardProbe: Script = {
   source: `if ARGV[1] == 'delete' then return redis.call('DEL', KEYS[1]) end
 for _, key in ipairs(KEYS) do redis.call('SET', key, '', 'PX', 10000) end
 return #KEYS
+`,
+}
+
+/** Acquires free mutexes and releases mutexes without waiters, for a batch of distinct locks. */
+export const uncontended: Script = {
+  name: 'uncontended',
+  sha1: 'c5d5863b93ebe76bc3636b7ed4c005e654627491',
+  keys: ['keys...'],
+  args: ['acquire_count', 'not_after_ms', 'release_count', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'identities...'],
+  source: `${advanceMarkLua}${freeMutexLua}local KEYS, ARGV, call = KEYS, ARGV, redis.call
+local acquires, releases = tonumber(ARGV[1]), tonumber(ARGV[3])
+local last_queue = 2 * acquires + releases
+local last_release = last_queue + releases
+local now_us, acquired, released = 0, 0, 0
+local function is_uncontended()
+if call('EXISTS', unpack(KEYS, 1, last_queue)) > 0 then return false end
+for i = 1, releases do
+if call('GET', KEYS[last_queue + i]) ~= ARGV[6 + acquires + i] then return false end
+end
+return true
+end
+local function acquire_all()
+local time = call('TIME')
+now_us = time[1] * 1000000 + time[2]
+local fence = time[1] .. string.sub('00000' .. time[2], -6)
+local granted_at, mark_key = string.sub(fence, 1, -4), KEYS[last_release + acquires + 1]
+if tonumber(granted_at) > tonumber(ARGV[2]) then return end
+if mark_key and not advance_mark(mark_key, fence) then return end
+for i = 1, acquires do
+ARGV[1] = ARGV[6 + i]
+if grant_free(KEYS[i], KEYS[last_release + i], ARGV, fence, granted_at) ~= true then return end
+acquired = i
+end
+end
+pcall(function()
+if not is_uncontended() then return end
+if acquires > 0 then acquire_all() end
+if releases > 0 then released = call('DEL', unpack(KEYS, last_queue + 1, last_release)) end
+end)
+return { now_us, acquired, released }
 `,
 }
 

@@ -1,14 +1,15 @@
 // @module-tag redis
 import { type Engine, EngineError } from 'holdfast'
 import { Redis } from 'ioredis'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Claim, QueueEntry } from '../../../src/core/contract/engine.ts'
-import { MAX_BATCH_SIZE } from '../../../src/engines/redis/dispatcher.ts'
+import { CONTENTION_BACKOFF, MAX_BATCH_SIZE } from '../../../src/engines/redis/dispatcher.ts'
 import { connectRedis, redis } from '../../../src/engines/redis/index.ts'
 import {
   acquire as acquireScript,
   batch,
   release,
+  uncontended,
 } from '../../../src/engines/redis/scripts.generated.ts'
 import { PROBE_MARKERS } from '../../../src/engines/redis/shard-probe.ts'
 import {
@@ -19,7 +20,13 @@ import {
   tryAcquire,
 } from '../../../src/testing/contract/steps.ts'
 import { type ClusterNode, startCluster } from '../../support/cluster.ts'
-import { enableBatching, loadScripts, script, timesRun } from '../../support/holdfasts.ts'
+import {
+  enableBatching,
+  endContention,
+  loadScripts,
+  script,
+  timesRun,
+} from '../../support/holdfasts.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
@@ -98,144 +105,210 @@ describeServers('batching', (name) => {
     return (await timesRun(server, 'evalsha')) - before
   }
 
-  async function openAs(...rules: string[]): Promise<Engine> {
-    await server.call('acl', 'setuser', 'narrow', 'reset', 'on', '>secret', '+@all', ...rules)
-    return await open(server.url, { username: 'narrow', password: 'secret' })
-  }
+  describe.each(['batch', 'uncontended'] as const)('starting with %s.lua', (first) => {
+    async function openFor(url: string, options: object = {}): Promise<Engine> {
+      const engine = await open(url, options)
+      return first === 'batch' ? engine : await endContention(engine)
+    }
 
-  it('sends the calls of one tick in batches of limited size', async () => {
-    const engine = await open(server.url)
-    const entries = entriesFor(1 + 3 * MAX_BATCH_SIZE)
-    expect(
-      await countScripts(() => Promise.all(entries.map((entry) => acquire(engine, entry)))),
-    ).toBe(4)
-    const releaseAll = async () =>
-      expect(await Promise.all(entries.map((entry) => engine.release(entry)))).not.toContain(false)
-    expect(await countScripts(releaseAll)).toBe(4)
-    expect(await server.call('exists', ...entries.map((entry) => `holdfast:${entry.name}`))).toBe(0)
-  })
+    async function openAs(...rules: string[]): Promise<Engine> {
+      await server.call('acl', 'setuser', 'narrow', 'reset', 'on', '>secret', '+@all', ...rules)
+      return await openFor(server.url, { username: 'narrow', password: 'secret' })
+    }
 
-  it('stores the same data as single calls, and covers the tokens with the mark', async () => {
-    const engine = await open(server.url)
-    const entries = entriesFor(3).map((entry) => ({ ...entry, about: '{"host":"é"}' }))
-    const grants = await Promise.all(entries.map((entry) => acquire(engine, entry)))
-    const mark = Number(await server.call('get', '{holdfast:}~history:holdfast:~clock'))
-    for (const [index, { name: lock, identity }] of entries.entries()) {
-      const fence = grants[index]?.fence as number
-      expect(mark).toBeGreaterThanOrEqual(fence)
-      expect(await server.call('get', `holdfast:${lock}`)).toBe(identity)
-      expect(await server.call('get', `{holdfast:${lock}}~fence`)).toBe(
-        `${fence} ${identity} ${Math.floor(fence / 1000)} 0 0 {"ms":[60000,300000],"host":"é"}`,
+    it('sends the calls of one tick in batches of limited size', async () => {
+      const engine = await openFor(server.url)
+      const entries = entriesFor(1 + 3 * MAX_BATCH_SIZE)
+      expect(
+        await countScripts(() => Promise.all(entries.map((entry) => acquire(engine, entry)))),
+      ).toBe(4)
+      const releaseAll = async () =>
+        expect(await Promise.all(entries.map((entry) => engine.release(entry)))).not.toContain(
+          false,
+        )
+      expect(await countScripts(releaseAll)).toBe(4)
+      expect(await server.call('exists', ...entries.map((entry) => `holdfast:${entry.name}`))).toBe(
+        0,
       )
-    }
+    })
+
+    it('stores the same data as single calls, and covers the tokens with the mark', async () => {
+      const engine = await openFor(server.url)
+      const entries = entriesFor(3).map((entry) => ({ ...entry, about: '{"host":"é"}' }))
+      const grants = await Promise.all(entries.map((entry) => acquire(engine, entry)))
+      const mark = Number(await server.call('get', '{holdfast:}~history:holdfast:~clock'))
+      for (const [index, { name: lock, identity }] of entries.entries()) {
+        const fence = grants[index]?.fence as number
+        expect(mark).toBeGreaterThanOrEqual(fence)
+        expect(await server.call('get', `holdfast:${lock}`)).toBe(identity)
+        expect(await server.call('get', `{holdfast:${lock}}~fence`)).toBe(
+          `${fence} ${identity} ${Math.floor(fence / 1000)} 0 0 {"ms":[60000,300000],"host":"é"}`,
+        )
+      }
+    })
+
+    it.each(['{holdfast:}~history:holdfast:~clock', '{holdfast:b}~fence'])(
+      'issues a token above %s if the clock went back',
+      async (key) => {
+        const ahead = (Date.now() + 3_600_000) * 1000
+        await server.call('set', key, ahead)
+        const engine = await openFor(server.url)
+        const grants = await Promise.all(['a', 'b', 'c'].map((n) => acquire(engine, queueEntry(n))))
+        expect(grants[1]?.fence).toBeGreaterThan(ahead)
+      },
+    )
+
+    it('gives each call its own outcome', async () => {
+      const engine = await openFor(server.url)
+      await acquire(engine, queueEntry('taken'))
+      await server.call('rpush', 'holdfast:list', 'x')
+      await server.call('rpush', '{holdfast:fence}~fence', 'x')
+      await server.call('set', '{holdfast:queue}~line', 'x')
+      const failures = ['list', 'fence', 'queue'].map((lock) => queueEntry(lock))
+      const alone: unknown[] = []
+      for (const entry of failures)
+        alone.push(await tryAcquire(engine, entry).catch((e: unknown) => e))
+      const results = await tryTogether(engine, [
+        ...failures.toReversed(),
+        queueEntry('free'),
+        queueEntry('taken'),
+        queueEntry('permits', { shape: SEMAPHORE_3 }),
+        { ...queueEntry('over'), isOver: () => true },
+      ])
+      const summary = (error: unknown) => {
+        const { code, lock, outcome, transient } = error as EngineError
+        return { code, lock, outcome, transient }
+      }
+      expect(results.slice(0, 3).reverse().map(summary)).toEqual(alone.map(summary))
+      expect(results.slice(3)).toMatchObject(['held', 'absent', 'held', { outcome: 'none' }])
+      expect(await server.call('exists', 'holdfast:over')).toBe(0)
+    })
+
+    it('fails only the call with a reserved name', async () => {
+      const engine = await openFor(server.url, { prefix: '' })
+      const entries = ['a', '{a}~fence', 'b'].map((lock) => queueEntry(lock))
+      expect(await tryTogether(engine, entries)).toEqual(['held', expect.any(RangeError), 'held'])
+    })
+
+    it('fails only the calls whose keys the ACL denies, and keeps the order', async () => {
+      const engine = await openAs('~*holdfast:ok*', '~*holdfast:~probe*')
+      const [results] = await Promise.all([
+        tryTogether(engine, [queueEntry('ok:a'), queueEntry('denied'), queueEntry('ok:b')]),
+        expectCallOrder(engine, ['ok:c', 'ok:d']),
+      ])
+      expect(results).toMatchObject(['held', { lock: 'denied', outcome: 'none' }, 'held'])
+      expect(String(results[1])).not.toContain('ok:a')
+      expect(await countScripts(() => tryTogether(engine, entriesFor(5, 'ok')))).toBe(2)
+    })
+
+    it('fails only the calls that need a command which the ACL denies', async () => {
+      const engine = await openAs('~*', '-hset')
+      const entries = [queueEntry('a'), queueEntry('b', { shape: SEMAPHORE_3 }), queueEntry('c')]
+      const results = await tryTogether(engine, entries)
+      expect(results).toMatchObject(['held', { lock: 'b', outcome: 'unknown' }, 'held'])
+      expect(String(results[1])).toMatch(/ACL is missing .*\+hset/)
+    })
+
+    it('releases on a full server, without letting acquires in behind the release', async () => {
+      const engine = await openFor(server.url)
+      const held = entriesFor(3)
+      for (const entry of held) await acquire(engine, entry)
+      await server.call('config', 'set', 'maxmemory', 1)
+      const releases = held.map((entry) => engine.release(entry))
+      const results = await tryTogether(engine, [queueEntry('a'), queueEntry('b')])
+      expect(await Promise.all(releases)).toEqual([true, true, true])
+      expect(results).toMatchObject(['a', 'b'].map((lock) => ({ lock, outcome: 'none' })))
+      expect(String(results[0])).toContain('out of memory')
+    })
+
+    it('reports a lost reply to each call, and a retry returns the same grant', async () => {
+      await using proxy = await startProxy({ targetPort: server.port })
+      const engine = await openFor(proxy.url)
+      const entries = entriesFor(4)
+      proxy.cutAfterServer(script(first))
+      expect(await tryTogether(engine, entries)).toMatchObject(
+        entries.map(({ name: lock }) => ({ lock, operation: 'acquire', outcome: 'unknown' })),
+      )
+      const stored = () => server.call('mget', ...entries.map((e) => `{holdfast:${e.name}}~fence`))
+      const before = await stored()
+      await until(async () => (await tryTogether(engine, entries)).every((r) => r === 'held'), {
+        what: 'the retries',
+      })
+      expect(await stored()).toEqual(before)
+    })
+
+    it('grants nothing if a batch arrives after its deadline', async () => {
+      await using proxy = await startProxy({ targetPort: server.port })
+      const engine = await openFor(proxy.url)
+      let args: string[] = []
+      proxy.cutBeforeServer((request) => {
+        if (script(first)(request)) args = request.args
+        return args.length > 0
+      })
+      await tryTogether(engine, entriesFor(3, 'late'))
+      // Replay the request with a deadline in the past.
+      const replies = await server.call(...args.map((arg) => (/^\d{13}$/.test(arg) ? 1 : arg)))
+      const late = Array.from({ length: 3 }, () => ['late', expect.any(Number)])
+      expect(replies).toEqual(first === 'batch' ? late : [expect.any(Number), 0, 0])
+      expect(await server.cli('keys', '*late*')).toBe('')
+    })
   })
 
-  it.each(['{holdfast:}~history:holdfast:~clock', '{holdfast:b}~fence'])(
-    'issues a token above %s if the clock went back',
-    async (key) => {
-      const ahead = (Date.now() + 3_600_000) * 1000
-      await server.call('set', key, ahead)
-      const engine = await open(server.url)
-      const grants = await Promise.all(['a', 'b', 'c'].map((n) => acquire(engine, queueEntry(n))))
-      expect(grants[1]?.fence).toBeGreaterThan(ahead)
-    },
-  )
-
-  it('gives each call its own outcome', async () => {
-    const engine = await open(server.url)
-    await acquire(engine, queueEntry('taken'))
-    await server.call('rpush', 'holdfast:list', 'x')
-    await server.call('rpush', '{holdfast:fence}~fence', 'x')
-    await server.call('set', '{holdfast:queue}~line', 'x')
-    const failures = ['list', 'fence', 'queue'].map((lock) => queueEntry(lock))
-    const alone: unknown[] = []
-    for (const entry of failures)
-      alone.push(await tryAcquire(engine, entry).catch((e: unknown) => e))
-    const results = await tryTogether(engine, [
-      ...failures.toReversed(),
-      queueEntry('free'),
-      queueEntry('taken'),
-      queueEntry('permits', { shape: SEMAPHORE_3 }),
-      { ...queueEntry('over'), isOver: () => true },
+  it('acquires and releases in one uncontended batch', async () => {
+    const engine = await endContention(await open(server.url))
+    const [held, free] = [entriesFor(3), entriesFor(3)]
+    for (const entry of held) await acquire(engine, entry)
+    await server.call('config', 'resetstat')
+    const calls = held.flatMap((entry, at) => [
+      engine.release(entry),
+      tryAcquire(engine, free[at]!),
     ])
-    const summary = (error: unknown) => {
-      const { code, lock, outcome, transient } = error as EngineError
-      return { code, lock, outcome, transient }
-    }
-    expect(results.slice(0, 3).reverse().map(summary)).toEqual(alone.map(summary))
-    expect(results.slice(3)).toMatchObject(['held', 'absent', 'held', { outcome: 'none' }])
-    expect(await server.call('exists', 'holdfast:over')).toBe(0)
+    expect(await Promise.all(calls)).toMatchObject(held.flatMap(() => [true, { state: 'held' }]))
+    // One EXISTS for the first call, which is sent alone, and one for the batch.
+    expect(await timesRun(server, 'exists')).toBe(2)
+    const values = await server.call('mget', ...[...held, ...free].map((e) => `holdfast:${e.name}`))
+    expect(values).toEqual([null, null, null, ...free.map(({ identity }) => identity)])
   })
 
-  it('fails only the call with a reserved name', async () => {
-    const engine = await open(server.url, { prefix: '' })
-    const entries = ['a', '{a}~fence', 'b'].map((lock) => queueEntry(lock))
-    expect(await tryTogether(engine, entries)).toEqual(['held', expect.any(RangeError), 'held'])
-  })
-
-  it('fails only the calls whose keys the ACL denies, and keeps the order', async () => {
-    const engine = await openAs('~*holdfast:ok*', '~*holdfast:~probe*')
-    const [results] = await Promise.all([
-      tryTogether(engine, [queueEntry('ok:a'), queueEntry('denied'), queueEntry('ok:b')]),
-      expectCallOrder(engine, ['ok:c', 'ok:d']),
-    ])
-    expect(results).toMatchObject(['held', { lock: 'denied', outcome: 'none' }, 'held'])
-    expect(String(results[1])).not.toContain('ok:a')
-    expect(await countScripts(() => tryTogether(engine, entriesFor(5, 'ok')))).toBe(2)
-  })
-
-  it('fails only the calls that need a command which the ACL denies', async () => {
-    const engine = await openAs('~*', '-hset')
-    const entries = [queueEntry('a'), queueEntry('b', { shape: SEMAPHORE_3 }), queueEntry('c')]
-    const results = await tryTogether(engine, entries)
-    expect(results).toMatchObject(['held', { lock: 'b', outcome: 'unknown' }, 'held'])
-    expect(String(results[1])).toMatch(/ACL is missing .*\+hset/)
-  })
-
-  it('releases on a full server, without letting acquires in behind the release', async () => {
-    const engine = await open(server.url)
+  it.each([
+    ['has a waiter', true],
+    ['has another holder', false],
+  ])('never deletes the key of a lock that %s in an uncontended batch', async (_, wasHeld) => {
+    const engine = await endContention(await open(server.url))
     const held = entriesFor(3)
     for (const entry of held) await acquire(engine, entry)
-    await server.call('config', 'set', 'maxmemory', 1)
-    const releases = held.map((entry) => engine.release(entry))
-    const results = await tryTogether(engine, [queueEntry('a'), queueEntry('b')])
-    expect(await Promise.all(releases)).toEqual([true, true, true])
-    expect(results).toMatchObject(['a', 'b'].map((lock) => ({ lock, outcome: 'none' })))
-    expect(String(results[0])).toContain('out of memory')
+    const next = queueEntry(held[2]!.name)
+    if (!wasHeld) await engine.release(held[2]!)
+    await (await openCold(server.url)).acquire({ ...next, wait: true })
+    expect(await Promise.all(held.map((e) => engine.release(e)))).toEqual([true, true, wasHeld])
+    expect(await server.call('get', `holdfast:${next.name}`)).toBe(next.identity)
   })
 
-  it('reports a lost reply to each call, and a retry returns the same grant', async () => {
-    await using proxy = await startProxy({ targetPort: server.port })
-    const engine = await open(proxy.url)
-    const entries = entriesFor(4)
-    proxy.cutAfterServer(script('batch'))
-    expect(await tryTogether(engine, entries)).toMatchObject(
-      entries.map(({ name: lock }) => ({ lock, operation: 'acquire', outcome: 'unknown' })),
-    )
-    const stored = () => server.call('mget', ...entries.map((e) => `{holdfast:${e.name}}~fence`))
-    const before = await stored()
-    await until(async () => (await tryTogether(engine, entries)).every((r) => r === 'held'), {
-      what: 'the retries',
-    })
-    expect(await stored()).toEqual(before)
+  it('grants one of two calls for the same free lock in a batch', async () => {
+    const engine = await endContention(await open(server.url))
+    const entries = ['a', 'b', 'a'].map((lock) => queueEntry(lock))
+    expect(await tryTogether(engine, entries)).toEqual(['held', 'held', 'absent'])
   })
 
-  it('grants nothing if a batch arrives after its deadline', async () => {
-    await using proxy = await startProxy({ targetPort: server.port })
-    const engine = await open(proxy.url)
-    let args: string[] = []
-    proxy.cutBeforeServer((request) => {
-      if (script('batch')(request)) args = request.args
-      return args.length > 0
-    })
-    await tryTogether(engine, entriesFor(3, 'late'))
-    // Replay the request with a deadline in the past.
-    const replies = await server.call(...args.map((arg) => (/^\d{13}$/.test(arg) ? 1 : arg)))
-    expect(replies).toEqual(Array.from({ length: 3 }, () => ['late', expect.any(Number)]))
-    expect(await server.cli('keys', '*late*')).toBe('')
+  it('gives each acquire of a batch its own TTL', async () => {
+    const engine = await endContention(await open(server.url))
+    await tryTogether(engine, [queueEntry('a'), queueEntry('b', { ttlMs: 3_600_000 })])
+    expect(await server.call('pttl', 'holdfast:a')).toBeLessThanOrEqual(60_000)
+    expect(await server.call('pttl', 'holdfast:b')).toBeGreaterThan(3_000_000)
   })
 
-  it.each([{ name: 'nothing', source: '' }, acquireScript, release, batch])(
+  it('wastes one round trip on contention, and none while it continues', async () => {
+    const engine = await endContention(await open(server.url))
+    const entries = entriesFor(2)
+    await acquire(engine, queueEntry(entries[0]!.name))
+    // The first call is sent alone, and so is the first of the two that are resent.
+    expect(await countScripts(() => tryTogether(engine, entries))).toBe(4)
+    for (let round = 0; round < 2 * CONTENTION_BACKOFF; round++) {
+      expect(await countScripts(() => tryTogether(engine, entries))).toBe(2)
+    }
+  })
+
+  it.each([{ name: 'nothing', source: '' }, acquireScript, release, batch, uncontended])(
     'keeps the call order if a new server has cached $name',
     async ({ source }) => {
       await server.call('script', 'flush')
@@ -328,6 +401,21 @@ it('keeps each lock on its shard behind a proxy that routes scripts by their fir
       expect(await tryAcquire(other, queueEntry(name))).toMatchObject({ state: 'absent' })
     }
     expect(await engine.renew(entries)).toMatchObject(entries.map(() => ({ state: 'held' })))
+  }
+})
+
+it.each([
+  ['mutexes', {}],
+  ['semaphores', { shape: SEMAPHORE_3 }],
+])('renews %s behind such a proxy before any probe has detected it', async (_, options) => {
+  await using proxy = await startShardingProxy()
+  const engine = await openCold(proxy.url)
+  const held = Array.from({ length: 16 }, (_, index) => queueEntry(`lock:${index}`, options))
+  for (const entry of held) await acquire(engine, entry)
+  const lost = queueEntry('lost', options)
+  for (let round = 0; round < 2; round++) {
+    const statuses = await engine.renew([...held, lost])
+    expect(statuses.map(({ state }) => state)).toEqual([...held.map(() => 'held'), 'absent'])
   }
 })
 

@@ -29,13 +29,14 @@ export class LockTable<T extends LockTableNode<T>> {
     return found
   }
 
-  /** Replaces any node for the same lock. */
-  set(node: T): void {
+  /** Replaces any node for the same lock, and returns it. */
+  set(node: T): T | undefined {
     const replaced = this.find(node)
     if (replaced !== undefined) this.delete(replaced)
     node.nextInBucket = this.#buckets[node.bucket]
     this.#buckets[node.bucket] = node
     this.size += 1
+    return replaced
   }
 
   /** Does nothing if the node has been replaced. */

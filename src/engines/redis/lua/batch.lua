@@ -32,7 +32,6 @@ end
 
 -- @include advance-mark
 -- @include free-mutex
--- @include plain-release
 
 -- Globals cost a table lookup.
 local KEYS, ARGV, pcall, byte = KEYS, ARGV, pcall, string.byte
@@ -46,30 +45,13 @@ while ARGV[at] do
     script = scripts[name], key_count = tonumber(ARGV[at + 1]), args = args,
     -- A proposed token needs the script's own fast path.
     acquires = name == 'acquire' and (args[8] or '0') == '0',
-    releases = name == 'release' and is_plain_release(args),
   }
   code, at = code + 1, at + 2 + count
 end
 
--- The fast paths need a free lock to acquire, and an empty queue. Usually one EXISTS can confirm
--- that for all calls, unless one of them depends on another.
-local required_absent, absent_count, seen, has_repeats, base = {}, 0, {}, false, 0
-for i = 1, #plan do
-  local template, lock_key = templates[byte(plan, i)], KEYS[base + 1]
-  if seen[lock_key] then has_repeats = true end
-  seen[lock_key] = true
-  if template.acquires then
-    required_absent[absent_count + 1], required_absent[absent_count + 2] = lock_key, KEYS[base + 3]
-    absent_count = absent_count + 2
-  elseif template.releases then
-    absent_count = absent_count + 1
-    required_absent[absent_count] = KEYS[base + 3]
-  end
-  base = base + template.key_count
-end
-local mark_key = KEYS[base + 1]
-local is_uncontended = absent_count > 0 and not has_repeats
-  and redis.pcall('EXISTS', unpack(required_absent)) == 0
+local key_total = 0
+for i = 1, #plan do key_total = key_total + templates[byte(plan, i)].key_count end
+local mark_key = KEYS[key_total + 1]
 
 -- Free mutexes share one reading of the clock as their token, and one update of the mark.
 local now_us, now_text, granted_at, is_covered
@@ -86,23 +68,17 @@ local function can_share_token(args)
   return is_covered and not is_late and is_plain_claim(args) or false
 end
 
-local keys, replies, released_keys, released_calls = {}, {}, {}, {}
+local keys, replies, base = {}, {}, 0
 
 -- Runs call `i`, whose keys follow KEYS[base].
 local function run(i, template)
   local args, lock_key = template.args, KEYS[base + 1]
   args[1] = ARGV[i + 1]
-  if template.acquires then
-    if is_uncontended or redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
-      if template.shares_token == nil then template.shares_token = can_share_token(args) end
-      local granted = template.shares_token
-        and grant_free(lock_key, KEYS[base + 2], args, now_text, granted_at)
-      if granted then return granted == true and now_us or granted end
-    end
-  elseif template.releases and is_uncontended and redis.pcall('GET', lock_key) == args[1] then
-    local index = #released_keys + 1
-    released_keys[index], released_calls[index] = lock_key, i
-    return 1
+  if template.acquires and redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
+    if template.shares_token == nil then template.shares_token = can_share_token(args) end
+    local granted = template.shares_token
+      and grant_free(lock_key, KEYS[base + 2], args, now_text, granted_at)
+    if granted then return granted == true and now_us or granted end
   end
   local key_count = template.key_count
   for k = 1, key_count do keys[k] = KEYS[base + k] end
@@ -114,7 +90,6 @@ local function as_error(failure, raised)
   return { 'error', type(failure) == 'table' and failure.err or tostring(failure), raised }
 end
 
-base = 0
 for i = 1, #plan do
   local template = templates[byte(plan, i)]
   local ok, reply = pcall(run, i, template)
@@ -125,10 +100,5 @@ for i = 1, #plan do
   end
   replies[i] = reply
   base = base + template.key_count
-end
-
-local deleted = released_keys[1] and redis.pcall('DEL', unpack(released_keys))
-if type(deleted) == 'table' then
-  for _, i in ipairs(released_calls) do replies[i] = as_error(deleted, 1) end
 end
 return replies

@@ -11,14 +11,15 @@
 --   1                                (released, and the queue is empty)
 --   found (1 or 0), now us, message  (message: only for a grant on the caller's channel)
 --   history                          (the replication ID changed since the handshake)
--- @include plain-release
 
 local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
 -- Set if the fast path finds no subscriber, so that `advance` does not probe again.
 local dead_channel
+-- Neither force nor a cooldown.
+local is_plain = not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0'
 
-if holder == identity and is_plain_release(ARGV) then
+if holder == identity and is_plain then
   -- Fast path without waiters. It skips TIME, which would double its cost.
   if redis.call('EXISTS', KEYS[3]) == 0 then
     redis.call('DEL', KEYS[1])
