@@ -10,7 +10,7 @@ const UNIT = [
   'src/**/*.test.ts',
   'test/project/*.test.ts',
   'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
-  'test/engines/model/!(owned|redis|sqlite|postgres|postgres-batches).test.ts',
+  'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches).test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
   'test/guarantees/chaos/judge.test.ts',
 ]

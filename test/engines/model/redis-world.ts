@@ -8,7 +8,7 @@ import {
   queueEntry,
   renew,
 } from '../../../src/testing/contract/steps.ts'
-import { enableBatching, endContention } from '../../support/holdfasts.ts'
+import { enableBatching } from '../../support/holdfasts.ts'
 import type { RunningServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import { redisWorld } from '../contract/redis-world.ts'
@@ -89,7 +89,7 @@ export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
           const at = next++
           engines[at] ??= await subscribed(await world.engine())
           // A lost reply in the previous history ended batching across locks.
-          return await endContention(await enableBatching(engines[at]))
+          return await enableBatching(engines[at])
         },
         async advance(ms) {
           await server.call('eval', AGE, 0, ms)
