@@ -6,6 +6,7 @@ import { freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { enableBatching, endContention, loadScripts } from '../../support/holdfasts.ts'
 import { startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
+import { subscribed } from './redis-world.ts'
 import { type Actor, picture, Reference } from './reference.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
@@ -34,10 +35,9 @@ describeServers('batches of mutex calls', (name) => {
   }, async () => {
     await using server = await startServer({ server: name })
     await loadScripts(server)
-    const engine = await enableBatching(
-      await connectRedis(server.url, { commandTimeoutMs: 30_000 }),
-    )
+    const engine = await connectRedis(server.url, { commandTimeoutMs: 30_000 })
     onTestFinished(() => engine.close())
+    await enableBatching(await subscribed(engine))
 
     const property = fc.asyncProperty(fc.array(burst, { minLength: 4 }), async (bursts) => {
       const names = Array.from({ length: LOCKS }, freshName)

@@ -49,7 +49,7 @@ end
 `
 
 /** An engine's first waiter polls once it is subscribed, and so reports a later status. */
-async function subscribed(engine: Engine): Promise<Engine> {
+export async function subscribed(engine: Engine): Promise<Engine> {
   const name = freshName()
   const [holder, waiter] = [queueEntry(name), queueEntry(name)]
   await acquire(engine, holder)
