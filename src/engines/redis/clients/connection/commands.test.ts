@@ -460,16 +460,20 @@ describe('a subscription and the commands', () => {
     expect(heard).toHaveLength(2)
   })
 
-  it('are left alone behind a proxy that counts nobody', async () => {
+  it('replace the command connection only once behind a proxy that counts nobody', async () => {
     await connected()
     await together(0)
-    for (let round = 0; round < 5; round += 1) {
-      dialled.at(-1)?.up()
+    dialled[1]?.up()
+    for (let step = 0; step < 40; step += 1) {
+      heard.at(-1)?.up()
       await settle()
-      dialled.at(-1)?.sent.at(-1)?.answer(0)
-      await clock.run(500)
+      for (const { answer } of heard.at(-1)?.sent.splice(0) ?? []) answer(1)
+      await settle()
+      for (const { answer } of dialled[1]?.sent.splice(0) ?? []) answer(0)
+      await clock.run(100)
     }
-    expect([dialled.length, heard.length]).toEqual([2, 1])
+    expect(dialled).toHaveLength(2)
+    expect(heard.length).toBeGreaterThan(2)
   })
 
   it('are left alone where nothing may be published', async () => {

@@ -11,9 +11,15 @@ function party() {
   /** How many the server of the commands says heard it. */
   let heard = 1
   const partedMs: number[] = []
+  const resubscribedMs: number[] = []
   const subscriptions = {
     get confirmed() {
       return { channel: 'bell', connection }
+    },
+    reconnect() {
+      resubscribedMs.push(clock.now())
+      connection = {} as Connection
+      void meeting.check()
     },
   } as unknown as Subscriptions
   const meeting = new SplitDetector({
@@ -30,6 +36,7 @@ function party() {
     clock,
     meeting,
     partedMs,
+    resubscribedMs,
     hear: (count: number) => {
       heard = count
     },
@@ -63,12 +70,26 @@ describe('commands and messages that come from two servers', () => {
     expect(partedMs.length).toBeLessThan(50)
   })
 
-  it('are left as they are behind a proxy that counts nobody', async () => {
-    const { clock, meeting, partedMs, hear } = party()
+  it('are repaired if the first subscription is made during a failover', async () => {
+    const { clock, meeting, resubscribedMs, hear } = party()
     hear(0)
     await meeting.check()
+    await clock.advance(1000)
+    expect(resubscribedMs).toEqual([250, 625])
+    hear(1)
     await clock.advance(60_000)
-    expect(partedMs).toEqual([0])
+    expect(resubscribedMs).toEqual([250, 625])
+  })
+
+  it('stop reconnecting behind a proxy that counts no subscribers', async () => {
+    const { clock, meeting, partedMs, resubscribedMs, hear } = party()
+    hear(0)
+    await meeting.check()
+    await clock.advance(20_000)
+    expect([partedMs.length, resubscribedMs.length]).toEqual([1, 9])
+    await meeting.check()
+    await clock.advance(600_000)
+    expect([partedMs.length, resubscribedMs.length, clock.timers]).toEqual([1, 9, 0])
   })
 
   it('are left as they are once closed', async () => {

@@ -64,15 +64,21 @@ export class SplitDetector {
     this.#retryTimer?.cancel()
   }
 
+  /**
+   * Some proxies always return 0. So until a nonzero count has been seen, retries are limited and
+   * replace only the subscription, which interrupts no command.
+   */
   #reconnect(): void {
-    // Some proxies always return 0. Reconnect only once unless a nonzero count has been seen.
-    if (this.#reconnects === (this.#serverCountsSubscribers ? MAX_IMMEDIATE_RECONNECTS : 1)) {
-      if (this.#serverCountsSubscribers) this.#scheduleRetry()
+    const isCertain = this.#serverCountsSubscribers
+    if (this.#reconnects === (isCertain ? MAX_IMMEDIATE_RECONNECTS : 1)) {
+      if (isCertain || this.#delayMs < MAX_DELAY_MS) this.#scheduleRetry()
       return
     }
     this.#reconnects += 1
     const problem = 'the command and subscriber connections reached different servers'
-    this.#options.reconnect(new RedisFailure('connection', true, problem))
+    const failure = new RedisFailure('connection', true, problem)
+    if (isCertain || this.#delayMs === INITIAL_DELAY_MS) this.#options.reconnect(failure)
+    else this.#options.subscriptions.reconnect(failure)
   }
 
   #scheduleRetry(): void {
