@@ -467,9 +467,9 @@ describe('a subscription and the commands', () => {
     for (let step = 0; step < 40; step += 1) {
       heard.at(-1)?.up()
       await settle()
-      for (const { answer } of heard.at(-1)?.sent.splice(0) ?? []) answer(1)
+      for (const command of heard.at(-1)?.sent.splice(0) ?? []) command.answer(1)
       await settle()
-      for (const { answer } of dialled[1]?.sent.splice(0) ?? []) answer(0)
+      for (const command of dialled[1]?.sent.splice(0) ?? []) command.answer(0)
       await clock.run(100)
     }
     expect(dialled).toHaveLength(2)
