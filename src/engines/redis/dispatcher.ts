@@ -45,7 +45,7 @@ interface PendingCall extends LockTableNode<PendingCall> {
   readonly reject: (error: unknown) => void
   batch: Batch | undefined
   isAlone: boolean
-  /** uncontended.lua has skipped it. */
+  /** uncontended.lua skipped this call, so it must be resent with batch.lua. */
   wasSkipped: boolean
   /** It has waited for a request that got no reply, and must not wait for another timeout. */
   isOverdue: boolean

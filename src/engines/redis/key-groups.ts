@@ -84,7 +84,7 @@ export class KeyGroups {
     return mustSplit
   }
 
-  /** Keeps locks with different hash tags apart, until a probe finds one server. */
+  /** Keeps hash tags apart until a probe finds one server. Each call delays that probe further. */
   markSharded(): void {
     this.#isSharded = true
     this.#unshardedEpoch = undefined

@@ -59,16 +59,19 @@ export async function renewOnOwnShards(
   const isDoubtful = ({ name }: QueueEntry, index: number): boolean =>
     statuses[index]?.state === 'absent' && shards.mayMisroute(first, name)
   if (!entries.some(isDoubtful)) return statuses
-  return await Promise.all(
+  let wasMisrouted = false
+  const confirmed = await Promise.all(
     entries.map(async (entry, index) => {
       if (!isDoubtful(entry, index)) return statuses[index] as Statuses[number]
       const [status = { state: 'absent' } as const] = await renew([entry]).catch((error: unknown) =>
         toUnknown([entry], error),
       )
-      if (status.state === 'held' || status.state === 'waiting') shards.markSharded()
+      wasMisrouted ||= status.state === 'held' || status.state === 'waiting'
       return status
     }),
   )
+  if (wasMisrouted) shards.markSharded()
+  return confirmed
 }
 
 function toUnknown(entries: readonly QueueEntry[], error: unknown): Statuses {

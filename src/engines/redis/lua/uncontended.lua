@@ -37,6 +37,7 @@ local function acquire_all()
   if tonumber(granted_at) > tonumber(ARGV[2]) then return end
   if mark_key and not advance_mark(mark_key, fence) then return end
   for i = 1, acquires do
+    -- `grant_free` expects the identity first, as in acquire.lua.
     ARGV[1] = ARGV[6 + i]
     if grant_free(KEYS[i], KEYS[last_release + i], ARGV, fence, granted_at) ~= true then return end
     acquired = i

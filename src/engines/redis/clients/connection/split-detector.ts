@@ -77,7 +77,8 @@ export class SplitDetector {
     this.#reconnects += 1
     const problem = 'the command and subscriber connections reached different servers'
     const failure = new RedisFailure('connection', true, problem)
-    if (isCertain || this.#delayMs === INITIAL_DELAY_MS) this.#options.reconnect(failure)
+    const isFirstRound = this.#delayMs === INITIAL_DELAY_MS
+    if (isCertain || isFirstRound) this.#options.reconnect(failure)
     else this.#options.subscriptions.reconnect(failure)
   }
 
