@@ -17,11 +17,11 @@ import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { StorageLocation } from './contract/location.ts'
 import type { LockReport } from './contract/report.ts'
-import type { JobRun } from './jobs/history.ts'
+import { deleteHistory, type JobRun } from './jobs/history.ts'
 import { type OnceOptions, once } from './jobs/once.ts'
 import type { JsonResult } from './jobs/once-result.ts'
 import { RunRecorder } from './jobs/recorder.ts'
-import { forgetJob, type JobReport, type JobsOptions, listJobs, readJob } from './jobs/reports.ts'
+import { type JobReport, type JobsOptions, listJobs, readJob } from './jobs/reports.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
 import type { Lease } from './lease/lease.ts'
 import { Runtime, type RuntimeOptions } from './lease/runtime.ts'
@@ -94,7 +94,7 @@ export class Holdfast implements AsyncDisposable {
 
   /** @internal For `holdfast run --once-per`, which records its runs like `oncePer`. */
   recordRun(lease: Lease, periodMs: number, retryOf?: JobRun): RunRecorder | undefined {
-    return RunRecorder.start(this.#runtime, lease, periodMs, retryOf)
+    return RunRecorder.open(this.#runtime, lease, periodMs, retryOf)
   }
 
   /** @internal For `holdfast run --retry-failed`, which must not scan for one job. */
@@ -271,7 +271,7 @@ export class Holdfast implements AsyncDisposable {
    */
   async forgetJob(name: string): Promise<boolean> {
     const options = { timeoutMs: 0, minHoldMs: 0 }
-    return await this.mutex(name).run((lease) => forgetJob(this.#runtime, lease), options)
+    return await this.mutex(name).run((lease) => deleteHistory(this.#runtime, lease), options)
   }
 
   /**

@@ -68,7 +68,7 @@ describe('ticks', () => {
     for (const _ of [1, 2]) schedule(cluster.machine(), 'job', { ...MINUTE, catchUp }, job)
     await until(250_000)
     expect(ticks).toEqual(expected)
-    expect((await cluster.report()).skipped).toEqual([{ from: 60_000, to }])
+    expect((await cluster.report()).skipped).toEqual([{ from: 60_000, to, reason: 'missed' }])
   })
 
   it.each([
@@ -83,7 +83,9 @@ describe('ticks', () => {
     }
     await until(4500)
     expect(ticks).toEqual([1000, second])
-    expect((await cluster.report()).skipped).toEqual([{ from: 2000, to: second - 1000 }])
+    expect((await cluster.report()).skipped).toEqual([
+      { from: 2000, to: second - 1000, reason: 'overlap' },
+    ])
   })
 
   it('does not catch up on ticks from before a schedule was added or changed', async () => {
@@ -153,7 +155,12 @@ describe('failures', () => {
     [0, ['60000/1 interrupted']],
     [1, ['60000/1 interrupted', '60000/2 succeeded']],
   ])('handles a killed run with %i retries', async (retries, runs) => {
-    schedule(cluster.machine(outage(61_000)), 'job', MINUTE, () => new Promise(() => {}))
+    schedule(
+      cluster.machine(outage(61_000)),
+      'job',
+      { ...MINUTE, retries },
+      () => new Promise(() => {}),
+    )
     await until(60_500)
     schedule(cluster.machine(), 'job', { ...MINUTE, retries }, job)
     await until(69_999)
@@ -172,6 +179,15 @@ describe('failures', () => {
       { outcome: 'interrupted', durationMs: 500 },
     ])
     expect(onError.mock.calls).toMatchObject([[{ reason: 'overdue' }, { attempt: 1 }]])
+  })
+
+  it('does not revive a failed tick when retries are raised', async () => {
+    const first = schedule(cluster.machine(), 'job', MINUTE, fail)
+    await until(61_000)
+    await first.stop()
+    schedule(cluster.machine(), 'job', { ...MINUTE, retries: 3 }, job)
+    await until(121_000)
+    expect(await cluster.runs()).toEqual(['60000/1 failed', '120000/1 succeeded'])
   })
 
   it('falls back to one warning, or to the error event', async () => {
@@ -203,7 +219,9 @@ describe('outages', () => {
     schedule(cluster.machine(), 'job', MINUTE, job)
     await until(160_000)
     expect(ticks).toEqual([120_000])
-    expect((await cluster.report()).skipped).toEqual([{ from: 60_000, to: 60_000 }])
+    expect((await cluster.report()).skipped).toEqual([
+      { from: 60_000, to: 60_000, reason: 'missed' },
+    ])
     expect(onError.mock.calls).toEqual([[expect.any(EngineError), { name: 'job' }]])
   })
 
@@ -217,9 +235,10 @@ describe('outages', () => {
   })
 
   it('does not record a late success after another machine has retried', async () => {
-    schedule(cluster.machine(outage(60_500, 90_000)), 'job', MINUTE, () => cluster.work(1000))
+    const options = { ...MINUTE, retries: 1 }
+    schedule(cluster.machine(outage(60_500, 90_000)), 'job', options, () => cluster.work(1000))
     await until(60_100)
-    schedule(cluster.machine(), 'job', { ...MINUTE, retries: 1 }, job)
+    schedule(cluster.machine(), 'job', options, job)
     await until(100_000)
     expect(await cluster.runs()).toEqual(['60000/1 interrupted', '60000/2 succeeded'])
   })
@@ -251,10 +270,41 @@ describe('outages', () => {
 
   it('runs every tick once on a network that loses, delays and duplicates', async () => {
     const plan = [{ loseRequest: 0.05, loseReply: 0.05, late: 0.05, duplicate: 0.1, delayMs: 40 }]
+    await until(1000)
     for (const _ of [1, 2, 3]) schedule(cluster.machine({ plan }), 'job', MINUTE, job)
     await until(50.9 * 60_000)
     expect(ticks).toEqual(Array.from({ length: 50 }, (_, index) => (index + 1) * 60_000))
     expect(await cluster.runs()).toEqual(ticks.slice(-20).map((tick) => `${tick}/1 succeeded`))
+  })
+})
+
+describe('the history', () => {
+  it('stays deleted after forgetJob, without repeating a tick', async () => {
+    for (const _ of [1, 2]) schedule(cluster.machine(), 'job', { ...MINUTE, catchUp: true }, job)
+    await until(121_000)
+    expect(await cluster.observer.forgetJob('job')).toBe(true)
+    expect(await cluster.observer.jobs()).toEqual([])
+    await until(181_000)
+    expect(ticks).toEqual([60_000, 120_000, 180_000])
+    expect(await cluster.runs()).toEqual(['180000/1 succeeded'])
+  })
+
+  it('continues from a record without reasons or retry limits', async () => {
+    const run = { tick: 60_000, attempt: 1, host: 'a', pid: 1, identity: 'a'.repeat(32), fence: 1 }
+    const record = {
+      revision: 60_002,
+      runs: [{ ...run, startedAt: 60_000, outcome: 'failed', durationMs: 1, error: 'no disk' }],
+      skipped: [{ from: 0, to: 0 }],
+      schedule: { everyMs: 60_000 },
+      cursor: 60_000,
+      nextTick: 120_000,
+    }
+    await until(61_000)
+    await cluster.overwrite('job', JSON.stringify(record))
+    schedule(cluster.machine(), 'job', { ...MINUTE, retries: 1 }, job)
+    await until(121_000)
+    const runs = ['60000/1 failed', '60000/2 succeeded', '120000/1 succeeded']
+    expect([await cluster.runs(), (await cluster.report()).skipped]).toEqual([runs, record.skipped])
   })
 })
 
@@ -317,4 +367,14 @@ it('rejects misplaced options, and a Holdfast that cannot schedule', async () =>
   )
   await observer.close()
   expect(() => schedule(observer, 'job', MINUTE, job)).toThrow('was closed')
+})
+
+it('lets the event loop turn between the runs of many schedules with one tick', async () => {
+  const holdfast = cluster.machine()
+  for (let index = 0; index < 200; index++) schedule(holdfast, `job-${index}`, MINUTE, job)
+  await until(59_999)
+  // Fires after the timers of all schedules, like any other work of that turn.
+  const startedBefore = watch(cluster.work(1).then(() => ticks.length))
+  await until(60_001)
+  expect([startedBefore.value, ticks.length]).toEqual([0, 200])
 })

@@ -6,7 +6,7 @@ import { checkFunction, formatValue } from '../core/options/validation.ts'
 import {
   type CronTiming,
   type IntervalTiming,
-  type JobContext,
+  type JobRunContext,
   SCHEDULE_OPTIONS,
   type ScheduleOptions,
   scheduleSettings,
@@ -18,14 +18,16 @@ export type {
   IntervalTiming,
   JobContext,
   JobErrorContext,
+  JobRunContext,
   ScheduleOptions,
 } from './options.ts'
 
 /** A running schedule. It keeps the process alive until it is stopped or its Holdfast closes. */
 export interface ScheduleHandle extends AsyncDisposable {
   /**
-   * Starts no more runs in this process, and resolves when its current run has finished. Called
-   * from inside the job, it resolves immediately. It is idempotent and never rejects.
+   * Starts no more runs in this process, and resolves when its current run has finished or lost
+   * its lease. Called from inside the job, it resolves immediately. It is idempotent and never
+   * rejects.
    */
   stop(): Promise<void>
 }
@@ -45,13 +47,13 @@ export function schedule(
   holdfast: Holdfast,
   name: string,
   options: (CronTiming | IntervalTiming) & ScheduleOptions,
-  job: (context: JobContext) => unknown,
+  job: (context: JobRunContext) => unknown,
 ): ScheduleHandle
 export function schedule(
   holdfast: Holdfast,
   name: string,
   options: (CronTiming | IntervalTiming) & ScheduleOptions,
-  job: (context: JobContext) => unknown,
+  job: (context: JobRunContext) => unknown,
   misplaced?: unknown,
 ): ScheduleHandle {
   const runtime = (holdfast as Partial<Holdfast> | undefined)?.runtime

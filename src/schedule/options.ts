@@ -1,3 +1,4 @@
+import type { Lease } from '../core/lease/lease.ts'
 import { MAX_KEEP_MS } from '../core/lease/records.ts'
 import { type OptionNames, optionNames } from '../core/options/option-names.ts'
 import { type LeaseOptions, MAX_MS } from '../core/options/options.ts'
@@ -28,7 +29,7 @@ export interface IntervalTiming {
   readonly timezone?: undefined
 }
 
-/** The argument of a scheduled job. */
+/** What identifies and limits one attempt of a scheduled job. */
 export interface JobContext {
   /** The scheduled time. It is the same for every attempt, so it can be an idempotency key. */
   readonly tick: Date
@@ -38,6 +39,12 @@ export interface JobContext {
   readonly signal: AbortSignal
   /** The fencing token of this attempt. */
   readonly fence: number
+}
+
+/** The argument of a scheduled job. */
+export interface JobRunContext extends JobContext {
+  /** The lease of the job's mutex, for `guard` and `renew`. Do not release it. */
+  readonly lease: Lease
 }
 
 /** The second argument of `onError`. `tick` and `attempt` are absent for errors outside a run. */

@@ -1,29 +1,28 @@
-import { type History, hasFailed, type JobRun, markInterrupted } from '../core/jobs/history.ts'
+import {
+  type History,
+  hasFailed,
+  isSameTick,
+  type JobRun,
+  markInterrupted,
+} from '../core/jobs/history.ts'
+import { dueTick, endOf, moveCursor, skipUntil } from './cursor.ts'
+import { resolveDefinition, type Standpoint } from './definition.ts'
+import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
-import { latestTick, type Ticks } from './ticks.ts'
-
-/** The longest time between two checks of a process that finds the job running elsewhere. */
-export const MAX_POLL_MS = 1000
+import type { Ticks } from './ticks.ts'
 
 /** How long other processes get to start a retry before the process that failed does. */
 const HEAD_START_MS = 500
 
-/** A cursor this far in the future was written while the engine's clock was wrong. */
-const MAX_CLOCK_STEP_MS = 3_600_000
-
-/** What a process knows apart from the record. Times are on the engine's clock. */
-export interface LocalState {
-  readonly nowMs: number
-  /** When this process called `schedule`. */
-  readonly scheduledAt: number
-  /** Its latest run. The outcome is `running` if the job was never started. */
-  readonly ownRun: JobRun | undefined
+export interface LocalState extends Standpoint {
+  /** The identity of the latest run that this process claimed. */
+  readonly ownIdentity: string | undefined
 }
 
 export interface Plan {
   /** The same object as before if nothing has to be stored. */
   readonly history: History
-  /** The attempt to run now. */
+  /** The attempt to claim now. */
   readonly start?: Pick<JobRun, 'tick' | 'attempt'>
   /** When to plan again. */
   readonly wakeAt: number
@@ -35,55 +34,46 @@ export function plan(
   settings: ScheduleSettings,
   local: LocalState,
 ): Plan {
-  const { nowMs, ownRun } = local
-  const registered = register(stored, settings.ticks, local)
-  if (ownRun?.outcome === 'running' && registered.runs[0]?.identity === ownRun.identity) {
-    // The start was recorded, but the reply or the lease was lost. That does not use an attempt.
-    const history = { ...registered, runs: registered.runs.slice(1) }
-    return { history, start: ownRun, wakeAt: nowMs }
-  }
-  const history = settleRuns(registered, local)
-  return planRetry(history, settings, local) ?? planTick(history, settings, local)
+  const { ticks: own, catchUp } = settings
+  const current = stored ? settle(stored, local.nowMs) : register(own, local.scheduledAt)
+  const wouldRun = (tick: number): boolean =>
+    catchUp || tick > local.scheduledAt || tick === current.handedBack
+  const { history, ticks, wakeAt } = resolveDefinition(current, own, local, wouldRun)
+  const next =
+    planRetry(history, settings, local) ?? planTick(history, ticks, local.nowMs, catchUp, wouldRun)
+  return { ...next, wakeAt: Math.min(next.wakeAt, wakeAt) }
 }
 
-/** A new or changed schedule has no missed ticks from before this process started. */
-function register(history: History | undefined, ticks: Ticks, local: LocalState): History {
-  if (history !== undefined && history.cursor > local.nowMs + MAX_CLOCK_STEP_MS) {
-    return { ...history, ...position(ticks, local.nowMs) }
-  }
-  if (history && JSON.stringify(history.schedule) === JSON.stringify(ticks.timing)) return history
-  const cursor = Math.max(history?.cursor ?? 0, local.scheduledAt)
-  return { revision: 0, runs: [], skipped: [], ...history, ...position(ticks, cursor) }
+/** A new schedule has no missed ticks. */
+function register(ticks: Ticks, cursor: number): History {
+  const empty = { revision: 0, cursor, nextTick: null, runs: [], skipped: [] }
+  return moveCursor({ ...empty, schedule: ticks.timing }, ticks, cursor)
 }
 
-function position(ticks: Ticks, cursor: number): Pick<History, 'schedule' | 'cursor' | 'nextTick'> {
-  const next = ticks.after(cursor)
-  return { schedule: ticks.timing, cursor, nextTick: Number.isFinite(next) ? next : null }
+/** Ends a run that no longer has the lease, and marks one that `oncePer` did not mark itself. */
+function settle(history: History, nowMs: number): History {
+  const { schedule, runs } = history
+  const [last, ...earlier] = runs
+  if (last === undefined) return history
+  if ('oncePerMs' in schedule && last.oncePerMs === undefined) {
+    const marked = { ...last, oncePerMs: schedule.oncePerMs }
+    return settle({ ...history, runs: [marked, ...earlier] }, nowMs)
+  }
+  if (last.outcome !== 'running') return history
+  return { ...history, runs: markInterrupted(runs), interruptedAt: nowMs }
 }
 
-/** Adds an outcome that this process could not store, and ends a run that has no lease. */
-function settleRuns(history: History, { nowMs, ownRun }: LocalState): History {
-  let { runs } = history
-  // Only the latest attempt at a tick is corrected, so that no tick succeeds twice.
-  const latest = runs.find(({ tick }) => tick === ownRun?.tick)
-  const isOwn = ownRun?.durationMs !== undefined && latest?.identity === ownRun.identity
-  if (isOwn && latest.durationMs === undefined) {
-    runs = runs.map((run) => (run === latest ? ownRun : run))
-  }
-  if (runs[0]?.outcome === 'running') {
-    return { ...history, runs: markInterrupted(runs), interruptedAt: nowMs }
-  }
-  return runs === history.runs ? history : { ...history, runs }
-}
-
+/** A retry depends only on the latest run, so it survives a change of the timing. */
 function planRetry(
   history: History,
   { retries, retryDelayMs }: ScheduleSettings,
-  { nowMs, ownRun }: LocalState,
+  { nowMs, ownIdentity }: LocalState,
 ): Plan | undefined {
   const [last] = history.runs
-  if (last?.tick !== history.cursor || !hasFailed(last) || last.attempt > retries) return undefined
-  const isOwn = last.identity === ownRun?.identity
+  if (last === undefined || !hasFailed(last) || last.oncePerMs !== undefined) return undefined
+  // Raising `retries` must not revive a tick that had already failed for good.
+  if (last.attempt > Math.min(retries, last.retries ?? retries)) return undefined
+  const isOwn = last.identity === ownIdentity
   const delayMs = isOwn ? Math.max(retryDelayMs, MAX_POLL_MS) + HEAD_START_MS : retryDelayMs
   // The delay after an interruption also lets its process report that the job did finish.
   const failedAt = last.durationMs === undefined ? (history.interruptedAt ?? 0) : endOf(last)
@@ -92,33 +82,34 @@ function planRetry(
   return { history, wakeAt, start: { tick: last.tick, attempt: last.attempt + 1 } }
 }
 
+/** Of the ticks that are due, only the latest can run. */
 function planTick(
   history: History,
-  { ticks, catchUp }: ScheduleSettings,
-  { nowMs, scheduledAt }: LocalState,
+  ticks: Ticks,
+  nowMs: number,
+  catchUp: boolean,
+  wouldRun: (tick: number) => boolean,
 ): Plan {
-  const first = history.nextTick ?? Number.POSITIVE_INFINITY
-  if (first > nowMs) return { history, wakeAt: first }
-  const tick = latestTick(ticks, first, nowMs)
+  const tick = dueTick(history, ticks, nowMs)
+  if (tick === undefined) return { history, wakeAt: history.nextTick ?? Number.POSITIVE_INFINITY }
   const wakeAt = ticks.after(tick)
-  const advance = (skippedUntil: number): History => {
-    const moved = { ...history, ...position(ticks, tick) }
-    if (skippedUntil < first) return moved
-    const range = { from: first, to: latestTick(ticks, first, skippedUntil) }
-    return { ...moved, skipped: [range, ...history.skipped] }
+  const [last] = history.runs
+  const busyUntil = last && last.startedAt < tick ? endOf(last) - 1 : Number.NEGATIVE_INFINITY
+  const overlapped = skipUntil(
+    history,
+    ticks,
+    Math.min(busyUntil, tick - (catchUp ? 1 : 0)),
+    'overlap',
+  )
+  if (overlapped.cursor >= tick) return { history: overlapped, wakeAt }
+  const alone = skipUntil(overlapped, ticks, tick - 1, 'missed')
+  if (last?.oncePerMs !== undefined && isSameTick(last.tick, tick, last.oncePerMs)) {
+    return { history: skipUntil(alone, ticks, tick, 'once-per'), wakeAt }
   }
+  const passed = moveCursor(alone, ticks, tick)
   // It ran before the engine's clock was set back.
-  if (history.runs.some((run) => run.tick === tick)) return { history: advance(tick - 1), wakeAt }
-  if (!catchUp) {
-    const [last] = history.runs
-    if (last && last.startedAt < tick && tick < endOf(last))
-      return { history: advance(tick), wakeAt }
-    // Not recorded as skipped yet, because a process that was up at the time may still run it.
-    if (tick <= scheduledAt) return { history, wakeAt }
-  }
-  return { history: advance(tick - 1), wakeAt, start: { tick, attempt: 1 } }
-}
-
-function endOf({ startedAt, durationMs = 0 }: JobRun): number {
-  return startedAt + durationMs
+  if (history.runs.some((run) => run.tick === tick)) return { history: passed, wakeAt }
+  // Not recorded as skipped yet, because a process that was up at the time may still run it.
+  if (!wouldRun(tick)) return { history, wakeAt }
+  return { history: passed, wakeAt, start: { tick, attempt: 1 } }
 }

@@ -1,66 +1,77 @@
-import { runAndRelease } from '../core/acquire/run.ts'
 import { acquireAndStart } from '../core/acquire/start.ts'
 import { sleep } from '../core/contract/clock.ts'
 import { quote } from '../core/contract/errors.ts'
-import {
-  endRun,
-  type History,
-  type JobRun,
-  type RunResult,
-  readHistory,
-  resultOf,
-  startRun,
-  summarizeError,
-  writeHistory,
-} from '../core/jobs/history.ts'
-import type { Lease } from '../core/lease/lease.ts'
+import { startRun, summarizeError } from '../core/jobs/history.ts'
+import { Lease } from '../core/lease/lease.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
 import { anySignal, untilAborted } from '../core/util/abort.ts'
-import type { JobContext, JobErrorContext, ScheduleSettings } from './options.ts'
-import { MAX_POLL_MS, type Plan, plan } from './plan.ts'
+import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
+import type { JobRunContext, ScheduleSettings } from './options.ts'
+import { Pacer } from './pacer.ts'
+import { type Plan, plan } from './plan.ts'
+import { JobRecord } from './record.ts'
+import { Run } from './run.ts'
+import { conflictWarning, duplicateWarning, failureWarning, timingWarnings } from './warnings.ts'
 
 const MIN_POLL_MS = 50
-
-/** Bounds the effect of clock drift and suspension, and the time to restore a lost record. */
-const MAX_SLEEP_MS = 60_000
 
 /** Longer than a server-wide recovery pause. */
 const MAX_UNREGISTERED_MS = 65_000
 
 interface Step extends Plan {
   readonly nowMs: number
+  /** `wakeAt` on the local clock. */
+  readonly localWakeAt: number
   readonly needsLock: boolean
 }
+
+/** What the schedules of one Holdfast share. */
+interface Shared {
+  /** The schedule of each name that was started last and has not been stopped. */
+  readonly runners: Map<string, Runner>
+  readonly pacer: Pacer
+}
+
+const shared = new WeakMap<Runtime, Shared>()
 
 /** One process's part in a schedule. See "Scheduled jobs" in docs/internals/core.md. */
 export class Runner {
   readonly #runtime: Runtime
   readonly #mutex: Mutex
   readonly #settings: ScheduleSettings
-  readonly #job: (context: JobContext) => unknown
+  readonly #job: (context: JobRunContext) => unknown
+  readonly #record: JobRecord
+  readonly #shared: Shared
   readonly #createdAt: number
   readonly #stopped = new AbortController()
   #loop: Promise<void> | undefined
-  /** The newest history seen. It replaces the stored one if the engine loses data. */
-  #history: History | undefined
-  #ownRun: JobRun | undefined
-  #lease: Lease | undefined
+  /** The latest run that this process claimed. */
+  #run: Run | undefined
   /** Consecutive steps that did not get the mutex. */
   #polls = 0
-  #firstRefusedAt: number | undefined
+  /** When the engine first replied. */
+  #firstReadAt: number | undefined
   #hasWarned = false
 
-  constructor(mutex: Mutex, settings: ScheduleSettings, job: (context: JobContext) => unknown) {
+  constructor(mutex: Mutex, settings: ScheduleSettings, job: (context: JobRunContext) => unknown) {
     this.#runtime = mutex.runtime
     this.#mutex = mutex
     this.#settings = settings
     this.#job = job
-    this.#createdAt = this.#runtime.clock.now()
+    this.#record = new JobRecord(mutex.runtime, mutex.name, settings.ticks.timing)
+    const { clock } = this.#runtime
+    this.#createdAt = clock.now()
+    this.#shared = shared.get(this.#runtime) ?? { runners: new Map(), pacer: new Pacer(clock) }
+    shared.set(this.#runtime, this.#shared)
   }
 
   start(): void {
+    const { name } = this.#mutex
+    const { runners } = this.#shared
+    if (runners.has(name)) this.#runtime.warn(duplicateWarning(name))
+    runners.set(name, this)
     // Jobs must not inherit the locks of the code that scheduled them.
     this.#runtime.reentry.runOutside(() => {
       this.#loop = this.#runUntilStopped()
@@ -68,55 +79,72 @@ export class Runner {
   }
 
   async stop(): Promise<void> {
+    const { name } = this.#mutex
+    const { runners } = this.#shared
+    if (runners.get(name) === this) runners.delete(name)
     this.#stopped.abort()
-    const lease = this.#lease
-    const isInsideJob = lease && this.#runtime.reentry.find(lease.name, lease.shape, 1) === lease
+    const isInsideJob = this.#run && this.#runtime.reentry.leases?.includes(this.#run.lease)
     if (!isInsideJob) await this.#loop
   }
 
   async #runUntilStopped(): Promise<void> {
-    const runtime = this.#runtime
-    const [signal, dispose] = anySignal([this.#stopped.signal, runtime.closing])
-    const isActive = (): boolean => !signal.aborted && !runtime.draining
+    const { clock, stopping } = this.#runtime
+    const [signal, dispose] = anySignal([this.#stopped.signal, stopping])
     let isFailing = false
-    while (isActive()) {
+    while (!signal.aborted) {
       let delayMs: number
       try {
         delayMs = await this.#step(signal)
         isFailing = false
       } catch (error) {
-        if (isActive() && !isFailing) void this.#report(error)
+        if (!signal.aborted && !isFailing) void this.#report(error)
         isFailing = true
         delayMs = this.#pollDelayMs()
       }
-      await sleep(runtime.clock, Math.min(delayMs, MAX_SLEEP_MS), signal).catch(() => undefined)
+      await sleep(clock, Math.min(delayMs, MAX_SLEEP_MS), signal).catch(() => undefined)
     }
     dispose()
+    await this.#checkHandedBack()
   }
 
   /** Resolves to the time until the next step. */
   async #step(signal: AbortSignal): Promise<number> {
-    const step = await untilAborted(signal, this.#readAndPlan())
-    if (step === undefined) return 0
-    const { needsLock, nowMs, wakeAt } = step
-    if (needsLock && !(await this.#tryUnderLock(signal))) {
-      this.#checkRegistered()
-      return Math.min(this.#pollDelayMs(), this.#settings.ticks.after(nowMs) - nowMs)
+    await untilAborted(signal, this.#shared.pacer.turn())
+    if (signal.aborted) return 0
+    const planned = await untilAborted(signal, this.#readAndPlan())
+    if (planned === undefined) return 0
+    const wakeAt = planned.needsLock ? await this.#tryUnderLock(signal) : planned.localWakeAt
+    const now = this.#runtime.clock.now()
+    if (wakeAt === undefined) {
+      this.#checkRegistered(now)
+      const untilNextMs = planned.localWakeAt - now
+      return Math.min(this.#pollDelayMs(), untilNextMs > 0 ? untilNextMs : MAX_POLL_MS)
     }
     this.#polls = 0
-    return needsLock ? 0 : wakeAt - nowMs
+    return wakeAt - now
   }
 
   /** Without a history the job cannot be listed as overdue, so only this process can report it. */
-  #checkRegistered(): void {
-    if (this.#history !== undefined) return
-    const now = this.#runtime.clock.now()
-    this.#firstRefusedAt ??= now
-    if (now - this.#firstRefusedAt <= MAX_UNREGISTERED_MS) return
+  #checkRegistered(now: number): void {
+    if (this.#record.latest !== undefined) return
+    if (now - (this.#firstReadAt as number) <= MAX_UNREGISTERED_MS) return
     throw new Error(
       `The schedule cannot start, because lock ${quote(this.#mutex.name)} has been unavailable ` +
         'for over a minute. Inspect the lock, or give the job a name that no other lock uses.',
     )
+  }
+
+  /** A stopped schedule cannot correct the record under a later lease. */
+  async #checkHandedBack(): Promise<void> {
+    const run = this.#run
+    if (run?.phase !== 'handed back') return
+    await run.lease.keepAlive.releasing?.catch(() => undefined)
+    if (run.isStored) return
+    const error = new Error(
+      `A tick of job ${quote(this.#mutex.name)} did not start, and the engine did not confirm ` +
+        'that it was handed back. If holdfast jobs lists it as interrupted, only a retry runs it.',
+    )
+    void this.#report(error, run)
   }
 
   #pollDelayMs(): number {
@@ -124,91 +152,87 @@ export class Runner {
   }
 
   async #readAndPlan(): Promise<Step> {
-    const { history: stored, nowMs } = await readHistory(this.#runtime, this.#mutex.name)
-    if (stored && stored.revision >= (this.#history?.revision ?? 0)) this.#history = stored
-    const scheduledAt = Math.floor(nowMs - (this.#runtime.clock.now() - this.#createdAt))
-    const next = plan(this.#history, this.#settings, { nowMs, scheduledAt, ownRun: this.#ownRun })
-    return { ...next, nowMs, needsLock: next.history !== stored || next.start !== undefined }
+    const { stored, nowMs } = await this.#record.read()
+    const now = this.#runtime.clock.now()
+    this.#warnOfTiming(nowMs)
+    this.#firstReadAt ??= now
+    const { latest, isRegistered } = this.#record
+    const run = this.#run
+    const next = plan(latest && (run?.applyTo(latest) ?? latest), this.#settings, {
+      nowMs,
+      scheduledAt: Math.floor(nowMs - (now - this.#createdAt)),
+      isRegistered,
+      ownIdentity: run?.entry.identity,
+    })
+    const needsLock = next.history !== stored || next.start !== undefined
+    // The record needs no correction, so it has whatever it will ever get of that run.
+    if (run !== undefined && !needsLock) run.isStored = true
+    return { ...next, nowMs, localWakeAt: now + next.wakeAt - nowMs, needsLock }
   }
 
-  /** Resolves to whether the mutex was available. */
-  async #tryUnderLock(signal: AbortSignal): Promise<boolean> {
-    // Recording the start takes round trips, so the lease is checked again as the job starts.
-    return await acquireAndStart<Lease | boolean, boolean>(this.#runtime, {
+  #warnOfTiming(nowMs: number): void {
+    const { name } = this.#mutex
+    const { ticks } = this.#settings
+    const findings = this.#firstReadAt === undefined ? timingWarnings(name, ticks, nowMs) : []
+    for (const finding of [...findings, conflictWarning(name, ticks.timing, this.#record, nowMs)]) {
+      if (finding !== undefined) this.#runtime.warn(finding)
+    }
+  }
+
+  /** Resolves to the local time of the next step, or to `undefined` if the mutex is unavailable. */
+  #tryUnderLock(signal: AbortSignal): Promise<number | undefined> {
+    // Storing the claim takes round trips, so the lease is checked again as the job starts.
+    return acquireAndStart<Lease | number | undefined, number | undefined>(this.#runtime, {
       timeoutMs: 0,
       signal: undefined,
       acquire: async () => {
-        const lease = await this.#mutex.tryAcquire({ signal })
-        if (lease === null) return false
-        let hasRun = false
+        const lease = await this.#mutex.attempt({ signal }, 0)
+        if (!(lease instanceof Lease)) return undefined
+        lease.keepAlive.markUnused()
+        // A shutdown that waits for running work also has to wait for the claim.
+        lease.keepAlive.hasCallback = true
+        let result: Lease | number | undefined
         try {
-          hasRun = await this.#storePlan(lease, signal)
+          result = await this.#storePlan(lease, signal)
+          return result
         } finally {
-          if (!hasRun) await lease.discard()
+          if (result !== lease) await lease.discard()
         }
-        return hasRun ? lease : true
       },
-      start: (lease) => (typeof lease === 'boolean' ? lease : this.#run(lease).then(() => true)),
+      start: async (result) => {
+        if (!(result instanceof Lease)) return result
+        await (signal.aborted ? result.discard() : (this.#run as Run).execute(this.#job))
+        return this.#runtime.clock.now()
+      },
     })
   }
 
-  /** Plans again under the lease. Resolves to whether it recorded the start of a run. */
-  async #storePlan(lease: Lease, signal: AbortSignal): Promise<boolean> {
-    const { history, start, needsLock, nowMs } = await this.#readAndPlan()
-    if (!needsLock || signal.aborted) return false
+  /** Plans again under the lease. Resolves to the lease after a claim, or else to when to wake. */
+  async #storePlan(lease: Lease, signal: AbortSignal): Promise<Lease | number | undefined> {
+    const { history, start, needsLock, nowMs, localWakeAt } = await this.#readAndPlan()
+    if (!needsLock || signal.aborted) return localWakeAt
     if (start === undefined) {
-      await this.#write(lease, history, nowMs)
-      return false
+      return (await this.#record.write(lease, history, nowMs)) ? localWakeAt : undefined
     }
-    this.#ownRun = startRun(this.#runtime, lease, start, nowMs)
-    return await this.#write(lease, { ...history, runs: [this.#ownRun, ...history.runs] }, nowMs)
-  }
-
-  async #write(lease: Lease, history: History, nowMs: number): Promise<boolean> {
-    const stored = await writeHistory(this.#runtime, lease, history, nowMs)
-    this.#history = stored ?? this.#history
-    return stored !== undefined
-  }
-
-  async #run(lease: Lease): Promise<void> {
-    const { clock } = this.#runtime
-    const history = this.#history as History
-    const run = this.#ownRun as JobRun
-    const { tick, attempt, fence } = run
-    const job = this.#job
-    const work = async (): Promise<void> => {
-      const startedAt = clock.now()
-      let result: RunResult
-      try {
-        await job({ tick: new Date(tick), attempt, signal: lease.signal, fence })
-        result = resultOf(lease)
-      } catch (error) {
-        result = resultOf(lease, { error })
-      }
-      const durationMs = Math.round(clock.now() - startedAt)
-      this.#ownRun = endRun(run, result, durationMs)
-      const runs = [this.#ownRun, ...history.runs.slice(1)]
-      try {
-        await this.#write(lease, { ...history, runs }, run.startedAt + durationMs)
-      } finally {
-        // After the write, in case the handler exits the process.
-        if (result.outcome !== 'succeeded') {
-          void this.#report(result.error, { tick: new Date(tick), attempt })
-        }
-      }
-    }
-    this.#lease = lease
-    // If the write fails or the lease is lost, the next step stores the outcome or reports why not.
-    await runAndRelease(this.#runtime, lease, [lease], work).catch(() => undefined)
+    const { retries } = this.#settings
+    const entry = startRun(this.#runtime, lease, { ...start, retries }, nowMs)
+    const run: Run = new Run(this.#runtime, this.#record, {
+      lease,
+      history: { ...history, runs: [entry, ...history.runs] },
+      onFailure: (error) => void this.#report(error, run),
+    })
+    this.#run = run
+    return (await run.claim()) ? lease : undefined
   }
 
   /** Never rejects. */
-  async #report(error: unknown, run?: Omit<JobErrorContext, 'name'>): Promise<void> {
+  async #report(error: unknown, run?: Run): Promise<void> {
     const { name } = this.#mutex
     const { onError } = this.#settings
     if (onError === undefined) return this.#reportUnhandled(error)
     try {
-      await onError(error, { name, ...run })
+      const context = run && { tick: new Date(run.entry.tick), attempt: run.entry.attempt }
+      await onError(error, { name, ...context })
     } catch (handlerError) {
       this.#reportUnhandled(handlerError)
     }
@@ -220,12 +244,6 @@ export class Runner {
     if (events.hasListeners('error')) return events.emit('error', { name, error })
     if (this.#hasWarned) return
     this.#hasWarned = true
-    warn({
-      code: 'job-failed',
-      severity: 'warning',
-      seen: `Scheduled job ${quote(name)} failed: ${summarizeError(error).replace(/\.$/, '')}.`,
-      endangers: 'Further errors of this job are not logged.',
-      advice: 'Pass onError to schedule() to handle them.',
-    })
+    warn(failureWarning(name, summarizeError(error)))
   }
 }

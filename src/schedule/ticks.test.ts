@@ -38,3 +38,38 @@ it('finds the latest of many missed ticks', () => {
   expect(latestTick(cronTicks('* * * * * *', 'UTC'), 1000, 1e12 + 999)).toBe(1e12)
   expect(latestTick(cronTicks('0-2 0 * * *', 'UTC'), 0, 86_000_000)).toBe(120_000)
 })
+
+it.each([
+  ['30 23 * * *', '2026-03-28', ['03-28T01:30', '03-29T01:00', '03-30T00:30']],
+  ['0 30 23 28 3 *', '2025-07-01', ['03-29T01:00', '03-29T00:30']],
+  ['30 23 * * *', '2026-10-25', ['10-25T00:30', '10-26T01:30']],
+  ['30 * * * *', '2026-03-29', ['03-29T00:30', '03-29T01:30']],
+])('has one tick for %s from %s if the clock jumps at midnight', (cron, from, expected) => {
+  expect(next(cronTicks(cron, 'America/Nuuk'), from, expected.length)).toEqual(expected)
+})
+
+it('does not repeat a fixed time from within the repeated hour', () => {
+  const ticks = cronTicks('30 2 * * *', 'Europe/Berlin')
+  expect(next(ticks, '2026-10-25T01:10Z', 1)).toEqual(['10-26T01:30'])
+})
+
+it.each([
+  ['0 12 * * ? *', ['01-01T12:00', '01-02T12:00']],
+  ['cron(0 12 ? * 2-3 *)', ['01-05T12:00', '01-06T12:00', '01-12T12:00']],
+  ['15 10 ? * 6L 2026-2027', ['01-30T10:15', '02-27T10:15']],
+  ['0 8 ? * 3#2 *', ['01-13T08:00', '02-10T08:00']],
+  ['0/30 8 1 * ? *', ['01-01T08:00', '01-01T08:30', '02-01T08:00']],
+  ['0 0/5 * * * ?', ['01-01T00:05', '01-01T00:10']],
+  ['10/20 * * * *', ['01-01T00:10', '01-01T00:30', '01-01T00:50', '01-01T01:10']],
+  ['0 30 ? * * *', ['01-01T00:30', '01-01T01:30']],
+])('uses the only valid reading of %s', (cron, expected) => {
+  expect(next(cronTicks(cron, 'UTC'), '2026-01-01', expected.length)).toEqual(expected)
+})
+
+it.each([
+  ['0 0 1 13 *', 'month: 13'],
+  ['0 0 0 1 *', 'day: 0'],
+  ['60 0 1 1 *', 'minute: 60'],
+])('names the invalid value of %s', (cron, message) => {
+  expect(() => cronTicks(cron, 'UTC')).toThrow(message)
+})

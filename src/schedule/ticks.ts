@@ -1,6 +1,7 @@
-import { Cron } from 'croner'
+import { Cron, CronDate } from 'croner'
 import type { JobTiming } from '../core/jobs/history.ts'
 import { formatValue } from '../core/options/validation.ts'
+import { fromEventBridge } from './dialects.ts'
 
 /** The ticks of a schedule, in Unix milliseconds. They never depend on the local clock or zone. */
 export interface Ticks {
@@ -13,25 +14,39 @@ export function intervalTicks(everyMs: number): Ticks {
   return { timing: { everyMs }, after: (time) => (Math.floor(time / everyMs) + 1) * everyMs }
 }
 
-export function cronTicks(cron: string, timezone: string): Ticks {
+export function cronTicks(text: string, timezone: string): Ticks {
   try {
-    new Intl.DateTimeFormat('en', { timeZone: timezone })
+    wallClock(0, timezone)
   } catch {
     const got = formatValue(timezone)
     throw new RangeError(`timezone must be an IANA name such as "Europe/Berlin", got ${got}.`)
   }
+  const cron = fromEventBridge(text) ?? text
   try {
-    // By default, "30 2,14 * * *" would run twice or not at all when daylight saving time changes.
-    const pattern = new Cron(cron, { timezone, fixedTimeRule: 'no-wildcard' })
-    const after = (time: number): number =>
-      pattern.nextRun(new Date(time))?.getTime() ?? Number.POSITIVE_INFINITY
+    const pattern = compile(cron, 'UTC')
     if (pattern.getOnce() !== null) throw new Error('it is a date')
-    if (!Number.isFinite(after(0))) throw new Error('it matches no date')
-    return { timing: { cron, timezone }, after }
+    if (pattern.nextRun(new Date(0)) === null) throw new Error('it matches no date')
   } catch (cause) {
-    const reason = (cause as Error).message.replace(/^Cron\w+: |\.$/g, '')
-    const message = `cron must be a cron expression, got ${formatValue(cron)}: ${reason}.`
+    const message = `cron must be a cron expression, got ${formatValue(text)}: ${explain(cause)}.`
     throw new RangeError(message, { cause })
+  }
+  let known = { from: 0, next: 0 }
+  const after = (time: number): number => {
+    if (time < known.from || time >= known.next) {
+      known = { from: time, next: nextInZone(cron, timezone, time) }
+    }
+    return known.next
+  }
+  return { timing: { cron, timezone }, after }
+}
+
+/** The ticks of a stored timing, or `undefined` if it has none that this version can compute. */
+export function ticksOf(timing: JobTiming): Ticks | undefined {
+  try {
+    if ('cron' in timing) return cronTicks(timing.cron, timing.timezone)
+    return 'everyMs' in timing ? intervalTicks(timing.everyMs) : undefined
+  } catch {
+    return undefined
   }
 }
 
@@ -45,4 +60,45 @@ export function latestTick(ticks: Ticks, first: number, time: number): number {
     else limit = middle
   }
   return latest
+}
+
+/** Not kept, because each one takes 80 KB. A fixed offset avoids the slow calls to `Intl`. */
+function compile(cron: string, timezone: string): Cron {
+  const zone = timezone === 'UTC' ? { utcOffset: 0 } : { timezone }
+  // By default, "30 2,14 * * *" would run twice or not at all when daylight saving time changes.
+  return new Cron(cron, { ...zone, fixedTimeRule: 'no-wildcard', sloppyRanges: true })
+}
+
+function nextRun(cron: string, timezone: string, time: number): number {
+  return compile(cron, timezone).nextRun(new Date(time))?.getTime() ?? Number.POSITIVE_INFINITY
+}
+
+/** Croner drops a fixed time if the clock jumps from before it to the next day, as in Nuuk. */
+function nextInZone(cron: string, timezone: string, time: number): number {
+  const next = nextRun(cron, timezone, time)
+  const isFixedTime = /^\s*(\d[\d,-]*\s+){2}(\d[\d,-]*(\s+\S+){3,4}|\S+(\s+\S+){2})\s*$/.test(cron)
+  if (timezone === 'UTC' || !isFixedTime || !Number.isFinite(next)) return next
+  const wanted = nextRun(cron, 'UTC', wallClock(time, timezone))
+  if (wallClock(next, timezone) === wanted) return next
+  let [before, reached] = [Math.floor(time / 1000), next / 1000]
+  while (reached - before > 1) {
+    const middle = Math.floor((before + reached) / 2)
+    if (wallClock(middle * 1000, timezone) < wanted) before = middle
+    else reached = middle
+  }
+  // If the wanted time exists, it is the repetition of a time that has already had its tick.
+  return wallClock(reached * 1000, timezone) > wanted ? reached * 1000 : next
+}
+
+/** What a clock in the zone shows, as if that were UTC. */
+function wallClock(time: number, timezone: string): number {
+  const { year, month, day, hour, minute, second } = new CronDate(new Date(time), timezone)
+  return Date.UTC(year, month, day, hour, minute, second)
+}
+
+/** Croner's message, which counts days and months from 0. */
+function explain(error: unknown): string {
+  return (error as Error).message
+    .replace(/^Cron\w+: |\.$/g, '')
+    .replace(/(?<=for (day|month): )-?\d+/, (index) => String(Number(index) + 1))
 }

@@ -1,5 +1,7 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type JobReport, oncePer } from 'holdfast'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { schedule } from 'holdfast/schedule'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { startPostgres } from '../support/postgres.ts'
 import { startServer } from '../support/servers.ts'
 import { Desk, type Run, until } from './support.ts'
@@ -114,4 +116,15 @@ it('exits with 1 for an overdue job until it is forgotten, and for a missing one
 
 it('rejects --retry-failed without --once-per', async () => {
   expect((await desk.ask(['run', '--retry-failed', 'job', '--', 'true'])).code).toBe(64)
+})
+
+it('skips a tick that schedule has run, and lists why ticks were skipped', async () => {
+  desk.url = `sqlite:${desk.state}/locks.db`
+  await using holdfast = await connect(desk.url)
+  const job = vi.fn(() => sleep(30))
+  const handle = schedule(holdfast, 'backup', { everyMs: 10 }, job)
+  await until(() => job.mock.calls.length >= 2, { what: 'two runs' })
+  await handle.stop()
+  expect(await backup('echo ran').end()).toMatchObject({ code: 0, out: '' })
+  expect((await desk.ask(['jobs', '--runs'])).out).toMatch(/skipped.*: overlap/)
 })

@@ -43,8 +43,9 @@ export function formatJobHistory(jobs: readonly JobReport[], options: TableOptio
       const outcome = run.error === undefined ? run.outcome : `${run.outcome}: ${run.error}`
       return { tick: run.tick, cells: [...runCells(run, job), String(run.attempt), outcome] }
     })
-    const skipped = job.skipped.map(({ from, to }) => {
-      const outcome = from === to ? 'skipped' : `skipped through ${formatTime(to)}`
+    const skipped = job.skipped.map(({ from, to, reason }) => {
+      const range = from === to ? 'skipped' : `skipped through ${formatTime(to)}`
+      const outcome = reason === undefined ? range : `${range}: ${reason}`
       return { tick: from, cells: [formatTime(from), '', '', '', outcome] }
     })
     const entries = [...runs, ...skipped].sort((a, b) => b.tick - a.tick)

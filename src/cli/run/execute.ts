@@ -1,4 +1,4 @@
-import type { Lease } from '../../index.ts'
+import type { Holdfast, Lease } from '../../index.ts'
 import { CliError, EXIT, signalExitCode } from '../common/exit.ts'
 import type { Logger } from './logger.ts'
 import type { RunOptions } from './options.ts'
@@ -15,7 +15,8 @@ const MAX_START_ATTEMPTS = 10
 
 /**
  * Acquires a lease, runs the command and releases the lease. Starts again if the lease expires
- * before the command starts. Resolves to `undefined` if the lock was not granted.
+ * before the command starts. Resolves to `undefined` if the lock was not granted, or if
+ * `schedule` has already run this tick.
  */
 export async function executeWithLock(
   session: Session,
@@ -25,7 +26,14 @@ export async function executeWithLock(
   for (let attempt = 0; attempt < MAX_START_ATTEMPTS; attempt++) {
     const lease = await acquire()
     if (lease === undefined) return undefined
-    const outcome = await executeAndRelease(session, lease, options)
+    const { periodMs, retryOf } = options
+    const recorder = periodMs > 0 ? session.holdfast.recordRun(lease, periodMs, retryOf) : undefined
+    // A retry is for a failed run, whichever process made it.
+    if ((await recorder?.wasScheduled()) && retryOf === undefined) {
+      await lease.discard()
+      return undefined
+    }
+    const outcome = await executeAndRelease(session, lease, options, recorder)
     if (outcome !== undefined) return outcome
   }
   const problem = 'the lease kept expiring before the command could start. Raise --ttl.'
@@ -37,19 +45,21 @@ async function executeAndRelease(
   session: Session,
   lease: Lease,
   options: RunOptions,
+  recorder: ReturnType<Holdfast['recordRun']>,
 ): Promise<Outcome | undefined> {
   const { holdfast, logger, signals } = session
   const lock = lease.name
-  const { periodMs, retriesFailed, retryOf } = options
-  const recorder = periodMs > 0 ? holdfast.recordRun(lease, periodMs, retryOf) : undefined
+  const { retriesFailed } = options
   // A run that is killed can only be retried if its start was recorded.
-  if (retriesFailed) await recorder?.started
+  if (retriesFailed) await recorder?.start()
   // A signal arrived together with the grant, so do not start the command.
   if (signals.exitCode !== undefined) {
+    await recorder?.handBack()
     await lease.discard()
     if (signals.interruptedByTerminal) await exitBySigint(holdfast, signals, logger)
     return { code: signals.exitCode, lost: false }
   }
+  if (!retriesFailed) void recorder?.start()
   let result: CommandResult | undefined
   try {
     result = await supervise(session, lease, options)

@@ -30,6 +30,8 @@ export interface AcquireRequest {
   readonly acquired?: readonly Lease[]
   /** Whether the entry may get a new identity before it queues. */
   readonly anyIdentity?: boolean
+  /** Lets the call continue if a graceful shutdown begins, like a call of running work. */
+  readonly outlastsDrain?: boolean
 }
 
 interface Resolvers {
@@ -44,7 +46,7 @@ export class Caller {
   readonly deadline: number
   /** Set only while tracing has subscribers. */
   readonly trace: AcquireTrace | undefined
-  /** Whether the call was made inside a `run` callback. */
+  /** See `Participant.inCriticalSection`. */
   readonly inCriticalSection: boolean
   /** The leases that the task holds while it waits, if it has any and may wait. */
   readonly holds: readonly HeldLease[] | undefined
@@ -67,7 +69,9 @@ export class Caller {
     this.#resolvers = resolvers
     this.trace = trace
     const enclosing = runtime.reentry.leases
-    this.inCriticalSection = enclosing !== undefined && runtime.reentry.inCriticalSection
+    this.inCriticalSection =
+      request.outlastsDrain === true ||
+      (enclosing !== undefined && runtime.reentry.inCriticalSection)
     this.startedAt = runtime.clock.now()
     const { timeoutMs, acquired } = request
     this.deadline = timeoutMs > 0 ? this.startedAt + timeoutMs : Number.POSITIVE_INFINITY

@@ -18,6 +18,8 @@ interface StartLimits {
   readonly signal: AbortSignal | undefined
   /** See `StartGate.leave`. */
   readonly ticks?: number
+  /** See `AcquireRequest.outlastsDrain`. */
+  readonly outlastsDrain?: boolean
 }
 
 /** A call that hands a lease to user code. */
@@ -129,7 +131,7 @@ class PendingStart {
     let needsRenewal = false
     for (const lease of leases) {
       // A grant that arrived just before `close({ finishMs })` is not running work yet.
-      const closing = runtime.closingError(lease.entry.name)
+      const closing = runtime.closingError(lease.entry.name, this.#request.outlastsDrain)
       if (closing !== undefined) throw closing
       const loss = lease.lossAt(now)
       if (loss !== undefined) return this.#retry(loss)

@@ -23,12 +23,22 @@ export interface JobRun {
   readonly outcome: JobOutcome
   /** The first 200 characters of the error message, or the exit code of a command. */
   readonly error?: string
+  /** For `schedule`: the `retries` option of the process that started this attempt. */
+  readonly retries?: number
+  /** For `oncePer` and `--once-per`: the period. */
+  readonly oncePerMs?: number
 }
 
 /** A range of consecutive ticks that did not run, inclusive, in Unix milliseconds. */
 export interface SkippedTicks {
   readonly from: number
   readonly to: number
+  /**
+   * `missed`: no process started them in time. `overlap`: an earlier run was in progress.
+   * `changed`: another timing replaced theirs. `once-per`: `oncePer` ran the job instead. Absent if
+   * the process that recorded them did not store reasons.
+   */
+  readonly reason?: 'missed' | 'overlap' | 'changed' | 'once-per'
 }
 
 /** When a job runs: the timing given to `schedule`, or the period of `oncePer` or `--once-per`. */
@@ -41,10 +51,16 @@ export type JobTiming =
 export interface History {
   /** Orders copies of the record, even across data loss. */
   readonly revision: number
-  readonly schedule: JobTiming
+  /**
+   * The timing in force. `disputedAt` is inside it, because every version replaces a `schedule`
+   * that is not exactly its own, and so confirms that a process still has this timing.
+   */
+  readonly schedule: JobTiming & { readonly disputedAt?: number }
   /** Every tick up to this time has been started or skipped. */
   readonly cursor: number
   readonly nextTick: number | null
+  /** A tick that was claimed but not started. Even a process that started later may run it. */
+  readonly handedBack?: number
   /** When a run was last found to be interrupted. */
   readonly interruptedAt?: number
   readonly runs: readonly JobRun[]
@@ -53,6 +69,8 @@ export interface History {
 
 export interface HistorySnapshot {
   readonly history: History | undefined
+  /** Set if `forgetJob` has just deleted the history: the revision of that deletion. */
+  readonly forgotten?: number
   /** The engine's wall-clock time. */
   readonly nowMs: number
 }
@@ -67,20 +85,43 @@ const MAX_ENTRIES = 20
 const MAX_ERROR_LENGTH = 200
 const DAY_MS = 86_400_000
 
+/** Long enough for every running schedule to read the record. */
+const TOMBSTONE_MS = 300_000
+
+/** The credentials of a URL. In a web address, an `@` after the host belongs to the path. */
+const CREDENTIALS = /(?<!\bhttps?(?=:\/\/[\w.-]+(?::\d+)?[/?#])):\/\/\S*@/g
+
 export async function readHistory(runtime: Runtime, name: string): Promise<HistorySnapshot> {
   const { value, nowMs } = await readRecord(runtime, 'job', name)
-  return { history: value === null ? undefined : parseHistory(value), nowMs }
+  return { history: undefined, ...parseRecord(value), nowMs }
 }
 
 /** A damaged record counts as missing, so that it cannot stop the job for good. */
-function parseHistory(text: string): History | undefined {
+function parseRecord(text: string | null): Partial<HistorySnapshot> {
   try {
-    const history = JSON.parse(text) as History
-    const isValid = Number.isFinite(history.cursor) && Array.isArray(history.runs)
-    return isValid ? history : undefined
+    const record = JSON.parse(text ?? '{}') as History & { forgotten?: number }
+    if (record.forgotten !== undefined) return { forgotten: record.forgotten }
+    return Number.isFinite(record.cursor) && Array.isArray(record.runs) ? { history: record } : {}
   } catch {
-    return undefined
+    return {}
   }
+}
+
+export function timingOf({ schedule }: History): JobTiming {
+  const { disputedAt: _, ...timing } = schedule
+  return timing
+}
+
+export function nextRevision({ revision }: History, nowMs: number): number {
+  return Math.max(revision + 1, nowMs)
+}
+
+/** Leaves a tombstone, or running schedules would restore the history as after data loss. */
+export async function deleteHistory(runtime: Runtime, lease: Lease): Promise<boolean> {
+  const { history, nowMs } = await readHistory(runtime, lease.name)
+  if (history === undefined) return false
+  const value = JSON.stringify({ forgotten: nextRevision(history, nowMs) })
+  return await writeRecord(runtime, lease, { kind: 'job', value, keepMs: TOMBSTONE_MS })
 }
 
 /** Resolves to what was stored, or to `undefined` if the engine no longer has the lease. */
@@ -92,7 +133,7 @@ export async function writeHistory(
 ): Promise<History | undefined> {
   const stored = {
     ...history,
-    revision: Math.max(history.revision + 1, nowMs),
+    revision: nextRevision(history, nowMs),
     runs: history.runs.slice(0, MAX_ENTRIES),
     skipped: history.skipped.slice(0, MAX_ENTRIES),
   }
@@ -112,6 +153,18 @@ export function markInterrupted(runs: readonly JobRun[]): JobRun[] {
   return runs.map((run) => (run.outcome === 'running' ? { ...run, outcome: 'interrupted' } : run))
 }
 
+/** Undoes the claim of the latest run, whose job was never called. It does not use an attempt. */
+export function handBack(history: History): History {
+  const [{ tick, attempt }, ...runs] = history.runs as [JobRun, ...JobRun[]]
+  if (attempt > 1) return { ...history, runs }
+  return { ...history, runs, cursor: tick - 1, nextTick: tick, handedBack: tick }
+}
+
+/** `oncePer` has no tick times, so its run counts for a tick less than half a period away. */
+export function isSameTick(a: number, b: number, periodMs: number): boolean {
+  return Math.abs(a - b) < periodMs / 2
+}
+
 export function hasFailed(run: JobRun | undefined): boolean {
   return run?.outcome === 'failed' || run?.outcome === 'interrupted'
 }
@@ -119,10 +172,10 @@ export function hasFailed(run: JobRun | undefined): boolean {
 export function startRun(
   { host, pid }: Runtime,
   { identity, fence }: Lease,
-  { tick, attempt }: Pick<JobRun, 'tick' | 'attempt'>,
+  attempt: Pick<JobRun, 'tick' | 'attempt' | 'retries' | 'oncePerMs'>,
   startedAt: number,
 ): JobRun {
-  return { tick, attempt, host, pid, identity, fence, startedAt, outcome: 'running' }
+  return { ...attempt, host, pid, identity, fence, startedAt, outcome: 'running' }
 }
 
 /** A job that returns after losing its lease may have stopped early, so it has not succeeded. */
@@ -140,5 +193,5 @@ export function endRun(run: JobRun, { outcome, error }: RunResult, durationMs: n
 export function summarizeError(error: unknown): string {
   const message: unknown = (error as Partial<Error> | null)?.message ?? error
   const text = typeof message === 'string' ? message : formatValue(message)
-  return text.replace(/:\/\/\S*@/g, '://…@').slice(0, MAX_ERROR_LENGTH)
+  return text.replace(CREDENTIALS, '://…@').slice(0, MAX_ERROR_LENGTH)
 }

@@ -25,6 +25,8 @@ it('records the tick, host, duration and outcome of oncePer', async () => {
 
 it.each([
   [new Error('cannot reach postgres://app:s3cret@db/x'), 'cannot reach postgres://…@db/x'],
+  ['https://app:s3/cret@host/x failed', 'https://…@host/x failed'],
+  ['404 https://api.test:8443/users/bob@corp.io', '404 https://api.test:8443/users/bob@corp.io'],
   ['x'.repeat(999), 'x'.repeat(200)],
   [null, 'null'],
 ])('stores a short message without credentials (%#)', async (thrown: unknown, error) => {
@@ -51,14 +53,14 @@ it('runs silently without a history if it is off, unsupported or denied', async 
 
 it('records a run at its end if the start could not be recorded', async () => {
   const holdfast = cluster.machine({
-    plan: [{ operations: ['inspect'], refuse: 1, untilMs: 6000 }],
+    plan: [{ operations: ['inspect'], refuse: 1, untilMs: 11_000 }],
   })
   const onError = vi.fn()
   holdfast.on('error', onError)
   void oncePer(holdfast.mutex('job'), 1000, () => cluster.work(7000))
-  await cluster.clock.advance(8000)
-  expect(await cluster.runs()).toEqual(['0/1 succeeded'])
-  expect(onError.mock.calls).toEqual([[{ name: 'job', error: expect.any(EngineError) }]])
+  await cluster.clock.advance(13_000)
+  expect((await cluster.report()).runs).toMatchObject([{ outcome: 'succeeded', durationMs: 7000 }])
+  expect(onError).toHaveBeenCalledWith({ name: 'job', error: expect.any(EngineError) })
 })
 
 it('keeps the result of a job if the Holdfast closes while it is being recorded', async () => {
@@ -94,7 +96,9 @@ it('records the retry of a command under the tick of its first attempt', async (
   for (const outcome of ['failed', 'succeeded'] as const) {
     const retryOf = (await observer.readJob('job'))?.runs[0]
     await using lease = await observer.mutex('job').acquire()
-    expect(await observer.recordRun(lease, 1000, retryOf)?.finish({ outcome })).toBe(true)
+    const recorder = observer.recordRun(lease, 1000, retryOf)
+    await recorder?.start()
+    expect(await recorder?.finish({ outcome })).toBe(true)
     await cluster.clock.advance(200)
   }
   expect(await cluster.runs()).toEqual(['0/1 failed', '0/2 succeeded'])
@@ -106,3 +110,42 @@ it('keeps the history of a job that moves from oncePer to schedule', async () =>
   await cluster.clock.advance(2000)
   expect(await cluster.runs()).toEqual(['0/1 succeeded', '1000/1 succeeded'])
 })
+
+it.each([false, true])(
+  'lists no run for a command that did not start (claimed: %s)',
+  async (isClaimed) => {
+    const { observer } = cluster
+    await oncePer(observer.mutex('job'), 1000, () => 1)
+    await cluster.clock.advance(1000)
+    await using lease = await observer.mutex('job').acquire()
+    const recorder = observer.recordRun(lease, 1000)
+    if (isClaimed) await recorder?.start()
+    await recorder?.handBack()
+    expect(await cluster.runs()).toEqual(['0/1 succeeded'])
+    expect(await cluster.report()).toMatchObject({ nextTick: 1000, failed: false })
+  },
+)
+
+it('takes the start time from a second read if the first was slow', async () => {
+  const holdfast = cluster.machine()
+  const early = () => cluster.work(300).then(() => ({ value: null, nowMs: 0 }))
+  vi.spyOn(records(holdfast), 'read').mockImplementationOnce(early)
+  void oncePer(holdfast.mutex('job'), 1000, () => 1)
+  await cluster.clock.advance(400)
+  expect(await cluster.runs()).toEqual(['300/1 succeeded'])
+})
+
+it.each([0, 20, 40, 60, 80, 100])(
+  'runs the tick that it was granted if a graceful shutdown begins after %i ms',
+  async (afterMs) => {
+    const holdfast = cluster.machine({ plan: [{ delayMs: 40 }] })
+    const outcome = watch(oncePer(holdfast.mutex('job'), 10_000, () => 7))
+    await cluster.clock.advance(afterMs)
+    const closed = watch(holdfast.close({ finishMs: 60_000 }))
+    const late = watch(oncePer(holdfast.mutex('other'), 10_000, () => 7))
+    await cluster.clock.advance(1000)
+    expect([outcome.value, closed.settled]).toEqual([{ ran: true, value: 7 }, true])
+    expect(late.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    expect((await cluster.report()).runs).toMatchObject([{ outcome: 'succeeded' }])
+  },
+)

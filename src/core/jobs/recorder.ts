@@ -6,6 +6,9 @@ import { waitAtMost } from '../timing/timeout.ts'
 import {
   endRun,
   type History,
+  type HistorySnapshot,
+  handBack,
+  isSameTick,
   type JobRun,
   markInterrupted,
   type RunResult,
@@ -15,24 +18,30 @@ import {
   writeHistory,
 } from './history.ts'
 
-/** A read that takes less than this is taken as the start time of the run. */
+/** A slower read may have waited behind a blocked event loop, so its time is not used. */
 const PROMPT_READ_MS = 100
 
+/** The record before this run, and the engine's wall clock minus the local clock. */
+interface Baseline {
+  readonly history: History | undefined
+  readonly offsetMs: number
+}
+
 /**
- * Records one run of `oncePer` or `--once-per`. The minimum hold alone decides which machine runs,
- * so recording neither delays the start of the job nor makes it fail.
+ * Records one run of `oncePer` or `--once-per`. The minimum hold decides which machine runs, so a
+ * record that cannot be read or written never makes the job fail.
  */
 export class RunRecorder {
   readonly #runtime: Runtime
   readonly #lease: Lease
-  readonly #startedAt: number
   readonly #periodMs: number
   readonly #retryOf: JobRun | undefined
-  /** Resolves when the start has been recorded, or could not be. */
-  readonly started: Promise<History | undefined>
+  #baseline: Baseline | undefined
+  #startedAt = 0
+  #started: Promise<History | undefined> | undefined
 
   /** Returns `undefined` if the engine or the kind of lock has no records. */
-  static start(
+  static open(
     runtime: Runtime,
     lease: Lease,
     periodMs: number,
@@ -45,10 +54,32 @@ export class RunRecorder {
   private constructor(runtime: Runtime, lease: Lease, periodMs: number, retryOf?: JobRun) {
     this.#runtime = runtime
     this.#lease = lease
-    this.#startedAt = runtime.clock.now()
     this.#periodMs = periodMs
     this.#retryOf = retryOf
-    this.started = this.#recordStart().catch(this.#onError)
+  }
+
+  /** Whether `schedule`, which leaves no minimum hold, has already run this tick. Never rejects. */
+  async wasScheduled(): Promise<boolean> {
+    this.#baseline = await this.#briefly(this.#read())
+    if (this.#baseline?.history === undefined) return false
+    const { history, offsetMs } = this.#baseline
+    const [last] = history.runs
+    if (last === undefined || last.oncePerMs || 'oncePerMs' in history.schedule) return false
+    return isSameTick(last.tick, this.#runtime.clock.now() + offsetMs, this.#periodMs)
+  }
+
+  /** Resolves when the start has been recorded, or could not be. */
+  async start(): Promise<void> {
+    this.#startedAt = this.#runtime.clock.now()
+    this.#started = this.#recordStart().catch(this.#onError)
+    await this.#started
+  }
+
+  /** Removes the recorded start, if any, of a job that was not called after all. Never rejects. */
+  async handBack(): Promise<void> {
+    const history = await this.#started
+    if (history === undefined) return
+    await this.#briefly(writeHistory(this.#runtime, this.#lease, handBack(history), history.cursor))
   }
 
   /** Runs `job` and records its result. Calls `onSuccess` if it returns under a valid lease. */
@@ -57,6 +88,7 @@ export class RunRecorder {
     onSuccess: (value: T) => void,
   ): Promise<T> {
     const lease = this.#lease
+    void this.start()
     try {
       const returned = job(lease)
       const value = isThenable(returned) ? await returned : returned
@@ -71,22 +103,38 @@ export class RunRecorder {
 
   /** Call it before the release. Resolves to whether the result was stored, and never rejects. */
   async finish(result: RunResult): Promise<boolean> {
-    const { clock, requestTimeoutMs } = this.#runtime
     if (!this.#lease.held) return false
-    let isStored = false
-    const writing = this.#recordEnd(result, clock.now() - this.#startedAt).then((history) => {
-      isStored = history !== undefined
+    const durationMs = this.#runtime.clock.now() - this.#startedAt
+    return (await this.#briefly(this.#recordEnd(result, durationMs))) !== undefined
+  }
+
+  /** Resolves to `undefined` if the request fails, or would use up too much of the lease. */
+  async #briefly<T>(request: Promise<T>): Promise<T | undefined> {
+    const { clock, requestTimeoutMs } = this.#runtime
+    let reply: T | undefined
+    const settled = request.then((value) => {
+      reply = value
     }, this.#onError)
-    await waitAtMost(clock, writing, Math.min(requestTimeoutMs, this.#lease.remainingMs / 2))
-    return isStored
+    await waitAtMost(clock, settled, Math.min(requestTimeoutMs, this.#lease.remainingMs / 2))
+    return reply
+  }
+
+  async #read(): Promise<Baseline> {
+    const { clock } = this.#runtime
+    const read = (): Promise<HistorySnapshot> => readHistory(this.#runtime, this.#lease.name)
+    const sentAt = clock.now()
+    const first = await read()
+    const { history, nowMs } = clock.now() - sentAt < PROMPT_READ_MS ? first : await read()
+    return { history, offsetMs: nowMs - clock.now() }
   }
 
   async #recordStart(): Promise<History | undefined> {
     const runtime = this.#runtime
-    const { history, nowMs } = await readHistory(runtime, this.#lease.name)
-    const startedAt = await this.#startTime(nowMs)
+    const { history, offsetMs } = this.#baseline ?? (await this.#read())
+    const startedAt = Math.round(this.#startedAt + offsetMs)
     const { tick, attempt } = this.#retryOf ?? { tick: startedAt, attempt: 0 }
-    const run = startRun(runtime, this.#lease, { tick, attempt: attempt + 1 }, startedAt)
+    const claim = { tick, attempt: attempt + 1, oncePerMs: this.#periodMs }
+    const run = startRun(runtime, this.#lease, claim, startedAt)
     const earlier = history?.runs.filter(({ identity }) => identity !== run.identity) ?? []
     const next = {
       revision: 0,
@@ -97,19 +145,11 @@ export class RunRecorder {
       nextTick: tick + this.#periodMs,
       runs: [run, ...markInterrupted(earlier)],
     }
-    return await writeHistory(runtime, this.#lease, next, nowMs)
-  }
-
-  /** If the job blocked the event loop, the first read may date from before or after the block. */
-  async #startTime(firstReadAt: number): Promise<number> {
-    const elapsedMs = (): number => this.#runtime.clock.now() - this.#startedAt
-    if (elapsedMs() < PROMPT_READ_MS) return firstReadAt
-    const { nowMs } = await readHistory(this.#runtime, this.#lease.name)
-    return Math.round(nowMs - elapsedMs())
+    return await writeHistory(runtime, this.#lease, next, startedAt)
   }
 
   async #recordEnd(result: RunResult, durationMs: number): Promise<History | undefined> {
-    const history = (await this.started) ?? (await this.#recordStart())
+    const history = (await this.#started) ?? (await this.#recordStart())
     if (history === undefined) return undefined
     const run = endRun(history.runs[0] as JobRun, result, durationMs)
     const next = { ...history, runs: [run, ...history.runs.slice(1)] }

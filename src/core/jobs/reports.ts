@@ -1,7 +1,6 @@
 import { inspect } from '../admin/inspection.ts'
 import { withoutNamespaced } from '../contract/namespace.ts'
-import type { Lease } from '../lease/lease.ts'
-import { MAX_KEEP_MS, recordsOf, writeRecord } from '../lease/records.ts'
+import { MAX_KEEP_MS, recordsOf } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { optionNames } from '../options/option-names.ts'
 import { checkObject, checkString, parseDuration } from '../options/validation.ts'
@@ -13,6 +12,7 @@ import {
   markInterrupted,
   readHistory,
   type SkippedTicks,
+  timingOf,
 } from './history.ts'
 
 /** Options of `holdfast.jobs`. */
@@ -89,7 +89,8 @@ export async function readJob(
 ): Promise<JobReport | undefined> {
   const { history, nowMs } = await readCheckedHistory(runtime, name)
   if (history === undefined) return undefined
-  const { schedule, nextTick, runs, skipped } = history
+  const { nextTick, runs, skipped } = history
+  const schedule = timingOf(history)
   const toleranceMs = 'oncePerMs' in schedule ? schedule.oncePerMs / 2 : 0
   const limitMs = graceMs ?? Math.max(DEFAULT_GRACE_MS, toleranceMs)
   const failed = hasFailed(runs.find(({ outcome }) => outcome !== 'running'))
@@ -109,11 +110,4 @@ async function readCheckedHistory(runtime: Runtime, name: string): Promise<Histo
   const { history, nowMs } = await readHistory(runtime, name)
   if (history?.runs[0]?.identity !== run.identity) return { history, nowMs }
   return { history: { ...history, runs: markInterrupted(history.runs) }, nowMs }
-}
-
-/** Deletes the history of the job whose mutex `lease` holds. Resolves to whether it had one. */
-export async function forgetJob(runtime: Runtime, lease: Lease): Promise<boolean> {
-  const { history } = await readHistory(runtime, lease.name)
-  if (history === undefined) return false
-  return await writeRecord(runtime, lease, { kind: 'job', value: 'null', keepMs: 1 })
 }

@@ -65,6 +65,12 @@ export class KeepAlive implements Participant {
   readonly onWaiter: WaiterListener | undefined
   /** The number of pending calls that have recorded this lease as held by their task. */
   nestedCalls = 0
+  /** Whether a callback works under this lease, so that it ends without any other call. */
+  hasCallback = false
+  /** Delays every kind of release, so that a record can be completed. It must not reject. */
+  beforeRelease: (() => Promise<void>) | undefined
+  /** Whether local calls wait for the result of this lease's work, without a queue entry. */
+  hasFollowers: (() => boolean) | undefined
   readonly #runtime: Runtime
   readonly #entry: QueueEntry
   readonly #lease: Lease
@@ -143,9 +149,9 @@ export class KeepAlive implements Participant {
     return this.#loss !== undefined && this.#loss.reason !== 'expired'
   }
 
-  /** Whether a caller is waiting for a handover. The engine does not know about those. */
+  /** Whether a caller is waiting in this process. The engine does not know about those. */
   get hasLocalWaiters(): boolean {
-    return this.#handover?.hasWaiters === true
+    return this.#handover?.hasWaiters === true || this.hasFollowers?.() === true
   }
 
   get #isActive(): boolean {
@@ -354,7 +360,8 @@ export class KeepAlive implements Participant {
   release(options?: ReleaseOptions): Promise<boolean> {
     const error = this.#runtime.usageError?.(this.#entry.name)
     if (error !== undefined) return Promise.reject(error)
-    this.#releasing ??= this.#release(options)
+    this.#releasing ??=
+      this.beforeRelease?.().then(() => this.#release(options)) ?? this.#release(options)
     return this.#releasing
   }
 

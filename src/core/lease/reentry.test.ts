@@ -289,7 +289,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     let most = 0
     const runs: Promise<void>[] = []
     const start = (left: number): void => {
-      const holds = reentry.open([{} as Lease])
+      const holds = reentry.open([{ keepAlive: {} } as Lease])
       runs.push(
         reentry.runWithin(holds, async () => {
           let length = 0

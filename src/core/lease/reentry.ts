@@ -69,6 +69,7 @@ export class Reentry {
     const holds: Hold[] = []
     let outer = pruneEnded(this.#context.getStore())
     for (const lease of leases) {
+      lease.keepAlive.hasCallback = true
       outer = { owner: this, lease, ended: false, outer }
       holds.push(outer)
     }

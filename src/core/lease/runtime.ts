@@ -177,9 +177,10 @@ export class Runtime {
   }
 
   /** The error for an acquisition that may not start. Running work is exempt while draining. */
-  closingError(lock: string): HoldfastError | undefined {
+  closingError(lock: string, outlastsDrain = false): HoldfastError | undefined {
     if (this.closed) return closedError(lock)
-    if (this.draining && !this.reentry.inCriticalSection) return drainingError(lock)
+    if (this.draining && !outlastsDrain && !this.reentry.inCriticalSection)
+      return drainingError(lock)
     return this.usageError?.(lock)
   }
 

@@ -181,8 +181,9 @@ export class Lock<Extra = unknown> {
    * `create` if it is still missing. Holdfast stores nothing. Rejects like `run`. Mutexes only.
    *
    * The lock's name must identify the value: overlapping calls on one Holdfast share one queue
-   * entry and one result or error, unless they run under different leases. `timeoutMs` and `signal`
-   * end only the caller's own wait.
+   * entry and one result or error, unless they run under different leases. A caller whose `get`
+   * may have refused that result calls `get` again instead. `timeoutMs` and `signal` end only the
+   * caller's own wait.
    * @example
    * ```ts
    * const token = await mutex.getOrCreate({ get: readFreshToken, create: refreshAndStoreToken })
@@ -243,7 +244,7 @@ export class Lock<Extra = unknown> {
       return acquireAndStart(this.#runtime, {
         timeoutMs: timeoutMs ?? parseTimeout(options),
         signal: parseSignal(options),
-        acquire: (remainingMs) => this.#attempt(options, remainingMs),
+        acquire: (remainingMs) => this.attempt(options, remainingMs),
         start,
       })
     } catch (error) {
@@ -257,7 +258,12 @@ export class Lock<Extra = unknown> {
     throw new AcquireTimeoutError(this.name, 0, result)
   }
 
-  #attempt(options: AcquireOptions | undefined, timeoutMs: number): Promise<Lease | Absent> {
+  /** @internal One acquisition, for helpers that have a step between the grant and the work. */
+  attempt(
+    options: AcquireOptions | undefined,
+    timeoutMs: number,
+    outlastsDrain = false,
+  ): Promise<Lease | Absent> {
     const settings = leaseSettings(options, this.#settings)
     const permits = this.#permits(options)
     const signal = parseSignal(options)
@@ -271,6 +277,7 @@ export class Lock<Extra = unknown> {
       signal,
       throughOutages,
       anyIdentity: true,
+      outlastsDrain,
     }
     // Handover needs a waiting caller, and a minimum hold must exclude local callers too.
     const useHandover = this.#handover !== undefined && timeoutMs > 0 && settings.minHoldMs === 0

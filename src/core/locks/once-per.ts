@@ -1,10 +1,12 @@
-import type { Recovery } from '../contract/engine.ts'
+import { runAndRelease } from '../acquire/run.ts'
+import { acquireAndStart } from '../acquire/start.ts'
+import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, type LeaseLostError } from '../contract/errors.ts'
 import { RunRecorder } from '../jobs/recorder.ts'
-import type { Lease } from '../lease/lease.ts'
+import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
-import { type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
+import { type AcquireOptions, type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
 import {
   checkFunction,
   checkObject,
@@ -59,25 +61,24 @@ export async function oncePer<T>(
   checkOptionalBoolean('history', options.history)
   const runtime = mutex instanceof Lock ? mutex.runtime : undefined
   runtime?.warnUnknownOptions(options, OPTIONS.oncePer)
-  let started = false
+  const start = new AbortController()
   let success: OncePerOutcome<T> | undefined
-  const work = (lease: Lease) => {
-    started = true
-    const recorder =
-      runtime && options.history !== false && RunRecorder.start(runtime, lease, periodMs)
-    if (!recorder) return job(lease)
+  const work = (lease: Lease, recorder?: RunRecorder): T | PromiseLike<T> => {
+    start.abort()
+    if (recorder === undefined) return job(lease)
     return recorder.record(job, (value) => {
       success = { ran: true, value }
     })
   }
   const attempt = async (minHoldMs: number): Promise<OncePerOutcome<T> | Recovery> => {
     try {
-      const value = await mutex.run(work, asChecked({ ...options, minHoldMs, timeoutMs: 0 }))
+      const tick = asChecked({ ...options, minHoldMs, timeoutMs: 0 })
+      const value = await (runtime ? runTick(mutex, periodMs, work, tick) : mutex.run(work, tick))
       return { ran: true, value }
     } catch (error) {
       // Expiry or close() while the result was being recorded did not affect the job.
       if (success && (error as LeaseLostError).reason !== 'refused') return success
-      if (started || !(error instanceof AcquireTimeoutError)) throw error
+      if (start.signal.aborted || !(error instanceof AcquireTimeoutError)) throw error
       // A stand-in for a mutex has no clock to wait on, so it reports the pause.
       if (error.recovery !== undefined && runtime === undefined) throw error
       return error.recovery ?? { ran: false }
@@ -97,7 +98,43 @@ export async function oncePer<T>(
     }
     return result
   }
-  return await coalesce(mutex, signal, retry, () => started)
+  return await coalesce(mutex, signal, retry, start.signal)
+}
+
+/**
+ * Like a `run` that does not wait, but it also refuses a tick that `schedule` has run. The other
+ * machines skip the tick as soon as the lock is granted, so it counts as running work from the
+ * first request: a graceful shutdown must not refuse it.
+ */
+function runTick<T>(
+  mutex: Lock,
+  periodMs: number,
+  work: (lease: Lease, recorder?: RunRecorder) => T | PromiseLike<T>,
+  options: AcquireOptions & { readonly history?: boolean | undefined },
+): Promise<T> {
+  const { runtime, name } = mutex
+  let recorder: RunRecorder | undefined
+  const acquire = async (): Promise<Lease | Absent> => {
+    const granting = mutex.attempt(options, 0, true)
+    runtime.onLeaseStart()
+    const lease = await granting.finally(() => runtime.onLeaseEnd())
+    if (!(lease instanceof Lease) || options.history === false) return lease
+    lease.keepAlive.markUnused()
+    recorder = RunRecorder.open(runtime, lease, periodMs)
+    if (!(await recorder?.wasScheduled())) return lease
+    await lease.discard()
+    return { state: 'absent' }
+  }
+  return acquireAndStart(runtime, {
+    timeoutMs: 0,
+    signal: parseSignal(options),
+    outlastsDrain: true,
+    acquire,
+    start: (lease) => {
+      if (!(lease instanceof Lease)) throw new AcquireTimeoutError(name, 0, lease)
+      return runAndRelease(runtime, lease, [lease], () => work(lease, recorder))
+    },
+  })
 }
 
 /** The retrying call of each lock name. It resolves to whether the job was started anywhere. */
@@ -111,7 +148,7 @@ async function coalesce<T>(
   { runtime, name }: Lock,
   signal: AbortSignal | undefined,
   retry: () => Promise<OncePerOutcome<T>>,
-  hasStarted: () => boolean,
+  started: AbortSignal,
 ): Promise<OncePerOutcome<T>> {
   const calls = retrying.get(runtime) ?? new Map<string, Promise<boolean>>()
   retrying.set(runtime, calls)
@@ -119,10 +156,15 @@ async function coalesce<T>(
     signal?.throwIfAborted()
     if (await (signal ? untilAborted(signal, earlier) : earlier)) return { ran: false }
   }
-  const outcome = retry().finally(() => calls.delete(name))
+  const outcome = retry()
+  // The others do not wait for the job itself, which may hang.
+  const hasStarted = untilAborted(started, outcome).then(
+    () => true,
+    () => false,
+  )
   calls.set(
     name,
-    outcome.then(() => true, hasStarted),
+    hasStarted.finally(() => calls.delete(name)),
   )
   return await outcome
 }

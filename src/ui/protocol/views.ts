@@ -81,7 +81,11 @@ export interface Job {
   readonly nextTick: number | null
   readonly checkedAt: number
   readonly runs: readonly Run[]
-  readonly skipped: readonly { readonly from: number; readonly to: number }[]
+  readonly skipped: readonly {
+    readonly from: number
+    readonly to: number
+    readonly reason?: string
+  }[]
 }
 
 export interface ProcessSummary {

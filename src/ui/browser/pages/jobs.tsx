@@ -88,6 +88,7 @@ const RUN_COLUMNS: readonly Column<Run>[] = [
 const SKIPPED_COLUMNS: readonly Column<Job['skipped'][number]>[] = [
   { title: 'From', cell: ({ from }) => time(from) },
   { title: 'To', cell: ({ to }) => time(to) },
+  { title: 'Reason', cell: ({ reason }) => visible(reason ?? '–') },
 ]
 
 export function JobRuns({ name }: { name: string }): VNode {

@@ -1,0 +1,29 @@
+import type { History, JobRun, SkippedTicks } from '../core/jobs/history.ts'
+import { latestTick, type Ticks } from './ticks.ts'
+
+export function endOf({ startedAt, durationMs = 0 }: JobRun): number {
+  return startedAt + durationMs
+}
+
+/** The latest tick up to `time` that has been neither started nor skipped. */
+export function dueTick({ nextTick }: History, ticks: Ticks, time: number): number | undefined {
+  return nextTick === null || nextTick > time ? undefined : latestTick(ticks, nextTick, time)
+}
+
+export function moveCursor(history: History, ticks: Ticks, cursor: number): History {
+  const next = ticks.after(cursor)
+  return { ...history, cursor, nextTick: Number.isFinite(next) ? next : null }
+}
+
+/** Moves the cursor past the open ticks up to `time`, and records why they did not run. */
+export function skipUntil(
+  history: History,
+  ticks: Ticks,
+  time: number,
+  reason: NonNullable<SkippedTicks['reason']>,
+): History {
+  const to = dueTick(history, ticks, time)
+  if (to === undefined) return history
+  const skipped = [{ from: history.nextTick as number, to, reason }, ...history.skipped]
+  return { ...moveCursor(history, ticks, to), skipped }
+}

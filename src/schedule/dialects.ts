@@ -1,0 +1,95 @@
+/** A timing that other schedulers read differently. */
+export interface Ambiguity {
+  /** How Holdfast reads it. */
+  readonly reading: string
+  /** How another scheduler would. */
+  readonly other: string
+  /** What to write instead. */
+  readonly advice: string
+}
+
+const WEEKDAYS = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT', 'SUN']
+
+/** A number in the weekday field that is a day, not a step or the count after `#`. */
+const WEEKDAY_NUMBER = /(?<![#/\d])\d(?!\d)/g
+
+/** The three-letter zones that IANA defines, and that mean what people expect. */
+const PLAIN_ZONES = /^(UTC|UCT|GMT|CET|EET|MET|WET|PRC|ROC|ROK)$/i
+
+/** Minute, hour, day, month, weekday and year, with `?` as either the day or the weekday. */
+const EVENTBRIDGE =
+  /^[^? ]+ (?!2[4-9]|[3-9]\d)[^? ]+ (\? [^? ]+ [^? ]+|[^? ]+ [^? ]+ \?) (\*|\d{4})/
+
+function fieldsOf(cron: string): string[] {
+  return cron.trim().split(/\s+/)
+}
+
+/** `sunday` is 0 in crontab and Spring, and 1 in Quartz and EventBridge. */
+function nameWeekdays(field: string, sunday: 0 | 1): string {
+  return field.replace(WEEKDAY_NUMBER, (digit) => WEEKDAYS[Number(digit) - sunday] ?? digit)
+}
+
+/**
+ * Translates an expression of Amazon EventBridge, or returns `undefined` if it is not one. With
+ * seconds first, its `?` would be the hour or the month, which Quartz and Spring do not allow.
+ */
+export function fromEventBridge(cron: string): string | undefined {
+  const fields = fieldsOf(cron.replace(/^\s*cron\((.*)\)\s*$/, '$1'))
+  if (fields.length !== 6 || !EVENTBRIDGE.test(fields.join(' '))) return undefined
+  const weekday = fields[4] as string
+  if (/(?<!\d)0/.test(weekday)) return undefined
+  return ['0', ...fields.with(4, nameWeekdays(weekday, 1))].join(' ')
+}
+
+export function findAmbiguities(cron: string, timezone: string): Ambiguity[] {
+  return [...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
+}
+
+function* ambiguousDays(fields: readonly string[]): Iterable<Ambiguity> {
+  const hasSeconds = fields.length > 5
+  const at = hasSeconds ? 3 : 2
+  const [day, , weekday] = fields.slice(at)
+  if (day === undefined || weekday === undefined) return
+  const write = (newDay: string, newWeekday: string): string =>
+    `"${fields
+      .with(at, newDay)
+      .with(at + 2, newWeekday)
+      .join(' ')}"`
+
+  const numbers: string[] = weekday.match(WEEKDAY_NUMBER) ?? []
+  if (hasSeconds && day === '?' && numbers.length > 0 && !numbers.includes('0')) {
+    const [ours, quartz] = [nameWeekdays(weekday, 0), nameWeekdays(weekday, 1)]
+    yield {
+      reading: `the weekday ${weekday} means ${ours}`,
+      other: `Quartz would read it as ${quartz}`,
+      advice: `Write ${write(day, ours)} to keep these ticks, or ${write(day, quartz)} for Quartz's`,
+    }
+  }
+  const isRestricted = (field: string): boolean => !/^[*?]$|^\+/.test(field)
+  if ([day, weekday].every(isRestricted) && [day, weekday].some((field) => field[0] === '*')) {
+    const either = write(day.replace(/^\*/, '1-31'), weekday.replace(/^\*/, '0-6'))
+    yield {
+      reading: 'a date matches if its day or its weekday does',
+      other: 'A crontab would require both, because one of them starts with *',
+      advice: `Write ${either} to keep these ticks, or ${write(day, `+${weekday}`)} for both`,
+    }
+  }
+  if (/sun-sun/i.test(weekday)) {
+    yield {
+      reading: 'SUN-SUN means every day',
+      other: 'Other schedulers read it as Sunday only',
+      advice: `Write ${write(day, '*')} to keep these ticks, or ${write(day, 'SUN')} for Sundays`,
+    }
+  }
+}
+
+function* ambiguousZone(timezone: string): Iterable<Ambiguity> {
+  if (!/^[a-z]{3}$/i.test(timezone) || PLAIN_ZONES.test(timezone)) return
+  const { timeZone } = new Intl.DateTimeFormat('en', { timeZone: timezone }).resolvedOptions()
+  const isFixed = /^[EMH]ST$/i.test(timezone)
+  yield {
+    reading: `${timezone} means ${isFixed ? 'a fixed offset without daylight saving time' : timeZone}`,
+    other: 'An abbreviation can stand for several zones',
+    advice: 'Name a region instead, such as "Europe/London" or "America/New_York"',
+  }
+}

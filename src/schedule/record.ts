@@ -1,0 +1,54 @@
+import {
+  type History,
+  type JobTiming,
+  readHistory,
+  timingOf,
+  writeHistory,
+} from '../core/jobs/history.ts'
+import type { Lease } from '../core/lease/lease.ts'
+import type { Runtime } from '../core/lease/runtime.ts'
+
+export function isSameTiming(a: JobTiming, b: JobTiming): boolean {
+  return JSON.stringify(a) === JSON.stringify(b)
+}
+
+/** A job's record, with a copy in memory that replaces it if the engine loses data. */
+export class JobRecord {
+  /** The newest history that this process has read or written. */
+  latest: History | undefined
+  /** Whether this process has ever seen its own timing in force. */
+  isRegistered = false
+  readonly #runtime: Runtime
+  readonly #name: string
+  readonly #timing: JobTiming
+
+  constructor(runtime: Runtime, name: string, timing: JobTiming) {
+    this.#runtime = runtime
+    this.#name = name
+    this.#timing = timing
+  }
+
+  /** Updates `latest`. Resolves to what the engine has, and to its time. */
+  async read(): Promise<{ stored: History | undefined; nowMs: number }> {
+    const { history, forgotten, nowMs } = await readHistory(this.#runtime, this.#name)
+    this.#remember(history)
+    if (forgotten !== undefined && this.latest !== undefined) {
+      // The cursor stays, so that no tick runs again.
+      this.#remember({ ...this.latest, revision: forgotten, runs: [], skipped: [] })
+    }
+    return { stored: history, nowMs }
+  }
+
+  /** Resolves to `false` if the engine no longer has the lease. */
+  async write(lease: Lease, history: History, nowMs: number): Promise<boolean> {
+    const stored = await writeHistory(this.#runtime, lease, history, nowMs)
+    this.#remember(stored)
+    return stored !== undefined
+  }
+
+  #remember(history: History | undefined): void {
+    if (history === undefined || history.revision < (this.latest?.revision ?? 0)) return
+    this.latest = history
+    this.isRegistered ||= isSameTiming(timingOf(history), this.#timing)
+  }
+}

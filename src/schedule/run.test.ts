@@ -1,0 +1,144 @@
+import type { Holdfast } from 'holdfast'
+import { type JobContext, schedule } from 'holdfast/schedule'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { JobCluster, records } from '../../test/support/jobs.ts'
+import { watch } from '../../test/support/rig.ts'
+
+let cluster: JobCluster
+let ticks: number[]
+const onError = vi.fn()
+const MINUTE = { everyMs: 60_000, onError }
+const job = ({ tick }: JobContext): unknown => ticks.push(tick.getTime())
+const hang = () => new Promise(() => {})
+const until = (time: number) => cluster.clock.advance(time - cluster.clock.now())
+
+beforeEach(() => {
+  cluster = new JobCluster()
+  ticks = []
+  onError.mockReset()
+})
+
+/** The next write takes effect at once, but its reply takes `ms`. */
+function delayReply(holdfast: Holdfast, ms: number) {
+  return vi.spyOn(records(holdfast), 'write').mockImplementationOnce(async (...args) => {
+    const isStored = await records(cluster.observer).write(...args)
+    return await cluster.work(ms).then(() => isStored)
+  })
+}
+
+describe('a claimed tick', () => {
+  it.each(['stop', 'drain', 'close'])('is left to a later process after %s', async (how) => {
+    const holdfast = cluster.machine({ lockDelayMs: 50_000 })
+    const handle = schedule(holdfast, 'job', MINUTE, job)
+    await until(1000)
+    delayReply(holdfast, 100)
+    await until(60_050)
+    const options = how === 'drain' ? { finishMs: 9000 } : {}
+    const stopped = watch(how === 'stop' ? handle.stop() : holdfast.close(options))
+    await until(60_100)
+    expect([stopped.settled, ticks, await cluster.runs()]).toEqual([true, [], []])
+    await until(70_000)
+    schedule(cluster.machine(), 'job', MINUTE, job)
+    await until(70_001)
+    expect([ticks, await cluster.runs()]).toEqual([[60_000], ['60000/1 succeeded']])
+    expect(onError).not.toHaveBeenCalled()
+  })
+
+  it('keeps its attempt number if it is a retry', async () => {
+    const holdfast = cluster.machine()
+    const options = { ...MINUTE, retries: 1 }
+    schedule(holdfast, 'job', options, () => Promise.reject(new Error('no disk')))
+    await until(60_001)
+    delayReply(holdfast, 1000)
+    await until(62_000)
+    await holdfast.close()
+    schedule(cluster.machine(), 'job', options, job)
+    await until(65_000)
+    expect(await cluster.runs()).toEqual(['60000/1 failed', '60000/2 succeeded'])
+  })
+
+  it('is reported if it cannot be handed back', async () => {
+    const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, refuse: 1 }] })
+    const handle = schedule(holdfast, 'job', MINUTE, job)
+    await until(1000)
+    delayReply(holdfast, 100)
+    await until(60_050)
+    const stopped = watch(handle.stop())
+    await until(80_000)
+    expect([stopped.settled, ticks]).toEqual([true, []])
+    const error = { message: expect.stringContaining('did not start') }
+    expect(onError.mock.calls).toMatchObject([[error, { tick: new Date(60_000) }]])
+  })
+
+  it('is listed as missed if a later tick has run before it could be handed back', async () => {
+    const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, untilMs: 130_000, refuse: 1 }] })
+    schedule(holdfast, 'job', MINUTE, job)
+    await until(1000)
+    delayReply(holdfast, 20_000)
+    await until(61_000)
+    schedule(cluster.machine(), 'job', MINUTE, job)
+    await until(140_000)
+    expect(await cluster.runs()).toEqual(['120000/1 succeeded'])
+    expect((await cluster.report()).skipped).toEqual([
+      { from: 60_000, to: 60_000, reason: 'missed' },
+    ])
+  })
+})
+
+describe('a hung run', () => {
+  it.each([
+    ['overdue', { maxHoldMs: 5000 }],
+    ['refused', {}],
+  ])('is abandoned when its lease ends (%s)', async (reason, options) => {
+    const holdfast = cluster.machine()
+    schedule(holdfast, 'job', { ...MINUTE, ...options }, vi.fn(job).mockImplementationOnce(hang))
+    await until(64_000)
+    if (reason === 'refused') await cluster.observer.forceRelease('job')
+    await until(69_000)
+    expect(onError.mock.calls).toMatchObject([[{ reason }, { tick: new Date(60_000) }]])
+    const recorded = { outcome: 'interrupted', error: expect.stringContaining('"job"') }
+    expect((await cluster.report()).runs).toMatchObject([recorded])
+    await until(121_000)
+    expect(ticks).toEqual([120_000])
+  })
+
+  it('does not delay stop beyond its lease, and cannot change its outcome later', async () => {
+    const late = () => cluster.work(20_000).then(() => Promise.reject(new Error('late')))
+    const handle = schedule(cluster.machine(), 'job', { ...MINUTE, maxHoldMs: 5000 }, late)
+    await until(61_000)
+    const stopped = watch(handle.stop())
+    await until(65_000)
+    expect(stopped.settled).toBe(true)
+    await until(90_000)
+    expect([await cluster.runs(), onError.mock.calls.length]).toEqual([['60000/1 interrupted'], 1])
+  })
+
+  it('is reported and recorded before close resolves', async () => {
+    const holdfast = cluster.machine()
+    schedule(holdfast, 'job', MINUTE, hang)
+    await until(61_000)
+    await holdfast.close()
+    expect(onError.mock.calls).toMatchObject([[{ code: 'HOLDFAST_CLOSED' }, { attempt: 1 }]])
+    expect((await cluster.report()).runs).toMatchObject([
+      { outcome: 'interrupted', durationMs: 1000 },
+    ])
+    expect(await cluster.observer.inspect('job')).toBeNull()
+  })
+
+  it('is abandoned if it releases its own lease', async () => {
+    schedule(cluster.machine(), 'job', MINUTE, ({ lease }) => lease.release().then(hang))
+    await until(121_000)
+    expect(await cluster.runs()).toEqual(['60000/1 interrupted', '120000/1 interrupted'])
+    expect(onError.mock.calls[0]?.[0].message).toContain('released its own lease')
+  })
+})
+
+it('lets a job extend its lease before work that cannot renew', async () => {
+  const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, untilMs: 90_000, refuse: 1 }] })
+  schedule(holdfast, 'job', MINUTE, async ({ lease }) => {
+    await lease.renew({ ttlMs: 50_000 })
+    await cluster.work(30_000)
+  })
+  await until(100_000)
+  expect(await cluster.runs()).toEqual(['60000/1 succeeded'])
+})

@@ -1,0 +1,147 @@
+import { runAndRelease } from '../core/acquire/run.ts'
+import { closedError, quote } from '../core/contract/errors.ts'
+import {
+  endRun,
+  type History,
+  handBack,
+  type JobRun,
+  nextRevision,
+  type RunResult,
+  resultOf,
+} from '../core/jobs/history.ts'
+import type { Lease } from '../core/lease/lease.ts'
+import type { Runtime } from '../core/lease/runtime.ts'
+import type { JobRunContext } from './options.ts'
+import type { JobRecord } from './record.ts'
+
+/**
+ * The life cycle of one attempt at a tick that is due.
+ *
+ * ```text
+ * claimed ──► running ──► finished
+ *    │           └──────► abandoned     the lease ended before the job did
+ *    └──► handed back                   the job was never called, so the tick is due again
+ * ```
+ */
+type RunState =
+  | { readonly phase: 'claimed' | 'handed back' }
+  | { readonly phase: 'running'; readonly since: number; readonly onEnd: () => void }
+  | { readonly phase: 'finished' | 'abandoned'; readonly result: RunResult; readonly ended: JobRun }
+
+interface Claim {
+  readonly lease: Lease
+  /** The record with this run as its first. */
+  readonly history: History
+  /** Receives a failure of the job, after the attempt to record it. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** One run in this process. It writes its last phase before its lease is released. */
+export class Run {
+  readonly lease: Lease
+  /** The entry in the history, as it was claimed. */
+  readonly entry: JobRun
+  /** Whether the engine has confirmed the last phase. If not, a later lease stores it. */
+  isStored = false
+  readonly #runtime: Runtime
+  readonly #record: JobRecord
+  readonly #claim: Claim
+  #state: RunState = { phase: 'claimed' }
+
+  constructor(runtime: Runtime, record: JobRecord, claim: Claim) {
+    this.lease = claim.lease
+    this.entry = claim.history.runs[0] as JobRun
+    this.#runtime = runtime
+    this.#record = record
+    this.#claim = claim
+    this.lease.keepAlive.beforeRelease = () => this.#end()
+  }
+
+  get phase(): RunState['phase'] {
+    return this.#state.phase
+  }
+
+  /** Stores the claim. Resolves to `false` if the lease was lost first. */
+  claim(): Promise<boolean> {
+    return this.#record.write(this.lease, this.#claim.history, this.entry.startedAt)
+  }
+
+  /** Resolves when the job or its lease has ended, and the lease is released. Never rejects. */
+  async execute(job: (context: JobRunContext) => unknown): Promise<void> {
+    const { lease } = this
+    const { signal } = lease
+    const { tick, attempt, fence } = this.entry
+    const call = async (): Promise<void> => {
+      let failure: { error: unknown } | undefined
+      try {
+        await job({ tick: new Date(tick), attempt, signal, fence, lease })
+      } catch (error) {
+        failure = { error }
+      }
+      this.#leaveRunning('finished', resultOf(lease, failure))
+    }
+    const work = (): Promise<void> =>
+      new Promise((onEnd) => {
+        signal.addEventListener('abort', () => onEnd())
+        this.#state = { phase: 'running', since: this.#runtime.clock.now(), onEnd }
+        void call()
+      })
+    // A lost lease is reported as the result of the run.
+    await runAndRelease(this.#runtime, lease, [lease], work).catch(() => undefined)
+  }
+
+  /** Returns the history with the last phase of this run, or the same object if it has that. */
+  applyTo(history: History): History {
+    const state = this.#state
+    const { runs, skipped } = history
+    const { tick, attempt, identity } = this.entry
+    // Only the latest attempt at a tick is corrected, so that no tick succeeds twice.
+    const stored = runs.find((run) => run.tick === tick)
+    if (stored?.identity !== identity || stored.durationMs !== undefined) return history
+    if ('ended' in state) {
+      return { ...history, runs: runs.map((run) => (run === stored ? state.ended : run)) }
+    }
+    if (stored === runs[0]) return handBack(history)
+    // A later tick has run in the meantime.
+    const missed = attempt === 1 ? [{ from: tick, to: tick, reason: 'missed' } as const] : []
+    return {
+      ...history,
+      runs: runs.filter((run) => run !== stored),
+      skipped: [...missed, ...skipped].sort((a, b) => b.from - a.from),
+    }
+  }
+
+  #leaveRunning(phase: 'finished' | 'abandoned', result: RunResult): void {
+    if (this.#state.phase !== 'running') return
+    this.#state.onEnd()
+    const durationMs = this.#runtime.clock.now() - this.#state.since
+    this.#state = { phase, result, ended: endRun(this.entry, result, durationMs) }
+  }
+
+  #whyAbandoned(): unknown {
+    const { name, signal } = this.lease
+    if (signal.aborted) return signal.reason
+    // `close` starts the release before it aborts the signal.
+    if (this.#runtime.closed) return closedError(name)
+    return new Error(`Job ${quote(name)} released its own lease. Return from the job instead.`)
+  }
+
+  /** Called before any release: after the job, by `close`, or because the job cannot start. */
+  async #end(): Promise<void> {
+    const { lease, history, onFailure } = this.#claim
+    if (this.#state.phase === 'claimed') this.#state = { phase: 'handed back' }
+    if (this.#state.phase === 'running') {
+      this.#leaveRunning('abandoned', { outcome: 'interrupted', error: this.#whyAbandoned() })
+    }
+    const state = this.#state
+    const { startedAt } = this.entry
+    if (lease.held) {
+      // The claim may still be in flight. The engine keeps the later of two writes under one lease.
+      const next = this.applyTo({ ...history, revision: nextRevision(history, startedAt) })
+      const nowMs = startedAt + ('ended' in state ? (state.ended.durationMs as number) : 0)
+      this.isStored = await this.#record.write(lease, next, nowMs).catch(() => false)
+    }
+    // After the write, in case the handler exits the process.
+    if ('result' in state && state.result.outcome !== 'succeeded') onFailure(state.result.error)
+  }
+}

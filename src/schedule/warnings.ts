@@ -1,0 +1,90 @@
+import { quote } from '../core/contract/errors.ts'
+import type { Finding } from '../core/contract/finding.ts'
+import { type History, type JobTiming, timingOf } from '../core/jobs/history.ts'
+import { findAmbiguities } from './dialects.ts'
+import { isSameTiming, type JobRecord } from './record.ts'
+import type { Ticks } from './ticks.ts'
+
+function warning(code: string, seen: string, endangers: string, advice: string): Finding {
+  return { code, severity: 'warning', seen, endangers, advice }
+}
+
+function describe(timing: JobTiming): string {
+  return 'cron' in timing ? `${quote(timing.cron)} in ${timing.timezone}` : JSON.stringify(timing)
+}
+
+function nextTicks(ticks: Ticks, time: number, count: number): string[] {
+  const tick = ticks.after(time)
+  if (count === 0 || !Number.isFinite(tick)) return []
+  const date = new Date(tick).toUTCString()
+  return [date, ...nextTicks(ticks, tick, count - 1)]
+}
+
+/** For a timing that probably does not do what its author meant. */
+export function timingWarnings(name: string, ticks: Ticks, nowMs: number): Finding[] {
+  const { timing } = ticks
+  if (!('cron' in timing)) return []
+  const job = `Scheduled job ${quote(name)} has the timing ${describe(timing)}`
+  if (!Number.isFinite(ticks.after(nowMs))) {
+    const seen = `${job}, whose last tick has passed.`
+    const endangers = 'It has no next tick, so it is never reported as overdue.'
+    return [warning('job-timing', seen, endangers, 'Correct the year, or remove the job.')]
+  }
+  return findAmbiguities(timing.cron, timing.timezone).map(({ reading, other, advice }) => {
+    const seen = `${job}, in which ${reading}. Next ticks: ${nextTicks(ticks, nowMs, 3).join('; ')}.`
+    return warning('job-timing', seen, `${other}.`, `${advice}.`)
+  })
+}
+
+/** For a record which shows that another process defines the job differently. */
+export function conflictWarning(
+  name: string,
+  own: JobTiming,
+  { latest, isRegistered }: JobRecord,
+  nowMs: number,
+): Finding | undefined {
+  if (latest === undefined) return undefined
+  const timing = timingOf(latest)
+  if ('oncePerMs' in timing) return oncePerWarning(name, latest, timing.oncePerMs, nowMs)
+  if (!isRegistered || isSameTiming(timing, own)) return undefined
+  return warning(
+    'job-conflict',
+    `Scheduled job ${quote(name)} has the timing ${describe(own)} here, but another process has set ${describe(timing)}.`,
+    'This process follows the other timing until no process has it any more.',
+    'This is normal during a deployment. Otherwise, give all processes the same timing.',
+  )
+}
+
+/** A `oncePer` that marks its runs also checks for those of `schedule`. */
+function oncePerWarning(
+  name: string,
+  { runs: [last] }: History,
+  periodMs: number,
+  nowMs: number,
+): Finding | undefined {
+  if (!last || last.oncePerMs !== undefined || nowMs > last.tick + 2 * periodMs) return undefined
+  return warning(
+    'job-conflict',
+    `Scheduled job ${quote(name)} was last run by oncePer on ${last.host}, with an older Holdfast.`,
+    'While that process is up, it repeats any tick that schedule() finishes first.',
+    'Upgrade Holdfast there before moving the job to schedule(), or stop it before the next tick.',
+  )
+}
+
+export function duplicateWarning(name: string): Finding {
+  return warning(
+    'job-conflict',
+    `schedule() was called twice for the job ${quote(name)}.`,
+    'Each tick runs only one of the two functions.',
+    'Give each job its own name, or stop the first schedule before starting the second.',
+  )
+}
+
+export function failureWarning(name: string, summary: string): Finding {
+  return warning(
+    'job-failed',
+    `Scheduled job ${quote(name)} failed: ${summary.replace(/\.$/, '')}.`,
+    'Further errors of this job are not logged.',
+    'Pass onError to schedule() to handle them.',
+  )
+}
