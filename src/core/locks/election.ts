@@ -65,8 +65,8 @@ export class Election {
   }
 
   /**
-   * Campaigns through outages, and calls `work` once per term. After a lost term, it waits for
-   * `work` to settle and campaigns again.
+   * Campaigns through outages, and calls `work` once per term. After a lost term, it waits up
+   * to `ttlMs` for `work` to settle, and campaigns again.
    *
    * If `work` returns or throws while leading, it resigns and settles likewise. If `signal` aborts,
    * it keeps the lease until `work` settles, then resigns and resolves; so does `close`, for up to

@@ -47,6 +47,22 @@ it('starts the next term only after the work has settled, and reports its error'
   expect(told).toContain('error: cleanup failed')
 })
 
+it('campaigns again, and can be stopped, if the work hangs after its term', async () => {
+  const world = rig()
+  const { holdfast, outcome, stop, terms, told } = candidate(world, () => new Promise(() => {}))
+  await world.clock.advance(0)
+  await holdfast.forceRelease('e')
+  await world.clock.advance(9999)
+  expect(terms).toHaveLength(1)
+  await world.clock.advance(1)
+  expect(terms).toHaveLength(2)
+  expect(told).toContainEqual(expect.stringContaining('"e" was still working 10000 ms after'))
+  stop.abort()
+  await holdfast.close()
+  await world.clock.advance(10_000)
+  expect([outcome, world.clock.timers]).toEqual([{ settled: true }, 0])
+})
+
 it.each(['signal', 'close'])(
   'keeps leading after a %s until the work has settled',
   async (cause) => {

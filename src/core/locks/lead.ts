@@ -1,6 +1,6 @@
 import { runAndRelease } from '../acquire/run.ts'
-import { sleep } from '../contract/clock.ts'
-import { EngineError, LeaseLostError, ReplicaError } from '../contract/errors.ts'
+import { sleep, type Timer } from '../contract/clock.ts'
+import { EngineError, LeaseLostError, quote, ReplicaError } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { withJitter } from '../timing/backoff.ts'
 import { anySignal, onAbort } from '../util/abort.ts'
@@ -41,7 +41,7 @@ export async function lead<T>(
       try {
         return await campaign(stop, (lease) => {
           term = lease
-          return runAndRelease(runtime, lease, [lease], () => serve(lease, stop, work))
+          return runAndRelease(runtime, lease, [lease], () => serve(runtime, lease, stop, work))
         })
       } catch (error) {
         if (stop.aborted && (term === undefined || isInterruption(error, stop))) break
@@ -60,6 +60,7 @@ export async function lead<T>(
 }
 
 async function serve<T>(
+  { clock, events }: Runtime,
   lease: Leadership,
   stop: AbortSignal,
   work: Candidate<T>['work'],
@@ -69,11 +70,34 @@ async function serve<T>(
   const subscriptions = [stop, lease.signal].map((source) =>
     onAbort(source, () => controller.abort(source.reason)),
   )
+  let timer: Timer | undefined
   try {
-    return await work({ signal: controller.signal, fence: lease.fence, lease })
+    return await new Promise<T>((resolve, reject) => {
+      // Work that hangs after its term must not take this candidate out of the election.
+      const { name, ttlMs } = lease.keepAlive.entry
+      const abandon = (): void => {
+        events.emit('error', { name, error: abandonedError(lease, ttlMs) })
+        reject(lease.signal.reason as Error)
+      }
+      const onEnd = (): void => {
+        timer = clock.setTimer(abandon, ttlMs)
+      }
+      subscriptions.push(onAbort(lease.signal, onEnd))
+      const term = { signal: controller.signal, fence: lease.fence, lease }
+      Promise.resolve(work(term)).then(resolve, reject)
+    })
   } finally {
+    timer?.cancel()
     for (const unsubscribe of subscriptions) unsubscribe()
   }
+}
+
+function abandonedError({ name, signal }: Leadership, waitedMs: number): Error {
+  return new Error(
+    `The leader of ${quote(name)} was still working ${waitedMs} ms after its term ended, and ` +
+      'lead() no longer waits for it. Make the work stop when its signal aborts.',
+    { cause: signal.reason },
+  )
 }
 
 /** Whether the error only reports that the term has ended. */
