@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { sleep } from '../contract/clock.ts'
@@ -171,4 +172,80 @@ it('shares one grant between the calls inside one critical section', async () =>
   watch(holdfast.mutex('a').run(() => Promise.all([1, 2].map(() => mutex.getOrCreate(source)))))
   await clock.advance(1000)
   expect(told.filter((event) => event === 'granted: m')).toHaveLength(1)
+})
+
+it('runs callbacks in the context of their caller, which holds the lock', async () => {
+  const { clock, mutex } = setUp()
+  const request = new AsyncLocalStorage<string>()
+  const seen: unknown[] = []
+  const call = (id: string, timeoutMs?: number) => {
+    const get = () => void seen.push(`${id} in ${request.getStore()}`)
+    const create = () => mutex.run(() => request.getStore(), { reentrant: true })
+    return watch(request.run(id, () => mutex.getOrCreate({ get, create }, { timeoutMs })))
+  }
+  const held = await mutex.acquire()
+  const calls = [call('a', 50), call('b')]
+  await clock.advance(100)
+  await held.release()
+  await clock.advance(0)
+  expect(calls).toMatchObject([{ error: TIMEOUT }, { value: 'b' }])
+  expect(new Set(seen)).toEqual(new Set(['a in a', 'b in b']))
+})
+
+it.each(['creating', 'queued'])('never returns a refused value through a %s call', async (role) => {
+  const { clock, mutex, process } = setUp()
+  let issued = 0
+  const token = (lock: typeof mutex, refused?: number) =>
+    watch(
+      lock.getOrCreate({
+        get: () => (issued === 0 || issued === refused ? undefined : issued),
+        create: async () => {
+          await sleep(clock, 100)
+          issued += 1
+          return await sleep(clock, 100).then(() => issued)
+        },
+      }),
+    )
+  const first = token(role === 'creating' ? mutex : process().holdfast.mutex('m'))
+  await clock.advance(50)
+  const queued = token(mutex)
+  await clock.advance(100)
+  const refusing = [token(mutex, 1), token(mutex, 1)]
+  await clock.advance(1000)
+  expect([first, queued, ...refusing].map(({ value }) => value)).toEqual([1, 1, 2, 2])
+})
+
+it('keeps one timeout for a caller that has to wait again', async () => {
+  const { clock, mutex, process, source } = setUp()
+  watch(mutex.getOrCreate(source))
+  await clock.advance(50)
+  watch(process().holdfast.mutex('m').acquire())
+  const refusing = watch(mutex.getOrCreate({ ...source, get: () => null }, { timeoutMs: 200 }))
+  await clock.advance(199)
+  expect(refusing.settled).toBe(false)
+  await clock.advance(1)
+  expect(refusing.error).toMatchObject({ ...TIMEOUT, timeoutMs: 200 })
+})
+
+it('shares a missing value with callers that arrive during its creation', async () => {
+  const { clock, mutex } = setUp()
+  const source = { get: () => null, create: vi.fn(() => sleep(clock, 100).then(() => null)) }
+  const calls = [0, 50].map((ms) => watch(sleep(clock, ms).then(() => mutex.getOrCreate(source))))
+  await clock.advance(100)
+  expect([calls, source.create.mock.calls.length]).toMatchObject([
+    [{ value: null }, { value: null }],
+    1,
+  ])
+})
+
+it('calls onWaiter for a caller that shares the call', async () => {
+  const { clock, mutex } = setUp()
+  const onWaiter = vi.fn()
+  const source = { get: () => null, create: () => sleep(clock, 5000) }
+  watch(mutex.getOrCreate(source, { onWaiter }))
+  await clock.advance(2000)
+  expect(onWaiter).not.toHaveBeenCalled()
+  watch(mutex.getOrCreate(source))
+  await clock.advance(1000)
+  expect(onWaiter).toHaveBeenCalledOnce()
 })

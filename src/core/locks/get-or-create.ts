@@ -49,23 +49,29 @@ export async function getOrCreate<T>(
   const throughOutages = parseThroughOutages(options)
   runtime.assertOpen(name)
 
-  // A call that does not wait has no queue entry to share.
-  const group =
-    timeoutMs === 0 ? new CallGroup(lock, () => undefined) : sharedGroup(lock, throughOutages)
-  // Joining before the read lets a slow read share a value that is created in the meantime.
-  group.join()
-  let failure: Error
-  try {
-    const get = () => abortable(signal, () => source.get())
-    const stored = await get()
-    if (isPresent(stored)) return stored
-    const outcome = await group.wait(source, { ...options, timeoutMs, signal })
-    if ('value' in outcome) return outcome.value as T
-    const late = await get()
-    if (isPresent(late)) return late
-    failure = outcome.failure
-  } finally {
-    group.leave()
+  const get = () => abortable(signal, () => source.get())
+  let deadline: number | undefined
+  let failure: Error | undefined
+  while (failure === undefined) {
+    // A call that does not wait has no queue entry to share.
+    const group =
+      timeoutMs === 0 ? new CallGroup(lock, () => undefined) : sharedGroup(lock, throughOutages)
+    // Joining before the read keeps a slow read from causing a second grant.
+    group.join()
+    try {
+      const stored = await get()
+      if (isPresent(stored)) return stored
+      deadline ??= runtime.clock.now() + timeoutMs
+      const outcome = await group.wait(source, { ...options, timeoutMs, signal }, deadline)
+      // This caller's `get` has to judge the value.
+      if (outcome === undefined) continue
+      if ('value' in outcome) return outcome.value as T
+      const late = await get()
+      if (isPresent(late)) return late
+      failure = outcome.failure
+    } finally {
+      group.leave()
+    }
   }
   // The group has been left, so later calls try the lock again during a slow fallback.
   const { fallback } = source
@@ -89,10 +95,23 @@ function isPresent<T>(value: T | null | undefined): value is T {
   return value !== undefined && value !== null
 }
 
+/** Binds `work`, for one call, to the current async context: `then` captures it. */
+function inCallerContext<A, T>(work: (argument: A) => Promise<T>): (argument: A) => Promise<T> {
+  let begin: (argument: A) => void
+  const result = new Promise<A>((resolve) => {
+    begin = resolve
+  }).then(work)
+  return (argument) => {
+    begin(argument)
+    return result
+  }
+}
+
 type Outcome = { readonly value: unknown } | { readonly failure: Error }
 
 interface Waiter {
-  readonly source: ValueSource<unknown>
+  /** Calls the waiter's `get` and `create` under the lease, in the waiter's async context. */
+  readonly serve: (lease: Lease) => Promise<unknown>
 }
 
 /** Overlapping calls for one lock. They share one queue entry and its outcome. */
@@ -106,6 +125,8 @@ class CallGroup {
   #cancel: AbortController | undefined
   /** The waiter whose callbacks run under the lock. */
   #creator: Waiter | undefined
+  /** The waiters whose `get` had returned when `create` began, so it cannot have refused the value. */
+  #recipients: ReadonlySet<Waiter> | undefined
 
   constructor(lock: Lock, seal: () => void) {
     this.#lock = lock
@@ -121,29 +142,35 @@ class CallGroup {
     if (this.#members === 0 && this.#creator === undefined) this.#seal()
   }
 
+  /** Resolves to `undefined` if the group's value may be one that this caller has just refused. */
   async wait(
     source: ValueSource<unknown>,
     options: AcquireOptions & { timeoutMs: number },
-  ): Promise<Outcome> {
+    deadline: number,
+  ): Promise<Outcome | undefined> {
     const { timeoutMs, signal } = options
-    const waiter = { source }
+    const { clock } = this.#lock.runtime
+    const waiter = { serve: inCallerContext((lease: Lease) => this.#getOrCreate(source, lease)) }
     let timer: Timer | undefined
     const timeout = new Promise<Outcome>((resolve) => {
       if (timeoutMs === 0 || timeoutMs === Number.POSITIVE_INFINITY) return
-      timer = this.#lock.runtime.clock.setTimer(
+      timer = clock.setTimer(
         () => {
           if (this.#creator !== waiter) resolve({ failure: this.#timeoutError(timeoutMs) })
         },
-        timeoutMs,
+        deadline - clock.now(),
         true,
       )
     })
     this.#waiters.add(waiter)
     try {
-      return await abortable(signal, () => {
+      const outcome = await abortable(signal, () => {
         this.#attempt ??= this.#run(options)
         return Promise.race([this.#attempt, timeout])
       })
+      const mayBeRefused = 'value' in outcome && isPresent(outcome.value)
+      const isRecipient = waiter === this.#creator || this.#recipients?.has(waiter)
+      return mayBeRefused && !isRecipient ? undefined : outcome
     } finally {
       timer?.cancel()
       this.#waiters.delete(waiter)
@@ -175,13 +202,27 @@ class CallGroup {
     // The call that queued the entry may have given up, and its callbacks may no longer work.
     const [creator] = this.#waiters
     this.#creator = creator
-    const { source } = creator as Waiter
+    lease.keepAlive.hasFollowers = () => [...this.#waiters].some((waiter) => waiter !== creator)
     try {
-      // A hung callback that has lost the lock must not hold up every later call.
-      const stored = await abortable(lease.signal, () => source.get())
-      return isPresent(stored) ? stored : await abortable(lease.signal, () => source.create(lease))
+      return await (creator as Waiter).serve(lease)
     } finally {
       this.#seal()
+    }
+  }
+
+  async #getOrCreate(source: ValueSource<unknown>, lease: Lease): Promise<unknown> {
+    const { reentry } = this.#lock.runtime
+    const holds = reentry.open([lease])
+    // A hung callback that has lost the lock must not hold up every later call.
+    const call = (callback: () => unknown): Promise<unknown> =>
+      abortable(lease.signal, () => reentry.runWithin(holds, callback))
+    try {
+      const stored = await call(() => source.get())
+      if (isPresent(stored)) return stored
+      this.#recipients = new Set(this.#waiters)
+      return await call(() => source.create(lease))
+    } finally {
+      reentry.close(holds)
     }
   }
 
