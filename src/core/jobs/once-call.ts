@@ -175,6 +175,7 @@ export class OnceCall implements Contender {
     const holds = runtime.reentry.open([lease])
     // Hung work must not block the local calls for longer than it blocks other processes.
     const unsubscribe = onAbort(lease.signal, () => this.#turns?.leave(this))
+    lease.keepAlive.hasFollowers = () => this.#turns?.hasFollowers === true
     this.#isWorking = true
     try {
       this.#result = await runtime.reentry.runWithin(holds, () =>
@@ -185,7 +186,9 @@ export class OnceCall implements Contender {
       unsubscribe()
     }
     this.#isWorking = false
-    this.completion = { text: encodeResult(this.#result, fingerprint), fingerprint, keepMs }
+    const onEmptied = (type: string): void => this.#store.warnEmptied(lease.name, type)
+    const text = encodeResult(this.#result, fingerprint, onEmptied)
+    this.completion = { text, fingerprint, keepMs }
     return this.completion
   }
 

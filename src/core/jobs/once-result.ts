@@ -34,10 +34,14 @@ interface StoredResult {
 }
 
 /** Never throws, because even work with an unusable result must be recorded as completed. */
-export function encodeResult(value: unknown, fingerprint: string | undefined): string {
+export function encodeResult(
+  value: unknown,
+  fingerprint: string | undefined,
+  onEmptied: (type: string) => void,
+): string {
   let json: string | undefined
   try {
-    json = JSON.stringify(value, rejectCollections)
+    json = JSON.stringify(value, (_, part: unknown) => checkPart(part, onEmptied))
   } catch {
     // The exception is dropped, because its message may quote the result.
     const problem =
@@ -71,8 +75,13 @@ export function decodeResult(
   return stored.value
 }
 
-/** JSON would silently turn these into empty objects. */
-function rejectCollections(_key: string, value: unknown): unknown {
-  if (value instanceof Map || value instanceof Set) throw new TypeError('Not JSON.')
-  return value
+/** JSON keeps only enumerable properties. Only collections are refused: a caller needs those. */
+function checkPart(part: unknown, onEmptied: (type: string) => void): unknown {
+  if (typeof part !== 'object' || part === null || Array.isArray(part)) return part
+  if (part instanceof Map || part instanceof Set) throw new TypeError('Not JSON.')
+  // By name, because test runners load code into contexts with their own `Object` and `Error`.
+  const type = (Object.getPrototypeOf(part) as object | null)?.constructor?.name ?? 'Object'
+  const isError = Object.prototype.toString.call(part) === '[object Error]'
+  if (isError || (type !== 'Object' && Object.keys(part).length === 0)) onEmptied(type)
+  return part
 }

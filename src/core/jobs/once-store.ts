@@ -1,5 +1,5 @@
 import { sleep } from '../contract/clock.ts'
-import { EngineError } from '../contract/errors.ts'
+import { EngineError, quote } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { readRecord, recordsOf } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -12,6 +12,8 @@ export interface Completion {
   readonly text: string
   readonly fingerprint: string | undefined
   readonly keepMs: number
+  /** Set when the engine has confirmed it as the key's result. */
+  isStored?: true
 }
 
 /** Reads and writes results, and holds what the `once` calls of one Holdfast share. */
@@ -21,6 +23,7 @@ export class ResultStore {
   readonly unsaved: Map<string, Completion> = new Map()
   readonly #reads = new Map<string, Promise<string | null>>()
   readonly #turns = new Map<string, Turns>()
+  readonly #emptiedTypes = new Set<string>()
 
   constructor(runtime: Runtime) {
     this.runtime = runtime
@@ -30,6 +33,20 @@ export class ResultStore {
     const turns = this.#turns.get(group) ?? new Turns(() => this.#turns.delete(group))
     this.#turns.set(group, turns)
     return turns
+  }
+
+  /** Warns once per type, because keys are unlimited. */
+  warnEmptied(key: string, type: string): void {
+    if (this.#emptiedTypes.has(type)) return
+    this.#emptiedTypes.add(type)
+    this.runtime.warn({
+      code: 'result-emptied',
+      severity: 'warning',
+      seen: `The result of once(${quote(key)}) contains an object of the class ${type}.`,
+      endangers:
+        'JSON drops its content, so no caller gets it, not even the one that ran the work.',
+      advice: 'Return the data that callers need as plain objects, or return nothing.',
+    })
   }
 
   async read(key: string): Promise<string | null> {
@@ -52,6 +69,7 @@ export class ResultStore {
     try {
       if (!(await this.#write(lease, text, keepMs))) return null
       this.unsaved.delete(lease.name)
+      completion.isStored = true
       return text
     } catch (error) {
       if (!(error instanceof EngineError) || error.transient) throw error

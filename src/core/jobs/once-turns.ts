@@ -24,6 +24,10 @@ export class Turns {
     return first
   }
 
+  get hasFollowers(): boolean {
+    return this.#calls.size > 1
+  }
+
   join(call: Contender): Promise<TurnOutcome> {
     return new Promise((resolve) => {
       this.#calls.set(call, resolve)

@@ -105,6 +105,23 @@ describe('the result of once', () => {
     expect(await b.once('k', () => 'again')).toStrictEqual(expected)
   })
 
+  it.each([
+    ['Response', new Response('body')],
+    ['ReadableStream', { body: new Blob(['body']).stream() }],
+    ['ArrayBuffer', [new ArrayBuffer(1)]],
+    ['Promise', { id: Promise.resolve(1) }],
+    ['TypeError', { error: Object.assign(new TypeError('declined'), { code: 1 }) }],
+  ])('causes one warning if JSON empties a %s', async (type, value) => {
+    const { a } = setUp()
+    const warn = vi.spyOn(a.runtime, 'warn').mockImplementation(() => {})
+    await a.once('plain', () => [{}, [], Object.create(null), new Date(0), new URL('a:b')])
+    for (const key of ['k', 'l']) {
+      expect(await a.once(key, () => value)).toEqual(JSON.parse(JSON.stringify(value)))
+    }
+    const seen = expect.stringMatching(new RegExp(`once\\("k"\\).* ${type}\\.$`))
+    expect(warn.mock.calls).toMatchObject([[{ code: 'result-emptied', seen }]])
+  })
+
   it('has the type that JSON gives it', async () => {
     const result = await setUp().a.once('k', async () => ({ at: [new Date(0)], id: 1 }))
     expectTypeOf(result).toEqualTypeOf<{ at: string[]; id: number }>()
@@ -196,6 +213,17 @@ describe('a waiting once', () => {
     expect(patient.value).toBe(1)
   })
 
+  it('is reported to onWaiter in its own process', async () => {
+    const { clock, a, slow } = setUp()
+    const onWaiter = vi.fn()
+    watch(a.once('k', slow(1, 5000), { onWaiter }))
+    await clock.advance(2000)
+    expect(onWaiter).not.toHaveBeenCalled()
+    watch(a.once('k', hang))
+    await clock.advance(1000)
+    expect(onWaiter).toHaveBeenCalledOnce()
+  })
+
   it('takes over from work that outlasts its lease, whose result is not stored', async () => {
     const { clock, a, slow } = setUp()
     const first = watch(a.once('k', slow('partial'), { maxHoldMs: 100 }))
@@ -261,21 +289,25 @@ describe('storing the result of once', () => {
     expect(await b.once('k', () => 2)).toBe(1)
   })
 
-  it.each([false, true])('reports a lease lost unnoticed (taken over: %s)', async (isTaken) => {
-    const { clock, a, b, slow } = setUp()
-    const call = watch(a.once('k', slow('a')))
-    await clock.advance(10)
-    await b.forceRelease('k')
-    if (isTaken) await b.once('k', () => 'b')
-    await clock.advance(1000)
-    expect(call.error).toMatchObject({ reason: 'refused', completed: true, result: 'a' })
-    for (const each of [b, a]) expect(await each.once('k', hang)).toBe(isTaken ? 'b' : 'a')
-  })
+  it.each([false, true])(
+    'reports a lease lost unnoticed only if taken over (%s)',
+    async (isTaken) => {
+      const { clock, a, b, slow } = setUp()
+      const call = watch(a.once('k', slow('a')))
+      await clock.advance(10)
+      await b.forceRelease('k')
+      if (isTaken) await b.once('k', () => 'b')
+      await clock.advance(1000)
+      const lost = { error: { reason: 'refused', completed: true, result: 'a' } }
+      expect(call).toMatchObject(isTaken ? lost : { value: 'a' })
+      for (const each of [b, a]) expect(await each.once('k', hang)).toBe(isTaken ? 'b' : 'a')
+    },
+  )
 
   it('goes ahead of waiters that would run the work again', async () => {
     const { clock, a, b, slow } = setUp()
     const work = slow(1)
-    watch(a.once('k', work))
+    const worker = watch(a.once('k', work))
     await clock.advance(10)
     await b.forceRelease('k')
     // Blocks every grant, as the recovery pause after a crash does.
@@ -284,7 +316,7 @@ describe('storing the result of once', () => {
     await clock.advance(2000)
     await pause.release()
     await clock.advance(2000)
-    expect(waiters).toMatchObject([{ value: 1 }, { value: 1 }])
+    expect([worker, ...waiters]).toMatchObject([{ value: 1 }, { value: 1 }, { value: 1 }])
     expect(work).toHaveBeenCalledOnce()
   })
 
@@ -294,7 +326,22 @@ describe('storing the result of once', () => {
     await expect(a.once('k', () => 1)).rejects.toMatchObject({ recorded: true, result: 1 })
     await expect(b.once('k', hang)).rejects.toThrow(/the disk is full/)
     write.mockRejectedValueOnce(failure(false)).mockResolvedValueOnce(false)
-    await expect(a.once('lost', () => 1)).rejects.toMatchObject({ reason: 'refused' })
+    expect(await a.once('lost', () => 1)).toBe(1)
+  })
+
+  it.each([
+    [{ timeoutMs: 500 }, 1500],
+    [{}, 66_000],
+  ])('reports the lost lease if the lock stays unavailable (%j)', async (options, atMs) => {
+    const { clock, a, b, slow } = setUp()
+    const call = watch(a.once('k', slow(1), options))
+    await clock.advance(10)
+    await b.forceRelease('k')
+    await b.mutex('k').acquire()
+    await clock.advance(atMs - 11)
+    expect(call.settled).toBe(false)
+    await clock.advance(1)
+    expect(call.error).toMatchObject({ reason: 'refused', completed: true, result: 1 })
   })
 
   it('does not run the work again in this process while every write fails', async () => {

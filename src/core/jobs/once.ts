@@ -1,4 +1,5 @@
 import { sleep } from '../contract/clock.ts'
+import { LeaseLostError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -12,8 +13,10 @@ import {
 } from '../options/options.ts'
 import { checkFunction, checkName, checkString, parseDuration } from '../options/validation.ts'
 import { backoffMs } from '../timing/backoff.ts'
+import { waitAtMost } from '../timing/timeout.ts'
+import { abortable } from '../util/abort.ts'
 import { OnceCall, type OnceRequest } from './once-call.ts'
-import { type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
+import { decodeResult, type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
 import { type Completion, ResultStore } from './once-store.ts'
 
 /** Options of `holdfast.once`. `timeoutMs` and `signal` limit the wait, not the caller's own work. */
@@ -32,6 +35,9 @@ const DEFAULT_KEEP_MS = 86_400_000
 /** Backoff limits for storing a result in the background: well within a default recovery pause. */
 const MIN_SAVE_DELAY_MS = 250
 const MAX_SAVE_DELAY_MS = 2000
+
+/** Longer than a server-wide recovery pause. */
+const MAX_SAVE_WAIT_MS = 65_000
 
 const { minHoldMs: _, ...WAIT_OPTION_NAMES } = ACQUIRE_OPTION_NAMES
 const OPTION_NAMES = optionNames<OnceOptions>('once', {
@@ -61,8 +67,17 @@ export async function once<T>(
     return (await call.run()) as JsonResult<T>
   } catch (error) {
     const { completion } = call
-    if (completion) runtime.reentry.runOutside(() => void saveLater(store, request, completion))
-    throw error
+    if (completion === undefined) throw error
+    const firstAttempt = new Promise<void>((resolve) => {
+      runtime.reentry.runOutside(() => void saveLater(store, request, completion, resolve))
+    })
+    if (!(error instanceof LeaseLostError)) throw error
+    // If the result is stored under a new lease, this caller gets it like all the others.
+    const { signal, timeoutMs, fingerprint } = request
+    const attempt = abortable(signal, () => firstAttempt)
+    await waitAtMost(runtime.clock, attempt, Math.min(timeoutMs, MAX_SAVE_WAIT_MS))
+    if (!completion.isStored) throw error
+    return decodeResult(key, completion.text, fingerprint, error.result) as JsonResult<T>
   }
 }
 
@@ -88,6 +103,7 @@ async function saveLater(
   store: ResultStore,
   original: OnceRequest,
   completion: Completion,
+  onAttempt: () => void,
 ): Promise<void> {
   const { clock, closing } = store.runtime
   const { key, keepMs } = original
@@ -105,11 +121,13 @@ async function saveLater(
   for (let attempt = 0; store.unsaved.get(key) === completion; attempt++) {
     if (closing.aborted || clock.now() >= expiresAt) {
       store.unsaved.delete(key)
-      return
+      break
     }
-    // The caller has already received the failure.
+    // The caller receives the original failure.
     await new OnceCall(store, request).run().catch(ignore)
+    onAttempt()
     const delayMs = backoffMs(attempt, MIN_SAVE_DELAY_MS, MAX_SAVE_DELAY_MS)
     await sleep(clock, Math.min(delayMs, expiresAt - clock.now()), closing, false).catch(ignore)
   }
+  onAttempt()
 }
