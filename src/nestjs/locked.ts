@@ -6,6 +6,9 @@ import { HOLDFAST } from './module.ts'
 /** The property in which NestJS injects the Holdfast. */
 const INJECTED = Symbol('holdfast')
 
+/** The key under which `@nestjs/schedule` marks a method with `@Cron`. */
+const CRON_METADATA = 'SCHEDULE_CRON_OPTIONS'
+
 /** The part of `reflect-metadata`, which NestJS loads, that copying needs. */
 interface Metadata {
   getOwnMetadataKeys(target: object): unknown[]
@@ -48,6 +51,7 @@ export function Locked<A extends unknown[] = []>(
             'Call it on an instance that NestJS created, after its constructor has returned.',
         )
       }
+      warnIfCron(holdfast, target, key, options)
       const mutex = holdfast.mutex(typeof name === 'function' ? name(...args) : name)
       return await mutex.run(() => (method as (...args: A) => unknown).apply(this, args), options)
     }
@@ -58,4 +62,24 @@ export function Locked<A extends unknown[] = []>(
     }
     descriptor.value = Object.defineProperties(locked, Object.getOwnPropertyDescriptors(method))
   }
+}
+
+/** Checked on a call, because `@Cron` may be applied after `@Locked`. */
+function warnIfCron(
+  { runtime }: Holdfast,
+  target: object,
+  key: string | symbol,
+  options: RunOptions | undefined,
+): void {
+  // With these options, the first replica keeps the others from running the tick.
+  if (options?.timeoutMs === 0 && options.minHoldMs) return
+  const method = Reflect.get(target, key) as object
+  if ((Reflect as unknown as Metadata).getOwnMetadata(CRON_METADATA, method) === undefined) return
+  runtime.warn({
+    code: 'cron-locked',
+    severity: 'warning',
+    seen: `${target.constructor.name}.${String(key)} has both @Cron and @Locked.`,
+    endangers: 'Every replica runs each tick, one after the other.',
+    advice: 'To run each tick once, replace both with schedule() from "holdfast/schedule".',
+  })
 }

@@ -8,11 +8,14 @@ import {
   type Engine,
   type Holdfast,
 } from '../index.ts'
+import { RunningWork, shutdownModules } from './shutdown.ts'
 
 /** The injection token: `@Inject(HOLDFAST) private readonly holdfast: Holdfast`. */
 export const HOLDFAST: unique symbol = Symbol.for('holdfast.nestjs')
 
 const CONNECTION = Symbol('holdfast connection')
+
+const RUNNING_WORK = Symbol('holdfast running work')
 
 const DEFAULT_FINISH_MS = 10_000
 
@@ -22,7 +25,7 @@ export type HoldfastModuleOptions = ConnectOptions & {
   readonly url?: string | undefined
   /** An engine to use instead of `url`, such as `postgres(pool)`. */
   readonly engine?: Engine | undefined
-  /** How long shutdown waits for running work, 0 to 2147483647. Default: 10000. */
+  /** How long each step of a shutdown waits for running work, 0 to 2147483647. Default: 10000. */
   readonly finishMs?: number | undefined
 }
 
@@ -47,7 +50,7 @@ export class HoldfastModule {
     return {
       module: HoldfastModule,
       global: true,
-      imports,
+      imports: [...imports, ...shutdownModules(RUNNING_WORK)],
       providers: [
         {
           provide: CONNECTION,
@@ -59,14 +62,21 @@ export class HoldfastModule {
           inject: [CONNECTION],
           useFactory: ({ holdfast }: Connection) => holdfast,
         },
+        {
+          provide: RUNNING_WORK,
+          inject: [CONNECTION],
+          useFactory: ({ holdfast, finishMs }: Connection) =>
+            new RunningWork(holdfast.runtime, finishMs),
+        },
       ],
-      exports: [HOLDFAST],
+      exports: [HOLDFAST, RUNNING_WORK],
     }
   }
 }
 
 interface Connection {
   readonly holdfast: Holdfast
+  readonly finishMs: number
   /** NestJS calls this hook last, so requests and earlier hooks can still use locks. */
   onApplicationShutdown(): Promise<void>
 }
@@ -82,5 +92,5 @@ async function open(options: HoldfastModuleOptions): Promise<Connection> {
     engine === undefined
       ? await ('url' in options ? connect(url as string, rest) : connect(rest))
       : createHoldfast({ ...rest, engine })
-  return { holdfast, onApplicationShutdown: () => holdfast.close(closing) }
+  return { holdfast, ...closing, onApplicationShutdown: () => holdfast.close(closing) }
 }

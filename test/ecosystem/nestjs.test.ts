@@ -1,10 +1,13 @@
 // @module-tag ecosystem
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type DynamicModule, Get, SetMetadata, UseGuards } from '@nestjs/common'
 import { NestFactory, Reflector } from '@nestjs/core'
 import type { Holdfast } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { HOLDFAST, HoldfastModule, Locked } from 'holdfast/nestjs'
-import { expect, it } from 'vitest'
+import { schedule } from 'holdfast/schedule'
+import { expect, it, vi } from 'vitest'
+import { until } from '../support/until.ts'
 
 class Jobs {
   async run(_id: number, work: () => unknown): Promise<unknown> {
@@ -74,4 +77,90 @@ it('fails instead of running without the intended lock', async () => {
     'both',
   )
   expect(() => Locked('a')(Jobs.prototype, 'field', undefined as never)).toThrow('instance method')
+})
+
+const HOOKS = ['onModuleDestroy', 'beforeApplicationShutdown', 'onApplicationShutdown']
+const PLACES = ['root', 'before', 'after', 'global before', 'global after']
+
+it.each(HOOKS.flatMap((hook) => PLACES.map((place) => [hook, place])))(
+  'finishes running work before a database closes in %s (imported: %s)',
+  async (hook, place) => {
+    const events: string[] = []
+    const providers = [{ provide: 'db', useValue: { [hook]: () => void events.push('closed') } }]
+    const database = { module: class Database {}, global: place.startsWith('global'), providers }
+    const imports = [HoldfastModule.forRoot({ engine: memory() })]
+    if (place !== 'root') imports.splice(place.endsWith('before') ? 0 : 1, 0, database)
+    const root = { module: class App {}, imports, providers: place === 'root' ? providers : [] }
+    const app = await NestFactory.createApplicationContext(root, { logger: false })
+    const holdfast = app.get<Holdfast>(HOLDFAST)
+    const shutdown = new AbortController()
+    const work = async (name: string) => {
+      events.push('started')
+      await until(() => shutdown.signal.aborted, { what: 'the shutdown' })
+      await sleep(30)
+      events.push(name)
+    }
+    schedule(holdfast, 'job', { everyMs: 5, catchUp: true }, () => work('job'))
+    const running = holdfast.mutex('m').run(() => work('run'))
+    const leading = holdfast
+      .election('e')
+      .lead(({ signal }) =>
+        work('lead').then(() => until(() => signal.aborted, { what: 'the end of the term' })),
+      )
+    await until(() => events.length === 3, { what: 'the work to start' })
+    shutdown.abort()
+    await Promise.all([app.close(), running, leading])
+    expect([events.slice(3, 6).sort(), events.slice(6)]).toEqual([
+      ['job', 'lead', 'run'],
+      ['closed'],
+    ])
+  },
+)
+
+it('does not wait for a lease that a hook releases, and lets hooks use locks', async () => {
+  const service = {
+    async onModuleDestroy() {
+      await lease.release()
+      await holdfast.mutex('m').run(cleanUp)
+    },
+  }
+  const cleanUp = vi.fn()
+  const imports = [HoldfastModule.forRoot({ engine: memory(), finishMs: 2_000_000 })]
+  const root = { module: class App {}, imports, providers: [{ provide: 's', useValue: service }] }
+  const app = await NestFactory.createApplicationContext(root, { logger: false })
+  const holdfast = app.get<Holdfast>(HOLDFAST)
+  const lease = await holdfast.mutex('m').acquire()
+  await app.close()
+  expect(cleanUp).toHaveBeenCalledOnce()
+})
+
+it('stops waiting for hung work', async () => {
+  const app = await start(HoldfastModule.forRoot({ engine: memory(), finishMs: 20 }))
+  const signal = await new Promise<AbortSignal>((resolve) => {
+    const hang = (lease: { signal: AbortSignal }) => new Promise(() => resolve(lease.signal))
+    void app.get<Holdfast>(HOLDFAST).mutex('m').run(hang)
+  })
+  await app.close()
+  expect(signal.reason).toMatchObject({ code: 'HOLDFAST_CLOSED' })
+})
+
+it.each([
+  [undefined, 1],
+  [{ timeoutMs: 0, minHoldMs: 1000 }, 0],
+])('warns if @Cron would run a tick on every replica (%j)', async (options, warnings) => {
+  class Mailer {
+    async send(): Promise<void> {}
+  }
+  const method = { value: Reflect.get(Mailer.prototype, 'send') }
+  Locked('digest', options)(Mailer.prototype, 'send', method)
+  // What @Cron of @nestjs/schedule stores.
+  SetMetadata('SCHEDULE_CRON_OPTIONS', { cronTime: '* * * * *' })(Mailer.prototype, 'send', method)
+  Object.defineProperty(Mailer.prototype, 'send', method)
+  const imports = [HoldfastModule.forRoot({ engine: memory() })]
+  const root = { module: class App {}, imports, providers: [Mailer] }
+  const app = await NestFactory.createApplicationContext(root, { logger: false })
+  const warn = vi.spyOn(app.get<Holdfast>(HOLDFAST).runtime, 'warn')
+  await app.get(Mailer).send()
+  await app.close()
+  expect(warn.mock.calls.filter(([{ code }]) => code === 'cron-locked')).toHaveLength(warnings)
 })

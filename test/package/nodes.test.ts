@@ -80,7 +80,7 @@ let server: RunningServer
 
 beforeAll(async () => {
   installAlone(pack(folder).tarball, alone)
-  for (const peer of Object.values(peers)) link(peer)
+  for (const peer of [...Object.values(peers), '@nestjs/core']) link(peer)
   writeFileSync(join(alone, 'open-doors.cjs'), openDoors)
   writeFileSync(join(alone, 'use-locks.cjs'), useLocks)
   server = await startServer()

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect } from 'vitest'
-import { cleanEnvironment, doors, root, run } from './packed.ts'
+import { cleanEnvironment, doors, peers, root, run } from './packed.ts'
 
 /** Every TypeScript block of the READMEs and the first guide is a module of its own. */
 function readmeExamples(): string[] {
@@ -27,7 +27,7 @@ export function writeConsumer(folder: string, alone: string): void {
   cpSync(join(alone, 'node_modules/holdfast'), join(consumer, 'node_modules/holdfast'), {
     recursive: true,
   })
-  for (const name of ['ioredis', 'redis', '@types/node', '@opentelemetry/api', '@nestjs/common'])
+  for (const name of ['ioredis', 'redis', '@types/node', '@nestjs/core', ...Object.values(peers)])
     link(folder, join(root, 'node_modules', name), name)
   readmeExamples().forEach((code, index) => {
     writeFileSync(join(consumer, `example-${index + 1}.ts`), `${code}export {}\n`)

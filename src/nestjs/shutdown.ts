@@ -1,0 +1,68 @@
+import type { DynamicModule, InjectionToken } from '@nestjs/common'
+import { ModulesContainer } from '@nestjs/core'
+import { sleep } from '../core/contract/clock.ts'
+import { KeepAlive } from '../core/lease/keep-alive.ts'
+import type { Runtime } from '../core/lease/runtime.ts'
+import { waitAtMost } from '../core/timing/timeout.ts'
+
+const POLL_MS = 10
+
+/**
+ * Stops schedules and leaders, and waits for the callbacks that hold locks. Unlike `close`, it
+ * rejects no call, because requests and the hooks of other modules may still need locks.
+ */
+export class RunningWork {
+  readonly #runtime: Runtime
+  readonly #finishMs: number
+  /** A callback that hangs delays only the first wait. */
+  readonly #awaited = new WeakSet<KeepAlive>()
+
+  constructor(runtime: Runtime, finishMs: number) {
+    this.#runtime = runtime
+    this.#finishMs = finishMs
+  }
+
+  async finish(): Promise<void> {
+    const { background, clock, closeTimeoutMs, scheduler } = this.#runtime
+    this.#runtime.startStopping()
+    const deadline = clock.now() + this.#finishMs
+    const seen = new Set<KeepAlive>()
+    for (;;) {
+      const running = scheduler.participants.filter(
+        (each): each is KeepAlive =>
+          each instanceof KeepAlive && each.hasCallback && !this.#awaited.has(each),
+      )
+      for (const lease of running) seen.add(lease)
+      if (running.length === 0 || clock.now() >= deadline) break
+      await sleep(clock, POLL_MS)
+    }
+    for (const lease of seen) this.#awaited.add(lease)
+    // The engine may use a pool that another module is about to close.
+    const releases = [...seen].flatMap(({ releasing }) => releasing ?? [])
+    await waitAtMost(clock, Promise.allSettled([...releases, background.settle()]), closeTimeoutMs)
+  }
+}
+
+/**
+ * Modules that call `RunningWork.finish` before any other module's hook. NestJS has no option for
+ * that: it orders hooks by a module's `distance`, descending up to version 10 and ascending since
+ * 11. One module therefore goes to each end.
+ */
+export function shutdownModules(work: InjectionToken): DynamicModule[] {
+  const ends = [
+    [class HoldfastNearModule {}, Number.NEGATIVE_INFINITY],
+    [class HoldfastFarModule {}, Number.POSITIVE_INFINITY],
+  ] as const
+  return ends.map(([module, distance]) => {
+    const useFactory = (running: RunningWork, modules?: ModulesContainer): object => {
+      for (const each of modules?.values() ?? []) {
+        if (each.metatype === module) each.distance = distance
+      }
+      const finish = (): Promise<void> => running.finish()
+      return { onModuleDestroy: finish, onApplicationShutdown: finish }
+    }
+    // An application with a second copy of @nestjs/core cannot inject this one's class.
+    const inject = [work, { token: ModulesContainer, optional: true }]
+    return { module, providers: [{ provide: 'hooks', inject, useFactory }] }
+  })
+}
