@@ -106,7 +106,7 @@ describe('a changed timing', () => {
     expect([ticks, (await cluster.report()).skipped]).toEqual([ran, skipped])
   })
 
-  it('records the day that a new zone leaves out', async () => {
+  it('records the day that a new zone leaves out, unless it is rolled back in time', async () => {
     const old = start({ cron: '0 9 * * *' })
     await until(5 * 3600)
     await old.stop()
@@ -114,6 +114,9 @@ describe('a changed timing', () => {
     await until(5 * 3600 + 1)
     const skipped = [{ from: 9 * 3_600_000, to: 9 * 3_600_000, reason: 'changed' }]
     expect(await cluster.report()).toMatchObject({ nextTick: 86_400_000, skipped })
+    start({ cron: '0 9 * * *' })
+    await until(9 * 3600)
+    expect([ticks, (await cluster.report()).skipped]).toEqual([[9 * 3600], []])
   })
 
   it('yields to a process that does not know about disputes, until that one is gone', async () => {

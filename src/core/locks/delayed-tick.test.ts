@@ -92,6 +92,16 @@ describe('oncePer during a recovery pause', () => {
     expect(calls).toMatchObject([{ error: { lock: 'other' } }, { value: { ran: false } }])
   })
 
+  it('runs the tick of a later pause although the job of an earlier one hangs', async () => {
+    const { clock, server, mutex, job } = setup(1000)
+    watch(oncePer(mutex, 1000, () => new Promise(() => {}), { maxHoldMs: 100 }))
+    await clock.advance(5000)
+    server.pause(1000)
+    const later = watch(oncePer(mutex, 1000, job))
+    await clock.advance(2000)
+    expect(later.value).toMatchObject({ ran: true })
+  })
+
   it.each([{}, { finishMs: 5000 }])('rejects on close(%j)', async (options) => {
     const { clock, holdfast, mutex, job } = setup(10_000)
     const calls = [1, 2].map(() => watch(oncePer(mutex, 60_000, job)))
