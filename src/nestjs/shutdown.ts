@@ -14,32 +14,37 @@ const POLL_MS = 10
 export class RunningWork {
   readonly #runtime: Runtime
   readonly #finishMs: number
-  /** A callback that hangs delays only the first wait. */
-  readonly #awaited = new WeakSet<KeepAlive>()
+  /** Callbacks that have outlasted a whole wait. They do not delay the next one. */
+  readonly #hung = new WeakSet<KeepAlive>()
 
   constructor(runtime: Runtime, finishMs: number) {
     this.#runtime = runtime
     this.#finishMs = finishMs
   }
 
-  async finish(): Promise<void> {
-    const { background, clock, closeTimeoutMs, scheduler } = this.#runtime
+  /** Pass `includeNew` only once the server has closed, or requests would prolong the wait. */
+  async finish(includeNew: boolean): Promise<void> {
+    const { background, clock, closeTimeoutMs } = this.#runtime
     this.#runtime.startStopping()
     const deadline = clock.now() + this.#finishMs
-    const seen = new Set<KeepAlive>()
-    for (;;) {
-      const running = scheduler.participants.filter(
-        (each): each is KeepAlive =>
-          each instanceof KeepAlive && each.hasCallback && !this.#awaited.has(each),
-      )
-      for (const lease of running) seen.add(lease)
-      if (running.length === 0 || clock.now() >= deadline) break
+    const first = this.#running()
+    const seen = new Set(first)
+    for (let running = first; running.length > 0 && clock.now() < deadline; ) {
       await sleep(clock, POLL_MS)
+      running = this.#running().filter((lease) => includeNew || seen.has(lease))
+      for (const lease of running) seen.add(lease)
     }
-    for (const lease of seen) this.#awaited.add(lease)
+    for (const lease of first) this.#hung.add(lease)
     // The engine may use a pool that another module is about to close.
     const releases = [...seen].flatMap(({ releasing }) => releasing ?? [])
     await waitAtMost(clock, Promise.allSettled([...releases, background.settle()]), closeTimeoutMs)
+  }
+
+  #running(): KeepAlive[] {
+    return this.#runtime.scheduler.participants.filter(
+      (each): each is KeepAlive =>
+        each instanceof KeepAlive && each.hasCallback && !this.#hung.has(each),
+    )
   }
 }
 
@@ -58,8 +63,10 @@ export function shutdownModules(work: InjectionToken): DynamicModule[] {
       for (const each of modules?.values() ?? []) {
         if (each.metatype === module) each.distance = distance
       }
-      const finish = (): Promise<void> => running.finish()
-      return { onModuleDestroy: finish, onApplicationShutdown: finish }
+      return {
+        onModuleDestroy: () => running.finish(false),
+        onApplicationShutdown: () => running.finish(true),
+      }
     }
     // An application with a second copy of @nestjs/core cannot inject this one's class.
     const inject = [work, { token: ModulesContainer, optional: true }]

@@ -164,3 +164,29 @@ it.each([
   await app.close()
   expect(warn.mock.calls.filter(([{ code }]) => code === 'cron-locked')).toHaveLength(warnings)
 })
+
+it('is not delayed by requests that keep arriving, and finishes them before the last hooks', async () => {
+  const pending = new Set<Promise<unknown>>()
+  let unfinished: number | undefined
+  const service = {
+    beforeApplicationShutdown: () => clearInterval(requests),
+    onApplicationShutdown() {
+      unfinished = pending.size
+    },
+  }
+  const imports = [HoldfastModule.forRoot({ engine: memory(), finishMs: 2_000_000 })]
+  const root = { module: class App {}, imports, providers: [{ provide: 's', useValue: service }] }
+  const app = await NestFactory.createApplicationContext(root, { logger: false })
+  const holdfast = app.get<Holdfast>(HOLDFAST)
+  let started = 0
+  const requests = setInterval(() => {
+    void holdfast.mutex(`request:${started++}`).run(() => {
+      const work = sleep(100).then(() => pending.delete(work))
+      pending.add(work)
+      return work
+    })
+  }, 10)
+  await until(() => started > 2, { what: 'three requests' })
+  await app.close()
+  expect(unfinished).toBe(0)
+})
