@@ -27,3 +27,11 @@ export function skipUntil(
   const skipped = [{ from: history.nextTick as number, to, reason }, ...history.skipped]
   return { ...moveCursor(history, ticks, to), skipped }
 }
+
+/** Withdraws the skips after `time`, which a change of the timing had recorded in advance. */
+export function unskipAfter(history: History, time: number): History {
+  const skipped = history.skipped
+    .filter((range) => range.from <= time)
+    .map((range) => ({ ...range, to: Math.min(range.to, time) }))
+  return { ...history, skipped }
+}

@@ -63,10 +63,49 @@ describe('a changed timing', () => {
     await until(30)
     await canary.stop()
     await until(320)
-    expect(ticks).toEqual([10, 40, 100, 160, 250, 310])
-    expect((await cluster.report()).skipped).toEqual([
-      { from: 220_000, to: 220_000, reason: 'changed' },
-    ])
+    expect(ticks).toEqual([10, 40, 100, 160, 190, 250, 310])
+  })
+
+  it.each([
+    ['is removed', '0 3 * * *', 2.5, [2]],
+    ['is rolled back', '0 3 * * *', 2.5, [2]],
+    ['is removed', '0 3 * * *', 26.5, [3, 26]],
+    ['is removed', '30 1 * * *', 10, [1.5]],
+  ])('runs a daily job once a day if a canary %s (%s, at %d h)', async (how, cron, hour, ran) => {
+    const daily = { cron: '0 2 * * *' }
+    start(daily)
+    await until(3600)
+    const canary = start({ cron })
+    await until(hour * 3600).then(canary.stop)
+    if (how === 'is rolled back') start(daily)
+    await until((hour + 2) * 3600)
+    expect(ticks.map((tick) => tick / 3600)).toEqual(ran)
+    expect((await cluster.report()).schedule).toMatchObject(daily)
+  })
+
+  it('withdraws a skip if an earlier release has restored its timing and run the tick', async () => {
+    const run = { tick: 70_000, attempt: 1, startedAt: 70_000, durationMs: 1, outcome: 'succeeded' }
+    const skipped = [{ from: 70_000, to: 70_000, reason: 'changed' }]
+    const schedule = { ...OLD, timezone: 'UTC' }
+    const record = { revision: 1, schedule, cursor: 70_000, nextTick: 130_000, skipped }
+    await until(71)
+    await cluster.overwrite('job', JSON.stringify({ ...record, runs: [run] }))
+    start(OLD)
+    await until(72)
+    expect((await cluster.report()).skipped).toEqual([])
+  })
+
+  it.each([
+    [10_000, [10, 100]],
+    [30_000, [100]],
+  ])('keeps a retry that an earlier release has not given up (cursor: %i)', async (cursor, ran) => {
+    const run = { tick: 10_000, attempt: 1, startedAt: 10_000, durationMs: 1, outcome: 'failed' }
+    const record = { revision: 1, schedule: { ...OLD, timezone: 'UTC' }, cursor, nextTick: 70_000 }
+    await until(45)
+    await cluster.overwrite('job', JSON.stringify({ ...record, runs: [run], skipped: [] }))
+    start({ ...NEW, retries: 1, retryDelayMs: 40_000 })
+    await until(101)
+    expect(ticks).toEqual(ran)
   })
 
   it('is not taken over just because a long run kept its process from confirming it', async () => {
@@ -175,6 +214,14 @@ describe('beside oncePer', () => {
     },
   )
 
+  it('runs the tick of a call that its own start has refused', async () => {
+    await until(60.4).then(call)
+    await until(120.4)
+    start(PERIOD)
+    await until(121)
+    expect(ticks).toEqual([-1, 120])
+  })
+
   it('leaves the next tick to oncePer after a rollback', async () => {
     const { stop } = start(PERIOD)
     await until(61).then(stop)
@@ -206,6 +253,7 @@ describe('a timing that other schedulers read differently', () => {
     ],
     [{ cron: '0 0 9 ? * 2-6 *' }, /TUE-SAT.*"0 0 9 \? \* MON-FRI \*"/],
     [{ cron: '0 0 */2 * 1' }, /day or its weekday.*"0 0 1-31\/2 \* 1".*"0 0 \*\/2 \* \+1"/],
+    [{ cron: '0 12 * * ? *' }, /EventBridge.*12:00:00.*"cron\(0 12 .*"0 12 \* \* \* \*"/],
     [{ cron: '0 0 * * SUN-SUN' }, /every day.*"0 0 \* \* SUN"/],
     [
       { cron: '0 9 * * *', timezone: 'BST' },
@@ -226,7 +274,8 @@ describe('a timing that other schedulers read differently', () => {
 
   it.each([
     '@weekly',
-    '0 12 ? * 2 *',
+    'cron(0 12 * * ? *)',
+    '0 12 ? * MON *',
     '0 9 * * 1-5',
     '0 9 ? * 1',
     '0 0 9 * * 1',

@@ -1,5 +1,5 @@
-import { type History, timingOf } from '../core/jobs/history.ts'
-import { dueTick, endOf, moveCursor, skipUntil } from './cursor.ts'
+import { type History, isSameTick, timingOf } from '../core/jobs/history.ts'
+import { dueTick, endOf, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
 import { isSameTiming } from './record.ts'
 import { type Ticks, ticksOf } from './ticks.ts'
@@ -40,7 +40,7 @@ export function resolveDefinition(
   history: History,
   own: Ticks,
   local: Standpoint,
-  wouldRun: (tick: number) => boolean,
+  wouldRun: (tick: number, history: History) => boolean,
 ): Definition {
   const { nowMs, scheduledAt, isRegistered } = local
   const adopt = (next: History): Definition => ({
@@ -54,9 +54,7 @@ export function resolveDefinition(
   const { disputedAt } = history.schedule
   if (isSameTiming(timing, own.timing)) return adopt(disputedAt === undefined ? history : confirmed)
   const ticks = ticksOf(timing)
-  if (ticks === undefined) {
-    return adopt(moveCursor(confirmed, own, Math.max(history.cursor, scheduledAt)))
-  }
+  if (ticks === undefined) return adopt(replace(history, own, local))
   let changeAt = scheduledAt
   if (isRegistered) {
     if (disputedAt === undefined || disputedAt > nowMs) {
@@ -68,10 +66,35 @@ export function resolveDefinition(
   }
   // A tick that was due before the change goes first, here or on a process that was up for it.
   const due = dueTick(history, ticks, nowMs) ?? Number.POSITIVE_INFINITY
-  if (due <= changeAt && (wouldRun(due) || nowMs < due + CONTENTION_MS)) {
+  if (due <= changeAt && (wouldRun(due, history) || nowMs < due + CONTENTION_MS)) {
     return { history, ticks, wakeAt: nowMs + MAX_POLL_MS }
   }
-  return adopt(change(history, ticks, own, Math.max(history.cursor, changeAt)))
+  const isRollback = isRegistered || wasReplaced(history, own)
+  const owed = isRollback ? owedTick(history, own, changeAt) : undefined
+  const cursor = owed === undefined ? Math.max(history.cursor, changeAt) : owed - 1
+  return adopt(change(history, ticks, own, cursor))
+}
+
+/** Replaces a timing without ticks, which is normally that of `oncePer`. */
+function replace(history: History, own: Ticks, { nowMs, scheduledAt }: Standpoint): History {
+  const replaced = { ...history, schedule: own.timing }
+  // A `oncePer` call that arrives now finds the mutex taken, and leaves its tick to this process.
+  const isCallDue = Math.abs((history.nextTick ?? 0) - nowMs) < CONTENTION_MS
+  const owed = isCallDue ? owedTick(history, own, scheduledAt) : undefined
+  if (owed !== undefined) return moveCursor({ ...replaced, handedBack: owed }, own, owed - 1)
+  return moveCursor(replaced, own, Math.max(history.cursor, scheduledAt))
+}
+
+function wasReplaced({ skipped: [range] }: History, ticks: Ticks): boolean {
+  return range?.reason === 'changed' && ticks.after(range.from - 1) === range.from
+}
+
+/** The latest tick that passed under another timing, unless the job ran at about that time. */
+function owedTick(history: History, ticks: Ticks, time: number): number | undefined {
+  const tick = dueTick(moveCursor(history, ticks, history.cursor), ticks, time)
+  const [last] = history.runs
+  if (tick === undefined || last === undefined) return tick
+  return isSameTick(last.tick, tick, ticks.after(tick) - tick) ? undefined : tick
 }
 
 /** Removing the mark needs the mutex, so a run that held it until the deadline postpones that. */
@@ -84,12 +107,8 @@ function endOfDispute({ runs: [last] }: History, disputedAt: number): number {
 
 /** The old ticks that come before the first new one are skipped, even if they are still ahead. */
 function change(history: History, from: Ticks, to: Ticks, cursor: number): History {
-  // After a rollback, ticks that an earlier change skipped in advance are in force again.
-  const skipped = history.skipped
-    .filter((range) => range.from <= cursor)
-    .map((range) => ({ ...range, to: Math.min(range.to, cursor) }))
   const first = to.after(cursor)
   const until = Number.isFinite(first) ? first - 1 : cursor
-  const ended = skipUntil({ ...history, skipped }, from, until, 'changed')
+  const ended = skipUntil(unskipAfter(history, cursor), from, until, 'changed')
   return moveCursor({ ...ended, schedule: to.timing }, to, cursor)
 }

@@ -41,8 +41,17 @@ export function fromEventBridge(cron: string): string | undefined {
   return ['0', ...fields.with(4, nameWeekdays(weekday, 1))].join(' ')
 }
 
-export function findAmbiguities(cron: string, timezone: string): Ambiguity[] {
-  return [...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
+/** `original` is the text of which `cron` is a translation. */
+export function findAmbiguities(cron: string, timezone: string, original?: string): Ambiguity[] {
+  const found = [...ambiguousDays(fieldsOf(cron)), ...ambiguousZone(timezone)]
+  if (original === undefined) return found
+  const fields = fieldsOf(original).join(' ')
+  const translation = {
+    reading: `"${fields}" is read with minutes first, as in EventBridge`,
+    other: 'With seconds first, the ticks would differ',
+    advice: `Write "cron(${fields})" to keep these ticks, or "${fields.replace('?', '*')}" for seconds first`,
+  }
+  return [translation, ...found]
 }
 
 function* ambiguousDays(fields: readonly string[]): Iterable<Ambiguity> {

@@ -5,7 +5,7 @@ import {
   type JobRun,
   markInterrupted,
 } from '../core/jobs/history.ts'
-import { dueTick, endOf, moveCursor, skipUntil } from './cursor.ts'
+import { dueTick, endOf, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { resolveDefinition, type Standpoint } from './definition.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
@@ -35,9 +35,11 @@ export function plan(
   local: LocalState,
 ): Plan {
   const { ticks: own, catchUp } = settings
-  const current = stored ? settle(stored, local.nowMs) : register(own, local.scheduledAt)
-  const wouldRun = (tick: number): boolean =>
-    catchUp || tick > local.scheduledAt || tick === current.handedBack
+  const current = stored
+    ? settle(upgrade(stored, settings), local.nowMs)
+    : register(own, local.scheduledAt)
+  const wouldRun = (tick: number, { handedBack }: History): boolean =>
+    catchUp || tick > local.scheduledAt || tick === handedBack
   const { history, ticks, wakeAt } = resolveDefinition(current, own, local, wouldRun)
   const next =
     planRetry(history, settings, local) ?? planTick(history, ticks, local.nowMs, catchUp, wouldRun)
@@ -50,17 +52,31 @@ function register(ticks: Ticks, cursor: number): History {
   return moveCursor({ ...empty, schedule: ticks.timing }, ticks, cursor)
 }
 
-/** Ends a run that no longer has the lease, and marks one that `oncePer` did not mark itself. */
-function settle(history: History, nowMs: number): History {
-  const { schedule, runs } = history
+/** Completes what a process of an earlier release has written. */
+function upgrade(history: History, { retries }: ScheduleSettings): History {
+  const { schedule, cursor, runs, skipped } = history
   const [last, ...earlier] = runs
-  if (last === undefined) return history
-  if ('oncePerMs' in schedule && last.oncePerMs === undefined) {
-    const marked = { ...last, oncePerMs: schedule.oncePerMs }
-    return settle({ ...history, runs: [marked, ...earlier] }, nowMs)
-  }
-  if (last.outcome !== 'running') return history
-  return { ...history, runs: markInterrupted(runs), interruptedAt: nowMs }
+  if (last === undefined || (last.retries ?? last.oncePerMs) !== undefined) return history
+  const withLast = (fields: Partial<JobRun>): History => ({
+    ...history,
+    runs: [{ ...last, ...fields }, ...earlier],
+  })
+  if ('oncePerMs' in schedule) return withLast({ oncePerMs: schedule.oncePerMs })
+  // Such a process gives up a retry by moving the cursor.
+  const marked =
+    last.outcome === 'succeeded'
+      ? history
+      : withLast({ retries: last.tick === cursor ? retries : 0 })
+  // It also restores its own timing, and then runs ticks that were skipped in advance.
+  const [range] = skipped
+  const hasRun = range?.reason === 'changed' && range.from <= last.tick && last.tick <= range.to
+  return hasRun ? unskipAfter(marked, range.from - 1) : marked
+}
+
+/** Ends a run that no longer has the lease. */
+function settle(history: History, nowMs: number): History {
+  if (history.runs[0]?.outcome !== 'running') return history
+  return { ...history, runs: markInterrupted(history.runs), interruptedAt: nowMs }
 }
 
 /** A retry depends only on the latest run, so it survives a change of the timing. */
@@ -70,9 +86,9 @@ function planRetry(
   { nowMs, ownIdentity }: LocalState,
 ): Plan | undefined {
   const [last] = history.runs
-  if (last === undefined || !hasFailed(last) || last.oncePerMs !== undefined) return undefined
+  if (last?.retries === undefined || !hasFailed(last)) return undefined
   // Raising `retries` must not revive a tick that had already failed for good.
-  if (last.attempt > Math.min(retries, last.retries ?? retries)) return undefined
+  if (last.attempt > Math.min(retries, last.retries)) return undefined
   const isOwn = last.identity === ownIdentity
   const delayMs = isOwn ? Math.max(retryDelayMs, MAX_POLL_MS) + HEAD_START_MS : retryDelayMs
   // The delay after an interruption also lets its process report that the job did finish.
@@ -88,7 +104,7 @@ function planTick(
   ticks: Ticks,
   nowMs: number,
   catchUp: boolean,
-  wouldRun: (tick: number) => boolean,
+  wouldRun: (tick: number, history: History) => boolean,
 ): Plan {
   const tick = dueTick(history, ticks, nowMs)
   if (tick === undefined) return { history, wakeAt: history.nextTick ?? Number.POSITIVE_INFINITY }
@@ -110,6 +126,6 @@ function planTick(
   // It ran before the engine's clock was set back.
   if (history.runs.some((run) => run.tick === tick)) return { history: passed, wakeAt }
   // Not recorded as skipped yet, because a process that was up at the time may still run it.
-  if (!wouldRun(tick)) return { history, wakeAt }
+  if (!wouldRun(tick, history)) return { history, wakeAt }
   return { history: passed, wakeAt, start: { tick, attempt: 1 } }
 }

@@ -6,6 +6,8 @@ import { fromEventBridge } from './dialects.ts'
 /** The ticks of a schedule, in Unix milliseconds. They never depend on the local clock or zone. */
 export interface Ticks {
   readonly timing: JobTiming
+  /** The given text, if `timing` translates it although it also parses with seconds first. */
+  readonly original?: string | undefined
   /** The first tick after `time`, or `Infinity` if there is none. */
   after(time: number): number
 }
@@ -37,7 +39,16 @@ export function cronTicks(text: string, timezone: string): Ticks {
     }
     return known.next
   }
-  return { timing: { cron, timezone }, after }
+  const original = cron !== text && parses(text) ? text : undefined
+  return { timing: { cron, timezone }, original, after }
+}
+
+function parses(cron: string): boolean {
+  try {
+    return compile(cron, 'UTC').nextRun(new Date(0)) !== null
+  } catch {
+    return false
+  }
 }
 
 /** The ticks of a stored timing, or `undefined` if it has none that this version can compute. */

@@ -30,10 +30,12 @@ export function timingWarnings(name: string, ticks: Ticks, nowMs: number): Findi
     const endangers = 'It has no next tick, so it is never reported as overdue.'
     return [warning('job-timing', seen, endangers, 'Correct the year, or remove the job.')]
   }
-  return findAmbiguities(timing.cron, timing.timezone).map(({ reading, other, advice }) => {
-    const seen = `${job}, in which ${reading}. Next ticks: ${nextTicks(ticks, nowMs, 3).join('; ')}.`
-    return warning('job-timing', seen, `${other}.`, `${advice}.`)
-  })
+  return findAmbiguities(timing.cron, timing.timezone, ticks.original).map(
+    ({ reading, other, advice }) => {
+      const seen = `${job}, in which ${reading}. Next ticks: ${nextTicks(ticks, nowMs, 3).join('; ')}.`
+      return warning('job-timing', seen, `${other}.`, `${advice}.`)
+    },
+  )
 }
 
 /** For a record which shows that another process defines the job differently. */

@@ -82,6 +82,7 @@ function checkPart(part: unknown, onEmptied: (type: string) => void): unknown {
   // By name, because test runners load code into contexts with their own `Object` and `Error`.
   const type = (Object.getPrototypeOf(part) as object | null)?.constructor?.name ?? 'Object'
   const isError = Object.prototype.toString.call(part) === '[object Error]'
-  if (isError || (type !== 'Object' && Object.keys(part).length === 0)) onEmptied(type)
+  const isStream = Symbol.asyncIterator in part
+  if (isError || isStream || (type !== 'Object' && Object.keys(part).length === 0)) onEmptied(type)
   return part
 }

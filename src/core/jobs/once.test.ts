@@ -1,3 +1,4 @@
+import { PassThrough } from 'node:stream'
 import { inspect } from 'node:util'
 import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
@@ -108,6 +109,7 @@ describe('the result of once', () => {
   it.each([
     ['Response', new Response('body')],
     ['ReadableStream', { body: new Blob(['body']).stream() }],
+    ['PassThrough', new PassThrough()],
     ['ArrayBuffer', [new ArrayBuffer(1)]],
     ['Promise', { id: Promise.resolve(1) }],
     ['TypeError', { error: Object.assign(new TypeError('declined'), { code: 1 }) }],

@@ -75,6 +75,12 @@ describe('oncePer', () => {
     expect(await oncePer(mutex, 1000, () => 1)).toMatchObject({ ran: true })
   })
 
+  it('runs inside a run of its own mutex if it is reentrant', async () => {
+    const mutex = rig().process().holdfast.mutex('job')
+    const nested = () => oncePer(mutex, 1000, () => 1, { reentrant: true } as never)
+    expect(await mutex.run(nested)).toEqual({ ran: true, value: 1 })
+  })
+
   it('takes an option that is undefined for one that is not given', async () => {
     const { process } = rig()
     const mutex = process().holdfast.mutex('job')

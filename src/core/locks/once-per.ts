@@ -6,7 +6,7 @@ import { RunRecorder } from '../jobs/recorder.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { asChecked, OPTIONS } from '../options/option-names.ts'
-import { type AcquireOptions, type LeaseOptions, MAX_MS, parseSignal } from '../options/options.ts'
+import { type LeaseOptions, MAX_MS, parseSignal, type RunOptions } from '../options/options.ts'
 import {
   checkFunction,
   checkObject,
@@ -73,7 +73,7 @@ export async function oncePer<T>(
   const attempt = async (minHoldMs: number): Promise<OncePerOutcome<T> | Recovery> => {
     try {
       const tick = asChecked({ ...options, minHoldMs, timeoutMs: 0 })
-      const value = await (runtime ? runTick(mutex, periodMs, work, tick) : mutex.run(work, tick))
+      const value = await runTick(mutex, periodMs, work, tick)
       return { ran: true, value }
     } catch (error) {
       // Expiry or close() while the result was being recorded did not affect the job.
@@ -110,17 +110,24 @@ function runTick<T>(
   mutex: Lock,
   periodMs: number,
   work: (lease: Lease, recorder?: RunRecorder) => T | PromiseLike<T>,
-  options: AcquireOptions & { readonly history?: boolean | undefined },
+  options: RunOptions & { readonly history?: boolean | undefined },
 ): Promise<T> {
   const { runtime, name } = mutex
+  const isLock = mutex instanceof Lock
+  const open = (lease: Lease): RunRecorder | undefined =>
+    isLock && options.history !== false ? RunRecorder.open(runtime, lease, periodMs) : undefined
+  // A wrapper has only `run`, and a reentrant call may need no grant.
+  if (!isLock || Object.hasOwn(mutex, 'run') || options.reentrant) {
+    return mutex.run((lease) => work(lease, open(lease)), options)
+  }
   let recorder: RunRecorder | undefined
   const acquire = async (): Promise<Lease | Absent> => {
     const granting = mutex.attempt(options, 0, true)
     runtime.onLeaseStart()
     const lease = await granting.finally(() => runtime.onLeaseEnd())
-    if (!(lease instanceof Lease) || options.history === false) return lease
+    if (!(lease instanceof Lease)) return lease
     lease.keepAlive.markUnused()
-    recorder = RunRecorder.open(runtime, lease, periodMs)
+    recorder = open(lease)
     if (!(await recorder?.wasScheduled())) return lease
     await lease.discard()
     return { state: 'absent' }
