@@ -5,7 +5,7 @@ import {
   type JobRun,
   markInterrupted,
 } from '../core/jobs/history.ts'
-import { dueTick, endOf, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
+import { dueTick, endOf, moveCursor, skipUntil } from './cursor.ts'
 import { resolveDefinition, type Standpoint } from './definition.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
@@ -54,7 +54,7 @@ function register(ticks: Ticks, cursor: number): History {
 
 /** Completes what a process of an earlier release has written. */
 function upgrade(history: History, { retries }: ScheduleSettings): History {
-  const { schedule, cursor, runs, skipped } = history
+  const { schedule, cursor, runs } = history
   const [last, ...earlier] = runs
   if (last === undefined || (last.retries ?? last.oncePerMs) !== undefined) return history
   const withLast = (fields: Partial<JobRun>): History => ({
@@ -62,15 +62,9 @@ function upgrade(history: History, { retries }: ScheduleSettings): History {
     runs: [{ ...last, ...fields }, ...earlier],
   })
   if ('oncePerMs' in schedule) return withLast({ oncePerMs: schedule.oncePerMs })
+  if (last.outcome === 'succeeded') return history
   // Such a process gives up a retry by moving the cursor.
-  const marked =
-    last.outcome === 'succeeded'
-      ? history
-      : withLast({ retries: last.tick === cursor ? retries : 0 })
-  // It also restores its own timing, and then runs ticks that were skipped in advance.
-  const [range] = skipped
-  const hasRun = range?.reason === 'changed' && range.from <= last.tick && last.tick <= range.to
-  return hasRun ? unskipAfter(marked, range.from - 1) : marked
+  return withLast({ retries: last.tick === cursor ? retries : 0 })
 }
 
 /** Ends a run that no longer has the lease. */

@@ -101,7 +101,11 @@ function parseRecord(text: string | null): Partial<HistorySnapshot> {
   try {
     const record = JSON.parse(text ?? '{}') as History & { forgotten?: number }
     if (record.forgotten !== undefined) return { forgotten: record.forgotten }
-    return Number.isFinite(record.cursor) && Array.isArray(record.runs) ? { history: record } : {}
+    if (!Number.isFinite(record.cursor) || !Array.isArray(record.runs)) return {}
+    // An earlier release can restore its timing, whose ticks a change had skipped in advance.
+    const isSkipped = ({ from, to, reason }: SkippedTicks): boolean =>
+      reason !== 'changed' || !record.runs.some(({ tick }) => from <= tick && tick <= to)
+    return { history: { ...record, skipped: record.skipped.filter(isSkipped) } }
   } catch {
     return {}
   }
