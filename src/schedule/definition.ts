@@ -14,7 +14,7 @@ const CONTENTION_MS = 2 * MAX_POLL_MS
 const MAX_CLOCK_STEP_MS = 3_600_000
 
 /** What a process knows about itself. Times are on the engine's clock. */
-export interface Standpoint {
+export interface ProcessState {
   readonly nowMs: number
   /** When this process called `schedule`. */
   readonly scheduledAt: number
@@ -39,7 +39,7 @@ export interface Definition {
 export function resolveDefinition(
   history: History,
   own: Ticks,
-  local: Standpoint,
+  local: ProcessState,
   wouldRun: (tick: number, history: History) => boolean,
 ): Definition {
   const { nowMs, scheduledAt, isRegistered } = local
@@ -76,7 +76,7 @@ export function resolveDefinition(
 }
 
 /** Replaces a timing without ticks, which is normally that of `oncePer`. */
-function replace(history: History, own: Ticks, { nowMs, scheduledAt }: Standpoint): History {
+function replace(history: History, own: Ticks, { nowMs, scheduledAt }: ProcessState): History {
   const replaced = { ...history, schedule: own.timing }
   // A `oncePer` call that arrives now finds the mutex taken, and leaves its tick to this process.
   const isCallDue = Math.abs((history.nextTick ?? 0) - nowMs) < CONTENTION_MS

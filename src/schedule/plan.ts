@@ -6,7 +6,7 @@ import {
   markInterrupted,
 } from '../core/jobs/history.ts'
 import { dueTick, endOf, moveCursor, skipUntil } from './cursor.ts'
-import { resolveDefinition, type Standpoint } from './definition.ts'
+import { type ProcessState, resolveDefinition } from './definition.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
 import type { Ticks } from './ticks.ts'
@@ -14,7 +14,7 @@ import type { Ticks } from './ticks.ts'
 /** How long other processes get to start a retry before the process that failed does. */
 const HEAD_START_MS = 500
 
-export interface LocalState extends Standpoint {
+export interface LocalState extends ProcessState {
   /** The identity of the latest run that this process claimed. */
   readonly ownIdentity: string | undefined
 }
