@@ -1,5 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
 import { chown, cp, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises'
 import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
@@ -23,13 +24,24 @@ export interface RunningPostgres extends AsyncDisposable {
   readonly data: string
   /** The folder of its programs. For `postgresql`, they include `pg_dump` and `pg_restore`. */
   readonly programs: string
+  /** Everything that it has logged. */
+  log(): string
   /** Ends it as a crash does, or in order: what was in memory is lost, or written down. */
   stop(how: 'crash' | 'in order'): Promise<void>
   /** Starts it again on the same port with the same data. */
   start(): Promise<void>
 }
 
-/** Starts a real server of its own and waits until it answers. */
+/**
+ * The reports of deadlocks in a server's log. Those that involve an exclusive table lock come from a
+ * test's own TRUNCATE or DROP, because Holdfast takes none.
+ */
+function deadlocksIn(log: string): string[] {
+  const reports = log.match(/deadlock detected\n.*(\n\t.*)*/g) ?? []
+  return reports.filter((report) => !report.includes('AccessExclusiveLock on relation'))
+}
+
+/** Starts a real server and waits until it is ready. Its disposal fails if it logged a deadlock. */
 export async function startPostgres({
   name = 'postgresql',
   settings = [],
@@ -79,9 +91,18 @@ export async function startPostgres({
   }
   const args = ['-D', data, '-p', String(port), ...all.flatMap((one) => ['-c', one])]
   const url = `postgres://holdfast@127.0.0.1:${port}/postgres`
+  const logFile = join(folder, 'log')
+  const log = () => readFileSync(logFile, 'utf8')
   let child: ChildProcess | undefined
   const start = async () => {
-    child = spawn(join(programs, 'postgres'), args, { cwd: folder, stdio: 'ignore', ...user })
+    // A pipe would stall the server while a test blocks the event loop.
+    const output = openSync(logFile, 'a')
+    child = spawn(join(programs, 'postgres'), args, {
+      cwd: folder,
+      stdio: ['ignore', 'ignore', output],
+      ...user,
+    })
+    closeSync(output)
     reaper.watchProcess(child)
     const patience = { what: 'PostgreSQL to answer', timeoutMs: 30_000, everyMs: 50 }
     await until(() => answers(url), patience)
@@ -102,11 +123,14 @@ export async function startPostgres({
       return child?.pid ?? 0
     },
     programs,
+    log,
     start,
     stop: (how) => stop(how === 'crash' ? 'SIGQUIT' : 'SIGINT'),
     async [Symbol.asyncDispose]() {
       await stop('SIGQUIT')
+      const [deadlock] = existsSync(logFile) ? deadlocksIn(log()) : []
       await rm(folder, { recursive: true, force: true })
+      if (deadlock !== undefined) throw new Error(`PostgreSQL logged: ${deadlock}`)
     },
   }
 }

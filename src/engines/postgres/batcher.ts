@@ -2,12 +2,10 @@ import { closedError, EngineError } from '../../core/contract/errors.ts'
 import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
 import { nextTick } from '../../system/timers.ts'
 import { errorForTask, type PostgresTask, sqlState, unsentError } from './errors.ts'
+import { MAX_SLOTS } from './slots.ts'
 
-/** Leaves a connection of a small pool to renewals and to the application's queries. */
-const MAX_STATEMENTS = 4
-
-/** The limit for a schema without batches. More would time out in the pool's queue. */
-const MAX_UNBATCHED_STATEMENTS = 32
+/** The remaining slot is for renewals. */
+const MAX_STATEMENTS = MAX_SLOTS - 1
 
 /** How many statements may wait for a row. The remaining one keeps the other locks moving. */
 const MAX_WAITING_STATEMENTS = MAX_STATEMENTS - 1
@@ -121,10 +119,9 @@ export class Batcher<C extends Call> {
   readonly #flush = (): void => {
     this.#isFlushScheduled = false
     const { canBatch } = this.#transport
-    const limit = canBatch ? MAX_STATEMENTS : MAX_UNBATCHED_STATEMENTS
     const share = Math.ceil(this.#queued / MAX_STATEMENTS)
     const size = canBatch ? Math.min(MAX_BATCH_SIZE, Math.max(MIN_SPLIT_SIZE, share)) : 1
-    while (this.#statements < limit) {
+    while (this.#statements < MAX_STATEMENTS) {
       const mayWait = !canBatch || this.#waitingStatements < MAX_WAITING_STATEMENTS
       const lanes: Lane<C>[] = []
       const calls: C[] = []

@@ -1,24 +1,22 @@
 import { runOutsideContext } from '../../system/context.ts'
 import { createQuery } from './clients/adapters.ts'
-import { isPGlite, isPgPool, unwrapClient } from './clients/detection.ts'
+import { boundMethod, isPGlite, isPgPool, isStockPool, unwrapClient } from './clients/detection.ts'
 import { OwnPool } from './clients/own-pool.ts'
 import { connectorFromPool, connectorFromUrl } from './clients/pg-connections.ts'
-import { ignoreIdleErrors, queryOtherConnections } from './clients/pg-pool.ts'
-import { inlineParameters, type Query } from './clients/query.ts'
+import { createPoolQuery, ignoreIdleErrors } from './clients/pg-pool.ts'
 import type { PostgresClient } from './clients/types.ts'
 import { PostgresEngine } from './engine.ts'
 import {
+  type Invoker,
   invokeOnClient,
-  invokeOnOwnPool,
+  invokeOnCustomPool,
   invokeOnPGlite,
-  invokeOnSharedPool,
+  invokeOnPool,
 } from './invocation.ts'
 import { Listener, sharedListener } from './listener.ts'
 import { type PostgresOptions, readOptions } from './options.ts'
+import { MAX_SLOTS } from './slots.ts'
 import { addressOf, checkUrl, connectionLimit, explainTlsFailure } from './url.ts'
-
-/** A few suffice: calls are short, and the server serializes those on the same lock. */
-const POOL_SIZE = 5
 
 export function createEngineForClient(
   client: PostgresClient,
@@ -31,30 +29,28 @@ export function createEngineForClient(
     direct === undefined
       ? connectorFromPool(inner, connectTimeoutMs)
       : direct && connectorFromUrl(direct, connectTimeoutMs)
-  // Bypass Drizzle and TypeORM if they wrap a `pg` pool.
-  const pool = isPgPool(inner) ? inner : undefined
-  const clientQuery = createQuery(pool ?? client, 'postgres', commandTimeoutMs)
-  const query: Query = (text, values, timeoutMs) =>
-    runOutsideContext(() => clientQuery(text, values, timeoutMs))
-  const queryOthers: Query = (text, values) =>
-    runOutsideContext(() =>
-      queryOtherConnections(inner, inlineParameters(text, values), commandTimeoutMs),
-    )
   return new PostgresEngine({
     clock,
     commandTimeoutMs,
     connectTimeoutMs,
-    query,
-    invoke: pool
-      ? invokeOnSharedPool(query, queryOthers)
-      : isPGlite(inner)
-        ? invokeOnPGlite(inner)
-        : invokeOnClient(query),
-    isMultiStatement: pool !== undefined,
+    invoker: invokerFor(client, commandTimeoutMs),
+    slotCount: MAX_SLOTS,
     listener: connector
       ? sharedListener(inner, { address: direct || undefined, clock }, connector)
       : undefined,
   })
+}
+
+function invokerFor(client: PostgresClient, commandTimeoutMs: number): Invoker {
+  const inner = unwrapClient(client)
+  if (isPGlite(inner)) return invokeOnPGlite(inner)
+  // Bypass Drizzle and TypeORM if they wrap a `pg` pool.
+  const query = createQuery(isPgPool(inner) ? inner : client, 'postgres')
+  const onClient = invokeOnClient((...args) => runOutsideContext(() => query(...args)))
+  if (!isPgPool(inner) || boundMethod(inner, 'connect') === undefined) return onClient
+  const poolQuery = createPoolQuery(inner, { timeoutMs: commandTimeoutMs, isShared: true })
+  const onPool = invokeOnPool((...args) => runOutsideContext(() => poolQuery(...args)))
+  return isStockPool(inner) ? onPool : invokeOnCustomPool(onClient, onPool)
 }
 
 /** Does not connect. An explicit `requestTimeoutMs` limits how long calls wait for a connection. */
@@ -67,7 +63,7 @@ export function createEngineForUrl(
   const limit = connectionLimit(url)
   // The listener counts towards the limit, unless it has its own URL.
   const listenerUrl = direct ?? (limit > 1 && url)
-  const size = Math.min(POOL_SIZE, direct === undefined && limit > 1 ? limit - 1 : limit)
+  const size = Math.min(MAX_SLOTS, direct === undefined && limit > 1 ? limit - 1 : limit)
   const pool = new OwnPool(url, { size, commandTimeoutMs, connectTimeoutMs })
   return new PostgresEngine({
     clock,
@@ -78,9 +74,8 @@ export function createEngineForUrl(
       pool.ensureConnection()?.catch((error: unknown) => {
         throw explainTlsFailure(url, error)
       }),
-    query: pool.query,
-    invoke: invokeOnOwnPool(pool.query),
-    isMultiStatement: true,
+    invoker: invokeOnPool(pool.query),
+    slotCount: size,
     listener: listenerUrl
       ? new Listener(connectorFromUrl(listenerUrl, connectTimeoutMs), clock, connectTimeoutMs)
       : undefined,

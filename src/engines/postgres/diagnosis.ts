@@ -1,5 +1,4 @@
 import type { Finding } from '../../core/contract/finding.ts'
-import { columnValue, onPrimary, type PostgresRow } from './clients/query.ts'
 import { INSTALLED_VERSION, SCHEMA_VERSION } from './schema.ts'
 
 export interface EngineState {
@@ -12,8 +11,7 @@ export interface EngineState {
   readonly setsIsolation: boolean
 }
 
-const SERVER_STATE = onPrimary(`SELECT
-  current_setting('server_version') AS version,
+const SERVER_STATE = `(SELECT row_to_json(server)::text FROM (SELECT
   current_setting('default_transaction_isolation') AS isolation,
   (to_regproc('pg_catalog.aurora_version') IS NOT NULL)::text AS aurora,
   pg_has_role('pg_read_all_stats', 'USAGE')::text AS privileged,
@@ -24,7 +22,7 @@ const SERVER_STATE = onPrimary(`SELECT
     WHERE NOT active AND (database IS NULL OR database = current_database())) AS slots,
   ${INSTALLED_VERSION}::text AS installed,
   (SELECT coalesce(max(extract(epoch FROM replay_lag))::int, 0)::text
-    FROM pg_stat_replication) AS lag`)
+    FROM pg_stat_replication) AS lag) server)`
 
 /** An older transaction holds back vacuum enough to slow down busy locks. */
 const LONG_TRANSACTION_S = 300
@@ -33,11 +31,11 @@ const LONG_TRANSACTION_S = 300
 const MAX_REPLICA_LAG_S = 60
 
 export async function diagnoseServer(
-  query: (text: string) => Promise<readonly PostgresRow[]>,
+  evaluate: (expression: string) => Promise<string>,
   state: EngineState,
 ): Promise<readonly Finding[]> {
-  const [row] = await query(SERVER_STATE)
-  const column = (name: string): string => String(columnValue(row, name))
+  const row = JSON.parse(await evaluate(SERVER_STATE)) as Readonly<Record<string, string>>
+  const column = (name: string): string => String(row[name])
   return [
     ...checkListener(state),
     ...checkOldestTransaction(Number(column('oldest'))),
@@ -136,7 +134,8 @@ function checkSchemaVersion(installed: number): Finding[] {
       seen: `The schema holdfast has version ${installed}; the current version is ${SCHEMA_VERSION}.`,
       endangers:
         installed >= 3
-          ? 'No guarantee is affected, but every unused lock name keeps its row for a day.'
+          ? 'After a restart, calls can deadlock. After a crash, recovery can time out, fencing ' +
+            'tokens can fall at the next failover, and guard() does not cover prepared transactions.'
           : 'A copy of the database may grant locks that are still held. After a crash or failover, ' +
             'one long lease pauses every lock, and oncePer skips its job during the pause.',
       advice:

@@ -322,13 +322,14 @@ export class PostgresEngine implements Engine {
     const task = { operation: 'diagnose', lock: undefined }
     await this.#handshake.run({ ...task, operation: 'connect' })
     await this.#listenWithTimeout()
-    const { listener, isMultiStatement } = this.#settings
+    const { listener, invoker } = this.#settings
     const { pid } = this.#notifications
     const isListening = (await this.#executor.call(task, 'heard', String(pid))) !== '0'
     if (pid !== 0 && !isListening) await listener?.reportMissing(pid)
     const { isPooled = false, isMisdirected = false, failure } = listener ?? {}
-    const state = { isListening, isPooled, isMisdirected, failure, setsIsolation: isMultiStatement }
-    return await diagnoseServer((text) => this.#executor.query(task, text), state)
+    const setsIsolation = invoker.canSetIsolation
+    const state = { isListening, isPooled, isMisdirected, failure, setsIsolation }
+    return await diagnoseServer((expression) => this.#executor.evaluate(task, expression), state)
   }
 
   async #listenWithTimeout(): Promise<void> {

@@ -5,6 +5,7 @@ import {
   HoldfastError,
   type Outcome,
 } from '../../core/contract/errors.ts'
+import { RECOVERY_UNFINISHED_STATE } from './protocol.ts'
 
 /** Identifies a call in errors and logs. */
 export interface PostgresTask {
@@ -38,6 +39,15 @@ export const INSUFFICIENT_PRIVILEGE = '42501'
 const CANNOT_CREATE_SCHEMA =
   'the user lacks permission to create the schema holdfast; as the database ' +
   'owner, run: holdfast postgres schema | psql'
+
+const ROW_LEVEL_SECURITY =
+  'row-level security is enabled on a table in the schema holdfast; as its owner, run: ' +
+  'ALTER TABLE holdfast.<table> DISABLE ROW LEVEL SECURITY'
+
+const OPEN_TRANSACTION =
+  'the client used a connection with an open transaction, whose ROLLBACK would undo the ' +
+  'lock; pass Holdfast the pool rather than a transaction, and start transactions with your ' +
+  "library's transaction API rather than a raw BEGIN on the pool"
 
 const CLIENT_CLOSED_MESSAGES = [
   'after calling end', // pg
@@ -94,15 +104,18 @@ const SERVER_ADVICE: readonly (readonly [string, string])[] = [
   ['0A000', 'the server is a replica, or is not fully compatible with PostgreSQL'],
   ['57P03', 'the server is starting or stopping'],
   ['57P0', 'the server ended the connection'],
-  ['57014', 'the server cancelled the statement; statement_timeout is too short'],
+  ['57014', 'the server cancelled the statement; raise statement_timeout'],
+  ['25P04', 'the server ended the connection; raise transaction_timeout'],
   [
     LOCK_NOT_AVAILABLE,
-    'another transaction, such as a running migration, has locked ' +
-      'the holdfast tables; retry after it ends',
+    'another transaction, such as a running migration or a call that waits for a synchronous ' +
+      'standby, has locked the holdfast tables for longer than lock_timeout, which Holdfast sets ' +
+      'to 75% of commandTimeoutMs; retry after it ends',
   ],
   ['53300', 'the server has too many connections; raise max_connections or use a pooler'],
   ['53100', "the server's disk is full"],
   ['53', 'the server is low on memory or another resource'],
+  [RECOVERY_UNFINISHED_STATE, 'the server is still recovering from lost locks'],
   ['40', 'the call conflicted with concurrent calls on the same locks'],
   ['08', UNREACHABLE],
 ]
@@ -114,7 +127,7 @@ const NOT_ENCRYPTED = /no encryption/
 const CERTIFICATE_CODE = /^(?!ERR_SSL).*(CERT|UNABLE_TO_(GET|VERIFY))/
 
 /** Conditions that may clear up, including a full disk and too many connections. */
-const TRANSIENT_STATE = /^(08|40|53|57P0|57014|55P03|25006|25P02|0A000)/
+const TRANSIENT_STATE = /^(08|40|53|57P0|57014|55P03|25006|25P0[24]|0A000)/
 
 const NOT_SENT_CODE = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|ENOENT)$/
 
@@ -175,6 +188,10 @@ function rootCause(error: unknown): unknown {
 
 function serverAdvice(state: string, message: string, operation: string): string | undefined {
   if (state === INSUFFICIENT_PRIVILEGE && operation === 'install') return CANNOT_CREATE_SCHEMA
+  if (state === INSUFFICIENT_PRIVILEGE && message.includes('row-level')) return ROW_LEVEL_SECURITY
+  if (state === '57014' && message.includes('user request')) {
+    return 'the statement was cancelled by pg_cancel_backend, a pooler or the client'
+  }
   if (state === LOCK_NOT_AVAILABLE && message.includes('primary key')) return INCOMPLETE_SCHEMA
   if (state === '28000' && NOT_ENCRYPTED.test(message)) return TLS_REQUIRED
   // The missing object could also be unrelated to the schema, such as PL/pgSQL.
@@ -196,7 +213,7 @@ export function toEngineError({ operation, lock }: PostgresTask, cause: unknown)
   const advice = serverAdvice(state, message, operation) ?? clientAdvice
   const isUntrusted = typeof code === 'string' && CERTIFICATE_CODE.test(code)
   // A server error implies a rollback, unless it reports a lost connection.
-  const isRolledBack = state !== '' && !/^(08|57P0)/.test(state)
+  const isRolledBack = state !== '' && !/^(08|57P0|25P04)/.test(state)
   const isUnsent =
     clientAdvice !== undefined ||
     isUntrusted ||
@@ -227,6 +244,14 @@ export function transientError(
   problem: string,
 ): EngineError {
   return createError({ engine, operation, outcome, transient: true, problem, lock })
+}
+
+export function openTransactionError(task: PostgresTask, outcome: Outcome): EngineError {
+  return transientError(task, outcome, OPEN_TRANSACTION)
+}
+
+export function isOpenTransaction(error: unknown): boolean {
+  return failures.get(error as object)?.problem === OPEN_TRANSACTION
 }
 
 export function unsentError(task: PostgresTask): EngineError {

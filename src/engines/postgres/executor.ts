@@ -5,25 +5,28 @@ import { systemClock } from '../../system/clock.ts'
 import { isLogging, logCommand } from '../../system/command-log.ts'
 import { systemRandom } from '../../system/random.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
-import type { PostgresRow, Query } from './clients/query.ts'
 import { statementTimeout } from './clients/statement-timeout.ts'
 import {
+  isOutcomeUnknown,
+  LOCK_NOT_AVAILABLE,
   MISSING_OBJECT,
   type PostgresTask,
   sqlState,
   toEngineError,
   transientError,
+  unsentError,
 } from './errors.ts'
-import type { Invoke } from './invocation.ts'
+import type { Invocation, Invoker } from './invocation.ts'
 import { PoolDelay } from './pool-delay.ts'
-import { PROTOCOL } from './protocol.ts'
-import { IS_PUBLISHED, postgresSchema, withSchemaFlags } from './schema.ts'
+import { PROTOCOL, RECOVERY_UNFINISHED_STATE } from './protocol.ts'
+import { IS_PUBLISHED, withSchemaFlags } from './schema.ts'
+import { Slots } from './slots.ts'
+import type { Limits } from './statements.ts'
 
 export interface ExecutorSettings {
-  readonly query: Query
-  /** Whether `query` accepts several statements at once, and returns the rows of the last. */
-  readonly isMultiStatement: boolean
-  readonly invoke: Invoke
+  readonly invoker: Invoker
+  /** How many statements may be running at once. */
+  readonly slotCount: number
   readonly clock: Clock
   readonly commandTimeoutMs: number
   readonly connectTimeoutMs: number
@@ -33,14 +36,17 @@ export interface ExecutorSettings {
   readonly connectWaitMs?: number | undefined
 }
 
-interface ReplyOptions<T> {
+interface CallOptions extends Pick<Invocation, 'isConfidential'> {
   /** Applies if it is shorter than `commandTimeoutMs`. */
   readonly timeoutMs?: number
   /** Replaces `commandTimeoutMs`. */
   readonly limitMs?: number
   /** Receives a reply that arrives after the statement timed out. */
-  readonly onLate?: (reply: T) => void
+  readonly onLate?: (reply: string) => void
 }
+
+/** Sends one statement. Resolves to `undefined` if its slot was in use. */
+type Send = (limits: Limits) => Promise<string | undefined>
 
 type FunctionName =
   | 'acquire'
@@ -52,25 +58,26 @@ type FunctionName =
   | 'look'
   | 'heard'
   | 'time'
+  | 'recover'
   | 'recovery'
   | 'prune'
   | 'read_record'
   | 'write_record'
+  | 'write_record_quietly'
   | 'list_records'
 
 /** How many statements this process has sent, for `holdfast bench`. */
 export const traffic: { commands: number } = { commands: 0 }
 
-/** At stricter levels, all but one of the concurrent calls on a lock fail to serialize. */
-const READ_COMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED;'
 const SERIALIZATION_FAILURE = '40001'
 
-/**
- * A conflict with another call, or a pooled connection that the application left inside a
- * transaction. The pool discards that connection after the error.
- */
-const RETRYABLE_STATE = /^(40|25001|25P02)/
+/** A conflict with another call, or a connection that was left in a failed transaction. */
+const RETRYABLE_STATE = /^(40|25P02)/
 const MAX_ATTEMPTS = 20
+
+const SLOTS_IN_USE =
+  'earlier statements that timed out are still running on the server, and no more are started; ' +
+  'check pg_stat_activity, where the wait event SyncRep means that a synchronous standby is down'
 
 /** How long a failure keeps the process running, so that the core can retry. */
 const RETRY_GRACE_MS = 3000
@@ -81,14 +88,10 @@ export class Executor {
   readonly #poolDelay: PoolDelay
   /** The failure callbacks of the statements in flight. */
   readonly #pending = new Set<(error: unknown) => void>()
-  /**
-   * Precedes statements that a migration may block. After a client-side timeout the pool drops the
-   * connection but its backend keeps waiting, which would use up the server's connections. The
-   * server times out first, because only it can report the cause.
-   */
-  readonly #setLockTimeout: string
-  /** Precedes every call after the first serialization failure. */
-  #setIsolation = ''
+  readonly #slots: Slots
+  /** At stricter levels, all but one of the concurrent calls on a lock fail to serialize. */
+  #needsReadCommitted = false
+  #replies = 0
   #lastTimedOut = false
   /** Set by the first timeout, or to `-Infinity` if a reply comes first. */
   #connectDeadline: number | undefined
@@ -99,9 +102,7 @@ export class Executor {
   constructor(settings: ExecutorSettings) {
     this.#settings = settings
     this.#poolDelay = new PoolDelay(settings.commandTimeoutMs)
-    this.#setLockTimeout = settings.isMultiStatement
-      ? `SET LOCAL lock_timeout = ${Math.ceil(settings.commandTimeoutMs * 0.75)};`
-      : ''
+    this.#slots = new Slots(settings.slotCount)
   }
 
   /** The timeout of a statement sent now, including the expected wait for a connection. */
@@ -141,53 +142,70 @@ export class Executor {
   }
 
   /** Calls one of the functions in sql/functions. */
-  async call(
+  call(
     task: PostgresTask,
     name: FunctionName,
     argument: string,
-    options?: ReplyOptions<string>,
+    options?: CallOptions,
+  ): Promise<string> {
+    const call = `holdfast.${name}_${PROTOCOL}($1)`
+    return this.evaluate(task, name === 'time' ? withSchemaFlags(call) : call, argument, options)
+  }
+
+  /** Evaluates an SQL expression of type text, in which `$1` is the argument. */
+  async evaluate(
+    task: PostgresTask,
+    expression: string,
+    argument?: string,
+    options?: CallOptions,
   ): Promise<string> {
     // A renewal cannot wait for one slow attempt, because its lease is running out.
-    const connecting = name === 'renew' ? undefined : this.reconnect(task)
+    const connecting = task.operation === 'renew' ? undefined : this.reconnect(task)
     if (connecting !== undefined) await connecting
-    const call = `holdfast.${name}_${PROTOCOL}($1)`
-    const expression = name === 'time' ? withSchemaFlags(call) : call
+    const isConfidential = options?.isConfidential
+    const send: Send = (limits) => {
+      const needsReadCommitted = this.#needsReadCommitted
+      const invocation = { task, expression, argument, isConfidential, needsReadCommitted }
+      return this.#settings.invoker.call(invocation, limits)
+    }
+    // Batches are optional, so their absence must not start an upgrade.
+    let mayInstall = !expression.startsWith('holdfast.batch_')
     for (let attempt = 1; ; attempt++) {
       try {
-        const preamble = this.#setIsolation + (this.#lastTimedOut ? this.#setLockTimeout : '')
-        const invocation = { task, expression, argument, preamble }
-        return await this.#run(task, () => this.#settings.invoke(invocation), options)
+        const reply = await this.#run(task, send, options)
+        if (reply !== undefined) return reply
       } catch (error) {
         const state = sqlState((error as Error).cause)
-        if (state === SERIALIZATION_FAILURE && this.#settings.isMultiStatement) {
-          this.#setIsolation = READ_COMMITTED
-        }
-        if (RETRYABLE_STATE.test(state) && attempt < MAX_ATTEMPTS) {
-          await sleep(this.#settings.clock, attempt * systemRandom.fraction())
+        if (state === SERIALIZATION_FAILURE) this.#needsReadCommitted = true
+        if (attempt === MAX_ATTEMPTS) throw error
+        if (state === RECOVERY_UNFINISHED_STATE) await this.#finishRecovery(task)
+        else if (MISSING_OBJECT.test(state) && mayInstall) {
+          mayInstall = false
+          await this.#installSchema(task)
           continue
-        }
-        // Batches are optional, so their absence must not start an upgrade.
-        if (!MISSING_OBJECT.test(state) || attempt > 1 || name === 'batch') throw error
-        await this.#installSchema(task)
+        } else if (!RETRYABLE_STATE.test(state)) throw error
       }
+      if (attempt === MAX_ATTEMPTS) {
+        throw this.#handleFailure(task, transientError(task, 'none', SLOTS_IN_USE))
+      }
+      await sleep(this.#settings.clock, attempt * systemRandom.fraction())
     }
   }
 
-  query(task: PostgresTask, text: string): Promise<readonly PostgresRow[]> {
-    return this.#run(task, () => this.#settings.query(text, []))
+  /** Each step commits one page of a recovery. */
+  async #finishRecovery(task: PostgresTask): Promise<void> {
+    while ((await this.call(task, 'recover', '')) !== '');
   }
 
   /** Resolves to `false` if the upgrade is left to the operator. */
   async upgradeSchema(task: PostgresTask): Promise<boolean> {
-    if ((await this.query(task, IS_PUBLISHED)).length > 0) return false
+    if ((await this.evaluate(task, IS_PUBLISHED)) === 'true') return false
     await this.#installSchema(task)
     return true
   }
 
   async #installSchema(trigger: PostgresTask): Promise<void> {
-    // The error that revealed the missing schema also closed its connection.
-    await this.reconnect(trigger)
-    const { query, commandTimeoutMs, connectTimeoutMs } = this.#settings
+    const { invoker, commandTimeoutMs, connectTimeoutMs } = this.#settings
     // Sending the schema takes several round trips, so it counts as part of connecting.
     const limitMs = Math.max(
       commandTimeoutMs,
@@ -195,7 +213,7 @@ export class Executor {
     )
     // Calls for different locks share one installation, so its error names no lock.
     const task = { operation: 'install', lock: undefined }
-    const install = () => query(this.#setLockTimeout + postgresSchema(), [], limitMs)
+    const install: Send = (limits) => invoker.install(task, limits).then(() => '')
     this.#installing ??= this.#run(task, install, { limitMs }).finally(() => {
       this.#installing = undefined
     })
@@ -205,27 +223,55 @@ export class Executor {
   close(): void {
     this.#closed = true
     clearTimeout(this.#graceTimer)
+    this.#slots.rejectWaiting('all')
     // A closing pool may never reply, and pending timeouts would keep the process running.
     for (const fail of this.#pending) fail(undefined)
   }
 
-  /** Runs one statement. Rejects with `EngineError` if it fails or times out. */
-  #run<T>(task: PostgresTask, send: () => Promise<T>, options?: ReplyOptions<T>): Promise<T> {
+  /** Runs one statement once it has a slot. Rejects with `EngineError` if it fails or times out. */
+  #run(task: PostgresTask, send: Send, options?: CallOptions): Promise<string | undefined> {
+    if (this.#closed) return Promise.reject(closedError(task.lock))
+    const isRenewal = task.operation === 'renew'
+    const slot = this.#slots.take(isRenewal)
+    if (slot !== undefined) return this.#runInSlot(slot, task, send, options)
+    return new Promise((resolve, reject) => {
+      this.#slots.wait({
+        isRenewal,
+        resolve: (freed) => resolve(this.#runInSlot(freed, task, send, options)),
+        reject: () => reject(this.#handleFailure(task, unsentError(task))),
+      })
+    })
+  }
+
+  #runInSlot(
+    slot: string,
+    task: PostgresTask,
+    send: Send,
+    options?: CallOptions,
+  ): Promise<string | undefined> {
     const limitMs = options?.limitMs ?? this.#settings.commandTimeoutMs
     const timeoutMs = Math.min(limitMs, options?.timeoutMs ?? limitMs)
     const sentAt = responsiveNow(systemClock)
+    const repliesBefore = this.#replies
     let delayMs = this.#poolDelay.estimateMs(sentAt)
     // Hot path: one promise covers the reply, the timeout and close().
-    const result = new Promise<T>((resolve, reject) => {
-      if (this.#closed) return reject(closedError(task.lock))
+    const result = new Promise<string | undefined>((resolve, reject) => {
       let hasFailed = false
-      const fail = (error: unknown): void => {
+      const fail = (cause: unknown): void => {
         // A connection may break long after its statement timed out.
         if (hasFailed) return
         hasFailed = true
         timer.cancel()
         this.#pending.delete(fail)
-        reject(this.#handleFailure(task, error))
+        const error = this.#handleFailure(task, cause)
+        const isAbandoned = isOutcomeUnknown(error)
+        // If the server has not replied at all meanwhile, the queued statements would fail in turn.
+        const isStalled = isAbandoned || sqlState(error) === LOCK_NOT_AVAILABLE
+        if (isStalled && repliesBefore === this.#replies) {
+          this.#slots.rejectWaiting('except renewals')
+        }
+        this.#slots.release(slot, isAbandoned ? 'abandoned' : 'unchanged')
+        reject(error)
       }
       const onTimeout = (): void => {
         // A late reply to an earlier statement may have revealed a longer queue.
@@ -238,21 +284,29 @@ export class Executor {
         this.#lastTimedOut = true
         this.#connectDeadline ??= sentAt + this.#settings.connectTimeoutMs
         const problem =
-          `there was no reply within ${Math.ceil(timeoutMs + delayMs)} ms: the server is ` +
-          "slow or unreachable, or all of the client's connections are in use"
+          `there was no reply within ${Math.ceil(timeoutMs + delayMs)} ms (see commandTimeoutMs): ` +
+          'the server is slow or unreachable, it is waiting for a synchronous standby, or all of ' +
+          "the client's connections are in use"
         fail(transientError(task, 'unknown', problem))
       }
       let timer = statementTimeout(onTimeout, timeoutMs + delayMs, sentAt)
       this.#pending.add(fail)
       traffic.commands += 1
-      send().then((reply) => {
+      // Retries must not lose one slot after another to the same blocked row.
+      send({ slot, timeoutMs, limitsWaiting: this.#slots.hasAbandoned }).then((reply) => {
         timer.cancel()
         this.#pending.delete(fail)
+        this.#replies += 1
         this.#lastTimedOut = false
         this.#connectDeadline ??= Number.NEGATIVE_INFINITY
         this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)
-        if (hasFailed) options?.onLate?.(reply)
-        else resolve(reply)
+        if (!hasFailed) {
+          this.#slots.release(slot, reply === undefined ? 'abandoned' : 'free')
+          resolve(reply)
+        } else if (reply !== undefined) {
+          this.#slots.reclaim(slot)
+          options?.onLate?.(reply)
+        }
       }, fail)
     })
     if (isLogging) void logCommand({ engine: 'postgres', ...task }, result)

@@ -7,7 +7,7 @@ import { checkObject, formatValue } from '../../core/options/validation.ts'
 import { warn } from '../../system/warnings.ts'
 import { createQuery } from './clients/adapters.ts'
 import { isPostgresJs3, usesSeveralConnections } from './clients/detection.ts'
-import { columnValue, onPrimary, type Query } from './clients/query.ts'
+import { columnValue, inlineParameters, onPrimary, type Query } from './clients/query.ts'
 import type { PostgresClient } from './clients/types.ts'
 import { MISSING_OBJECT, shortMessage, sqlState } from './errors.ts'
 import { escapeText, LEASE_LOST_STATE, PROTOCOL } from './protocol.ts'
@@ -84,7 +84,8 @@ async function guardLease(lease: Lease, query: Query): Promise<void> {
   const prefix = namespacePrefix(lease.namespace)
   const text = onPrimary(`SELECT holdfast.guard_${PROTOCOL}($1, $2, $3) AS answer`)
   try {
-    await query(text, [escapeText(prefix + name), identity, String(fence)])
+    // pg-promise would quote parameters itself, in a way that depends on the server's settings.
+    await query(inlineParameters(text, [escapeText(prefix + name), identity, String(fence)]), [])
   } catch (error) {
     const state = sqlState(error)
     // Strips the text that an ORM adds to the server's message.

@@ -8,34 +8,39 @@ import { acquire, queueEntry } from '../../testing/contract/steps.ts'
 import { postgres } from './index.ts'
 import { FIELD_SEPARATOR } from './protocol.ts'
 
+/** The row of a successful statement. It also suits the first one, which inspects the client. */
+function reply(answer: string | number): { rows: object[] } {
+  return { rows: [{ answer: `=${answer}`, usable: 'true' }] }
+}
+
 it('runs no statement in the transaction that a request carries along', async () => {
   const transaction = new AsyncLocalStorage<string>()
   const seen: unknown[] = []
   const client = {
-    async query(text: string, values?: unknown) {
-      seen.push([transaction.getStore(), text, values])
-      return { rows: [{ answer: '' }] }
+    async query() {
+      seen.push(transaction.getStore())
+      return reply('')
     },
   }
   const engine = postgres(client)
   expect(await transaction.run('of the request', () => engine.inspect('job'))).toBeNull()
-  expect(seen).toEqual([[undefined, expect.stringContaining('inspect_1'), ['job']]])
+  expect(seen).toEqual([undefined, undefined])
   await engine.close()
 })
 
-it('lets a pool give up a connection whose server is silent', async () => {
+it('sets no timeout on a pool with its own query method, which could discard a transaction', async () => {
   const asked: unknown[] = []
   const pool = {
     totalCount: 0,
     async query(config: unknown) {
       asked.push(config)
-      return { rows: [{ answer: '' }] }
+      return reply('')
     },
   }
   const engine = postgres(pool, { commandTimeoutMs: 700 })
   await engine.inspect('job')
   const text = expect.stringContaining("inspect_1(E'job')")
-  expect(asked).toEqual([{ text, query_timeout: 700 }])
+  expect(asked.at(-1)).toEqual({ text })
   await engine.close()
 })
 
@@ -46,11 +51,15 @@ it('bears the end of a connection that it took in place of one in a transaction'
     totalCount: 2,
     idleCount: 0,
     options: { max: 2 },
-    query: async () => ({ rows: [{ answer: null }] }),
+    query: async () => ({ rows: [{ answer: null, usable: 'true' }] }),
     connect(callback: (error: undefined, connection: object) => void) {
-      const query = async () => ({ rows: [{ answer: '' }] })
+      const query = async () => reply('')
       const release = (error: unknown) => given.push(error)
-      const connection = Object.assign(new EventEmitter(), { query, release })
+      const connection = Object.assign(new EventEmitter(), {
+        query,
+        release,
+        getTransactionStatus: () => 'I',
+      })
       callback(undefined, connection)
       // What the server said last may have come together with what it said before.
       connection.emit('error', cut)
@@ -68,12 +77,12 @@ it('lets no request run after its caller gave up, whatever the answers before to
   /** How long each request may take to the server. */
   const limits: number[] = []
   const client = {
-    async query(text: string, [call = '']: string[] = []) {
-      if (text.includes('time_')) return { rows: [{ answer: serverUs() }] }
-      limits.push((Number(call.split(FIELD_SEPARATOR).at(-1)) - serverUs()) / 1000)
+    async query(text: string) {
+      if (text.includes('time_')) return reply(serverUs())
+      limits.push((Number(/;(\d+)'\)/.exec(text)?.[1]) - serverUs()) / 1000)
       // As while all connections of a pool are in use.
       await sleep(clock, 900)
-      return { rows: [{ answer: ['held', serverUs(), 1, 1_000_000].join(FIELD_SEPARATOR) }] }
+      return reply(['held', serverUs(), 1, 1_000_000].join(FIELD_SEPARATOR))
     },
   }
   const engine = postgres(client, { clock })
@@ -87,8 +96,8 @@ it('lets no request run after its caller gave up, whatever the answers before to
 it('names no other lock where the schema cannot be made', async () => {
   const client = {
     async query(text: string) {
-      const code = text.startsWith('DO') ? '42501' : '3F000'
-      throw Object.assign(new Error('no'), { code })
+      if (!text.startsWith('DO')) return { rows: [{ usable: null }] }
+      throw Object.assign(new Error('no'), { code: '42501' })
     },
   }
   const engine = postgres(client)
@@ -103,12 +112,12 @@ it('takes no lock for those who gave up before their turn', async () => {
   const clock = new SimulatedClock()
   const asked: string[] = []
   const client = {
-    async query(text: string, [call = '']: string[] = []) {
-      if (text.includes('acquire')) asked.push(call)
+    async query(text: string) {
+      if (text.includes('acquire')) asked.push(text)
       await sleep(clock, 100)
       const now = 1e15 + clock.now() * 1000
-      const answer = text.includes('time') ? now : ['held', now, 1, 1e7].join(FIELD_SEPARATOR)
-      return { rows: [{ answer }] }
+      const answer = text.includes('time_') ? now : ['held', now, 1, 1e7].join(FIELD_SEPARATOR)
+      return reply(answer)
     },
   }
   const holdfast = createHoldfast({ engine: postgres(client, { clock }), clock })

@@ -1,26 +1,56 @@
 /*
- * How a lock function is called through each kind of client. A result counts only if it was
- * committed: inside a transaction of the application, ROLLBACK would undo a grant or a renewal
- * without the holder noticing.
+ * How a statement is sent through each kind of client. It must not run inside a transaction of the
+ * application: ROLLBACK would undo a grant without the holder noticing, and a failure would abort
+ * the application's work.
  */
 
 import type { PGlite } from './clients/detection.ts'
-import { columnValue, inlineParameters, onPrimary, type Query } from './clients/query.ts'
-import { type PostgresTask, shortMessage, transientError } from './errors.ts'
+import type { PoolQuery } from './clients/pg-pool.ts'
+import {
+  columnValue,
+  inlineParameters,
+  onPrimary,
+  type PostgresRow,
+  type Query,
+} from './clients/query.ts'
+import {
+  INSUFFICIENT_PRIVILEGE,
+  isOpenTransaction,
+  openTransactionError,
+  type PostgresTask,
+  shortMessage,
+  transientError,
+} from './errors.ts'
+import {
+  callStatement,
+  installStatement,
+  type Limits,
+  readAnswer,
+  selectAnswer,
+  serverError,
+} from './statements.ts'
 
-/** One call of a lock function. */
+/** One evaluation of an SQL expression, usually a call of a lock function. */
 export interface Invocation {
   readonly task: PostgresTask
-  /** SQL expression in which `$1` is the argument. */
+  /** Of type text, and never NULL. `$1` is the argument. */
   readonly expression: string
-  /** Empty only for the first call of an engine, which reads the server's time. */
-  readonly argument: string
-  /** Statements to send first. Only a `pg` pool accepts any. */
-  readonly preamble: string
+  readonly argument?: string | undefined
+  /** Keeps the argument out of the statement's text, if the client allows it. */
+  readonly isConfidential?: boolean | undefined
+  /** Overrides the default isolation level, if the client allows it. */
+  readonly needsReadCommitted?: boolean
 }
 
-/** Resolves to the committed result. Rejects if the connection is inside a transaction. */
-export type Invoke = (invocation: Invocation) => Promise<string>
+/** Both methods reject if the client has no connection outside a transaction. */
+export interface Invoker {
+  readonly canSetIsolation: boolean
+  /** Resolves to the committed result, or to `undefined` if the slot was in use. */
+  call(invocation: Invocation, limits: Limits): Promise<string | undefined>
+  install(task: PostgresTask, limits: Limits): Promise<unknown>
+}
+
+const READ_COMMITTED = 'SET TRANSACTION ISOLATION LEVEL READ COMMITTED;'
 
 /**
  * True if this statement started the transaction. Valid only in the simple query protocol: in the
@@ -28,33 +58,66 @@ export type Invoke = (invocation: Invocation) => Promise<string>
  */
 const STARTED_TRANSACTION = 'pg_catalog.now() = pg_catalog.statement_timestamp()'
 
+/** All that the extended protocol reveals: any enclosing transaction has no work to lose. */
+const WROTE_NOTHING = 'pg_catalog.txid_current_if_assigned() IS NULL'
+
 /** The extended protocol runs a statement in a portal that pg_cursors lists. */
 const SIMPLE_PROTOCOL =
   'NOT EXISTS (SELECT 1 FROM pg_catalog.pg_cursors WHERE statement = pg_catalog.current_query())'
 
+/**
+ * Reads only the catalog, because a statement that names a missing or forbidden function fails
+ * before any condition is evaluated. `xid` is NULL if `STARTED_TRANSACTION` is valid and true.
+ */
+const FIRST_CONTACT = onPrimary(`SELECT (${WROTE_NOTHING})::text AS unwritten,
+  CASE WHEN NOT (${STARTED_TRANSACTION} AND ${SIMPLE_PROTOCOL})
+    THEN pg_catalog.txid_current()::text END AS xid,
+  (SELECT (pg_catalog.has_schema_privilege(n.oid, 'USAGE')
+      AND bool_and(pg_catalog.has_function_privilege(p.oid, 'EXECUTE')))::text
+    FROM pg_catalog.pg_namespace n JOIN pg_catalog.pg_proc p ON p.pronamespace = n.oid
+    WHERE n.nspname = 'holdfast' AND p.proname = 'time_1' GROUP BY n.oid) AS usable`)
+
 const TRANSACTION_STATUS = onPrimary('SELECT pg_catalog.txid_status($1::text::bigint) AS answer')
 
-const OPEN_TRANSACTION =
-  'the client used a connection with an open transaction, whose ROLLBACK would undo the ' +
-  'lock; pass Holdfast the pool rather than a transaction, and start transactions with your ' +
-  "library's transaction API rather than a raw BEGIN on the pool"
+function withArgument(text: string, argument: string | undefined): string {
+  return argument === undefined ? text : inlineParameters(text, [argument])
+}
 
-/** For a pool that only Holdfast uses. */
-export function invokeOnOwnPool(query: Query): Invoke {
-  return async ({ expression, argument, preamble }) => {
-    const [row] = await query(preamble + onPrimary(`SELECT ${expression} AS answer`), [argument])
-    return String(columnValue(row, 'answer'))
+/** For a `pg` pool, whose connections report whether they are in a transaction. */
+export function invokeOnPool(query: PoolQuery): Invoker {
+  return {
+    canSetIsolation: true,
+    async call({ task, expression, argument, isConfidential, needsReadCommitted }, limits) {
+      const text = callStatement(expression, limits)
+      const preamble = needsReadCommitted ? READ_COMMITTED : ''
+      // A statement with a parameter must come alone.
+      const rows = await (isConfidential && argument !== undefined && preamble === ''
+        ? query(text, [argument])
+        : query(preamble + withArgument(text, argument)))
+      if (rows === undefined) throw openTransactionError(task, 'none')
+      return readAnswer(columnValue(rows[0], 'answer'))
+    },
+    async install(task, limits) {
+      const rows = await query(installStatement(limits), undefined, limits.timeoutMs)
+      if (rows === undefined) throw openTransactionError(task, 'none')
+    },
   }
 }
 
-/** For a `pg` pool of the application. `queryOthers` tries the pool's other connections. */
-export function invokeOnSharedPool(query: Query, queryOthers: Query): Invoke {
-  return async ({ task, expression, argument, preamble }) => {
-    const text = preamble + unlessInTransaction(expression)
-    let [row] = await query(text, [argument])
-    if (columnValue(row, 'answer') === null) [row] = await queryOthers(text, [argument])
-    if (row === undefined) throw transientError(task, 'none', OPEN_TRANSACTION)
-    return String(columnValue(row, 'answer'))
+/** For a `pg` pool whose `query` was overridden, and is bypassed only to avoid a transaction. */
+export function invokeOnCustomPool(client: Invoker, pool: Invoker): Invoker {
+  return {
+    canSetIsolation: false,
+    call: (invocation, limits) =>
+      client.call(invocation, limits).catch((error: unknown) => {
+        if (isOpenTransaction(error)) return pool.call(invocation, limits)
+        throw error
+      }),
+    install: (task, limits) =>
+      client.install(task, limits).catch((error: unknown) => {
+        if (isOpenTransaction(error)) return pool.install(task, limits)
+        throw error
+      }),
   }
 }
 
@@ -77,59 +140,109 @@ class TransactionProbe {
   }
 }
 
-/** PGlite runs in this process, so its transaction state costs no second statement. */
-export function invokeOnPGlite(client: PGlite): Invoke {
-  return async ({ task, expression, argument }) => {
+/** PGlite's clock is too coarse for `STARTED_TRANSACTION` alone, so its own state confirms it. */
+export function invokeOnPGlite(client: PGlite): Invoker {
+  const run = async (task: PostgresTask, text: string): Promise<PostgresRow | undefined> => {
     const probe = new TransactionProbe(client)
-    const text = inlineParameters(`SELECT ${expression} AS answer`, [argument])
     const [result] = await client.exec(text, probe)
-    if (probe.isOpen) throw transientError(task, 'unknown', OPEN_TRANSACTION)
-    return String(columnValue(result?.rows[0], 'answer'))
+    const row = result?.rows[0]
+    const hasRun = typeof columnValue(row, 'answer') === 'string'
+    if (probe.isOpen) throw openTransactionError(task, hasRun ? 'unknown' : 'none')
+    return row
+  }
+  let isInstalled = false
+  return {
+    canSetIsolation: false,
+    async call({ task, expression, argument }, limits) {
+      if (!isInstalled) assertUsable(await run(task, FIRST_CONTACT))
+      isInstalled = true
+      const text = withArgument(selectAnswer(expression, limits, STARTED_TRANSACTION), argument)
+      return readAnswer(columnValue(await run(task, text), 'answer'))
+    },
+    install: (task, limits) => run(task, installStatement(limits, STARTED_TRANSACTION)),
   }
 }
 
+function assertUsable(contact: PostgresRow | undefined): void {
+  const usable = columnValue(contact, 'usable')
+  if (usable === 'true') return
+  throw usable === 'false'
+    ? serverError(INSUFFICIENT_PRIVILEGE, 'permission denied for schema holdfast')
+    : serverError('3F000', 'the schema holdfast is not installed')
+}
+
+/** How to stay out of the application's transactions on one client. */
+interface Mode {
+  /** The condition under which a statement may run. */
+  readonly outside: string | undefined
+  /** Whether that condition is exact. Otherwise a second statement confirms each commit. */
+  readonly isExact: boolean
+}
+
 /**
- * For any other client. Most send a statement without parameters in the simple protocol. Once the
- * server has reported that, it can refuse a call inside a transaction at no extra cost. For the
- * rest, a second statement confirms that each write was committed.
+ * For any other client. Most send a statement without parameters in the simple protocol, where the
+ * server can refuse a call inside a transaction at no extra cost.
  *
  * Other connections are not tried: that would reorder the pool, and send the application's COMMIT
  * to the wrong connection.
  */
-export function invokeOnClient(query: Query): Invoke {
-  let isSimple = false
-  return async ({ task, expression, argument }) => {
-    if (isSimple) {
-      const [row] = await query(inlineParameters(unlessInTransaction(expression), [argument]), [])
-      if (columnValue(row, 'answer') === null) throw transientError(task, 'none', OPEN_TRANSACTION)
-      return String(columnValue(row, 'answer'))
-    }
-    // The first call writes nothing. Forcing an ID exposes a transaction before it locks any row.
-    const [row] = await (argument === ''
-      ? query(inlineParameters(withTransactionId(expression, 'txid_current'), [argument]), [])
-      : query(withTransactionId(expression, 'txid_current_if_assigned'), [argument]))
-    const id = columnValue(row, 'xid')
-    if (id === 'simple') isSimple = true
-    else if (typeof id === 'string') await confirmCommit(query, task, id)
-    return String(columnValue(row, 'answer'))
+export function invokeOnClient(query: Query): Invoker {
+  /** Known once the schema has been found usable. */
+  let known: Mode | undefined
+  return {
+    canSetIsolation: false,
+    async call({ task, expression, argument }, limits) {
+      if (known === undefined) {
+        const [contact] = await query(FIRST_CONTACT, [])
+        const mode = await readMode(query, task, contact)
+        assertUsable(contact)
+        known = mode
+      }
+      const { outside, isExact } = known
+      const [row] = await (isExact
+        ? query(withArgument(callStatement(expression, limits, outside), argument), [])
+        : query(
+            withTransactionId(selectAnswer(expression, limits, outside)),
+            argument === undefined ? [] : [argument],
+          ))
+      const [answer, id] = [columnValue(row, 'answer'), columnValue(row, 'xid')]
+      if (answer === null) throw openTransactionError(task, 'none')
+      if (typeof id === 'string' && !(await isCommitted(query, task, id))) {
+        throw openTransactionError(task, 'unknown')
+      }
+      return readAnswer(answer)
+    },
+    async install(task, limits) {
+      const [contact] = await query(FIRST_CONTACT, [])
+      const { outside } = await readMode(query, task, contact)
+      await query(installStatement(limits, outside), [])
+    },
   }
 }
 
-/** Inside an enclosing transaction, the statement does nothing and returns NULL. */
-function unlessInTransaction(expression: string): string {
-  return onPrimary(`SELECT CASE WHEN ${STARTED_TRANSACTION} THEN ${expression} END AS answer`)
+/** Rejects inside a transaction, unless the client wraps one around each statement. */
+async function readMode(
+  query: Query,
+  task: PostgresTask,
+  contact: PostgresRow | undefined,
+): Promise<Mode> {
+  const id = columnValue(contact, 'xid')
+  if (typeof id !== 'string') return { outside: STARTED_TRANSACTION, isExact: true }
+  if (!(await isCommitted(query, task, id))) throw openTransactionError(task, 'none')
+  // The client's own wrapper may write before each statement.
+  const outside = columnValue(contact, 'unwritten') === 'true' ? WROTE_NOTHING : undefined
+  return { outside, isExact: false }
 }
 
 /** The subquery makes the call run before the transaction ID is read. */
-function withTransactionId(expression: string, idFunction: string): string {
+function withTransactionId(select: string): string {
   return onPrimary(
-    `SELECT answer, CASE WHEN ${STARTED_TRANSACTION} AND ${SIMPLE_PROTOCOL} THEN 'simple' ` +
-      `ELSE pg_catalog.${idFunction}()::text END AS xid FROM (SELECT ${expression} AS answer) AS called`,
+    `SELECT answer, pg_catalog.txid_current_if_assigned()::text AS xid FROM (${select}) AS called`,
   )
 }
 
-/** The call has run, so every failure here leaves its outcome unknown. */
-async function confirmCommit(query: Query, task: PostgresTask, id: string): Promise<void> {
+/** The call may have run, so a failure here leaves its outcome unknown. */
+async function isCommitted(query: Query, task: PostgresTask, id: string): Promise<boolean> {
   const [row] = await query(TRANSACTION_STATUS, [id]).catch((error: unknown) => {
     throw transientError(
       task,
@@ -137,6 +250,5 @@ async function confirmCommit(query: Query, task: PostgresTask, id: string): Prom
       `the commit could not be confirmed (${shortMessage(error)})`,
     )
   })
-  if (columnValue(row, 'answer') !== 'committed')
-    throw transientError(task, 'unknown', OPEN_TRANSACTION)
+  return columnValue(row, 'answer') === 'committed'
 }

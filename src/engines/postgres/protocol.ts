@@ -10,6 +10,9 @@ export const PROTOCOL = 1
 export const ADVISORY_CLASS = 0x484f4c44
 export const CHANNEL_PREFIX = 'holdfast_'
 export const LEASE_LOST_STATE = 'HF001'
+export const RECOVERY_UNFINISHED_STATE = '40H01'
+/** Starts a reply that consists of an SQLSTATE and a message. */
+export const ERROR_PREFIX = '\u0001!'
 export const FIELD_SEPARATOR = '\u0001;'
 const ENTRY_SEPARATOR = '\u0001,'
 

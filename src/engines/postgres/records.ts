@@ -10,7 +10,6 @@ import type {
 } from '../../core/contract/engine.ts'
 import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
 import { systemClock } from '../../system/clock.ts'
-import { columnValue, onPrimary } from './clients/query.ts'
 import { type PostgresTask, toEngineError, transientError, withoutStatement } from './errors.ts'
 import type { Executor } from './executor.ts'
 import {
@@ -24,10 +23,13 @@ import {
 /** More would time out in the pool's queue, and delay renewals and the application's queries. */
 const MAX_IN_FLIGHT = 32
 
-const SCHEMA_STATE = onPrimary(`SELECT CASE
+const SCHEMA_STATE = `CASE
+  WHEN pg_catalog.to_regprocedure('holdfast.write_record_quietly_1(text)') IS NOT NULL THEN 'quiet'
   WHEN pg_catalog.to_regprocedure('holdfast.read_record_1(text)') IS NOT NULL THEN 'current'
   WHEN pg_catalog.pg_try_advisory_xact_lock_shared(${ADVISORY_CLASS}, 0) THEN 'outdated'
-  ELSE 'upgrading' END AS state`)
+  ELSE 'upgrading' END`
+
+type Writer = 'write_record' | 'write_record_quietly'
 
 /** Stores records in a logged table, which needs schema version 3. */
 export class PostgresRecords implements Records {
@@ -38,7 +40,7 @@ export class PostgresRecords implements Records {
     MAX_IN_FLIGHT,
   )
   /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
-  #schemaCheck: Promise<void> | undefined
+  #schemaCheck: Promise<Writer> | undefined
 
   constructor(executor: Executor) {
     this.#executor = executor
@@ -81,27 +83,29 @@ export class PostgresRecords implements Records {
       this.#schemaCheck = undefined
       throw error
     })
-    await this.#schemaCheck
+    const writer = await this.#schemaCheck
     const request = joinFields(fields.map((field) => escapeText(String(field))))
-    const send = () => this.#executor.call(task, name, request)
-    const operation = name === 'write_record' ? 'write' : 'read'
+    const isWrite = name === 'write_record'
+    const send = () =>
+      this.#executor.call(task, isWrite ? writer : name, request, { isConfidential: isWrite })
+    const operation = isWrite ? 'write' : 'read'
     const reply = await this.#limiter.send(send, { operation, lock: task.lock })
     return reply.split(FIELD_SEPARATOR).map(unescapeText)
   }
 
   /** Calling a missing function would start an installation, even if the schema must not change. */
-  async #checkSchema(): Promise<void> {
+  async #checkSchema(): Promise<Writer> {
     const executor = this.#executor
     const task = { operation: 'connect', lock: undefined }
     const mayUpgrade = (await executor.call(task, 'time', '')).split(' ').includes('older')
     if (mayUpgrade) await executor.upgradeSchema(task)
-    const readState = async () =>
-      columnValue((await executor.query(task, SCHEMA_STATE))[0], 'state')
+    const readState = () => executor.evaluate(task, SCHEMA_STATE)
     let state = await readState()
     // An upgrade may have committed between the statement's two conditions.
     if (state === 'outdated') state = await readState()
     if (state === 'upgrading') throw transientError(task, 'none', 'the schema is being upgraded')
-    if (state === 'current') return
+    if (state === 'quiet') return 'write_record_quietly'
+    if (state === 'current') return 'write_record'
     throw new UnsupportedError(
       'The installed PostgreSQL schema is too old to store results or job history. ' +
         'Upgrade it as its owner with: holdfast postgres schema | psql',

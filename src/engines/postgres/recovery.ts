@@ -1,14 +1,13 @@
 import type { Recovery } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
-import { columnValue, onPrimary } from './clients/query.ts'
 import type { PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
 import { decodeRecovery, FIELD_SEPARATOR } from './protocol.ts'
 
 /** Schema versions 1 and 2 lack `recovery_1`, and store their pause in `epoch`. */
-const OLD_SCHEMA_PAUSE = onPrimary(`SELECT
-  (pg_catalog.to_regprocedure('holdfast.recovery_1(text)') IS NULL)::text AS outdated,
-  (SELECT closed_until_us - holdfast.now_1() FROM holdfast.epoch WHERE id = 1)::text AS remaining`)
+const IS_OLD_SCHEMA = "(pg_catalog.to_regprocedure('holdfast.recovery_1(text)') IS NULL)::text"
+const OLD_SCHEMA_PAUSE =
+  'coalesce((SELECT closed_until_us - holdfast.now_1() FROM holdfast.epoch WHERE id = 1), 0)::text'
 
 export async function readRecovery(
   executor: Executor,
@@ -39,8 +38,7 @@ async function readOldSchemaPause(
   executor: Executor,
   task: PostgresTask,
 ): Promise<Recovery | null | undefined> {
-  const [row] = await executor.query(task, OLD_SCHEMA_PAUSE)
-  if (columnValue(row, 'outdated') !== 'true') return undefined
-  const remainingMs = Math.ceil(Number(columnValue(row, 'remaining')) / 1000)
+  if ((await executor.evaluate(task, IS_OLD_SCHEMA)) !== 'true') return undefined
+  const remainingMs = Math.ceil(Number(await executor.evaluate(task, OLD_SCHEMA_PAUSE)) / 1000)
   return remainingMs > 0 ? { remainingMs, scope: 'server' } : null
 }

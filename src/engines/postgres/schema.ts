@@ -1,9 +1,8 @@
-import { onPrimary } from './clients/query.ts'
 import { ADVISORY_CLASS } from './protocol.ts'
 import { FUNCTIONS, RECOVERY_TABLES, TABLES, UPGRADE } from './sql.generated.ts'
 
 /** Raise this to have existing databases install changed functions. */
-export const SCHEMA_VERSION = 4
+export const SCHEMA_VERSION = 5
 
 /**
  * The comment on this function stores the version. `meta` is unsuitable: its row can be lost or
@@ -27,11 +26,16 @@ export const INSTALLED_VERSION: string = `coalesce(substring(pg_catalog.obj_desc
  * ```
  */
 export function postgresSchema(): string {
+  return installation('')
+}
+
+/** The installation statement, which first runs the PL/pgSQL in `prelude`. */
+export function installation(prelude: string): string {
   return `DO $holdfast$
 DECLARE found_version int := 0;
   old_functions oid[];
 BEGIN
-  PERFORM pg_advisory_xact_lock(${ADVISORY_CLASS}, 0);
+${prelude}  PERFORM pg_advisory_xact_lock(${ADVISORY_CLASS}, 0);
   IF to_regnamespace('holdfast') IS NULL THEN CREATE SCHEMA holdfast; END IF;
   IF to_regclass('holdfast.meta') IS NOT NULL THEN
     found_version := ${INSTALLED_VERSION};
@@ -64,8 +68,8 @@ export function withSchemaFlags(expression: string): string {
 }
 
 /**
- * Returns a row if the schema is published. Its upgrade is then left to the operator, because
- * logical replication stops at a new table that the subscriber lacks.
+ * An SQL expression for whether the schema is published. Its upgrade is then left to the operator,
+ * because logical replication stops at a new table that the subscriber lacks.
  */
-export const IS_PUBLISHED: string = onPrimary(`SELECT 1 AS published
-  WHERE EXISTS (SELECT 1 FROM pg_catalog.pg_publication_tables WHERE schemaname = 'holdfast')`)
+export const IS_PUBLISHED: string = `EXISTS (SELECT 1 FROM pg_catalog.pg_publication_tables
+  WHERE schemaname = 'holdfast')::text`

@@ -134,6 +134,7 @@ DECLARE
   args text[] := string_to_array(call, E'\\001;');
   now_us bigint := holdfast.now_1();
   new_fence bigint;
+  address tid;
   l holdfast.lock;
 BEGIN
   IF args[12] = '0' AND args[9] = '0' AND args[2] IN ('mutex', 'election')
@@ -143,8 +144,8 @@ BEGIN
       ends_us = now_us + args[6]::bigint, granted_us = now_us, min_hold_us = 0,
       delay_us = args[10]::bigint, about = args[11]
       FROM holdfast.state st, holdfast.meta mt
-      WHERE k.name = args[1] AND k.kind = args[2] AND k.taken = 0 AND k.waiting = 0 AND k.fence > 0
-        AND args[14] = '' AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
+      WHERE k.ctid = (SELECT ctid FROM holdfast.lock WHERE name BETWEEN args[1] AND args[1] ORDER BY name DESC LIMIT 1) AND k.kind = args[2] AND k.taken = 0 AND k.waiting = 0
+        AND k.fence > 0 AND args[14] = '' AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
         AND st.longest_us >= args[6]::bigint + args[10]::bigint
       RETURNING k.fence INTO new_fence;
     IF FOUND THEN
@@ -153,11 +154,13 @@ BEGIN
       END IF;
       UPDATE holdfast.lock SET taken = 0, quiet_us = 9007199254740991 WHERE name = args[1];
     ELSIF args[13] = '1' THEN
+      SELECT ctid INTO address FROM holdfast.lock WHERE name BETWEEN args[1] AND args[1] AND EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid)) ORDER BY name DESC LIMIT 1 FOR UPDATE;
       UPDATE holdfast.lock k SET ticket = coalesce(nullif(args[14], '')::bigint, greatest(k.ticket + 1, now_us)),
         joined = k.joined + 1, waiting = k.waiting + 1,
         quiet_us = least(k.quiet_us, now_us + args[7]::bigint), used_us = now_us
-        WHERE k.name = args[1] AND k.kind = args[2] AND k.taken = 1 AND k.quiet_us > now_us
-          AND k.holder <> args[5] AND k.ticket <= coalesce(nullif(args[14], '')::bigint, 9007199254740991)
+        WHERE k.ctid = address AND k.kind = args[2] AND k.taken = 1
+          AND k.quiet_us > now_us AND k.holder <> args[5]
+          AND k.ticket <= coalesce(nullif(args[14], '')::bigint, 9007199254740991)
         RETURNING * INTO l;
       IF FOUND THEN
         IF holdfast.now_1() <= args[16]::bigint THEN
@@ -247,19 +250,21 @@ DECLARE
   has_entry boolean := false;
   is_settled boolean := true;
 BEGIN
-  SELECT * INTO l FROM holdfast.lock
-    WHERE name = args[1] AND EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.longest_us >= span_us AND st.fresh_until_us > started_us) FOR UPDATE;
+  SELECT * INTO l FROM holdfast.lock WHERE name BETWEEN args[1] AND args[1] AND EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.longest_us >= span_us AND st.fresh_until_us > started_us)
+    ORDER BY name DESC LIMIT 1 FOR UPDATE;
   IF l.name IS NULL THEN
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
       SELECT args[1], args[2], greatest(st.fence, 1), started_us
         FROM holdfast.state st, holdfast.meta mt, holdfast.lock marker
         WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.longest_us >= span_us AND st.fresh_until_us > started_us AND marker.name = '' AND st.paused_until_us <= started_us
           AND NOT EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = args[1]) AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = args[1]) AND NOT EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = args[1])
+          AND NOT ((current_setting('max_prepared_transactions') <> '0') AND holdfast.prepared_1(args[1]))
       ON CONFLICT DO NOTHING RETURNING * INTO l;
   END IF;
   IF l.name IS NULL THEN
     is_covered := false;
-    PERFORM holdfast.verify_1();
+    IF holdfast.recover_1('') = 'again' THEN RETURN 'again'; END IF;
+    PERFORM holdfast.restore_rows_1(ARRAY[args[1]]);
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
       VALUES (args[1], args[2], 0, started_us) ON CONFLICT (name) DO NOTHING;
     SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
@@ -370,12 +375,15 @@ DECLARE
   is_late boolean := false;
 BEGIN
   entries := entries[2:];
+  IF holdfast.recover_1('') = 'again' THEN
+    RETURN repeat(E'\\001,', cardinality(entries) - 1);
+  END IF;
   IF NOT may_wait THEN
-    PERFORM holdfast.verify_1();
     FOREACH entry IN ARRAY entries LOOP
       wanted := wanted || substr(split_part(entry, E'\\001;', 1), 2);
     END LOOP;
-    names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (wanted) FOR UPDATE SKIP LOCKED);
+    names := ARRAY(SELECT k.name FROM unnest(wanted) wanted_name,
+      LATERAL (SELECT name FROM holdfast.lock WHERE name BETWEEN wanted_name AND wanted_name ORDER BY name DESC LIMIT 1 FOR UPDATE SKIP LOCKED) k);
     IF NOT wanted <@ names THEN
       names := names || holdfast.create_rows_1(entries);
     END IF;
@@ -448,7 +456,7 @@ BEGIN
   SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
   SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid);
   IF NOT FOUND THEN
-    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'serialization_failure';
+    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'transaction_rollback';
   END IF;
   now_us := holdfast.now_1();
   IF s.used_until_us > now_us THEN
@@ -470,14 +478,18 @@ DECLARE
   half int := cardinality(entries) / 2;
   names text[];
 BEGIN
-  WITH created AS (INSERT INTO holdfast.lock (name, kind, fence, used_us)
-    SELECT wanted.name, wanted.kind,
-        CASE WHEN st.paused_until_us > now_us OR (SELECT 1 FROM holdfast.long_lease WHERE lock = wanted.name LIMIT 1) = 1 OR (SELECT 1 FROM holdfast.holder WHERE lock = wanted.name LIMIT 1) = 1 OR (SELECT 1 FROM holdfast.waiter WHERE lock = wanted.name LIMIT 1) = 1
-          THEN 0 ELSE greatest(st.fence, 1) END, now_us
-      FROM holdfast.state st,
-        (SELECT substr(split_part(entry, E'\\001;', 1), 2) AS name, split_part(entry, E'\\001;', 2) AS kind
-          FROM unnest(entries) entry WHERE starts_with(entry, 'a')) wanted
-      WHERE st.id = 1 AND (SELECT 1 FROM holdfast.lock WHERE name = wanted.name LIMIT 1) IS NULL
+  WITH created AS (INSERT INTO holdfast.lock (name, kind, fence, quiet_us, used_us)
+    SELECT name, CASE WHEN is_new THEN kind ELSE coalesce((SELECT r.kind FROM (SELECT * FROM holdfast.long_lease WHERE lock = wanted.name OFFSET 0) r WHERE greatest(r.ends_us, r.hold_until_us) > now_us ORDER BY r.granted_us DESC LIMIT 1), kind) END,
+        CASE WHEN is_new THEN greatest(fence, 1) ELSE 0 END,
+        CASE WHEN is_new THEN 9007199254740991 ELSE 0 END, now_us
+      FROM (SELECT wanted.*, st.fence, (st.paused_until_us > now_us OR (SELECT 1 FROM holdfast.long_lease WHERE lock = wanted.name LIMIT 1) = 1 OR (SELECT 1 FROM holdfast.holder WHERE lock = wanted.name LIMIT 1) = 1
+            OR (SELECT 1 FROM holdfast.waiter WHERE lock = wanted.name LIMIT 1) = 1 OR (current_setting('max_prepared_transactions') <> '0') AND holdfast.prepared_1(wanted.name))
+            IS NOT TRUE AS is_new
+          FROM holdfast.state st,
+            (SELECT substr(split_part(entry, E'\\001;', 1), 2) AS name, split_part(entry, E'\\001;', 2) AS kind
+              FROM unnest(entries) entry WHERE starts_with(entry, 'a')) wanted
+          WHERE st.id = 1 AND (SELECT 1 FROM holdfast.lock WHERE name = wanted.name LIMIT 1) IS NULL
+          OFFSET 0) wanted
     ON CONFLICT DO NOTHING RETURNING name)
   SELECT array_agg(name) INTO names FROM created;
   RETURN names;
@@ -486,19 +498,35 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN holdfast.create_rows_1(entries[1 : half]) || holdfast.create_rows_1(entries[half + 1 :]);
 END $create_rows$;
 
+CREATE OR REPLACE FUNCTION holdfast.discard_page_1() RETURNS boolean
+LANGUAGE plpgsql
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $discard_page$
+BEGIN
+  DELETE FROM holdfast.lock WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.lock WHERE name > ''
+    ORDER BY name LIMIT 2000));
+  DELETE FROM holdfast.holder WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.holder
+    ORDER BY lock LIMIT 2000));
+  DELETE FROM holdfast.waiter WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.waiter
+    ORDER BY lock LIMIT 2000));
+  RETURN coalesce((SELECT min(name) FROM holdfast.lock WHERE name > ''),
+    (SELECT min(lock) FROM holdfast.holder), (SELECT min(lock) FROM holdfast.waiter)) IS NULL;
+END $discard_page$;
+
 CREATE OR REPLACE FUNCTION holdfast.forget_2(s holdfast.state, a_name text, now_us bigint)
 RETURNS void
 LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off AS $forget$
 DECLARE
   last_name text := holdfast.prune_page_1(s.patrolled, a_name, now_us);
+  deleted int;
 BEGIN
-  UPDATE holdfast.state SET patrolled = last_name,
-    fresh_until_us = CASE last_name WHEN '' THEN s.used_until_us
-      ELSE least(s.used_until_us, now_us + 250000) END WHERE id = 1;
   DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
     WHERE greatest(ends_us, hold_until_us) < s.used_until_us - 60000000
-    FOR UPDATE SKIP LOCKED));
+    ORDER BY greatest(ends_us, hold_until_us) LIMIT 2000 FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS deleted = ROW_COUNT;
+  UPDATE holdfast.state SET patrolled = last_name,
+    fresh_until_us = CASE WHEN last_name = '' AND deleted < 2000 THEN s.used_until_us
+      ELSE least(s.used_until_us, now_us + 250000) END WHERE id = 1;
   PERFORM holdfast.sweep_records_1(least(now_us, s.used_until_us - 60000000));
 END $forget$;
 
@@ -550,6 +578,9 @@ DECLARE
   now_us bigint;
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(hashtextextended(a_identity, 1213156420));
+  IF (current_setting('max_prepared_transactions') <> '0') THEN
+    PERFORM pg_advisory_xact_lock_shared(hashtextextended(('/' || a_name), 1213156420));
+  END IF;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
     BEGIN
       PERFORM 1 FROM holdfast.lock WHERE name = a_name FOR UPDATE;
@@ -579,8 +610,11 @@ CREATE OR REPLACE FUNCTION holdfast.guarded_1(identity text) RETURNS boolean
 LANGUAGE plpgsql AS $guarded$
 BEGIN
   IF identity = '' THEN RETURN false; END IF;
-  IF NOT pg_try_advisory_lock(hashtextextended(identity, 1213156420)) THEN RETURN true; END IF;
-  PERFORM pg_advisory_unlock(hashtextextended(identity, 1213156420));
+  IF NOT pg_try_advisory_xact_lock(hashtextextended(identity, 1213156420)) THEN
+    RETURN true;
+  END IF;
+  RAISE EXCEPTION USING ERRCODE = 'HF000';
+EXCEPTION WHEN SQLSTATE 'HF000' THEN
   RETURN false;
 END $guarded$;
 
@@ -607,6 +641,7 @@ DECLARE
 BEGIN
   a_name := split_part(a_name, E'\\001;', 1);
   PERFORM holdfast.verify_1();
+  PERFORM holdfast.restore_rows_1(ARRAY[a_name]);
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
   IF l.taken > 0 OR l.waiting > 0 OR (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
     SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;
@@ -658,6 +693,9 @@ BEGIN
       USING (id, used_until_us, longest_us) WHERE id = 1);
 END $intact$;
 
+CREATE OR REPLACE FUNCTION holdfast.keep_tables_1(holdfast.holder, holdfast.epoch) RETURNS void
+LANGUAGE sql AS $keep_tables$ $keep_tables$;
+
 CREATE OR REPLACE FUNCTION holdfast.list_records_1(call text) RETURNS text
 LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $list$
@@ -680,33 +718,37 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $list$
 DECLARE
   args text[] := string_to_array(call, E'\\001;');
   now_us bigint := holdfast.now_1();
+  candidate text;
   l holdfast.lock;
   names text[];
   scanned int := 0;
   last_name text;
 BEGIN
   PERFORM holdfast.verify_1();
-  SELECT name INTO last_name FROM holdfast.lock WHERE name > args[2] AND name >= args[1]
-    ORDER BY name OFFSET 9999 LIMIT 1;
+  last_name := least((SELECT name FROM holdfast.lock WHERE name > args[2] AND name >= args[1] ORDER BY name OFFSET 9999 LIMIT 1),
+    (SELECT lock FROM holdfast.long_lease WHERE lock > args[2] AND lock >= args[1] ORDER BY lock OFFSET 9999 LIMIT 1));
   IF NOT starts_with(last_name, args[1]) THEN last_name := NULL; END IF;
-  FOR l IN SELECT * FROM (SELECT * FROM holdfast.lock WHERE name > args[2] AND name >= args[1]
-      ORDER BY name LIMIT 10000) page
-      WHERE taken > 0 OR waiting > 0 OR name IN (SELECT lock FROM holdfast.long_lease WHERE ends_us > now_us)
-      LIMIT args[3]::int LOOP
-    EXIT WHEN NOT starts_with(l.name, args[1]);
+  FOR candidate IN SELECT name FROM (
+        SELECT name FROM (SELECT * FROM holdfast.lock WHERE name > args[2] AND name >= args[1] ORDER BY name LIMIT 10000) k WHERE taken > 0 OR waiting > 0
+        UNION SELECT lock FROM (SELECT * FROM holdfast.long_lease WHERE lock > args[2] AND lock >= args[1] ORDER BY lock LIMIT 10000) r
+          WHERE greatest(ends_us, hold_until_us) > now_us) page
+      WHERE name <= coalesce(last_name, name) ORDER BY name LIMIT args[3]::int LOOP
+    EXIT WHEN NOT starts_with(candidate, args[1]);
     scanned := scanned + 1;
-    IF l.quiet_us > now_us
-      OR EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = l.name AND ends_us > now_us)
+    SELECT * INTO l FROM holdfast.lock WHERE name = candidate;
+    IF l.quiet_us > now_us AND (l.taken > 0 OR l.waiting > 0)
+      OR EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = candidate
+        AND (ends_us > now_us OR hold_until_us > now_us AND coalesce(l.fence, 0) = 0))
       OR EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = l.name AND ends_us > now_us)
       OR EXISTS (SELECT 1 FROM (
           SELECT l.holder AS identity, l.rest, l.ends_us, l.granted_us, l.min_hold_us, l.delay_us
-            WHERE l.kind IN ('mutex', 'election')
+            WHERE l.kind IN ('mutex', 'election') AND l.taken > 0
           UNION ALL SELECT identity, rest, ends_us, granted_us, min_hold_us, delay_us
             FROM holdfast.holder WHERE lock = l.name) h
         WHERE h.ends_us > now_us OR holdfast.guarded_1(h.identity)
           OR NOT h.rest AND greatest(h.ends_us + h.delay_us, h.granted_us + h.min_hold_us) > now_us)
-    THEN names := names || l.name; END IF;
-    args[2] := l.name;
+    THEN names := names || candidate; END IF;
+    args[2] := candidate;
   END LOOP;
   RETURN concat_ws(E'\\001;',
     CASE WHEN scanned < args[3]::int THEN coalesce(last_name, '') ELSE args[2] END,
@@ -779,29 +821,32 @@ END $lost_until$;
 
 CREATE OR REPLACE FUNCTION holdfast.migrate_1(INOUT m holdfast.meta, paused_until_us bigint)
 LANGUAGE plpgsql
-SET enable_seqscan = on AS $migrate$
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $migrate$
 DECLARE
   now_us bigint := holdfast.now_1();
   short_until_us bigint;
-  is_alone boolean := NOT EXISTS (SELECT 1 FROM pg_locks k JOIN pg_database d ON d.oid = k.database
+  names text[] := ARRAY(SELECT name FROM holdfast.lock ORDER BY name LIMIT 10000);
+  is_complete boolean := cardinality(names) < 10000 AND NOT EXISTS (
+    SELECT 1 FROM pg_locks k JOIN pg_database d ON d.oid = k.database
     WHERE d.datname = current_database() AND k.relation = to_regclass('holdfast.epoch')
       AND k.pid <> pg_backend_pid());
 BEGIN
   IF paused_until_us > now_us THEN
     UPDATE holdfast.lock SET taken = 0, fence = 0
-      WHERE kind IN ('mutex', 'election') AND taken > 0 AND rest AND holder = ''
-        OR name IN (SELECT lock FROM holdfast.holder WHERE identity = '');
-    DELETE FROM holdfast.holder WHERE identity = '';
+      WHERE name = ANY (names) AND (kind IN ('mutex', 'election') AND taken > 0 AND rest AND holder = ''
+        OR name IN (SELECT lock FROM holdfast.holder WHERE lock = ANY (names) AND identity = ''));
+    DELETE FROM holdfast.holder WHERE lock = ANY (names) AND identity = '';
   END IF;
   WITH lease AS (
     SELECT *, CASE WHEN rest THEN 0 ELSE ends_us + delay_us END AS span_until_us,
         CASE WHEN rest THEN ends_us ELSE granted_us + min_hold_us END AS hold_until_us
       FROM (SELECT name, holder, kind, 1 AS permits, 1 AS capacity, fence, granted_us, about, rest,
             ends_us, delay_us, min_hold_us
-          FROM holdfast.lock WHERE taken > 0 AND kind IN ('mutex', 'election')
+          FROM holdfast.lock WHERE name = ANY (names) AND taken > 0 AND kind IN ('mutex', 'election')
         UNION ALL SELECT h.lock, h.identity, l.kind, h.permits, h.capacity, h.fence, h.granted_us,
             h.about, h.rest, h.ends_us, h.delay_us, h.min_hold_us
-          FROM holdfast.holder h JOIN holdfast.lock l ON l.name = h.lock) entry),
+          FROM holdfast.holder h JOIN holdfast.lock l ON l.name = h.lock
+          WHERE h.lock = ANY (names)) entry),
   recorded AS (
     INSERT INTO holdfast.long_lease (lock, identity, kind, permits, capacity, fence, granted_us,
         ends_us, hold_until_us, about)
@@ -811,7 +856,7 @@ BEGIN
       ON CONFLICT (lock, identity) DO NOTHING)
   SELECT max(span_until_us) INTO short_until_us FROM lease
     WHERE span_until_us <= now_us + 60000000;
-  m.older_until_us := CASE WHEN is_alone THEN greatest(paused_until_us, short_until_us)
+  m.older_until_us := CASE WHEN is_complete THEN greatest(paused_until_us, short_until_us)
     ELSE greatest(m.older_until_us, least(now_us, m.used_until_us) + m.longest_us) END;
   IF m.longest_us > 60000000 THEN m.longest_us := 10000000; END IF;
 END $migrate$;
@@ -847,16 +892,20 @@ BEGIN
   RETURN o;
 END $origin$;
 
-CREATE OR REPLACE FUNCTION holdfast.pause_all_1(until_us bigint) RETURNS void
+CREATE OR REPLACE FUNCTION holdfast.pause_page_1(until_us bigint, after_name text) RETURNS text
 LANGUAGE plpgsql
-SET enable_seqscan = on AS $pause_all$
+SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $pause_page$
 DECLARE
   now_us bigint := holdfast.now_1();
+  names text[] := ARRAY(SELECT name FROM holdfast.lock WHERE name > after_name
+    ORDER BY name LIMIT 2000);
 BEGIN
-  UPDATE holdfast.lock SET fence = 0, quiet_us = 0
-    WHERE taken = 0 OR kind IN ('mutex', 'election') AND (rest OR ends_us <= now_us);
-  UPDATE holdfast.lock SET ends_us = greatest(ends_us, until_us) WHERE fence > 0;
-END $pause_all$;
+  UPDATE holdfast.lock SET fence = 0, quiet_us = 0 WHERE name = ANY (names)
+    AND (taken = 0 OR kind IN ('mutex', 'election') AND (rest OR ends_us <= now_us));
+  UPDATE holdfast.lock SET ends_us = greatest(ends_us, until_us)
+    WHERE name = ANY (names) AND fence > 0;
+  RETURN coalesce(names[2000], '');
+END $pause_page$;
 
 CREATE OR REPLACE FUNCTION holdfast.pause_1(l holdfast.lock, spare bigint, now_us bigint,
   OUT remaining_us bigint, OUT scope text)
@@ -864,6 +913,8 @@ LANGUAGE plpgsql AS $pause$
 BEGIN
   SELECT p.until_us - now_us, p.scope INTO remaining_us, scope
     FROM (SELECT paused_until_us, 'server' FROM holdfast.state WHERE id = 1
+      UNION ALL SELECT now_us + 50000, 'lock'
+        WHERE l.fence = 0 AND (current_setting('max_prepared_transactions') <> '0') AND holdfast.prepared_1(l.name)
       UNION ALL SELECT ends_us, 'lock'
         FROM (SELECT r.ends_us, r.kind, sum(r.permits) OVER (ORDER BY r.ends_us DESC) AS permits
           FROM holdfast.long_lease r
@@ -873,6 +924,16 @@ BEGIN
     ) p (until_us, scope)
     WHERE p.until_us > now_us ORDER BY p.until_us DESC LIMIT 1;
 END $pause$;
+
+CREATE OR REPLACE FUNCTION holdfast.prepared_1(a_name text) RETURNS boolean
+LANGUAGE plpgsql AS $prepared$
+BEGIN
+  IF NOT holdfast.guarded_1(('/' || a_name)) THEN RETURN false; END IF;
+  RETURN EXISTS (SELECT 1 FROM pg_locks k JOIN pg_database d ON d.oid = k.database
+    WHERE d.datname = current_database() AND k.locktype = 'advisory' AND k.pid IS NULL
+      AND (k.classid::bigint << 32 | k.objid::bigint)
+        = hashtextextended(('/' || a_name), 1213156420));
+END $prepared$;
 
 CREATE OR REPLACE FUNCTION holdfast.promoted_1(timeline int) RETURNS bigint
 LANGUAGE plpgsql AS $promoted$
@@ -948,23 +1009,84 @@ BEGIN
     FROM holdfast.record WHERE kind = args[1] AND name = args[2]));
 END $read$;
 
-CREATE OR REPLACE FUNCTION holdfast.rebuild_1() RETURNS void
+CREATE OR REPLACE FUNCTION holdfast.recover_1(call text) RETURNS text
 LANGUAGE plpgsql
-SET enable_seqscan = off SET jit = off AS $rebuild$
+SET jit = off AS $recover$
 DECLARE
-  now_us bigint := holdfast.now_1();
-  l holdfast.lock;
+  s holdfast.state;
+  m holdfast.meta;
+  here holdfast.origin;
+  is_intact boolean;
+  last_name text;
 BEGIN
-  DELETE FROM holdfast.lock WHERE true;
-  DELETE FROM holdfast.holder WHERE true;
-  DELETE FROM holdfast.waiter WHERE true;
-  FOR l IN INSERT INTO holdfast.lock (name, kind, fence, used_us)
-    SELECT DISTINCT ON (lock) lock, kind, 0, now_us FROM holdfast.long_lease
-      WHERE greatest(ends_us, hold_until_us) > now_us ORDER BY lock, granted_us DESC
-    RETURNING * LOOP
-    PERFORM holdfast.save_1(holdfast.sweep_1(l, now_us), now_us);
-  END LOOP;
-END $rebuild$;
+  PERFORM 1 FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
+  IF FOUND THEN RETURN ''; END IF;
+  IF (SELECT count(*) FROM pg_class c JOIN pg_index i ON i.indrelid = c.oid
+      WHERE c.relnamespace = to_regnamespace('holdfast') AND c.relname IN ('meta', 'epoch', 'lock', 'holder', 'waiter', 'state', 'origin', 'long_lease', 'record')
+        AND i.indisunique) < 10 THEN
+    RAISE EXCEPTION 'the schema holdfast lacks a primary key'
+      USING ERRCODE = 'lock_not_available', HINT = 'Wait for the restore to finish.';
+  END IF;
+  BEGIN
+    PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
+    INSERT INTO holdfast.meta (id, version) VALUES (1, 1) ON CONFLICT (id) DO NOTHING;
+    SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
+    PERFORM 1 FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
+    IF FOUND THEN RAISE EXCEPTION USING ERRCODE = 'HF000'; END IF;
+  EXCEPTION WHEN SQLSTATE 'HF000' THEN
+    RETURN '';
+  END;
+  PERFORM set_config('lock_timeout', '100ms', true);
+  SELECT * INTO s FROM holdfast.state WHERE id = 1;
+  here := holdfast.origin_1();
+  is_intact := holdfast.intact_1(here);
+  IF NOT is_intact OR s.path = '' OR EXISTS (SELECT 1 FROM holdfast.origin o
+    WHERE o.id = here.id AND o.started <> here.started
+      AND (nullif(o.address, '') <> nullif(here.address, '')
+        OR o.files_changed <> here.files_changed)) THEN
+    IF m.used_until_us = 0 AND NOT EXISTS (SELECT 1 FROM holdfast.lock WHERE name = '') THEN
+      s := NULL;
+    END IF;
+    m.used_until_us := greatest(m.used_until_us, s.used_until_us);
+    m.longest_us := greatest(m.longest_us, s.longest_us);
+    s.paused_until_us := greatest(s.paused_until_us, holdfast.lost_until_1(m, here));
+    IF is_intact THEN
+      last_name := holdfast.pause_page_1(s.paused_until_us,
+        CASE WHEN s.path = '' AND s.started = here.started THEN s.patrolled ELSE '' END);
+      IF last_name <> '' THEN
+        UPDATE holdfast.state SET path = '', started = here.started, patrolled = last_name
+          WHERE id = 1;
+        RETURN 'again';
+      END IF;
+    ELSIF NOT holdfast.discard_page_1() THEN
+      UPDATE holdfast.state SET meta_xmin = '0' WHERE id = 1;
+      DELETE FROM holdfast.epoch WHERE id = 1;
+      RETURN 'again';
+    END IF;
+    IF m.used_until_us > 0 THEN
+      SELECT * INTO m.fence, s.fence FROM holdfast.resume_tokens_1(m, s.fence);
+    END IF;
+    m.older_until_us := s.paused_until_us;
+    m.used_until_us := least(m.used_until_us, holdfast.now_1());
+    m.longest_us := 0;
+  ELSIF EXISTS (SELECT 1 FROM holdfast.epoch WHERE id = 1) THEN
+    SELECT closed_until_us INTO s.paused_until_us FROM holdfast.epoch WHERE id = 1;
+    m := holdfast.migrate_1(m, s.paused_until_us);
+  END IF;
+  DELETE FROM holdfast.epoch WHERE id = 1;
+  INSERT INTO holdfast.lock (name, kind, fence, used_us) VALUES ('', '', 0, 9007199254740991)
+    ON CONFLICT (name) DO NOTHING;
+  here.meta_xmin := '0';
+  DELETE FROM holdfast.origin WHERE id = here.id;
+  INSERT INTO holdfast.origin SELECT here.*;
+  DELETE FROM holdfast.state WHERE id = 1;
+  INSERT INTO holdfast.state (id, meta_xmin, started, fresh_until_us, longest_us, used_until_us,
+      fence, paused_until_us, path, origin, patrolled)
+    VALUES (1, '0', here.started, 0, 0, 0, coalesce(s.fence, 0), s.paused_until_us,
+      pg_relation_filepath('holdfast.state'), here.id, '');
+  PERFORM holdfast.save_meta_1(m);
+  RETURN '';
+END $recover$;
 
 CREATE OR REPLACE FUNCTION holdfast.recovery_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -984,13 +1106,14 @@ BEGIN
     IF NOT FOUND THEN RETURN ''; END IF;
   END IF;
   IF call = 'end' THEN
-    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0) AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us));
   PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
   SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
   SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid);
   IF NOT FOUND THEN
-    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'serialization_failure';
+    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'transaction_rollback';
   END IF;
+    UPDATE holdfast.long_lease SET ends_us = 0 WHERE ctid = ANY (ARRAY(
+      SELECT ctid FROM holdfast.long_lease r WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0) AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us)) FOR UPDATE SKIP LOCKED));
     m.older_until_us := least(m.older_until_us,
       CASE m.longest_us WHEN 0 THEN now_us ELSE now_us + 60000000 END);
     UPDATE holdfast.state SET paused_until_us = 0 WHERE id = 1;
@@ -1002,78 +1125,70 @@ END $recovery$;
 CREATE OR REPLACE FUNCTION holdfast.release_1(call text) RETURNS text
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $release$
-BEGIN
 DECLARE
   args text[] := string_to_array(call, E'\\001;');
   now_us bigint := holdfast.now_1();
-  queue_length bigint;
-  front_ticket bigint;
-  next_expiry_us bigint;
+  is_plain boolean := args[4] = '0' AND args[3] <> '' AND args[2] IN ('mutex', 'election')
+    AND pg_try_advisory_xact_lock(hashtextextended(args[3], 1213156420));
+  locked record;
   notified text;
-BEGIN
-  IF args[4] = '0' AND args[3] <> '' AND args[2] IN ('mutex', 'election')
-    AND pg_try_advisory_xact_lock(hashtextextended(args[3], 1213156420)) THEN
-    UPDATE holdfast.lock SET taken = CASE waiting WHEN 0 THEN 0 ELSE 1 END, used_us = now_us,
-      quiet_us = CASE waiting WHEN 0 THEN 9007199254740991 ELSE quiet_us END
-      WHERE name = args[1] AND kind = args[2] AND holder = args[3] AND taken = 1 AND NOT rest
-        AND ends_us > now_us AND min_hold_us = 0
-        AND ends_us + delay_us - granted_us <= 60000000
-      RETURNING waiting, front, quiet_us INTO queue_length, front_ticket, next_expiry_us;
-    IF queue_length = 0 THEN RETURN '1'; END IF;
-    now_us := holdfast.now_1();
-    IF next_expiry_us > now_us THEN
-      WITH w AS (DELETE FROM holdfast.waiter p USING holdfast.state st, holdfast.meta mt
-        WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
-            WHERE lock = args[1] AND ticket >= front_ticket ORDER BY ticket, joined LIMIT 1)
-          AND st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND st.fresh_until_us > now_us
-          AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
-          AND (p.grant_ttl_us >= 3400000 OR queue_length = 1)
-          AND (p.process = 0 OR NOT pg_try_advisory_xact_lock_shared(1213156420, p.process))
-        RETURNING p.*)
-      UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us, w.fence),
-        waiting = waiting - 1, front = w.ticket,
-        quiet_us = least(quiet_us, now_us + w.grant_ttl_us), holder = w.identity,
-        ends_us = now_us + w.grant_ttl_us, granted_us = now_us, min_hold_us = w.min_hold_us,
-        delay_us = w.delay_us, about = w.about
-        FROM w WHERE k.name = args[1]
-        RETURNING CASE WHEN w.process <> 0 THEN pg_notify('holdfast_' || w.process,
-          concat_ws(' ', w.identity, k.fence, w.grant_ttl_us, w.ends_us))::text END INTO notified;
-      IF FOUND THEN RETURN '1'; END IF;
-    END IF;
-  END IF;
-END;
-DECLARE
-  args text[] := string_to_array(call, E'\\001;');
-  now_us bigint;
   l holdfast.lock;
   h holdfast.holder;
   w holdfast.waiter;
   head holdfast.waiter;
   free_us bigint;
-  is_forced boolean := args[5] = '1';
-  had_entry boolean := false;
-  should_wake boolean := false;
-  ends_pause boolean := is_forced AND args[3] = '' AND args[6]::bigint <= 1;
+  is_forced boolean;
+  had_entry boolean;
+  should_wake boolean;
   recorded text[];
 BEGIN
-  SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
-  IF l.waiting > 0 OR l.fence = 0 THEN PERFORM 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid); END IF;
-  IF NOT FOUND THEN
+  IF is_plain THEN
+    UPDATE holdfast.lock SET taken = 0, used_us = now_us, quiet_us = 9007199254740991
+      WHERE ctid = (SELECT ctid FROM holdfast.lock WHERE name BETWEEN args[1] AND args[1] ORDER BY name DESC LIMIT 1) AND waiting = 0 AND kind = args[2] AND holder = args[3] AND taken = 1 AND NOT rest AND ends_us > now_us AND min_hold_us = 0 AND ends_us + delay_us - granted_us <= 60000000;
+    IF FOUND THEN RETURN '1'; END IF;
+  END IF;
+  SELECT ctid AS address, lock AS content, min_hold_us = 0 AND ends_us + delay_us - granted_us <= 60000000 AND kind = args[2] AND holder = args[3] AND taken = 1 AND NOT rest AND ends_us > now_us AS is_short_holder INTO locked
+    FROM holdfast.lock WHERE name BETWEEN args[1] AND args[1] AND EXISTS (SELECT 1 FROM holdfast.state st, holdfast.meta mt WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid)) ORDER BY name DESC LIMIT 1 FOR UPDATE;
+  l := locked.content;
+  now_us := holdfast.now_1();
+  IF is_plain AND l.waiting > 0 AND l.quiet_us > now_us AND locked.is_short_holder THEN
+    WITH successor AS (DELETE FROM holdfast.waiter p USING holdfast.state st
+      WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
+          WHERE lock = args[1] AND ticket >= l.front ORDER BY ticket, joined LIMIT 1)
+        AND st.id = 1 AND st.fresh_until_us > now_us
+        AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
+        AND (p.grant_ttl_us >= 3400000 OR l.waiting = 1)
+        AND (p.process = 0 OR NOT pg_try_advisory_xact_lock_shared(1213156420, p.process))
+      RETURNING p.*)
+    UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us, p.fence), used_us = now_us,
+      waiting = waiting - 1, front = p.ticket,
+      quiet_us = least(quiet_us, now_us + p.grant_ttl_us), holder = p.identity,
+      ends_us = now_us + p.grant_ttl_us, granted_us = now_us, min_hold_us = p.min_hold_us,
+      delay_us = p.delay_us, about = p.about
+      FROM successor p WHERE k.ctid = locked.address
+      RETURNING CASE WHEN p.process <> 0 THEN pg_notify('holdfast_' || p.process,
+        concat_ws(' ', p.identity, k.fence, p.grant_ttl_us, p.ends_us))::text END INTO notified;
+    IF FOUND THEN RETURN '1'; END IF;
+  ELSIF l.name IS NULL THEN
     PERFORM holdfast.verify_1();
-    IF ends_pause THEN
+    PERFORM holdfast.restore_rows_1(ARRAY[args[1]]);
+    IF (args[5] = '1' AND args[3] = '' AND args[6]::bigint <= 1) THEN
       INSERT INTO holdfast.lock (name, kind, fence, used_us)
         VALUES (args[1], args[2], 0, holdfast.now_1()) ON CONFLICT (name) DO NOTHING;
     END IF;
     SELECT * INTO l FROM holdfast.lock WHERE name = args[1] FOR UPDATE;
+    now_us := holdfast.now_1();
   END IF;
-  IF NOT FOUND OR l.kind <> args[2] THEN RETURN '0'; END IF;
-  now_us := holdfast.now_1();
+  IF l.kind IS DISTINCT FROM args[2] THEN RETURN '0'; END IF;
+  is_forced := args[5] = '1';
+  had_entry := false;
+  should_wake := false;
   IF now_us >= l.quiet_us THEN l := holdfast.sweep_1(l, now_us); END IF;
   IF (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us) THEN
     recorded := ARRAY(SELECT identity FROM holdfast.long_lease r
-      WHERE lock = l.name AND (ends_pause OR identity = args[3]) AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0));
-    had_entry := ends_pause AND cardinality(recorded) > 0;
-    IF ends_pause AND args[6] <> '0' AND l.fence = 0
+      WHERE lock = l.name AND ((args[5] = '1' AND args[3] = '' AND args[6]::bigint <= 1) OR identity = args[3]) AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0));
+    had_entry := (args[5] = '1' AND args[3] = '' AND args[6]::bigint <= 1) AND cardinality(recorded) > 0;
+    IF (args[5] = '1' AND args[3] = '' AND args[6]::bigint <= 1) AND args[6] <> '0' AND l.fence = 0 AND NOT holdfast.prepared_1(l.name)
       AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       had_entry := true;
       SELECT greatest(fence, 1) INTO l.fence FROM holdfast.state WHERE id = 1;
@@ -1160,7 +1275,6 @@ BEGIN
   END IF;
   PERFORM holdfast.save_1(l, now_us);
   RETURN CASE WHEN had_entry THEN '1' ELSE '0' END;
-END;
 END $release$;
 
 CREATE OR REPLACE FUNCTION holdfast.renew_1(call text) RETURNS text
@@ -1184,6 +1298,7 @@ BEGIN
   FOR i IN 1 .. array_length(args, 1) BY 8 LOOP
     names := names || args[i];
   END LOOP;
+  PERFORM holdfast.restore_rows_1(names);
   names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (names) ORDER BY name FOR UPDATE);
   now_us := holdfast.now_1();
   FOR i IN 1 .. array_length(args, 1) BY 8 LOOP
@@ -1269,6 +1384,21 @@ BEGIN
   RETURN array_to_string(replies, E'\\001,');
 END $renew$;
 
+CREATE OR REPLACE FUNCTION holdfast.restore_rows_1(names text[]) RETURNS void
+LANGUAGE plpgsql
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $restore_rows$
+DECLARE
+  now_us bigint := holdfast.now_1();
+BEGIN
+  INSERT INTO holdfast.lock (name, kind, fence, quiet_us, used_us)
+    SELECT wanted, kind, 0, 0, now_us
+      FROM (SELECT wanted, (SELECT r.kind FROM (SELECT * FROM holdfast.long_lease WHERE lock = wanted OFFSET 0) r WHERE greatest(r.ends_us, r.hold_until_us) > now_us ORDER BY r.granted_us DESC LIMIT 1) AS kind FROM unnest(names) wanted
+        WHERE (SELECT 1 FROM holdfast.lock WHERE name = wanted LIMIT 1) IS NULL
+        ORDER BY wanted COLLATE "C" OFFSET 0) missing
+      WHERE kind IS NOT NULL
+    ON CONFLICT DO NOTHING;
+END $restore_rows$;
+
 CREATE OR REPLACE FUNCTION holdfast.restore_1(INOUT l holdfast.lock, now_us bigint)
 LANGUAGE plpgsql AS $restore$
 DECLARE
@@ -1307,6 +1437,21 @@ BEGIN
   END IF;
 END $restore$;
 
+CREATE OR REPLACE FUNCTION holdfast.resume_tokens_1(m holdfast.meta, state_fence bigint,
+  OUT mark bigint, OUT floor_fence bigint)
+LANGUAGE plpgsql AS $resume_tokens$
+DECLARE
+  now_us bigint := holdfast.now_1();
+BEGIN
+  mark := m.fence;
+  IF state_fence > mark + 60000000 + greatest(0, now_us - (mark - 900000000)) / 10 THEN mark := state_fence; END IF;
+  IF m.used_until_us - 30000000 > now_us THEN
+    mark := greatest(mark, m.used_until_us);
+  END IF;
+  floor_fence := mark + 60000000 + greatest(0, now_us - (mark - 900000000)) / 10;
+  IF now_us < mark - 900000000 THEN mark := floor_fence; END IF;
+END $resume_tokens$;
+
 CREATE OR REPLACE FUNCTION holdfast.save_meta_1(m holdfast.meta) RETURNS holdfast.state
 LANGUAGE plpgsql AS $save_meta$
 DECLARE
@@ -1314,11 +1459,12 @@ DECLARE
 BEGIN
   PERFORM set_config('synchronous_commit', 'on', true)
     WHERE current_setting('synchronous_commit') IN ('off', 'local');
-  m.fence := greatest(m.fence, (SELECT fence FROM holdfast.state WHERE id = 1));
+  m.fence := greatest(m.fence, (SELECT least(fence, holdfast.now_1() - 300000000)
+    FROM holdfast.state WHERE id = 1));
   UPDATE holdfast.meta SET used_until_us = m.used_until_us, longest_us = m.longest_us,
     older_until_us = m.older_until_us, fence = m.fence WHERE id = 1 RETURNING xmin INTO s.meta_xmin;
   UPDATE holdfast.state SET meta_xmin = s.meta_xmin, used_until_us = m.used_until_us,
-    longest_us = m.longest_us, fence = m.fence WHERE id = 1 RETURNING * INTO s;
+    longest_us = m.longest_us, fence = greatest(fence, m.fence) WHERE id = 1 RETURNING * INTO s;
   UPDATE holdfast.origin SET meta_xmin = s.meta_xmin, written = clock_timestamp()
     WHERE id = s.origin;
   RETURN s;
@@ -1332,7 +1478,8 @@ BEGIN
   UPDATE holdfast.lock SET kind = l.kind, fence = l.fence, ticket = l.ticket, joined = l.joined,
     taken = l.taken, waiting = l.waiting, front = l.front, quiet_us = l.quiet_us, used_us = now_us,
     holder = l.holder, rest = l.rest, ends_us = l.ends_us, granted_us = l.granted_us,
-    min_hold_us = l.min_hold_us, delay_us = l.delay_us, about = l.about WHERE name = l.name;
+    min_hold_us = l.min_hold_us, delay_us = l.delay_us, about = l.about
+    WHERE ctid = (SELECT ctid FROM holdfast.lock WHERE name BETWEEN l.name AND l.name ORDER BY name DESC LIMIT 1);
 END $save$;
 
 CREATE OR REPLACE FUNCTION holdfast.spot_1(l holdfast.lock, a_identity text, t bigint,
@@ -1503,64 +1650,24 @@ LANGUAGE plpgsql
 SET jit = off AS $verify$
 DECLARE
   s holdfast.state;
-  m holdfast.meta;
-  here holdfast.origin;
-  is_intact boolean;
 BEGIN
   SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
   IF FOUND THEN RETURN s; END IF;
-  IF (SELECT count(*) FROM pg_class c JOIN pg_index i ON i.indrelid = c.oid
-      WHERE c.relnamespace = to_regnamespace('holdfast') AND c.relname IN ('meta', 'epoch', 'lock', 'holder', 'waiter', 'state', 'origin', 'long_lease', 'record')
-        AND i.indisunique) < 10 THEN
-    RAISE EXCEPTION 'the schema holdfast lacks a primary key'
-      USING ERRCODE = 'lock_not_available', HINT = 'Wait for the restore to finish.';
+  IF holdfast.recover_1('') = 'again' THEN
+    RAISE EXCEPTION 'the recovery has not yet reached every lock'
+      USING ERRCODE = '40H01', HINT = 'Any acquire continues it.';
   END IF;
-  PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
-  INSERT INTO holdfast.meta (id, version) VALUES (1, 1) ON CONFLICT (id) DO NOTHING;
-  SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
-  SELECT st.* INTO s FROM holdfast.state st, holdfast.meta mt, holdfast.lock k WHERE st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND st.started = pg_postmaster_start_time() AND st.path = pg_relation_filepath(st.tableoid) AND k.name = '';
-  IF FOUND THEN RETURN s; END IF;
   SELECT * INTO s FROM holdfast.state WHERE id = 1;
-  here := holdfast.origin_1();
-  is_intact := holdfast.intact_1(here);
-  IF NOT is_intact OR EXISTS (SELECT 1 FROM holdfast.origin o
-    WHERE o.id = here.id AND o.started <> here.started
-      AND (nullif(o.address, '') <> nullif(here.address, '')
-        OR o.files_changed <> here.files_changed)) THEN
-    IF m.used_until_us = 0 AND NOT EXISTS (SELECT 1 FROM holdfast.lock WHERE name = '') THEN
-      s := NULL;
-    END IF;
-    m.used_until_us := greatest(m.used_until_us, s.used_until_us);
-    m.longest_us := greatest(m.longest_us, s.longest_us);
-    s.paused_until_us := greatest(s.paused_until_us, holdfast.lost_until_1(m, here));
-    IF m.used_until_us > 0 THEN
-      m.fence := greatest(m.fence, s.fence, m.used_until_us) + 60000000;
-    END IF;
-    m.older_until_us := s.paused_until_us;
-    m.used_until_us := least(m.used_until_us, holdfast.now_1());
-    m.longest_us := 0;
-    IF is_intact THEN
-      PERFORM holdfast.pause_all_1(s.paused_until_us);
-    ELSE
-      PERFORM holdfast.rebuild_1();
-    END IF;
-  ELSIF EXISTS (SELECT 1 FROM holdfast.epoch WHERE id = 1) THEN
-    SELECT closed_until_us INTO s.paused_until_us FROM holdfast.epoch WHERE id = 1;
-    m := holdfast.migrate_1(m, s.paused_until_us);
-  END IF;
-  DELETE FROM holdfast.epoch WHERE id = 1;
-  INSERT INTO holdfast.lock (name, kind, fence, used_us) VALUES ('', '', 0, 9007199254740991)
-    ON CONFLICT (name) DO NOTHING;
-  here.meta_xmin := '0';
-  DELETE FROM holdfast.origin WHERE id = here.id;
-  INSERT INTO holdfast.origin SELECT here.*;
-  DELETE FROM holdfast.state WHERE id = 1;
-  INSERT INTO holdfast.state (id, meta_xmin, started, fresh_until_us, longest_us, used_until_us,
-      fence, paused_until_us, path, origin, patrolled)
-    VALUES (1, '0', here.started, 0, 0, 0, coalesce(s.fence, 0), s.paused_until_us,
-      pg_relation_filepath('holdfast.state'), here.id, '');
-  RETURN holdfast.save_meta_1(m);
+  RETURN s;
 END $verify$;
+
+CREATE OR REPLACE FUNCTION holdfast.write_record_quietly_1(call text) RETURNS text
+LANGUAGE plpgsql AS $write_quietly$
+BEGIN
+  RETURN holdfast.write_record_1(call);
+EXCEPTION WHEN OTHERS OR query_canceled THEN
+  RETURN E'\\001!' || SQLSTATE || SQLERRM;
+END $write_quietly$;
 
 CREATE OR REPLACE FUNCTION holdfast.write_record_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -1595,6 +1702,8 @@ export const UPGRADE: string = `
 DROP FUNCTION IF EXISTS holdfast.cover_1(text, bigint);
 DROP FUNCTION IF EXISTS holdfast.forget_1(holdfast.epoch, text, bigint);
 DROP FUNCTION IF EXISTS holdfast.grant_1(holdfast.lock, holdfast.waiter, bigint, bigint);
+DROP FUNCTION IF EXISTS holdfast.pause_all_1(bigint);
+DROP FUNCTION IF EXISTS holdfast.rebuild_1();
 DECLARE
   target record;
   privilege record;

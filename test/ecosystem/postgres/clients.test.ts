@@ -6,7 +6,7 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import knex from 'knex'
-import { Kysely, PostgresDialect, sql } from 'kysely'
+import { Kysely, ParseJSONResultsPlugin, PostgresDialect, sql } from 'kysely'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { Sequelize } from 'sequelize'
@@ -157,6 +157,19 @@ describe('PostgreSQL through the client of a program', {
     await server[Symbol.asyncDispose]()
   })
 
+  it('reads replies unchanged through a Kysely plugin that parses JSON', async () => {
+    const pool = new pg.Pool({ connectionString: server.url })
+    const plugins = [new ParseJSONResultsPlugin()]
+    const client = new Kysely({ dialect: new PostgresDialect({ pool }), plugins })
+    const holdfast = createHoldfast({ engine: postgres(client, { commandTimeoutMs: 30_000 }) })
+    const { fence } = await holdfast.mutex('parsed').ownedBy('ann').acquire({ ttlMs: 60_000 })
+    expect(await holdfast.inspect('parsed')).toMatchObject({ holders: [{ fence }] })
+    expect(await holdfast.mutex('parsed').ownedBy('ann').release()).toBe(true)
+    expect(await holdfast.diagnose()).toMatchObject([{ code: 'not-listening' }])
+    await holdfast.close()
+    await client.destroy()
+  })
+
   for (const [name, open] of Object.entries(libraries)) {
     it(`keeps a result out of the error of a failed write: ${name}`, async () => {
       const opened = await open(server.url)
@@ -172,6 +185,7 @@ describe('PostgreSQL through the client of a program', {
       await opened.close()
       expect(String(error)).toMatch(/^ResultError.*check constraint/)
       expect(inspect(error, { depth: 10 })).not.toContain('secret')
+      expect(server.log()).not.toContain('secret')
     })
 
     // PGlite is a database inside the process.

@@ -2,6 +2,8 @@
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
+import { sql } from '../../engines/postgres/recovery/helpers.ts'
 import { olderDriver } from '../../support/ecosystem.ts'
 import { exercises } from '../../support/matrix.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
@@ -59,6 +61,50 @@ describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] 
       }
     },
   }
+
+  const singleConnections: Record<string, (url: string) => [PostgresClient, () => unknown]> = {
+    'pg 8.11'(connectionString) {
+      const pool = new (olderDriver('pg').Pool)({ connectionString, max: 1 })
+      return [pool, () => pool.end()]
+    },
+    'postgres.js 3'(url) {
+      const client = olderDriver('postgres')(url, { max: 1 })
+      return [client, () => client.end()]
+    },
+    'Knex 2'(connection) {
+      const client = olderDriver('knex')({ client: 'pg', connection, pool: { min: 0, max: 1 } })
+      return [client, () => client.destroy()]
+    },
+    'pg-promise 12'(connectionString) {
+      const library = olderDriver('pg-promise')()
+      return [library({ connectionString, max: 1 }), () => library.end()]
+    },
+  }
+
+  it.each(Object.entries(singleConnections))(
+    'leaves an open transaction untouched: %s',
+    async (name, open) => {
+      const database = name.replaceAll(/\W/g, '_').toLowerCase()
+      await sql(server.url, `CREATE DATABASE ${database}`)
+      const [client, close] = open(server.url.replace(/postgres$/, database))
+      await expectTransactionUntouched(client)
+      await close()
+    },
+  )
+
+  it('guards any name through pg-promise if backslashes are escapes', async () => {
+    const library = olderDriver('pg-promise')()
+    const options = '-c standard_conforming_strings=off -c backslash_quote=off'
+    const client = library({ connectionString: server.url, options })
+    const holdfast = createHoldfast({ engine: postgres(client, { commandTimeoutMs: 30_000 }) })
+    for (const name of ['a\\nb', 'ends with \\', "\\'; SELECT 1 / 0; --", '$1 $2 $(a)']) {
+      await holdfast
+        .mutex(name)
+        .run((lease) => client.tx((one: PostgresClient) => guard(lease, one)))
+    }
+    await holdfast.close()
+    library.end()
+  })
 
   it.each(Object.entries(libraries))(
     'serves every kind of lock and guards a transaction: %s',

@@ -12,6 +12,7 @@ import { Sequelize } from 'sequelize'
 import { describe, expect, it } from 'vitest'
 import { createQuery } from '../../../src/engines/postgres/clients/adapters.ts'
 import { databases } from '../../engines/postgres/databases.ts'
+import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 
 type Open = (url: string, max: number) => [PostgresClient, close: () => Promise<unknown>]
 
@@ -44,12 +45,14 @@ const simple = {
   custom: overPool((pool) => ({ query: (text, values) => pool.query(text, values) })),
 } satisfies Record<string, Open>
 
+const PREPARING = 'custom, extended protocol'
+
 const extended: Record<string, Open> = {
   PGlite() {
     const client = new PGlite()
     return [client, () => client.close()]
   },
-  'custom, extended protocol': overPool((pool) => ({
+  [PREPARING]: overPool((pool) => ({
     query: (text, values) => pool.query({ text, values, queryMode: 'extended' } as pg.QueryConfig),
   })),
 }
@@ -77,13 +80,22 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
       await expect(lease.renew()).rejects.toThrow(REFUSED)
       // A write would block other processes until the transaction ends.
       const [row] = await query('SELECT txid_current_if_assigned() IS NOT NULL AS wrote', [])
-      expect(row).toEqual({ wrote: name in extended })
+      expect(row).toEqual({ wrote: name === PREPARING })
       await expect(connect(client, options)).rejects.toThrow(REFUSED)
       await query('ROLLBACK', [])
 
       expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
       expect(await lease.release()).toBe(true)
       await holdfast.close()
+      await close()
+    },
+  )
+
+  it.each(Object.entries({ ...simple, ...extended }))(
+    'is untouched by every call: %s',
+    async (_, open) => {
+      const [client, close] = open((await database('untouched'))(), 1)
+      await expectTransactionUntouched(client)
       await close()
     },
   )
@@ -102,6 +114,7 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     const client = await PGlite.create()
     await client.exec(postgresSchema())
     const engine = postgres(client, { commandTimeoutMs: 20_000 })
+    await engine.inspect('job')
     await Promise.all([
       client.query('BEGIN'),
       expect(engine.inspect('job')).rejects.toThrow(REFUSED),
@@ -113,13 +126,19 @@ describe('a transaction left open on a shared client', { tags: ['postgresql'] },
     await client.close()
   })
 
-  it('is not confused with a client that commits a transaction around each statement', async () => {
-    const db = knex({ client: 'pg', connection: (await database('wrapped'))() })
-    const query = (text: string, values: string[] = []): Promise<unknown> =>
-      db.transaction((transaction) => createQuery(transaction, 'test')(text, values))
-    const holdfast = await connect({ query })
-    expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
-    await holdfast.close()
-    await db.destroy()
-  })
+  it.each(['SELECT 1', 'SELECT txid_current()'])(
+    'is not confused with a client that wraps each statement in a transaction: %s',
+    async (prelude) => {
+      const db = knex({ client: 'pg', connection: (await database('wrapped'))() })
+      const query = (text: string, values: string[] = []): Promise<unknown> =>
+        db.transaction(async (transaction) => {
+          await transaction.raw(prelude)
+          return await createQuery(transaction, 'test')(text, values)
+        })
+      const holdfast = await connect({ query })
+      expect(await holdfast.mutex('job').run(() => 'granted')).toBe('granted')
+      await holdfast.close()
+      await db.destroy()
+    },
+  )
 })

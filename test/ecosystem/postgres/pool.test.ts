@@ -79,6 +79,11 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     await failed.query('BEGIN')
     await failed.query('SELECT 1 / 0').catch(() => undefined)
     failed.release()
+    // Discarding the connection would let the rest of that transaction commit.
+    await expect(holdfast.mutex('a').acquire({ timeoutMs: 100 })).rejects.toThrow(
+      /a connection with an open transaction/,
+    )
+    await pool.query('ROLLBACK')
     expect(await holdfast.mutex('a').run(() => 'goes on')).toBe('goes on')
     await holdfast.close()
     await pool.end()
@@ -97,7 +102,7 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     const names = Array.from({ length: 300 }, (_, at) => `${at}`)
     const leases = await Promise.all(names.map((name) => holdfast.mutex(name).acquire()))
     expect(await Promise.all(leases.map((lease) => lease.release()))).not.toContain(false)
-    expect(most).toBeLessThanOrEqual(32)
+    expect(most).toBeLessThanOrEqual(5)
     await holdfast.close()
     await pool.end()
   })

@@ -43,19 +43,24 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     let releases = 0
     const query = async (text: string, values: string[]) => {
       const answer = await pool.query(text, values)
-      if (text.includes('THEN holdfast.release_1(')) releases += 1
+      if (text.includes('holdfast.release_1(E')) releases += 1
       return answer
     }
     const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 1000 }) })
     const admin = new pg.Client(url())
     await admin.connect()
-    // Kept by whoever notes that locks are in use, until that is on the disk.
-    await admin.query('BEGIN; SELECT 1 FROM holdfast.meta FOR UPDATE')
+    // Like a slow disk, this trigger delays the call beyond the reach of lock_timeout.
+    await admin.query(`CREATE TABLE slow_disk AS SELECT 1;
+      CREATE FUNCTION flush() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+        WHILE EXISTS (SELECT 1 FROM slow_disk) LOOP PERFORM pg_sleep(0.01); END LOOP;
+        RETURN NEW;
+      END$$;
+      CREATE TRIGGER flush BEFORE INSERT ON holdfast.long_lease FOR EACH ROW EXECUTE FUNCTION flush()`)
     const acquiring = holdfast.mutex('a').acquire({ ttlMs: 600_000, timeoutMs: 1100 })
     await expect(acquiring).rejects.toThrow(/no reply/)
     // It finds nothing: the row of the lock is not there for others yet.
     await until(() => releases > 0, { what: 'a release' })
-    await admin.query('COMMIT')
+    await admin.query('DELETE FROM slow_disk')
     const isMade = async () =>
       (await admin.query("SELECT 1 FROM holdfast.lock WHERE name = 'a'")).rows.length > 0
     await until(isMade, { what: 'the end of the call' })

@@ -1,6 +1,5 @@
 import { formatValue } from '../../../core/options/validation.ts'
-import { boundMethod, type ClientFunction, isPgPool, isStockPool } from './detection.ts'
-import { createPoolQuery } from './pg-pool.ts'
+import { boundMethod, type ClientFunction, isPgPool } from './detection.ts'
 import { inlineParameters, lastRows, type PostgresRow, type Query, type Result } from './query.ts'
 
 const EXPECTED_CLIENT =
@@ -9,15 +8,11 @@ const EXPECTED_CLIENT =
 const EXPECTED_TRANSACTION =
   'a pg client after BEGIN, or the object that your library passes to its transaction callback'
 
-/**
- * Adapts a client to `Query`, or throws TypeError. `timeoutMs` applies only to a `pg` pool, which
- * would otherwise keep a connection to an unresponsive server forever.
- */
-export function createQuery(client: unknown, caller: string, timeoutMs?: number): Query {
-  if (timeoutMs !== undefined && isStockPool(client)) return createPoolQuery(client, timeoutMs)
+/** Adapts a client to `Query`, or throws TypeError. */
+export function createQuery(client: unknown, caller: string): Query {
   const call = isPgPool(client)
     ? (text: unknown, values: unknown) =>
-        client.query(toQueryConfig(String(text), values as readonly string[], timeoutMs))
+        client.query({ text: inlineParameters(String(text), values as readonly string[]) })
     : adaptClient(client)
   if (call === undefined) {
     const expected = caller === 'guard' ? EXPECTED_TRANSACTION : EXPECTED_CLIENT
@@ -28,11 +23,6 @@ export function createQuery(client: unknown, caller: string, timeoutMs?: number)
     if (isPgPool(client)) return lastRows(result)
     return Array.isArray(result) ? (result as PostgresRow[]) : (result as Result).rows
   }
-}
-
-/** Inlining selects the simple protocol, which needs one message instead of four or five. */
-function toQueryConfig(text: string, values: readonly string[], timeoutMs?: number): object {
-  return { text: inlineParameters(text, values), ...(timeoutMs && { query_timeout: timeoutMs }) }
 }
 
 /** Detects clients by their methods, because class names do not survive bundling. */

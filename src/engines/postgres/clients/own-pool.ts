@@ -2,8 +2,7 @@ import { MAX_MS } from '../../../core/options/options.ts'
 import { responsiveNow, startTimeout } from '../../../core/timing/timeout.ts'
 import { systemClock } from '../../../system/clock.ts'
 import { closeConnection, loadPg, type PgConnection, type Pool } from './pg-connections.ts'
-import { createPoolQuery } from './pg-pool.ts'
-import type { Query } from './query.ts'
+import { createPoolQuery, type PoolQuery } from './pg-pool.ts'
 
 interface PoolSettings {
   readonly size: number
@@ -13,7 +12,7 @@ interface PoolSettings {
 
 /** The pool of an engine that was given a URL. */
 export class OwnPool {
-  readonly query: Query
+  readonly query: PoolQuery
   readonly #pool: Pool
   readonly #settings: PoolSettings
   readonly #open = new Set<PgConnection>()
@@ -52,7 +51,7 @@ export class OwnPool {
     this.#pool.on('error', () => undefined)
     // A failed statement's connection is unusable long before its socket has closed.
     this.#pool.on('release', (error, connection) => error && this.#open.delete(connection))
-    const query = createPoolQuery(this.#pool, commandTimeoutMs, commandTimeoutMs)
+    const query = createPoolQuery(this.#pool, { timeoutMs: commandTimeoutMs, isShared: false })
     this.query = (text, values, timeoutMs) => {
       if (this.#attempts.size === size && size > 1) this.#abortNewestAttempt()
       return query(text, values, timeoutMs)

@@ -3,11 +3,19 @@ import type { Timer } from '../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 import { systemClock } from '../../../system/clock.ts'
 import { isPgPool } from './detection.ts'
-import { columnValue, inlineParameters, lastRows, type PostgresRow, type Query } from './query.ts'
+import { lastRows, type PostgresRow } from './query.ts'
 import { statementTimeout } from './statement-timeout.ts'
+import { isInTransaction, type StatusSource } from './transaction-status.ts'
 
-interface PoolConnection {
-  query(text: string): Promise<unknown>
+/** Resolves to `undefined`, having sent nothing, if every available connection is in a transaction. */
+export type PoolQuery = (
+  text: string,
+  values?: readonly string[],
+  timeoutMs?: number,
+) => Promise<readonly PostgresRow[] | undefined>
+
+interface PoolConnection extends StatusSource {
+  query(text: string, values?: readonly string[]): Promise<unknown>
   release(error?: unknown): void
   on(event: 'error', listener: (error: unknown) => void): unknown
   off(event: 'error', listener: (error: unknown) => void): unknown
@@ -20,106 +28,97 @@ interface PgPool {
   connect(callback: (error: unknown, connection?: PoolConnection) => void): void
 }
 
-/** A statement whose connection stays checked out until `release`. */
-interface Checkout {
-  readonly result: Promise<unknown>
-  release(): void
+/**
+ * A conflict, a timeout on the server or a missing schema says nothing against the connection.
+ * After other errors it may lead to a former primary, so it is replaced.
+ */
+const HARMLESS_STATE = /^(40|55P03|57014|42|3F000)/
+
+interface PoolQuerySettings {
+  readonly timeoutMs: number
+  /** Whether the application uses the pool too. */
+  readonly isShared: boolean
 }
 
 /**
- * Like `pool.query` with `query_timeout`, except after a blocked event loop: `pg` would then drop
- * the connection without reading the reply. A statement that waited for a connection for longer
- * than `maxWaitMs` is not sent.
+ * Runs statements outside the application's transactions. Like `query_timeout`, it discards a
+ * connection that does not reply, but not because the event loop was blocked.
  */
-export function createPoolQuery(pool: unknown, defaultMs: number, maxWaitMs?: number): Query {
-  return async (text, values, timeoutMs = defaultMs) => {
-    const sendBy = maxWaitMs && responsiveNow(systemClock) + maxWaitMs
-    const checkout = await checkOutAndQuery(
-      pool as PgPool,
-      inlineParameters(text, values),
-      timeoutMs,
-      sendBy,
-    )
+export function createPoolQuery(given: unknown, settings: PoolQuerySettings): PoolQuery {
+  const pool = given as PgPool
+  const { isShared } = settings
+  return async (text, values, timeoutMs = settings.timeoutMs) => {
+    // A busy shared pool delays every statement, so a late one must still be sent.
+    const sendBy = isShared
+      ? Number.POSITIVE_INFINITY
+      : responsiveNow(systemClock) + settings.timeoutMs
+    const checkouts: Checkout[] = []
     try {
-      return lastRows(await checkout.result)
+      do {
+        const checkout = await checkOut(pool)
+        checkouts.push(checkout)
+        const isOpen = isShared && isInTransaction(checkout.connection)
+        if (isOpen !== false && (await isOpen)) continue
+        const now = responsiveNow(systemClock)
+        if (now > sendBy) throw new Error('timed out waiting for a connection')
+        return lastRows(await checkout.query(text, values, timeoutMs, now))
+      } while (pool.idleCount > 0 || pool.totalCount < (pool.options.max ?? 0))
+      return undefined
     } finally {
-      checkout.release()
+      // The pool is LIFO. Restore its order, so that the application gets its connection back.
+      for (const checkout of checkouts.reverse()) checkout.release()
     }
   }
 }
 
-/**
- * Tries a statement that returns NULL inside a transaction on one pooled connection after another.
- * Resolves to no rows if every available connection is in a transaction.
- */
-export async function queryOtherConnections(
-  pool: object,
-  text: string,
-  timeoutMs: number,
-): Promise<readonly PostgresRow[]> {
-  const pgPool = pool as PgPool
-  if (typeof pgPool.connect !== 'function') return []
-  const hasMore = (): boolean =>
-    pgPool.idleCount > 0 || pgPool.totalCount < (pgPool.options.max ?? 0)
-  const checkouts: Checkout[] = []
-  try {
-    do {
-      const checkout = await checkOutAndQuery(pgPool, text, timeoutMs)
-      checkouts.push(checkout)
-      const rows = lastRows(await checkout.result)
-      if (columnValue(rows[0], 'answer') !== null) return rows
-    } while (hasMore())
-    return []
-  } finally {
-    // The pool is LIFO. Restore its order, so that the application gets its connection back.
-    for (const checkout of checkouts.reverse()) checkout.release()
-  }
-}
-
-function checkOutAndQuery(
-  pool: PgPool,
-  text: string,
-  timeoutMs: number,
-  sendBy?: number,
-): Promise<Checkout> {
+function checkOut(pool: PgPool): Promise<Checkout> {
   return new Promise((resolve, reject) => {
     // The callback form attaches the error handler synchronously. A checked-out connection has
     // none, so an earlier error would crash the process.
-    pool.connect((error, connection) => {
-      if (connection === undefined) return reject(error as Error)
-      const now = responsiveNow(systemClock)
-      if (sendBy !== undefined && now > sendBy) {
-        connection.release()
-        return reject(new Error('timed out waiting for a connection'))
-      }
-      let failure: unknown
-      let timer: Timer
-      const onError = (reason: unknown): void => {
-        failure = reason
-      }
-      connection.on('error', onError)
-      const result = new Promise((resolveResult, rejectResult) => {
-        const fail = (reason: unknown): void => {
-          onError(reason)
-          rejectResult(reason as Error)
-        }
-        timer = statementTimeout(() => fail(new Error('Query read timeout')), timeoutMs, now)
-        // As a string: pg copies a config object, which is measurably slower.
-        connection.query(text).then((reply) => {
-          timer.cancel()
-          resolveResult(reply)
-        }, fail)
-      })
-      resolve({
-        result,
-        release() {
-          timer.cancel()
-          connection.release(failure)
-          connection.off('error', onError)
-        },
-      })
-    })
+    pool.connect((error, connection) =>
+      connection === undefined ? reject(error as Error) : resolve(new Checkout(connection)),
+    )
   })
+}
+
+/** A borrowed connection. It is discarded only if it breaks, or if `query` fails. */
+class Checkout {
+  readonly connection: PoolConnection
+  #failure: unknown
+  #timer: Timer | undefined
+
+  constructor(connection: PoolConnection) {
+    this.connection = connection
+    connection.on('error', this.#onError)
+  }
+
+  readonly #onError = (reason: unknown): void => {
+    this.#failure = reason
+  }
+
+  query(
+    text: string,
+    values: readonly string[] | undefined,
+    timeoutMs: number,
+    now: number,
+  ): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const fail = (reason: unknown): void => {
+        const { code = '' } = reason as { readonly code?: string }
+        if (!HARMLESS_STATE.test(code)) this.#onError(reason)
+        reject(reason as Error)
+      }
+      this.#timer = statementTimeout(() => fail(new Error('Query read timeout')), timeoutMs, now)
+      // As a string: pg copies a config object, which is measurably slower.
+      this.connection.query(text, values).then(resolve, fail)
+    })
+  }
+
+  release(): void {
+    this.#timer?.cancel()
+    this.connection.release(this.#failure)
+    this.connection.off('error', this.#onError)
+  }
 }
 
 /**

@@ -1,10 +1,5 @@
 /** Runs one statement with text parameters and resolves to its rows. */
-export type Query = (
-  text: string,
-  values: readonly string[],
-  /** Replaces the statement timeout of a `pg` pool. */
-  timeoutMs?: number,
-) => Promise<readonly PostgresRow[]>
+export type Query = (text: string, values: readonly string[]) => Promise<readonly PostgresRow[]>
 
 export type PostgresRow = Readonly<Record<string, unknown>>
 
@@ -32,7 +27,8 @@ export function onPrimary(select: string): string {
 /** Replaces the placeholders with string literals. */
 export function inlineParameters(text: string, values: readonly string[]): string {
   const [value] = values
-  if (value !== undefined && values.length === 1) {
+  if (value === undefined) return text
+  if (values.length === 1) {
     // Hot path: faster than a regular expression.
     const index = text.indexOf('$1')
     return text.slice(0, index) + toLiteral(value) + text.slice(index + 2)

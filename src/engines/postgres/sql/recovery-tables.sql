@@ -10,16 +10,17 @@ CREATE UNLOGGED TABLE IF NOT EXISTS holdfast.state (
   started timestamptz NOT NULL,
   -- Until this time, neither a new usage window nor a cleanup is due.
   fresh_until_us bigint NOT NULL,
-  -- This column and the next two are copies from meta.
+  -- This column and the next are copies from meta.
   longest_us bigint NOT NULL,
   used_until_us bigint NOT NULL,
+  -- The fencing token from which new locks start. Data loss and pruning raise it.
   fence bigint NOT NULL,
   -- End of the server-wide recovery pause.
   paused_until_us bigint NOT NULL,
   -- This table's file, whose path contains the OID of the database.
   path text COLLATE "C" NOT NULL,
   origin text COLLATE "C" NOT NULL,
-  -- The last name that cleanup has scanned.
+  -- The last name that cleanup, or an unfinished recovery, has scanned.
   patrolled text COLLATE "C" NOT NULL
 ) WITH (fillfactor = 10);
 

@@ -12,7 +12,7 @@ CREATE TABLE holdfast.meta (
   longest_us bigint NOT NULL DEFAULT 0,
   -- When the leases of all earlier windows have expired.
   older_until_us bigint NOT NULL DEFAULT 0,
-  -- The fencing token from which new locks start. Data loss and pruning raise it.
+  -- The mark from which tokens resume after data loss: see resume-tokens.sql.
   fence bigint NOT NULL DEFAULT 0
 );
 INSERT INTO holdfast.meta (id, version) VALUES (1, 1);

@@ -3,6 +3,8 @@
 DROP FUNCTION IF EXISTS holdfast.cover_1(text, bigint);
 DROP FUNCTION IF EXISTS holdfast.forget_1(holdfast.epoch, text, bigint);
 DROP FUNCTION IF EXISTS holdfast.grant_1(holdfast.lock, holdfast.waiter, bigint, bigint);
+DROP FUNCTION IF EXISTS holdfast.pause_all_1(bigint);
+DROP FUNCTION IF EXISTS holdfast.rebuild_1();
 
 -- GRANT ... ON ALL TABLES covers only the objects that existed then. New tables get the owner and
 -- privileges of holdfast.lock, and functions those of acquire_1.

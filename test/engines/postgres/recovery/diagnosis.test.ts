@@ -14,9 +14,9 @@ describe('diagnose on PostgreSQL', () => {
     const idle = new pg.Client(here.server.url)
     await idle.connect()
     await idle.query('BEGIN; SELECT txid_current()')
-    const inTenMinutes = async (text: string) => {
+    const inTenMinutes = async (text: string): Promise<string> => {
       const later = text.replace('clock_timestamp()', "clock_timestamp() + interval '10 minutes'")
-      return (await here.owner.query(later)).rows
+      return (await here.owner.query(`SELECT ${later} AS state`)).rows[0].state
     }
     const findings = await diagnoseServer(inTenMinutes, {
       isListening: true,

@@ -60,6 +60,16 @@ describe('tables that were emptied by hand', () => {
     expect(await tryAcquire(engine, rivalOf(long))).toMatchObject(pausedFor('lock'))
   })
 
+  it('no unlogged table can be dropped without CASCADE', async () => {
+    const url = (await database('drop'))()
+    await acquire(openEngine(url), queueEntry('job'))
+    const tables = `SELECT array_agg(oid::regclass::text) FROM pg_class
+      WHERE relpersistence = 'u' AND relkind = 'r'`
+    for (const table of (await sql(url, tables)) as string[]) {
+      await expect(sql(url, `DROP TABLE ${table}`)).rejects.toMatchObject({ code: '2BP01' })
+    }
+  })
+
   it.each(['lock', 'state', 'meta'])('%s: a recovery pause begins', async (table) => {
     const url = (await database(table))()
     const engine = openEngine(url)

@@ -4,6 +4,7 @@
 -- JIT is off because, with enable_nestloop off, the join looks costly enough to be compiled.
 
 \ir ../includes/acquire-request.sql
+\ir ../includes/lock-row.sql
 \set GIVEN_TICKET nullif(:ticket, '')::bigint
 
 CREATE OR REPLACE FUNCTION holdfast.acquire_1(call text) RETURNS text
@@ -13,6 +14,7 @@ DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   now_us bigint := holdfast.now_1();
   new_fence bigint;
+  address tid;
   l holdfast.lock;
 BEGIN
   IF :min_fence = '0' AND :min_hold_us = '0' AND :kind IN :EXCLUSIVE_KINDS
@@ -23,8 +25,8 @@ BEGIN
       ends_us = now_us + :ttl_us::bigint, granted_us = now_us, min_hold_us = 0,
       delay_us = :lock_delay_us::bigint, about = :about
       FROM :STATE_TABLES
-      WHERE k.name = :name AND k.kind = :kind AND k.taken = 0 AND k.waiting = 0 AND k.fence > 0
-        AND :ticket = '' AND :IS_VERIFIED AND st.fresh_until_us > now_us
+      WHERE k.ctid = :ROW_ADDRESS AND k.kind = :kind AND k.taken = 0 AND k.waiting = 0
+        AND k.fence > 0 AND :ticket = '' AND :IS_VERIFIED AND st.fresh_until_us > now_us
         AND st.longest_us >= :ttl_us::bigint + :lock_delay_us::bigint
       RETURNING k.fence INTO new_fence;
     IF FOUND THEN
@@ -36,11 +38,13 @@ BEGIN
       UPDATE holdfast.lock SET taken = 0, quiet_us = :NEVER WHERE name = :name;
     ELSIF :wait = '1' THEN
       -- Fast path: join the end of the queue.
+      SELECT ctid INTO address :FROM_LOCK AND :STATE_IS_VERIFIED :NEWEST FOR UPDATE;
       UPDATE holdfast.lock k SET ticket = coalesce(:GIVEN_TICKET, greatest(k.ticket + 1, now_us)),
         joined = k.joined + 1, waiting = k.waiting + 1,
         quiet_us = least(k.quiet_us, now_us + :wait_ttl_us::bigint), used_us = now_us
-        WHERE k.name = :name AND k.kind = :kind AND k.taken = 1 AND k.quiet_us > now_us
-          AND k.holder <> :identity AND k.ticket <= coalesce(:GIVEN_TICKET, :NEVER)
+        WHERE k.ctid = address AND k.kind = :kind AND k.taken = 1
+          AND k.quiet_us > now_us AND k.holder <> :identity
+          AND k.ticket <= coalesce(:GIVEN_TICKET, :NEVER)
         RETURNING * INTO l;
       IF FOUND THEN
         IF holdfast.now_1() <= :not_after_us::bigint THEN

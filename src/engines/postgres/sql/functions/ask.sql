@@ -1,6 +1,7 @@
 -- The general path of acquire_1, for every kind of lock and every option.
 
 \ir ../includes/acquire-request.sql
+\ir ../includes/lock-row.sql
 \set IS_COVERED :IS_VERIFIED AND st.longest_us >= span_us AND st.fresh_until_us > started_us
 \set IS_RECORDED EXISTS (SELECT 1 FROM holdfast.long_lease WHERE lock = :name)
 \set HAS_HOLDERS EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = :name)
@@ -26,8 +27,8 @@ DECLARE
   -- False after a sweep, which may have made room for waiters.
   is_settled boolean := true;
 BEGIN
-  SELECT * INTO l FROM holdfast.lock
-    WHERE name = :name AND EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_COVERED) FOR UPDATE;
+  SELECT * INTO l :FROM_LOCK AND EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_COVERED)
+    :NEWEST FOR UPDATE;
   IF l.name IS NULL THEN
     -- A new name with nothing to recover. Its nonzero fencing token skips the checks below.
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
@@ -35,11 +36,13 @@ BEGIN
         FROM :STATE_TABLES, holdfast.lock marker
         WHERE :IS_COVERED AND marker.name = '' AND st.paused_until_us <= started_us
           AND NOT :IS_RECORDED AND NOT :HAS_HOLDERS AND NOT :HAS_WAITERS
+          AND NOT (:CAN_PREPARE AND holdfast.prepared_1(:name))
       ON CONFLICT DO NOTHING RETURNING * INTO l;
   END IF;
   IF l.name IS NULL THEN
     is_covered := false;
-    PERFORM holdfast.verify_1();
+    IF holdfast.recover_1('') = 'again' THEN RETURN 'again'; END IF;
+    PERFORM holdfast.restore_rows_1(ARRAY[:name]);
     INSERT INTO holdfast.lock (name, kind, fence, used_us)
       VALUES (:name, :kind, 0, started_us) ON CONFLICT (name) DO NOTHING;
     SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;

@@ -7,6 +7,8 @@
 -- calls are for the same lock.
 
 \ir ../includes/batch-entry.sql
+\set name wanted_name
+\ir ../includes/lock-row.sql
 
 CREATE OR REPLACE FUNCTION holdfast.batch_1(call text) RETURNS text
 LANGUAGE plpgsql
@@ -22,12 +24,15 @@ DECLARE
   is_late boolean := false;
 BEGIN
   entries := entries[2:];
+  IF holdfast.recover_1('') = 'again' THEN
+    RETURN repeat(:ENTRY_SEPARATOR, cardinality(entries) - 1);
+  END IF;
   IF NOT may_wait THEN
-    PERFORM holdfast.verify_1();
     FOREACH entry IN ARRAY entries LOOP
       wanted := wanted || :ENTRY_NAME;
     END LOOP;
-    names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (wanted) FOR UPDATE SKIP LOCKED);
+    names := ARRAY(SELECT k.name FROM unnest(wanted) wanted_name,
+      LATERAL (SELECT name :FROM_LOCK :NEWEST FOR UPDATE SKIP LOCKED) k);
     IF NOT wanted <@ names THEN
       names := names || holdfast.create_rows_1(entries);
     END IF;

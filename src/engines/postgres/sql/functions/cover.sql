@@ -3,10 +3,6 @@
 -- triggers cleanup.
 --
 -- To avoid deadlocks, the caller must already have locked every lock row that it needs.
-
--- How long one write to meta covers new grants.
-\set USAGE_WINDOW_US 30000000
-
 CREATE OR REPLACE FUNCTION holdfast.cover_2(l holdfast.lock, a_identity text, span_us bigint,
   hold_us bigint DEFAULT 0) RETURNS void
 LANGUAGE plpgsql AS $cover$

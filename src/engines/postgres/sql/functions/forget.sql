@@ -1,10 +1,11 @@
 -- The cleanup that calls perform in passing. Prunes one page of locks, except the caller's lock
--- `a_name`, and schedules the next page soon if there are more.
+-- `a_name`, and one page of recorded leases. Schedules the next pages soon if there are more.
 
 -- Counted back from the end of the usage window, so that records are deleted by the call that opens
 -- a window, which flushes anyway.
 \set RECORD_RETENTION_US 60000000
 \set PAGE_INTERVAL_US 250000
+\set PAGE_SIZE 2000
 
 CREATE OR REPLACE FUNCTION holdfast.forget_2(s holdfast.state, a_name text, now_us bigint)
 RETURNS void
@@ -12,12 +13,14 @@ LANGUAGE plpgsql
 SET enable_seqscan = off SET enable_bitmapscan = off AS $forget$
 DECLARE
   last_name text := holdfast.prune_page_1(s.patrolled, a_name, now_us);
+  deleted int;
 BEGIN
-  UPDATE holdfast.state SET patrolled = last_name,
-    fresh_until_us = CASE last_name WHEN '' THEN s.used_until_us
-      ELSE least(s.used_until_us, now_us + :PAGE_INTERVAL_US) END WHERE id = 1;
   DELETE FROM holdfast.long_lease WHERE ctid = ANY (ARRAY(SELECT ctid FROM holdfast.long_lease
     WHERE greatest(ends_us, hold_until_us) < s.used_until_us - :RECORD_RETENTION_US
-    FOR UPDATE SKIP LOCKED));
+    ORDER BY greatest(ends_us, hold_until_us) LIMIT :PAGE_SIZE FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS deleted = ROW_COUNT;
+  UPDATE holdfast.state SET patrolled = last_name,
+    fresh_until_us = CASE WHEN last_name = '' AND deleted < :PAGE_SIZE THEN s.used_until_us
+      ELSE least(s.used_until_us, now_us + :PAGE_INTERVAL_US) END WHERE id = 1;
   PERFORM holdfast.sweep_records_1(least(now_us, s.used_until_us - :RECORD_RETENTION_US));
 END $forget$;

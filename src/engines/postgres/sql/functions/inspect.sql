@@ -20,6 +20,7 @@ DECLARE
 BEGIN
   a_name := split_part(a_name, :FIELD_SEPARATOR, 1);
   PERFORM holdfast.verify_1();
+  PERFORM holdfast.restore_rows_1(ARRAY[a_name]);
   SELECT * INTO l FROM holdfast.lock WHERE name = a_name;
   IF l.taken > 0 OR l.waiting > 0 OR :MAY_BE_PAUSED THEN
     SELECT * INTO l FROM holdfast.lock WHERE name = a_name FOR UPDATE;

@@ -17,7 +17,7 @@ DECLARE
   h holdfast.holder;
 BEGIN
   -- A grant in a copy of the database is not valid. The renewal will start the recovery.
-  IF NOT EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_VERIFIED) THEN
+  IF NOT :STATE_IS_VERIFIED THEN
     RETURN rtrim(repeat('look,', array_length(args, 1) / :FIELDS_PER_ENTRY), ',');
   END IF;
   FOR i IN 1 .. array_length(args, 1) BY :FIELDS_PER_ENTRY LOOP

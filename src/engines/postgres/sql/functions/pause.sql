@@ -7,6 +7,8 @@ LANGUAGE plpgsql AS $pause$
 BEGIN
   SELECT p.until_us - now_us, p.scope INTO remaining_us, scope
     FROM (SELECT paused_until_us, 'server' FROM holdfast.state WHERE id = 1
+      UNION ALL SELECT now_us + :GUARD_POLL_US, 'lock'
+        WHERE l.fence = 0 AND :CAN_PREPARE AND holdfast.prepared_1(l.name)
       UNION ALL SELECT ends_us, 'lock'
         FROM (SELECT r.ends_us, r.kind, sum(r.permits) OVER (ORDER BY r.ends_us DESC) AS permits
           FROM holdfast.long_lease r

@@ -5,8 +5,6 @@
 -- Spares the caller's lock `a_name`: the next grant would update no row, so every caller would
 -- acquire the lock.
 
--- Five minutes: DEFAULT_FENCE_TTL_MS.
-\set RETENTION_US 300000000
 -- A token that is ahead of the clock keeps its row for a day. In state.fence, it would push the
 -- tokens of all other locks ahead too, and those would then decrease after data loss.
 \set IS_IDLE used_us < cutoff_us AND (fence <= now_us OR used_us < now_us - 86400000000)

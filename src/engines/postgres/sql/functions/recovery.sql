@@ -22,8 +22,10 @@ BEGIN
     IF NOT FOUND THEN RETURN ''; END IF;
   END IF;
   IF call = 'end' THEN
-    UPDATE holdfast.long_lease r SET ends_us = 0 WHERE :PAUSES_LOCK;
 \ir ../includes/lock-meta.sql
+    -- A record that is locked is being deleted or replaced, by a call that may be waiting for meta.
+    UPDATE holdfast.long_lease SET ends_us = 0 WHERE ctid = ANY (ARRAY(
+      SELECT ctid FROM holdfast.long_lease r WHERE :PAUSES_LOCK FOR UPDATE SKIP LOCKED));
     -- Otherwise the next data loss would resume the pause. Leases granted during it stay covered.
     m.older_until_us := least(m.older_until_us,
       CASE m.longest_us WHEN 0 THEN now_us ELSE now_us + :MAX_SHORT_SPAN_US END);

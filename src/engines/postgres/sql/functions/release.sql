@@ -1,6 +1,4 @@
 -- Removes a holder or waiter and grants the freed permits. Replies 1 if the entry existed, else 0.
---
--- The two blocks are siblings because plpgsql.extra_errors can reject shadowed variables.
 
 \set name args[1]
 \set kind args[2]
@@ -8,95 +6,91 @@
 \set min_hold_us args[4]
 \set force args[5]
 \set fence args[6]
+\ir ../includes/lock-row.sql
+\set ENDS_PAUSE (:force = '1' AND :identity = '' AND :fence::bigint <= :PLACEHOLDER_FENCE)
 -- Every waiter checks its status at least this often.
 \set MAX_WAITER_RENEWAL_US 3400000
+-- Whether the caller holds a lease that cannot have a row in long_lease.
+\set IS_HOLDER kind = :kind AND holder = :identity AND taken = 1 AND NOT rest AND ends_us > now_us
+\set IS_SHORT min_hold_us = 0 AND ends_us + delay_us - granted_us <= :MAX_SHORT_SPAN_US
 
 CREATE OR REPLACE FUNCTION holdfast.release_1(call text) RETURNS text
 LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $release$
-BEGIN
--- Fast paths: an unguarded mutex or election that cannot have a row in long_lease.
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   now_us bigint := holdfast.now_1();
-  queue_length bigint;
-  front_ticket bigint;
-  next_expiry_us bigint;
+  -- The fast paths apply to an unguarded mutex or election.
+  is_plain boolean := :min_hold_us = '0' AND :identity <> '' AND :kind IN :EXCLUSIVE_KINDS
+    AND pg_try_advisory_xact_lock(hashtextextended(:identity, :ADVISORY_CLASS));
+  locked record;
   notified text;
-BEGIN
-  IF :min_hold_us = '0' AND :identity <> '' AND :kind IN :EXCLUSIVE_KINDS
-    AND pg_try_advisory_xact_lock(hashtextextended(:identity, :ADVISORY_CLASS)) THEN
-    -- If there are waiters, this only locks the row, so that the next statement sees all of them.
-    UPDATE holdfast.lock SET taken = CASE waiting WHEN 0 THEN 0 ELSE 1 END, used_us = now_us,
-      quiet_us = CASE waiting WHEN 0 THEN :NEVER ELSE quiet_us END
-      WHERE name = :name AND kind = :kind AND holder = :identity AND taken = 1 AND NOT rest
-        AND ends_us > now_us AND min_hold_us = 0
-        AND ends_us + delay_us - granted_us <= :MAX_SHORT_SPAN_US
-      RETURNING waiting, front, quiet_us INTO queue_length, front_ticket, next_expiry_us;
-    IF queue_length = 0 THEN RETURN '1'; END IF;
-    now_us := holdfast.now_1();
-    IF next_expiry_us > now_us THEN
-      -- Handoff: admit_1 and grant_2 in one statement. A short lease takes the general path,
-      -- which wakes the next waiter in time for its expiry.
-      WITH w AS (DELETE FROM holdfast.waiter p USING :STATE_TABLES
-        WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
-            WHERE lock = :name AND ticket >= front_ticket ORDER BY ticket, joined LIMIT 1)
-          AND :IS_VERIFIED AND st.fresh_until_us > now_us
-          AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
-          AND (p.grant_ttl_us >= :MAX_WAITER_RENEWAL_US OR queue_length = 1)
-          AND (p.process = 0 OR NOT pg_try_advisory_xact_lock_shared(:ADVISORY_CLASS, p.process))
-        RETURNING p.*)
-      UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us, w.fence),
-        waiting = waiting - 1, front = w.ticket,
-        quiet_us = least(quiet_us, now_us + w.grant_ttl_us), holder = w.identity,
-        ends_us = now_us + w.grant_ttl_us, granted_us = now_us, min_hold_us = w.min_hold_us,
-        delay_us = w.delay_us, about = w.about
-        FROM w WHERE k.name = :name
-        RETURNING CASE WHEN w.process <> 0 THEN pg_notify(:CHANNEL_PREFIX || w.process,
-          concat_ws(' ', w.identity, k.fence, w.grant_ttl_us, w.ends_us))::text END INTO notified;
-      IF FOUND THEN RETURN '1'; END IF;
-    END IF;
-  END IF;
-END;
-
--- The general path.
-DECLARE
-  args text[] := string_to_array(call, :FIELD_SEPARATOR);
-  now_us bigint;
   l holdfast.lock;
   h holdfast.holder;
   w holdfast.waiter;
   head holdfast.waiter;
   free_us bigint;
-  is_forced boolean := :force = '1';
-  had_entry boolean := false;
-  should_wake boolean := false;
-  ends_pause boolean := is_forced AND :identity = '' AND :fence::bigint <= :PLACEHOLDER_FENCE;
+  is_forced boolean;
+  had_entry boolean;
+  should_wake boolean;
   -- The identities of released entries that may have a row in long_lease.
   recorded text[];
 BEGIN
-  SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;
-  -- Verification is needed only if the release may grant the lock or end a pause.
-  IF l.waiting > 0 OR l.fence = 0 THEN PERFORM 1 FROM :STATE_TABLES WHERE :IS_VERIFIED; END IF;
-  IF NOT FOUND THEN
+  IF is_plain THEN
+    -- Fast path: there is no waiter.
+    UPDATE holdfast.lock SET taken = 0, used_us = now_us, quiet_us = :NEVER
+      WHERE ctid = :ROW_ADDRESS AND waiting = 0 AND :IS_HOLDER AND :IS_SHORT;
+    IF FOUND THEN RETURN '1'; END IF;
+  END IF;
+  SELECT ctid AS address, lock AS content, :IS_SHORT AND :IS_HOLDER AS is_short_holder INTO locked
+    :FROM_LOCK AND :STATE_IS_VERIFIED :NEWEST FOR UPDATE;
+  l := locked.content;
+  now_us := holdfast.now_1();
+  IF is_plain AND l.waiting > 0 AND l.quiet_us > now_us AND locked.is_short_holder THEN
+    -- Fast path: admit_1 and grant_2 in one statement. A short lease takes the general path, which
+    -- wakes the next waiter in time for its expiry.
+    WITH successor AS (DELETE FROM holdfast.waiter p USING holdfast.state st
+      WHERE p.ctid = (SELECT ctid FROM holdfast.waiter
+          WHERE lock = :name AND ticket >= l.front ORDER BY ticket, joined LIMIT 1)
+        AND st.id = 1 AND st.fresh_until_us > now_us
+        AND st.longest_us >= p.grant_ttl_us + p.delay_us AND p.min_hold_us = 0
+        AND (p.grant_ttl_us >= :MAX_WAITER_RENEWAL_US OR l.waiting = 1)
+        AND (p.process = 0 OR NOT pg_try_advisory_xact_lock_shared(:ADVISORY_CLASS, p.process))
+      RETURNING p.*)
+    UPDATE holdfast.lock k SET fence = greatest(k.fence + 1, now_us, p.fence), used_us = now_us,
+      waiting = waiting - 1, front = p.ticket,
+      quiet_us = least(quiet_us, now_us + p.grant_ttl_us), holder = p.identity,
+      ends_us = now_us + p.grant_ttl_us, granted_us = now_us, min_hold_us = p.min_hold_us,
+      delay_us = p.delay_us, about = p.about
+      FROM successor p WHERE k.ctid = locked.address
+      RETURNING CASE WHEN p.process <> 0 THEN pg_notify(:CHANNEL_PREFIX || p.process,
+        concat_ws(' ', p.identity, k.fence, p.grant_ttl_us, p.ends_us))::text END INTO notified;
+    IF FOUND THEN RETURN '1'; END IF;
+  ELSIF l.name IS NULL THEN
     PERFORM holdfast.verify_1();
-    IF ends_pause THEN
+    PERFORM holdfast.restore_rows_1(ARRAY[:name]);
+    IF :ENDS_PAUSE THEN
       INSERT INTO holdfast.lock (name, kind, fence, used_us)
         VALUES (:name, :kind, 0, holdfast.now_1()) ON CONFLICT (name) DO NOTHING;
     END IF;
     SELECT * INTO l FROM holdfast.lock WHERE name = :name FOR UPDATE;
+    now_us := holdfast.now_1();
   END IF;
-  IF NOT FOUND OR l.kind <> :kind THEN RETURN '0'; END IF;
-  now_us := holdfast.now_1();
+  IF l.kind IS DISTINCT FROM :kind THEN RETURN '0'; END IF;
+
+  -- The general path. Its variables are set here, because an initializer would slow the fast paths.
+  is_forced := :force = '1';
+  had_entry := false;
+  should_wake := false;
   IF now_us >= l.quiet_us THEN l := holdfast.sweep_1(l, now_us); END IF;
   IF :MAY_BE_PAUSED THEN
     -- The holder of a lost lease can still release it, which ends the pause that it causes.
     recorded := ARRAY(SELECT identity FROM holdfast.long_lease r
-      WHERE lock = l.name AND (ends_pause OR identity = :identity) AND :IS_LOST);
-    had_entry := ends_pause AND cardinality(recorded) > 0;
+      WHERE lock = l.name AND (:ENDS_PAUSE OR identity = :identity) AND :IS_LOST);
+    had_entry := :ENDS_PAUSE AND cardinality(recorded) > 0;
     -- Older clients lack endRecovery, so their forced release also exempts this lock from the
     -- server-wide pause.
-    IF ends_pause AND :fence <> '0' AND l.fence = 0
+    IF :ENDS_PAUSE AND :fence <> '0' AND l.fence = 0 AND NOT holdfast.prepared_1(l.name)
       AND (holdfast.pause_1(l, 0, now_us)).remaining_us > 0 THEN
       had_entry := true;
       SELECT greatest(fence, 1) INTO l.fence FROM holdfast.state WHERE id = 1;
@@ -185,5 +179,4 @@ BEGIN
   END IF;
   PERFORM holdfast.save_1(l, now_us);
   RETURN CASE WHEN had_entry THEN '1' ELSE '0' END;
-END;
 END $release$;

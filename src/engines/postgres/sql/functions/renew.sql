@@ -32,6 +32,7 @@ BEGIN
   FOR i IN 1 .. array_length(args, 1) BY :FIELDS_PER_ENTRY LOOP
     names := names || :name;
   END LOOP;
+  PERFORM holdfast.restore_rows_1(names);
   -- Lock in name order to avoid deadlocks. A row created after this is not locked and must not be
   -- saved, or a concurrent grant would be overwritten.
   names := ARRAY(SELECT name FROM holdfast.lock WHERE name = ANY (names) ORDER BY name FOR UPDATE);

@@ -1,82 +1,18 @@
 -- Returns the state row, after starting a recovery if the locks were lost or copied from elsewhere.
 -- Call it before locking any lock row.
-
-\set FENCE_MARGIN 60000000
-\set VERSION_1_TABLES 'meta', 'epoch', 'lock', 'holder', 'waiter'
-\set KEYED_TABLES (:VERSION_1_TABLES, 'state', 'origin', 'long_lease', 'record')
-\set UNIQUE_KEYS 10
-
 CREATE OR REPLACE FUNCTION holdfast.verify_1() RETURNS holdfast.state
 LANGUAGE plpgsql
 SET jit = off AS $verify$
 DECLARE
   s holdfast.state;
-  m holdfast.meta;
-  here holdfast.origin;
-  is_intact boolean;
 BEGIN
-  -- The lock with the empty name is a marker, which is missing if the table was emptied.
-  SELECT st.* INTO s FROM :STATE_TABLES, holdfast.lock k WHERE :IS_VERIFIED AND k.name = '';
+  SELECT st.* INTO s :FROM_COMPLETE_STATE;
   IF FOUND THEN RETURN s; END IF;
-  -- A restore adds each key after the table's data. A row written earlier could become a duplicate.
-  IF (SELECT count(*) FROM pg_class c JOIN pg_index i ON i.indrelid = c.oid
-      WHERE c.relnamespace = to_regnamespace('holdfast') AND c.relname IN :KEYED_TABLES
-        AND i.indisunique) < :UNIQUE_KEYS THEN
-    RAISE EXCEPTION 'the schema holdfast lacks a primary key'
-      USING ERRCODE = 'lock_not_available', HINT = 'Wait for the restore to finish.';
+  IF holdfast.recover_1('') = 'again' THEN
+    -- The error undoes this page. The client calls recover_1 itself, and then retries.
+    RAISE EXCEPTION 'the recovery has not yet reached every lock'
+      USING ERRCODE = :RECOVERY_UNFINISHED_STATE, HINT = 'Any acquire continues it.';
   END IF;
-  PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;
-  INSERT INTO holdfast.meta (id, version) VALUES (1, 1) ON CONFLICT (id) DO NOTHING;
-  SELECT * INTO m FROM holdfast.meta WHERE id = 1 FOR UPDATE;
-  SELECT st.* INTO s FROM :STATE_TABLES, holdfast.lock k WHERE :IS_VERIFIED AND k.name = '';
-  IF FOUND THEN RETURN s; END IF;
-
   SELECT * INTO s FROM holdfast.state WHERE id = 1;
-  here := holdfast.origin_1();
-  is_intact := holdfast.intact_1(here);
-  -- Intact tables at another address or in other files were either moved or copied. A move loses
-  -- nothing, so the leases are kept; the source of a copy may have granted more, so grants pause.
-  IF NOT is_intact OR EXISTS (SELECT 1 FROM holdfast.origin o
-    WHERE o.id = here.id AND o.started <> here.started
-      AND (nullif(o.address, '') <> nullif(here.address, '')
-        OR o.files_changed <> here.files_changed)) THEN
-    -- Emptying both meta and the locks is a deliberate reset, as between two tests.
-    IF m.used_until_us = 0 AND NOT EXISTS (SELECT 1 FROM holdfast.lock WHERE name = '') THEN
-      s := NULL;
-    END IF;
-    -- If meta was emptied or overwritten, the state row may know of more recent grants.
-    m.used_until_us := greatest(m.used_until_us, s.used_until_us);
-    m.longest_us := greatest(m.longest_us, s.longest_us);
-    s.paused_until_us := greatest(s.paused_until_us, holdfast.lost_until_1(m, here));
-    -- Fencing tokens follow the clock, or count up from the previous recovery's starting value. The
-    -- margin covers both.
-    IF m.used_until_us > 0 THEN
-      m.fence := greatest(m.fence, s.fence, m.used_until_us) + :FENCE_MARGIN;
-    END IF;
-    -- Close the usage window, so that a restart during the pause neither shortens nor extends it.
-    m.older_until_us := s.paused_until_us;
-    m.used_until_us := least(m.used_until_us, holdfast.now_1());
-    m.longest_us := 0;
-    IF is_intact THEN
-      PERFORM holdfast.pause_all_1(s.paused_until_us);
-    ELSE
-      PERFORM holdfast.rebuild_1();
-    END IF;
-  ELSIF EXISTS (SELECT 1 FROM holdfast.epoch WHERE id = 1) THEN
-    SELECT closed_until_us INTO s.paused_until_us FROM holdfast.epoch WHERE id = 1;
-    m := holdfast.migrate_1(m, s.paused_until_us);
-  END IF;
-
-  DELETE FROM holdfast.epoch WHERE id = 1;
-  INSERT INTO holdfast.lock (name, kind, fence, used_us) VALUES ('', '', 0, :NEVER)
-    ON CONFLICT (name) DO NOTHING;
-  here.meta_xmin := '0';
-  DELETE FROM holdfast.origin WHERE id = here.id;
-  INSERT INTO holdfast.origin SELECT here.*;
-  DELETE FROM holdfast.state WHERE id = 1;
-  INSERT INTO holdfast.state (id, meta_xmin, started, fresh_until_us, longest_us, used_until_us,
-      fence, paused_until_us, path, origin, patrolled)
-    VALUES (1, '0', here.started, 0, 0, 0, coalesce(s.fence, 0), s.paused_until_us,
-      pg_relation_filepath('holdfast.state'), here.id, '');
-  RETURN holdfast.save_meta_1(m);
+  RETURN s;
 END $verify$;

@@ -13,8 +13,23 @@
 \set FIELD_SEPARATOR E'\001;'
 \set ENTRY_SEPARATOR E'\001,'
 \set CHANNEL_PREFIX 'holdfast_'
+\set ERROR_PREFIX E'\001!'
 \set LEASE_LOST_STATE 'HF001'
+-- Clients of every version retry the class 40.
+\set RECOVERY_UNFINISHED_STATE '40H01'
 
+-- Raised and caught to abort a block, which releases the locks that it took.
+\set UNLOCK_STATE 'HF000'
+-- Whether transactions can be prepared, and the text whose hash marks those that guard `a_name`.
+\set CAN_PREPARE (current_setting('max_prepared_transactions') <> '0')
+\set NAME_KEY ('/' || a_name)
+
+-- How many surviving locks one statement of a recovery handles.
+\set RECOVERY_PAGE_SIZE 2000
+-- How long one write to meta covers new grants.
+\set USAGE_WINDOW_US 30000000
+-- How long an unused lock keeps its row: DEFAULT_FENCE_TTL_MS.
+\set RETENTION_US 300000000
 -- The longest span (TTL plus lock delay) that the server-wide recovery pause covers.
 \set MAX_SHORT_SPAN_US 60000000
 -- The span to assume if the real one is unknown: the default TTL.
@@ -24,12 +39,15 @@
 -- The fencing token of the cooldown that represents a pause for older clients. See inspect.sql.
 \set PLACEHOLDER_FENCE 1
 
--- A FROM list and condition that yield the state row `st` only if verify_1 has accepted it in this
+-- A FROM list and condition that yield the state row `st` only if recover_1 has accepted it in this
 -- run of the server and in this database, and nothing else has written meta since.
 \set STATE_TABLES holdfast.state st, holdfast.meta mt
 \set SAME_RUN st.started = pg_postmaster_start_time()
 \set SAME_FILE st.path = pg_relation_filepath(st.tableoid)
 \set IS_VERIFIED st.id = 1 AND mt.id = 1 AND st.meta_xmin = mt.xmin AND :SAME_RUN AND :SAME_FILE
+\set STATE_IS_VERIFIED EXISTS (SELECT 1 FROM :STATE_TABLES WHERE :IS_VERIFIED)
+-- The lock with the empty name is a marker, which is missing if the table was emptied.
+\set FROM_COMPLETE_STATE FROM :STATE_TABLES, holdfast.lock k WHERE :IS_VERIFIED AND k.name = ''
 
 -- Whether a recovery pause can apply to lock `l`. Its fencing token is 0 until its first grant. A
 -- lock with permits can be granted beside lost leases, and keeps their last expiry in ends_us.

@@ -5,5 +5,5 @@
   SELECT st.* INTO s FROM :STATE_TABLES WHERE :IS_VERIFIED;
   IF NOT FOUND THEN
     -- The client retries, and that call starts the recovery.
-    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'serialization_failure';
+    RAISE EXCEPTION 'holdfast.meta changed during the call' USING ERRCODE = 'transaction_rollback';
   END IF;

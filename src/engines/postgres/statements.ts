@@ -1,0 +1,67 @@
+/*
+ * The statements that an engine sends. Each does nothing unless `outside` is true, an SQL condition
+ * that rules out a transaction of the application, and runs only in its slot.
+ */
+
+import { onPrimary } from './clients/query.ts'
+import { ERROR_PREFIX } from './protocol.ts'
+import { installation } from './schema.ts'
+
+export interface Limits {
+  /** The key of the statement's advisory lock. See `Slots`. */
+  readonly slot: string
+  /** How long the client waits for the reply. */
+  readonly timeoutMs: number
+  /** Whether to set `lock_timeout`, which costs a tenth of a call. */
+  readonly limitsWaiting: boolean
+}
+
+/** Precedes every result, so that no client takes it for JSON and parses it. */
+const RESULT_PREFIX = '='
+const SLOT_IN_USE = 'busy'
+
+/** The server times out first, because that frees the slot and reports the cause. */
+const LOCK_TIMEOUT_SHARE = 0.75
+
+function setLockTimeout(timeoutMs: number): string {
+  return `pg_catalog.set_config('lock_timeout', '${Math.ceil(timeoutMs * LOCK_TIMEOUT_SHARE)}', true)`
+}
+
+/** A SELECT whose column `answer` is NULL inside a transaction, and otherwise suits `readAnswer`. */
+export function selectAnswer(expression: string, limits: Limits, outside?: string): string {
+  const inTransaction = outside === undefined ? '' : `WHEN NOT (${outside}) THEN NULL `
+  const result = `'${RESULT_PREFIX}' || ${expression}`
+  const limited = limits.limitsWaiting
+    ? `CASE WHEN ${setLockTimeout(limits.timeoutMs)} <> '' THEN ${result} END`
+    : result
+  return (
+    `SELECT CASE ${inTransaction}WHEN pg_catalog.pg_try_advisory_xact_lock(${limits.slot}) ` +
+    `THEN ${limited} ELSE '${SLOT_IN_USE}' END AS answer`
+  )
+}
+
+export function callStatement(expression: string, limits: Limits, outside?: string): string {
+  return onPrimary(selectAnswer(expression, limits, outside))
+}
+
+/** Returns `undefined` if the slot was in use. Throws an error that a function replied with. */
+export function readAnswer(answer: unknown): string | undefined {
+  if (answer === SLOT_IN_USE) return undefined
+  const result = String(answer).slice(RESULT_PREFIX.length)
+  if (!result.startsWith(ERROR_PREFIX)) return result
+  const error = result.slice(ERROR_PREFIX.length)
+  throw serverError(error.slice(0, 5), error.slice(5))
+}
+
+/** An error like a driver's, for a condition that the server reported without raising it. */
+export function serverError(code: string, message: string): Error {
+  return Object.assign(new Error(message), { code })
+}
+
+/** It cannot reply, so it waits for its slot until `lock_timeout`. */
+export function installStatement(limits: Limits, outside = 'true'): string {
+  return installation(`  IF NOT (${outside}) THEN RETURN; END IF;
+  PERFORM ${setLockTimeout(limits.timeoutMs)};
+  PERFORM pg_catalog.pg_advisory_xact_lock(${limits.slot});
+`)
+}
