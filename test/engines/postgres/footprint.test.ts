@@ -13,6 +13,19 @@ const OPTIONS = { commandTimeoutMs: 300, connectTimeoutMs: 60_000, direct: false
 const RECORD = { kind: 'result', sequence: 1, keepMs: HOUR_MS, value: '1' } as const
 const LONG_WAIT = { timeoutMs: 60_000, everyMs: 20 }
 
+/** Otherwise one call opens the next usage window, and the others wait for it instead. */
+const KEEP_WINDOW_OPEN = 'UPDATE holdfast.state SET used_until_us = 9e15, fresh_until_us = 9e15'
+
+function signal(pids: readonly number[], name: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, name)
+    } catch {
+      // Its connection was already closing.
+    }
+  }
+}
+
 function openPool(connectionString: string, config: pg.PoolConfig = {}): pg.Pool {
   const pool = new pg.Pool({ connectionString, max: 50, ...config })
   pool.on('error', () => {})
@@ -52,6 +65,7 @@ describe('the backends of one engine', () => {
       onTestFinished(() => engine.close())
       const held = queueEntry('held')
       await until(() => acquire(engine, held), { what: 'a lease', ...LONG_WAIT })
+      await sql(server.url, KEEP_WINDOW_OPEN)
       await setStandby(server.url, 'down')
 
       let [count, refusals] = [0, 0]
@@ -88,8 +102,7 @@ describe('the backends of one engine', () => {
     const engine = postgres(openPool(server.url), { commandTimeoutMs: 60_000 })
     const held = queueEntry('held')
     await acquire(engine, held)
-    // The usage window must not end, because opening the next one waits for the standby too.
-    await sql(server.url, 'UPDATE holdfast.state SET used_until_us = 9e15, fresh_until_us = 9e15')
+    await sql(server.url, KEEP_WINDOW_OPEN)
     await setStandby(server.url, 'down')
     const grants: Promise<unknown>[] = []
     for (const count of [1, 2, 3, 4]) {
@@ -114,11 +127,11 @@ describe('the backends of one engine', () => {
     const backends = "FROM pg_stat_activity WHERE application_name = 'holdfast'"
     await untilTrue(server.url, `bool_and(state = 'idle') ${backends}`)
     const pids = (await sql(server.url, `SELECT array_agg(pid) ${backends}`)) as number[]
-    for (const pid of pids) process.kill(pid, 'SIGSTOP')
+    signal(pids, 'SIGSTOP')
     try {
       await until(inspectMany, { what: 'new connections', ...LONG_WAIT })
     } finally {
-      for (const pid of pids) process.kill(pid, 'SIGCONT')
+      signal(pids, 'SIGCONT')
     }
     await engine.close()
   })

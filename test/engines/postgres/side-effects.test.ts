@@ -90,9 +90,13 @@ describe('Holdfast in the database of an application', () => {
     const probe = `SET LOCAL statement_timeout = 2;
       SELECT holdfast.guarded_1(generate_series(1, 100000000)::text)`
     for (let count = 0; count < 50; count++) await client.query(probe).catch(() => undefined)
-    expect((await client.query("SELECT 1 FROM pg_locks WHERE locktype = 'advisory'")).rows).toEqual(
-      [],
-    )
+    expect(
+      (
+        await client.query(
+          "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()",
+        )
+      ).rows,
+    ).toEqual([])
   })
 
   it('does not read the old versions of a lock that a long transaction retains', async () => {
