@@ -87,8 +87,8 @@ describe('Holdfast in the database of an application', () => {
 
   it('leaves no advisory lock behind if a probe for guards is cancelled', async () => {
     const { client } = await setUp()
-    const probe = `SET LOCAL statement_timeout = 2;
-      SELECT holdfast.guarded_1(generate_series(1, 100000000)::text)`
+    const probe = `SET LOCAL statement_timeout = 10;
+      DO $$BEGIN LOOP PERFORM holdfast.guarded_1('aa'); END LOOP; END$$`
     for (let count = 0; count < 50; count++) await client.query(probe).catch(() => undefined)
     expect(
       (
