@@ -20,7 +20,6 @@ import {
   renew,
   uncontended,
 } from '../../src/engines/redis/scripts.generated.ts'
-import { PROBE_MARKERS } from '../../src/engines/redis/shard-probe.ts'
 import { queueEntry } from '../../src/testing/contract/steps.ts'
 import type { ProxiedRequest } from './proxy.ts'
 import type { RunningServer } from './servers.ts'
@@ -111,17 +110,15 @@ export async function loadScripts(server: RunningServer): Promise<void> {
   for (const { source } of Object.values(scripts)) await server.call('script', 'load', source)
 }
 
-/** Makes concurrent calls until an engine on one server has verified that it may batch them. */
+/** Makes concurrent calls until an engine on one server batches them. */
 export async function enableBatching(engine: Engine): Promise<Engine> {
-  const entries = Array.from({ length: 2 * PROBE_MARKERS }, (_, at) => queueEntry(`ok:probe:${at}`))
-  const commandsFor = async (): Promise<number> => {
+  const entries = Array.from({ length: 64 }, (_, at) => queueEntry(`ok:probe:${at}`))
+  const isBatched = async (): Promise<boolean> => {
     const before = traffic.commands
     await Promise.all(entries.map((entry) => engine.release(entry)))
-    return traffic.commands - before
+    return traffic.commands - before < entries.length / 4
   }
-  await until(async () => (await commandsFor()) < PROBE_MARKERS / 4, { what: 'batching' })
-  // Loading a batch script requires another probe.
-  await until(async () => (await commandsFor()) < PROBE_MARKERS / 4, { what: 'batching' })
+  await until(isBatched, { what: 'batching' })
   return engine
 }
 

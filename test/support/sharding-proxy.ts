@@ -6,12 +6,23 @@ import { freePort } from './ports.ts'
 import { FrameReader } from './resp.ts'
 import { startServer } from './servers.ts'
 
+const hash = (text: string): number => createHash('md5').update(text).digest()[0]! % 2
+
+/** The ways in which a proxy may choose the shard for a key. */
+export const ROUTES = {
+  'hash tag': (key: string): number => hash(hashTag(key) ?? key),
+  'whole key': hash,
+  'key prefix': (key: string): number => (key.startsWith('holdfast:') ? hash(key) : 2),
+}
+
 /**
- * Two servers behind one address. Like some sharding proxies, it routes a script by the hash tag of
- * its first key and does not check the others. All other commands go to the first server.
+ * Three servers behind one address. Like some sharding proxies, it routes a script by its first key
+ * and does not check the others. All other commands go to the first server.
  */
-export async function startShardingProxy(): Promise<AsyncDisposable & { url: string }> {
-  const shards = await Promise.all([startServer(), startServer()])
+export async function startShardingProxy(
+  shardOf: (key: string) => number,
+): Promise<AsyncDisposable & { url: string }> {
+  const shards = await Promise.all([startServer(), startServer(), startServer()])
   const sockets = new Set<Socket>()
   const track = (socket: Socket): Socket => {
     sockets.add(socket)
@@ -35,8 +46,7 @@ export async function startShardingProxy(): Promise<AsyncDisposable & { url: str
     track(client).on('data', (chunk: Buffer) => {
       for (const { value, raw } of reader.push(chunk)) {
         const [command = '', , , key = ''] = value as string[]
-        const digest = createHash('md5').update(hashTag(key) ?? key)
-        const shard = /^eval/i.test(command) ? digest.digest()[0]! % shards.length : 0
+        const shard = /^eval/i.test(command) ? shardOf(key) : 0
         order.push(shard)
         upstreams[shard]!.socket.write(raw)
       }

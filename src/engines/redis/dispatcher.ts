@@ -5,9 +5,10 @@ import { nextTick } from '../../system/timers.ts'
 import { failureIn, toBatchCall } from './batch-call.ts'
 import { LockTable, type LockTableNode, lockBucket } from './batching/lock-table.ts'
 import { RedisFailure } from './clients/base/transport.ts'
+import { isCrossShard } from './clients/protocol/failure.ts'
 import { engineError } from './errors.ts'
 import type { FenceRetention } from './fence-retention.ts'
-import { ALL_LOCKS, isCrossShard, type KeyGroups } from './key-groups.ts'
+import { ALL_LOCKS, type KeyGroups } from './key-groups.ts'
 import type { LockKeys } from './keys.ts'
 import { type Requests, type ScriptResult, toArray } from './requests.ts'
 import type { ScriptCall } from './script-calls.ts'
@@ -135,7 +136,7 @@ export class Dispatcher {
       this.#isFlushScheduled = true
       if (waits) return
       this.#send(batch)
-      this.#groups.noteMissed(group)
+      void this.#groups.identify()
     }
   }
 
@@ -273,24 +274,14 @@ export class Dispatcher {
         }
         this.#resend(batch, unsettled)
       },
-      (error: unknown) => this.#handleBatchError(batch, sent, error, mark !== undefined),
+      (error: unknown) => this.#handleBatchError(batch, sent, error),
     )
   }
 
-  #handleBatchError(
-    batch: Batch,
-    sent: readonly PendingCall[],
-    error: unknown,
-    hasMark: boolean,
-  ): void {
+  #handleBatchError(batch: Batch, sent: readonly PendingCall[], error: unknown): void {
     const cause = error instanceof EngineError ? error.cause : undefined
     if (cause instanceof RedisFailure && mayAcceptSingleCalls(cause)) {
-      // Services word their restrictions differently, so any unknown refusal counts.
-      if (cause.kind === 'other')
-        this.#groups.separate(
-          sent.map(({ lock }) => lock),
-          hasMark,
-        )
+      if (isCrossShard(cause)) this.#groups.separate(sent.map(({ lock }) => lock))
       for (const pending of sent) pending.isAlone = true
       this.#resend(batch, sent)
       return

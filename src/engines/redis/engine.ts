@@ -27,8 +27,9 @@ import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
 import { renewalTimeoutMs } from '../shared/timeouts.ts'
 import { describeAclError } from './acl-errors.ts'
 import { PollBatcher } from './batching/polls.ts'
-import { renewInBatches, renewOnOwnShards } from './batching/renewals.ts'
+import { renewInBatches } from './batching/renewals.ts'
 import type { Reply, Transport } from './clients/base/transport.ts'
+import { isCrossShard } from './clients/protocol/failure.ts'
 import { diagnoseServers } from './diagnosis.ts'
 import { Dispatcher, type LockCall } from './dispatcher.ts'
 import { transientError } from './errors.ts'
@@ -130,7 +131,7 @@ export class RedisEngine implements Engine {
     this.#settings = settings
     this.#retention = new FenceRetention(transport, settings)
     this.#requests = new Requests(transport, settings, replicas)
-    this.#keyGroups = new KeyGroups(transport, this.#requests, settings.prefix)
+    this.#keyGroups = new KeyGroups(transport, settings)
     this.#dispatcher = new Dispatcher(
       this.#requests,
       this.#retention,
@@ -456,29 +457,31 @@ export class RedisEngine implements Engine {
     )
   }
 
-  renew(
+  async renew(
     entries: readonly QueueEntry[],
     onStatus?: StatusListener,
   ): Promise<readonly (EntryStatus | Unknown)[]> {
+    const hasSeveralLocks = entries.some(({ name }) => name !== entries[0]?.name)
+    const identifying = hasSeveralLocks && this.#keyGroups.identify()
+    if (identifying) await identifying
     const maxTimeoutMs = renewalTimeoutMs(entries)
-    const renew = (batch: readonly QueueEntry[]) => this.#renew(batch, maxTimeoutMs)
-    return renewInBatches(
+    return await renewInBatches(
       entries,
       (entry) => this.#groupOf(entry),
-      (batch) => renewOnOwnShards(batch, this.#keyGroups, renew),
+      (batch) => this.#renew(batch, maxTimeoutMs),
       onStatus,
     )
   }
 
   /**
-   * Entries can share a renewal request if they use the same script, hash slot and pause. Long
+   * Entries can share a renewal request if they use the same script, key group and pause. Long
    * leases wait for replicas, which must not delay short ones.
    */
   #groupOf(entry: QueueEntry): string {
     const { name, shape } = entry
     const state = this.#protection && this.#handshakes.stateOf(this.#serverOf(name))
     const recovery = state ? `${pauseEndFor(state, spanOf(entry))} ${isLong(entry)}` : ''
-    return `${this.#keyGroups.ofRenewal(name)} ${shape.kind === 'mutex'} ${recovery}`
+    return `${this.#keyGroups.of(name)} ${shape.kind === 'mutex'} ${recovery}`
   }
 
   async #renew(
@@ -515,7 +518,8 @@ export class RedisEngine implements Engine {
       result = await this.#requests.grant('renew', call, lock, maxTimeoutMs)
     } catch (error) {
       const names = entries.map(({ name }) => name)
-      if (this.#keyGroups.separateRenewal(names, error)) return await this.renew(entries)
+      if (isCrossShard((error as Error).cause) && this.#keyGroups.separate(names))
+        return await this.renew(entries)
       await this.#retention.fallBack(error, keys)
       return await this.#renew(entries, maxTimeoutMs, retries)
     }
@@ -713,9 +717,10 @@ export class RedisEngine implements Engine {
       transport: this.#transport,
       replicas: this.#replicas.settings,
     }
-    return await this.#requests.send('diagnose', undefined, () =>
+    const findings = await this.#requests.send('diagnose', undefined, () =>
       diagnoseServers(context, expected),
     )
+    return expected.quick ? findings : [...findings, await this.#keyGroups.finding()]
   }
 
   close(): Promise<void> {

@@ -2,7 +2,7 @@ import { EngineError } from '../../core/contract/errors.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
 import { isKeyDenied } from './acl-errors.ts'
 import { RedisFailure, type Transport } from './clients/base/transport.ts'
-import { isCrossShard } from './key-groups.ts'
+import { isCrossShard } from './clients/protocol/failure.ts'
 import { clockMarkKey, createKeyCache, type LockKeys } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 

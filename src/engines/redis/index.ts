@@ -25,6 +25,7 @@ const COMMON_OPTIONS = {
   fenceTtlMs: true,
   replicas: true,
   afterFailover: true,
+  singleServer: true,
   clock: true,
   username: true,
   password: true,
@@ -158,6 +159,7 @@ async function engineFromUrl(url: string, options: RedisUrlOptions): Promise<Red
     ...options,
     replicas: options.replicas ?? (min === undefined ? undefined : { min, timeoutMs }),
     afterFailover: options.afterFailover ?? parsed.afterFailover,
+    singleServer: options.singleServer ?? parsed.singleServer,
   })
   const { tls } = options
   rejectUnusedTls(url, parsed, tls)

@@ -3,6 +3,7 @@ import { MAX_MS, optionalDuration } from '../../core/options/options.ts'
 import {
   checkInteger,
   checkObject,
+  checkOptionalBoolean,
   checkString,
   formatValue,
 } from '../../core/options/validation.ts'
@@ -49,6 +50,12 @@ export interface RedisOptions extends AccessOptions {
    *   `ReplicaError` if one does not confirm.
    */
   readonly afterFailover?: 'wait' | 'grant' | undefined
+  /**
+   * Declares that the address leads to one server, so that calls for different locks are batched
+   * even through a TCP proxy or NAT. Behind a sharding proxy, a lock could then have two holders.
+   * Ignored on a Cluster. Default: `false`, which batches them only on a direct connection.
+   */
+  readonly singleServer?: boolean | undefined
   /** Replaces the system clock, for tests. */
   readonly clock?: Clock | undefined
 }
@@ -66,6 +73,7 @@ export interface RedisSettings {
   readonly fenceTtlMs: number | undefined
   /** `afterFailover: 'wait'`. */
   readonly waitsAfterFailover: boolean
+  readonly singleServer: boolean
   /** The lease TTL for which a recovery pause is reported, or 0 if unknown. */
   readonly defaultTtlMs: number
   /** The Pub/Sub channel for this engine's notifications. */
@@ -80,13 +88,14 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
   checkObject('options', options)
   const {
     prefix = 'holdfast:',
-
+    singleServer = false,
     replicas,
     afterFailover = 'grant',
     ttlMs: defaultTtlMs = 0,
     clock = systemClock,
   } = options
   checkString('prefix', prefix)
+  checkOptionalBoolean('singleServer', singleServer)
   const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
   const connectTimeoutMs =
     optionalDuration('connectTimeoutMs', options.connectTimeoutMs, 1) ?? DEFAULT_CONNECT_TIMEOUT_MS
@@ -107,6 +116,7 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
       connectTimeoutMs: options.connectTimeoutMs && connectTimeoutMs,
       fenceTtlMs,
       waitsAfterFailover,
+      singleServer,
       defaultTtlMs: Math.ceil(defaultTtlMs),
       channel,
     },

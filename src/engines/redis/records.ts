@@ -37,7 +37,8 @@ export class RedisRecords implements Records {
 
   async read(kind: RecordKind, name: string): Promise<RecordSnapshot> {
     const { requests, prefix, clientPrefix } = this.#context
-    const keys = [recordKey(kind, prefix + name, clientPrefix)]
+    const lock = prefix + name
+    const keys = [lock, recordKey(kind, lock, clientPrefix)]
     const call = { script: readRecord, keys, args: [] }
     const [nowMs, value] = (await requests.run('read record', call, name)).reply
     return { value: value === undefined ? null : asText(value), nowMs: Number(nowMs) }

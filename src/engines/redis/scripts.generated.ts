@@ -1468,12 +1468,12 @@ return failures
 /** Reads a record and the server's time. */
 export const readRecord: Script = {
   name: 'read-record',
-  sha1: 'd9918fa967eb017d611a855c05f4ad3fdf3033f0',
-  keys: ['record'],
+  sha1: '37d53715144214ff01f82e1bba56c34778221883',
+  keys: ['lock', 'record'],
   args: [],
-  source: `${nowLua}local probe = redis.pcall('HDEL', KEYS[1], '')
+  source: `${nowLua}local probe = redis.pcall('HDEL', KEYS[2], '')
 if type(probe) == 'table' and string.find(probe.err, 'READONLY', 1, true) then return probe end
-return { now, redis.call('HGET', KEYS[1], 'value') or nil }
+return { now, redis.call('HGET', KEYS[2], 'value') or nil }
 `,
 }
 
@@ -1596,33 +1596,20 @@ return renew_all(5, 6, renew)
 `,
 }
 
-/** Sets several markers, or deletes one. */
-export const shardProbe: Script = {
-  name: 'shard-probe',
-  sha1: '60ad67493e9192b9ab6064c66e19b7fbbc437f4a',
-  keys: ['markers...'],
-  args: ['action'],
-  source: `if ARGV[1] == 'delete' then return redis.call('DEL', KEYS[1]) end
-for _, key in ipairs(KEYS) do redis.call('SET', key, '', 'PX', 10000) end
-return #KEYS
-`,
-}
-
 /** Acquires free mutexes and releases mutexes without waiters, for a batch of distinct locks. */
 export const uncontended: Script = {
   name: 'uncontended',
-  sha1: 'c5d5863b93ebe76bc3636b7ed4c005e654627491',
+  sha1: 'ca344c4db067ab9e00a2d74149e4a03bdc274c05',
   keys: ['keys...'],
   args: ['acquire_count', 'not_after_ms', 'release_count', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'identities...'],
   source: `${advanceMarkLua}${freeMutexLua}local KEYS, ARGV, call = KEYS, ARGV, redis.call
 local acquires, releases = tonumber(ARGV[1]), tonumber(ARGV[3])
-local last_queue = 2 * acquires + releases
-local last_release = last_queue + releases
+local last_queue = 2 * (acquires + releases)
 local now_us, acquired, released = 0, 0, 0
 local function is_uncontended()
-if call('EXISTS', unpack(KEYS, 1, last_queue)) > 0 then return false end
+if call('EXISTS', unpack(KEYS, releases + 1, last_queue)) > 0 then return false end
 for i = 1, releases do
-if call('GET', KEYS[last_queue + i]) ~= ARGV[6 + acquires + i] then return false end
+if call('GET', KEYS[i]) ~= ARGV[6 + acquires + i] then return false end
 end
 return true
 end
@@ -1630,19 +1617,20 @@ local function acquire_all()
 local time = call('TIME')
 now_us = time[1] * 1000000 + time[2]
 local fence = time[1] .. string.sub('00000' .. time[2], -6)
-local granted_at, mark_key = string.sub(fence, 1, -4), KEYS[last_release + acquires + 1]
+local granted_at, mark_key = string.sub(fence, 1, -4), KEYS[last_queue + acquires + 1]
 if tonumber(granted_at) > tonumber(ARGV[2]) then return end
 if mark_key and not advance_mark(mark_key, fence) then return end
 for i = 1, acquires do
 ARGV[1] = ARGV[6 + i]
-if grant_free(KEYS[i], KEYS[last_release + i], ARGV, fence, granted_at) ~= true then return end
+local lock_key, fence_key = KEYS[releases + i], KEYS[last_queue + i]
+if grant_free(lock_key, fence_key, ARGV, fence, granted_at) ~= true then return end
 acquired = i
 end
 end
 pcall(function()
 if not is_uncontended() then return end
 if acquires > 0 then acquire_all() end
-if releases > 0 then released = call('DEL', unpack(KEYS, last_queue + 1, last_release)) end
+if releases > 0 then released = call('DEL', unpack(KEYS, 1, releases)) end
 end)
 return { now_us, acquired, released }
 `,

@@ -32,9 +32,9 @@ export function toUncontendedCall(
     else return undefined
   }
   const keys: string[] = []
+  for (const call of releases) keys.push(call.keys[LOCK] as string)
   for (const call of acquires) keys.push(call.keys[LOCK] as string)
   for (const call of calls) keys.push(call.keys[QUEUE] as string)
-  for (const call of releases) keys.push(call.keys[LOCK] as string)
   for (const call of acquires) keys.push(call.keys[FENCE] as string)
   if (mark !== undefined) keys.push(mark)
   const [, notAfterMs = 0, , keyTtlMs = 0, fenceTtlMs = 0, owner = ''] = acquires[0]?.args ?? []

@@ -22,7 +22,7 @@ export async function redisWorld(
     ...realTime(systemClock),
     async engine() {
       const proxy = await startProxy({ targetPort: server.port })
-      const engine = await connectRedis(proxy.url, { ...TIMEOUTS, ...options })
+      const engine = await connectRedis(proxy.url, { ...TIMEOUTS, singleServer: true, ...options })
       engines.set(engine, proxy)
       return engine
     },

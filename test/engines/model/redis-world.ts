@@ -8,7 +8,6 @@ import {
   queueEntry,
   renew,
 } from '../../../src/testing/contract/steps.ts'
-import { enableBatching } from '../../support/holdfasts.ts'
 import type { RunningServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
 import { redisWorld } from '../contract/redis-world.ts'
@@ -88,8 +87,7 @@ export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
         async engine() {
           const at = next++
           engines[at] ??= await subscribed(await world.engine())
-          // A lost reply in the previous history ended batching across locks.
-          return await enableBatching(engines[at])
+          return engines[at]
         },
         async advance(ms) {
           await server.call('eval', AGE, 0, ms)
@@ -98,7 +96,7 @@ export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
           const keys = await server.cli('keys', '*')
           const left = keys
             .split('\n')
-            .filter((key) => key !== '' && !/~(probe:|fence$|clock$|result:|job:)/.test(key))
+            .filter((key) => key !== '' && !/~(fence$|clock$|result:|job:)/.test(key))
           await server.call('flushall')
           if (left.length > 0) throw new Error(`a history left ${left.join(', ')}`)
         },

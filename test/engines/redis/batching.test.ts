@@ -11,7 +11,6 @@ import {
   release,
   uncontended,
 } from '../../../src/engines/redis/scripts.generated.ts'
-import { PROBE_MARKERS } from '../../../src/engines/redis/shard-probe.ts'
 import {
   acquire,
   freshName,
@@ -30,7 +29,6 @@ import {
 import { startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startReplica, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
-import { startShardingProxy } from '../../support/sharding-proxy.ts'
 import { until } from '../../support/until.ts'
 
 const PATIENT = { commandTimeoutMs: 30_000 }
@@ -41,7 +39,7 @@ afterEach(async () => {
 })
 
 async function open(url: string, options: object = {}): Promise<Engine> {
-  return await enableBatching(await openCold(url, options))
+  return await enableBatching(await openCold(url, { singleServer: true, ...options }))
 }
 
 async function openCold(url: string, options: object = {}): Promise<Engine> {
@@ -191,7 +189,7 @@ describeServers('batching', (name) => {
     })
 
     it('fails only the calls whose keys the ACL denies, and keeps the order', async () => {
-      const engine = await openAs('~*holdfast:ok*', '~*holdfast:~probe*')
+      const engine = await openAs('~*holdfast:ok*')
       const [results] = await Promise.all([
         tryTogether(engine, [queueEntry('ok:a'), queueEntry('denied'), queueEntry('ok:b')]),
         expectCallOrder(engine, ['ok:c', 'ok:d']),
@@ -370,53 +368,6 @@ it('fails each call of a batch on a replica', async () => {
   const results = await tryTogether(engine, entriesFor(3))
   expect(results).toEqual(Array.from({ length: 3 }, () => expect.any(EngineError)))
   expect(results).toMatchObject(entriesFor(3).map(() => ({ transient: true })))
-})
-
-it('batches by hash tag on a clustered service behind one address', async () => {
-  await using server = await startServer({ args: ['--cluster-enabled', 'yes'] })
-  await server.call('cluster', 'addslotsrange', 0, 16_383)
-  await until(async () => (await server.cli('cluster', 'info')).includes('cluster_state:ok'), {
-    what: 'the cluster to start',
-  })
-  const engine = await openCold(server.url)
-  await expectCallOrder(engine, ['a', 'b', 'c'])
-  const held = entriesFor(3)
-  for (const entry of held) await acquire(engine, entry)
-  expect(await engine.renew(held)).toMatchObject(held.map(() => ({ state: 'held' })))
-  await server.call('config', 'resetstat')
-  const entries = [...entriesFor(3), ...entriesFor(5, '{tag}')]
-  expect(new Set(await tryTogether(engine, entries))).toEqual(new Set(['held']))
-  expect(await timesRun(server, 'evalsha')).toBeLessThanOrEqual(1 + 3 + 2)
-  expect(await engine.renew(entries)).toMatchObject(entries.map(() => ({ state: 'held' })))
-  expect(await server.cli('info', 'errorstats')).not.toContain('CROSSSLOT')
-})
-
-it('keeps each lock on its shard behind a proxy that routes scripts by their first key', async () => {
-  await using proxy = await startShardingProxy()
-  const [engine, other] = [await openCold(proxy.url), await openCold(proxy.url)]
-  for (let round = 0; round < 3; round++) {
-    const entries = entriesFor(2 * PROBE_MARKERS)
-    expect(new Set(await tryTogether(engine, entries))).toEqual(new Set(['held']))
-    for (const { name } of entries) {
-      expect(await tryAcquire(other, queueEntry(name))).toMatchObject({ state: 'absent' })
-    }
-    expect(await engine.renew(entries)).toMatchObject(entries.map(() => ({ state: 'held' })))
-  }
-})
-
-it.each([
-  ['mutexes', {}],
-  ['semaphores', { shape: SEMAPHORE_3 }],
-])('renews %s behind such a proxy before any probe has detected it', async (_, options) => {
-  await using proxy = await startShardingProxy()
-  const engine = await openCold(proxy.url)
-  const held = Array.from({ length: 16 }, (_, index) => queueEntry(`lock:${index}`, options))
-  for (const entry of held) await acquire(engine, entry)
-  const lost = queueEntry('lost', options)
-  for (let round = 0; round < 2; round++) {
-    const statuses = await engine.renew([...held, lost])
-    expect(statuses.map(({ state }) => state)).toEqual([...held.map(() => 'held'), 'absent'])
-  }
 })
 
 it('batches by slot on a Cluster, and follows a slot that moves', async () => {

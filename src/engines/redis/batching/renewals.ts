@@ -40,40 +40,6 @@ export async function renewInBatches<G>(
   return statuses
 }
 
-interface Shards {
-  mayMisroute(first: string, name: string): boolean
-  markSharded(): void
-}
-
-/**
- * Renews a batch, and then each absent entry on its own if the batch may have missed its shard. A
- * proxy that routes a script by its first key would otherwise make valid leases look lost.
- */
-export async function renewOnOwnShards(
-  entries: readonly QueueEntry[],
-  shards: Shards,
-  renew: (entries: readonly QueueEntry[]) => Promise<Statuses>,
-): Promise<Statuses> {
-  const statuses = await renew(entries)
-  const first = entries[0]?.name ?? ''
-  const isDoubtful = ({ name }: QueueEntry, index: number): boolean =>
-    statuses[index]?.state === 'absent' && shards.mayMisroute(first, name)
-  if (!entries.some(isDoubtful)) return statuses
-  let wasMisrouted = false
-  const confirmed = await Promise.all(
-    entries.map(async (entry, index) => {
-      if (!isDoubtful(entry, index)) return statuses[index] as Statuses[number]
-      const [status = { state: 'absent' } as const] = await renew([entry]).catch((error: unknown) =>
-        toUnknown([entry], error),
-      )
-      wasMisrouted ||= status.state === 'held' || status.state === 'waiting'
-      return status
-    }),
-  )
-  if (wasMisrouted) shards.markSharded()
-  return confirmed
-}
-
 function toUnknown(entries: readonly QueueEntry[], error: unknown): Statuses {
   if (!(error instanceof EngineError)) throw error
   return entries.map(() => ({ state: 'unknown', error }))

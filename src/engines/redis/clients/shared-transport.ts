@@ -1,6 +1,7 @@
 import { isWorkers } from '../../../system/workers.ts'
 import { TransportEvents } from './base/events.ts'
 import type {
+  Endpoints,
   Reply,
   Routing,
   SubscriptionListener,
@@ -88,6 +89,10 @@ export class SharedTransport extends TransportEvents implements Transport {
 
   firstSlotOf(server: string): number | undefined {
     return this.#group.transport.firstSlotOf(server)
+  }
+
+  endpoints(): Endpoints | undefined {
+    return this.#group.transport.endpoints?.()
   }
 
   async servers(options: { timeoutMs: number }): Promise<readonly string[]> {

@@ -90,6 +90,8 @@ export interface Transport {
   channelFor(name: string, key: string): string
   /** The lowest Cluster slot that `server` is known to own. */
   firstSlotOf(server: string): number | undefined
+  /** The ends of the open command socket, if there is exactly one and it is accessible. */
+  endpoints?(): Endpoints | undefined
   /**
    * Sends a command to `options.server`, or to the owner of `options.key` (an unprefixed key in
    * `args`). `name` must be lowercase. Settles within `timeoutMs`. The command is never resent
@@ -109,6 +111,12 @@ export interface Transport {
   onTopologyChange(listener: () => void): void
   /** Closes the transport's connections, but never the user's client. */
   close(): Promise<void>
+}
+
+/** Both ends of a socket, in the notation of CLIENT INFO. */
+export interface Endpoints {
+  readonly local: string
+  readonly remote: string
 }
 
 /** The TCP address of a server. */

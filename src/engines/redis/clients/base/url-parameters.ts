@@ -10,6 +10,7 @@ export interface UrlParameters {
   readonly replicasTimeoutMs: number | undefined
   /** Whether to pause grants after the server may have lost leases. */
   readonly afterFailover: 'wait' | 'grant' | undefined
+  readonly singleServer: boolean | undefined
   /** `ca`, `cert` and `key` are paths of PEM files. */
   readonly ca: string | undefined
   readonly cert: string | undefined
@@ -25,6 +26,8 @@ type ParameterReader = (value: string) => UrlParameters[keyof UrlParameters]
 
 const text: ParameterReader = (value) => (value === '' ? undefined : value)
 const integer: ParameterReader = (value) => (/^\d{1,9}$/.test(value) ? Number(value) : undefined)
+const boolean: ParameterReader = (value) =>
+  /^(true|false)$/.test(value) ? value === 'true' : undefined
 
 /** Each parameter's parser, and a description of its valid values for error messages. */
 const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> = {
@@ -39,14 +42,12 @@ const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> =
     (value) => (value === 'wait' || value === 'grant' ? value : undefined),
     'wait or grant',
   ],
+  singleServer: [boolean, 'true or false'],
   ca: [text, 'the path of a file'],
   cert: [text, 'the path of a file'],
   key: [text, 'the path of a file'],
   serverName: [text, 'a host name'],
-  rejectUnauthorized: [
-    (value) => (/^(true|false)$/.test(value) ? value === 'true' : undefined),
-    'true or false',
-  ],
+  rejectUnauthorized: [boolean, 'true or false'],
   sentinelUsername: [text, 'a name'],
   sentinelPassword: [text, 'a password'],
 }

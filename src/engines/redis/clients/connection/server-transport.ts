@@ -1,6 +1,7 @@
 import { ProcessRef } from '../../../../system/process-ref.ts'
 import { TransportEvents } from '../base/events.ts'
 import type {
+  Endpoints,
   Reply,
   Routing,
   SubscriptionListener,
@@ -66,6 +67,10 @@ export class ServerTransport extends TransportEvents implements Transport {
   }
 
   firstSlotOf(): undefined {}
+
+  endpoints(): Endpoints | undefined {
+    return this.#server.commands.live?.endpoints?.()
+  }
 
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {
     this.#processRef.set(!this.#closed)

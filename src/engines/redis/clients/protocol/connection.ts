@@ -1,5 +1,5 @@
 import { setImmediate } from '../../../../system/timers.ts'
-import type { Reply } from '../base/transport.ts'
+import type { Endpoints, Reply } from '../base/transport.ts'
 
 /** The callbacks must not throw. */
 export interface ConnectionListener {
@@ -37,6 +37,7 @@ export interface Connection {
   unsubscribe(channel: string): Promise<unknown>
   /** Whether the configured address no longer resolves to this connection's peer. */
   hasAddressChanged?(): Promise<boolean>
+  endpoints?(): Endpoints | undefined
   /** Closes the connection without waiting for replies. Idempotent, and allowed in any state. */
   destroy(): void
 }

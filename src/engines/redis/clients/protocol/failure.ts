@@ -52,6 +52,13 @@ const KIND_BY_MESSAGE: readonly (readonly [RegExp, FailureKind])[] = [
   [/^ERR max number of clients\b/i, 'unavailable'],
 ]
 
+/** How clustered services and proxies refuse a script whose keys are on different shards. */
+const CROSS_SHARD = /CROSSSLOT|same (hash )?(slot|shard|node|server)|cross[- ](slot|shard)/i
+
+export function isCrossShard(error: unknown): boolean {
+  return error instanceof RedisFailure && CROSS_SHARD.test(error.message)
+}
+
 /** The code follows the script location if a script rethrows an error, and before Redis 7. */
 const CODE_INSIDE_SCRIPT = /user_script:\s*\d+:\s*-?([A-Z]{2,})\b/
 

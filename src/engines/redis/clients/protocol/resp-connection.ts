@@ -2,7 +2,7 @@ import { connect as connectTcp, type NetConnectOpts, type Socket } from 'node:ne
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { nextTick } from '../../../../system/timers.ts'
 import { isWorkers } from '../../../../system/workers.ts'
-import type { AccessOptions, Reply } from '../base/transport.ts'
+import type { AccessOptions, Endpoints, Reply } from '../base/transport.ts'
 import { withAccess } from './access.ts'
 import { type Destination, includesAny, lookupAddresses } from './address-lookup.ts'
 import { explainClose } from './close-reason.ts'
@@ -86,6 +86,18 @@ class RespConnection implements Connection {
 
   get pendingStep(): string | undefined {
     return this.#pendingStep
+  }
+
+  endpoints(): Endpoints | undefined {
+    const { path } = (this.#target?.socket ?? {}) as { path?: string }
+    if (path) return { local: `${path}:0`, remote: `${path}:0` }
+    const { localAddress, localPort, remoteAddress, remotePort } = this.#socket ?? {}
+    if (localAddress === undefined || remoteAddress === undefined) return undefined
+    const host = (ip: string): string => (ip.includes(':') ? `[${ip}]` : ip)
+    return {
+      local: `${host(localAddress)}:${localPort}`,
+      remote: `${host(remoteAddress)}:${remotePort}`,
+    }
   }
 
   async open(): Promise<void> {

@@ -1,0 +1,158 @@
+// @module-tag redis
+import { rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type ConnectOptions, connect, type Holdfast } from 'holdfast'
+import { Redis } from 'ioredis'
+import { createClient } from 'redis'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { queueEntry, SEMAPHORE_3, tryAcquire } from '../../../src/testing/contract/steps.ts'
+import { enableBatching, endContention, timesRun } from '../../support/holdfasts.ts'
+import { startProxy } from '../../support/proxy.ts'
+import { type RunningServer, startServer } from '../../support/servers.ts'
+import { describeServers } from '../../support/servers-under-test.ts'
+import { ROUTES, startShardingProxy } from '../../support/sharding-proxy.ts'
+import { until } from '../../support/until.ts'
+
+const PATIENT = { commandTimeoutMs: 30_000, requestTimeoutMs: 30_000, ttlMs: 600_000 }
+const NAMES = Array.from({ length: 40 }, (_, index) => `{tenant}:order:${index}`)
+
+function open(url: string, options: ConnectOptions = {}): Promise<Holdfast> {
+  return connect(url, { ...PATIENT, ...options })
+}
+
+async function modeOf({ engine }: Holdfast): Promise<string | undefined> {
+  const findings = await engine.diagnose?.({ ...PATIENT, quick: false })
+  return findings?.find(({ code }) => code === 'batching')?.seen
+}
+
+/** Whether concurrent calls for different locks share scripts. */
+async function isBatched({ engine }: Holdfast, server: RunningServer): Promise<boolean> {
+  const release = () => Promise.all(NAMES.map((name) => engine.release(queueEntry(name))))
+  await release()
+  const before = await timesRun(server, 'evalsha')
+  await release()
+  return (await timesRun(server, 'evalsha')) - before < NAMES.length
+}
+
+describe.each(Object.entries(ROUTES))('behind a proxy that shards by %s', (_, route) => {
+  it.each([
+    ['mutex', {}],
+    ['semaphore', { shape: SEMAPHORE_3, permits: 3 }],
+  ])('grants and renews each %s on its own shard', async (_kind, options) => {
+    await using proxy = await startShardingProxy(route)
+    await using first = await open(proxy.url)
+    await using second = await open(proxy.url)
+    expect(await modeOf(first)).toContain('passes through a proxy')
+    const names = [...NAMES, ...NAMES.map((name) => name.replace(/[{}]/g, ''))]
+    const entries = names.map((name) => queueEntry(name, options))
+    const held = entries.map(() => ({ state: 'held' }))
+    const grants = await Promise.all(entries.map((entry) => tryAcquire(first.engine, entry)))
+    expect(grants).toMatchObject(held)
+    for (const name of names) {
+      const status = await tryAcquire(second.engine, queueEntry(name, options))
+      expect(status).toMatchObject({ state: 'absent' })
+    }
+    const statuses = await first.engine.renew([...entries, queueEntry('lost', options)])
+    expect(statuses).toMatchObject([...held, { state: 'absent' }])
+  })
+
+  it('reads the result of once() from the shard that stored it', async () => {
+    await using proxy = await startShardingProxy(route)
+    await using holdfast = await open(proxy.url)
+    let runs = 0
+    for (const name of [...NAMES, ...NAMES]) await holdfast.once(name, () => ++runs)
+    expect(runs).toBe(NAMES.length)
+  })
+})
+
+describeServers('calls for different locks', (name) => {
+  it('share scripts on a direct connection, over TCP or a Unix socket', async () => {
+    const socket = join(tmpdir(), `holdfast-${process.pid}-${name}.sock`)
+    onTestFinished(() => rm(socket, { force: true }))
+    await using server = await startServer({ server: name, args: ['--unixsocket', socket] })
+    const canIdentify = !server.version.startsWith('6.0')
+    for (const url of [server.url, `unix://${socket}`]) {
+      await using holdfast = await open(url)
+      expect(await isBatched(holdfast, server)).toBe(canIdentify)
+      expect(await modeOf(holdfast)).toContain(canIdentify ? 'directly' : 'Redis 6.2')
+    }
+  })
+})
+
+it('identifies a direct connection with the settings of a client library', async () => {
+  await using server = await startServer()
+  const clients = [new Redis(server.url, { lazyConnect: true }), createClient({ url: server.url })]
+  for (const client of clients) {
+    await using holdfast = await connect(client, PATIENT)
+    expect(await modeOf(holdfast)).toContain('directly')
+  }
+})
+
+it('batches through a TCP proxy only if singleServer is set', async () => {
+  await using server = await startServer()
+  await using proxy = await startProxy({ targetPort: server.port })
+  await using cautious = await open(proxy.url)
+  await using declared = await open(`${proxy.url}?singleServer=true`)
+  expect(await isBatched(cautious, server)).toBe(false)
+  expect(await isBatched(declared, server)).toBe(true)
+  expect(await modeOf(declared)).toContain('singleServer is set')
+  await expect(open(proxy.url, { singleServer: 'yes' as never })).rejects.toThrow('singleServer')
+})
+
+it('pipelines if the ACL denies CLIENT INFO, and asks once per connection', async () => {
+  await using server = await startServer()
+  await server.call('acl', 'setuser', 'default', '-client')
+  await using holdfast = await open(server.url)
+  expect(await isBatched(holdfast, server)).toBe(false)
+  expect(await modeOf(holdfast)).toContain('CLIENT INFO')
+  expect(await server.cli('info', 'errorstats')).toContain('errorstat_NOPERM:count=1\r')
+})
+
+it('checks the connection again after a reconnect', async () => {
+  await using server = await startServer()
+  await using proxy = await startProxy({ targetPort: server.port })
+  let { port } = server
+  await using holdfast = await open(server.url, { address: ({ host }) => ({ host, port }) })
+  expect(await isBatched(holdfast, server)).toBe(true)
+  port = proxy.port
+  await server.call('client', 'kill', 'type', 'normal')
+  await until(() => holdfast.inspect('a').then(() => true), { what: 'a reconnect' })
+  expect(await isBatched(holdfast, server)).toBe(false)
+})
+
+it('stops batching if a server declared as single refuses keys of several slots', async () => {
+  await using server = await startServer({ args: ['--cluster-enabled', 'yes'] })
+  await server.call('cluster', 'addslotsrange', 0, 16_383)
+  await until(async () => (await server.cli('cluster', 'info')).includes('cluster_state:ok'), {
+    what: 'the cluster to start',
+  })
+  await using acquirer = await open(server.url, { singleServer: true })
+  await using renewer = await open(server.url, { singleServer: true })
+  const entries = ['a', 'b', 'c'].map((name) => queueEntry(name))
+  const held = entries.map(() => ({ state: 'held' }))
+  const grants = await Promise.all(entries.map((entry) => tryAcquire(acquirer.engine, entry)))
+  expect(grants).toMatchObject(held)
+  expect(await renewer.engine.renew(entries)).toMatchObject(held)
+  await server.call('config', 'resetstat')
+  for (const holdfast of [acquirer, renewer]) expect(await isBatched(holdfast, server)).toBe(false)
+  expect(await server.cli('info', 'errorstats')).not.toContain('CROSSSLOT')
+  expect(await modeOf(renewer)).toContain('several shards')
+})
+
+it('names a lock key first in every script', async () => {
+  await using server = await startServer()
+  await using proxy = await startProxy({ targetPort: server.port })
+  await using holdfast = await open(proxy.url, { singleServer: true })
+  const firstKeys: string[] = []
+  proxy.cutBeforeServer(({ args: [command = '', , , key = ''] }) => {
+    if (/^eval/i.test(command)) firstKeys.push(key)
+    return false
+  })
+  await endContention(await endContention(await enableBatching(holdfast.engine)))
+  await holdfast.once('a', () => 1)
+  await holdfast.semaphore('b', { capacity: 2 }).run((lease) => lease.renew())
+  await holdfast.inspect('b')
+  expect(firstKeys.length).toBeGreaterThan(0)
+  expect(firstKeys.filter((key) => !key.startsWith('holdfast:'))).toEqual([])
+})
