@@ -17,27 +17,33 @@ export const ROUTES = {
 
 /**
  * Three servers behind one address. Like some sharding proxies, it routes a script by its first key
- * and does not check the others. All other commands go to the first server.
+ * and does not check the others. All other commands go to the first server. `failNext` replaces the
+ * next successful reply to a script with an error.
  */
 export async function startShardingProxy(
   shardOf: (key: string) => number,
-): Promise<AsyncDisposable & { url: string }> {
+): Promise<AsyncDisposable & { url: string; failNext(error: string): void }> {
   const shards = await Promise.all([startServer(), startServer(), startServer()])
+  let nextError: string | undefined
   const sockets = new Set<Socket>()
   const track = (socket: Socket): Socket => {
     sockets.add(socket)
     return socket.setNoDelay().on('error', () => {})
   }
   const proxy = createServer((client) => {
-    /** The shard of each request that has not been answered. */
-    const order: number[] = []
+    /** The requests that have not been answered. */
+    const order: { shard: number; isScript: boolean }[] = []
     const upstreams = shards.map(({ host, port }) => {
       const replies: Buffer[] = []
       const reader = new FrameReader()
       const socket = track(connect(port, host)).on('data', (chunk: Buffer) => {
         replies.push(...reader.push(chunk).map(({ raw }) => raw))
-        while (upstreams[order[0] ?? 0]!.replies.length > 0) {
-          client.write(upstreams[order.shift() ?? 0]!.replies.shift()!)
+        while (upstreams[order[0]?.shard ?? 0]!.replies.length > 0) {
+          const { shard = 0, isScript = false } = order.shift() ?? {}
+          const reply = upstreams[shard]!.replies.shift()!
+          const fails = isScript && nextError !== undefined && !String(reply).startsWith('-')
+          client.write(fails ? `-${nextError}\r\n` : reply)
+          if (fails) nextError = undefined
         }
       })
       return { socket, replies }
@@ -46,8 +52,9 @@ export async function startShardingProxy(
     track(client).on('data', (chunk: Buffer) => {
       for (const { value, raw } of reader.push(chunk)) {
         const [command = '', , , key = ''] = value as string[]
-        const shard = /^eval/i.test(command) ? shardOf(key) : 0
-        order.push(shard)
+        const isScript = /^eval/i.test(command)
+        const shard = isScript ? shardOf(key) : 0
+        order.push({ shard, isScript })
         upstreams[shard]!.socket.write(raw)
       }
     })
@@ -56,6 +63,9 @@ export async function startShardingProxy(
   await once(proxy.listen(port, '127.0.0.1'), 'listening')
   return {
     url: `redis://127.0.0.1:${port}`,
+    failNext(error) {
+      nextError = error
+    },
     async [Symbol.asyncDispose]() {
       for (const socket of sockets) socket.destroy()
       proxy.close()

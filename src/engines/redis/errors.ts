@@ -1,5 +1,6 @@
 import { EngineError, type Outcome } from '../../core/contract/errors.ts'
 import { type FailureKind, RedisFailure, type Reply } from './clients/base/transport.ts'
+import { isUnrecognized } from './clients/protocol/failure.ts'
 
 const engine = 'redis'
 
@@ -48,6 +49,7 @@ function adviceFor(failure: RedisFailure): string {
       "(ca) and the certificate's host name"
     )
   }
+  if (isUnrecognized(failure)) return 'the server or a proxy replied with an unexpected error'
   return ADVICE[failure.kind]
 }
 
@@ -61,7 +63,7 @@ export function engineError(operation: string, cause: unknown, lock?: string): E
   return new EngineError({
     ...details,
     outcome: cause.mayHaveRun ? 'unknown' : 'none',
-    transient: TRANSIENT.includes(cause.kind),
+    transient: TRANSIENT.includes(cause.kind) || isUnrecognized(cause),
     problem: `${adviceFor(cause)} (${cause.message})`,
   })
 }

@@ -66,6 +66,23 @@ describe.each(Object.entries(ROUTES))('behind a proxy that shards by %s', (_, ro
   })
 })
 
+it.each(['upstream failure', 'ERR backend connection reset'])(
+  'treats the proxy error "%s" as an unknown outcome, and retries',
+  async (error) => {
+    await using proxy = await startShardingProxy(ROUTES['hash tag'])
+    await using holdfast = await open(proxy.url)
+    proxy.failNext(error)
+    await expect(tryAcquire(holdfast.engine, queueEntry('a'))).rejects.toMatchObject({
+      outcome: 'unknown',
+      transient: true,
+    })
+    expect((await holdfast.inspect('a'))?.holders).toHaveLength(1)
+    proxy.failNext(error)
+    expect(await holdfast.mutex('b').run(() => 'ran')).toBe('ran')
+    expect(await holdfast.inspect('b')).toBeNull()
+  },
+)
+
 describeServers('calls for different locks', (name) => {
   it('share scripts on a direct connection, over TCP or a Unix socket', async () => {
     const socket = join(tmpdir(), `holdfast-${process.pid}-${name}.sock`)

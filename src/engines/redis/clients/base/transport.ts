@@ -11,7 +11,7 @@ export type Reply = string | number | null | readonly Reply[]
  * - `unavailable`: the server cannot accept writes now (READONLY, LOADING, CLUSTERDOWN and so on).
  * - `memory`: OOM.
  * - `permission`: NOPERM, NOAUTH or WRONGPASS.
- * - `other`: any other error reply.
+ * - `other`: any other error reply. Unless it is a known refusal, the command may have run.
  */
 export type FailureKind =
   | 'noscript'

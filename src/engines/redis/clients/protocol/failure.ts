@@ -59,6 +59,22 @@ export function isCrossShard(error: unknown): boolean {
   return error instanceof RedisFailure && CROSS_SHARD.test(error.message)
 }
 
+/** Errors of the kind `other` that are known to be sent instead of running the command. */
+const REFUSAL = new RegExp(
+  '^(WRONGTYPE|ERR (unknown (sub)?command|unsupported command|wrong number of arguments))',
+  'i',
+)
+
+const FROM_SCRIPT = /user_script|\bscript\b/i
+
+/**
+ * Whether the reply may be a proxy's report that it lost the server's reply, such as Envoy's
+ * `upstream failure`. Proxies word these differently, so any error that is not recognized counts.
+ */
+export function isUnrecognized({ kind, mayHaveRun, message }: RedisFailure): boolean {
+  return kind === 'other' && mayHaveRun && !FROM_SCRIPT.test(message)
+}
+
 /** The code follows the script location if a script rethrows an error, and before Redis 7. */
 const CODE_INSIDE_SCRIPT = /user_script:\s*\d+:\s*-?([A-Z]{2,})\b/
 
@@ -103,9 +119,10 @@ export function withoutCredentials(text: string): string {
 /** Omits the cause, because a library's error can hold the password passed to AUTH or HELLO. */
 export function serverFailure(text: string): RedisFailure {
   const kind = kindOf(text)
-  const fromScript = /user_script|\bscript\b/i.test(text)
-  // A rejected command has no effect. Only a script can fail partway through.
-  const mayHaveRun = fromScript && (kind === 'other' || kind === 'permission')
+  // A rejected command has no effect, but a script can fail partway through.
+  const mayHaveRun = FROM_SCRIPT.test(text)
+    ? kind === 'other' || kind === 'permission'
+    : kind === 'other' && !REFUSAL.test(text) && !CROSS_SHARD.test(text)
   const hint = text.startsWith('MOVED ')
     ? ' (the server is a Cluster node: use a Cluster client)'
     : ''
