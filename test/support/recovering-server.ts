@@ -42,8 +42,9 @@ export class RecoveringServer {
         return endsPause ? this.#pauses.delete(entry.name) : await inner.release(entry, options)
       },
       inspect: async (name): Promise<LockState | null> => {
-        const recovery = this.#pauseOf(name)
-        return recovery ? { name, ...UNUSED, recovery } : await inner.inspect(name)
+        const state = await inner.inspect(name)
+        const recovery = this.#pauseOf(name) ?? this.#longest([''])
+        return recovery ? { name, ...UNUSED, ...state, recovery } : state
       },
       list: (query) => inner.list(query),
       recovery: async () => this.#longest(['']) ?? this.#longest([...this.#pauses.keys()]) ?? null,

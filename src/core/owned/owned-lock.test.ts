@@ -1,4 +1,4 @@
-import type { Mutex } from 'holdfast'
+import type { Mutex, OwnedLock } from 'holdfast'
 import { memory } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { expect, it, vi } from 'vitest'
@@ -152,6 +152,38 @@ it('does not report the lock as lost during a server-wide recovery pause', async
   expect(extending.settled).toBe(false)
   await clock.advance(1)
   expect(extending.value).toBeNull()
+})
+
+it('takes no listed holder as proof during a server-wide recovery pause', async () => {
+  const { as, clock } = setUp()
+  const server = new RecoveringServer(clock)
+  const [ann, bob] = ['ann', 'bob'].map((owner) => as(owner, { engine: server.engine() })) as [
+    OwnedLock,
+    OwnedLock,
+  ]
+  const { fence } = await ann.acquire({ ttlMs: 2000 })
+  server.pause(5000)
+  expect(await ann.tryAcquire()).toBeNull()
+  const timedOut = watch(ann.acquire({ timeoutMs: 1000 }))
+  // The lock would expire during the pause unless the waiting call extended it.
+  const calls = [ann.extend({ ttlMs: 2000 }), ann.acquire(), bob.extend(), bob.release()].map(
+    (call) => watch<unknown>(call),
+  )
+  await clock.advance(4999)
+  expect(timedOut.error).toMatchObject({ recovery: { scope: 'server' } })
+  expect(calls.filter(({ settled }) => settled)).toEqual([])
+  await clock.advance(500)
+  expect(calls.map(({ value }) => value)).toMatchObject([{ fence }, { fence }, null, false])
+})
+
+it('keeps waiting if a recovery pause starts between the listing and the extension', async () => {
+  const { ann, clock, engine } = setUp()
+  const { fence } = await ann.acquire()
+  const recovery = { remainingMs: 100, scope: 'server' } as const
+  vi.spyOn(engine, 'renew').mockResolvedValueOnce([{ state: 'absent', recovery }])
+  const extending = watch(ann.extend())
+  await clock.advance(250)
+  expect(extending.value).toMatchObject({ fence })
 })
 
 it('rejects invalid arguments and a quorum', async () => {

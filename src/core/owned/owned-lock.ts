@@ -1,7 +1,7 @@
 import { acquire } from '../acquire/acquire.ts'
 import type { AcquireRequest } from '../acquire/caller.ts'
 import { sleep } from '../contract/clock.ts'
-import type { Absent } from '../contract/engine.ts'
+import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, quote, UnsupportedError } from '../contract/errors.ts'
 import { parseOwnerInfo } from '../contract/owner-info.ts'
 import { Lease } from '../lease/lease.ts'
@@ -108,18 +108,16 @@ export class OwnedLock {
 
   /**
    * Makes the lock last at least `ttlMs` from now; it never shortens it. Resolves to `null` if the
-   * owner does not hold the lock. It waits while a recovery pause leaves that undecided.
+   * owner does not hold the lock. It waits for a server-wide recovery pause to end.
    */
   async extend(options: OwnedOptions = {}): Promise<Ownership | null> {
     const { ttlMs, signal } = this.#parse(options, EXTEND)
-    const identity = await abortable(signal, () => this.#entries.findAfterRecovery(signal))
-    if (identity === undefined) return null
-    return await abortable(signal, () => this.#entries.extend(identity, ttlMs))
+    return await this.#entries.extendAfterRecovery(ttlMs, signal)
   }
 
   /**
    * Releases the lock, however often it was acquired. Resolves to `false` if the owner does not
-   * hold it. It waits while a recovery pause leaves that undecided.
+   * hold it. It waits for a server-wide recovery pause to end.
    */
   async release(options: Pick<OwnedOptions, 'signal'> = {}): Promise<boolean> {
     const { signal } = this.#parse(options, RELEASE)
@@ -178,11 +176,12 @@ export class OwnedLock {
       })
       if (result instanceof Lease) return result
       const { occupant } = result
+      const { owner, note } = parseOwnerInfo(occupant?.about ?? '')
       // An engine may restore the lock after data loss only when it is inspected.
-      if (occupant === undefined)
-        return (await abortable(signal, () => this.#entries.find())) ?? result
-      const { owner, note } = parseOwnerInfo(occupant.about)
-      if (owner === this.owner) return occupant.identity
+      if (occupant === undefined || owner === this.owner) {
+        const { identity, recovery } = await abortable(signal, () => this.#entries.find())
+        return recovery ? { ...result, recovery } : (identity ?? occupant?.identity ?? result)
+      }
       // Another call for this owner is two round trips from success.
       if (note !== this.#entries.placeholderNote || clock.now() >= deadline) return result
       await sleep(clock, backoffMs(polls, FIRST_POLL_MS, POLL_MS), signal)
@@ -194,10 +193,13 @@ export class OwnedLock {
     const done = new AbortController()
     const [cancel, dispose] = anySignal(signal ? [signal, done.signal] : [done.signal])
     let identity: string | undefined
+    let recovery: Recovery | undefined
     const poll = async (): Promise<void> => {
       for (let polls = 0; !cancel.aborted; polls++) {
         // The queued call reports a lasting failure.
-        identity = await this.#entries.find().catch(() => undefined)
+        const listing = await this.#entries.find().catch(() => undefined)
+        recovery = listing?.recovery
+        identity = recovery ? undefined : listing?.identity
         if (identity !== undefined) return done.abort()
         await sleep(this.#runtime.clock, backoffMs(polls, FIRST_POLL_MS, POLL_MS), cancel).catch(
           () => undefined,
@@ -208,8 +210,10 @@ export class OwnedLock {
       const request = { ...this.#entries.placeholder(), ...limits, signal: cancel }
       return await acquire(this.#runtime, { ...request, onQueued: () => void poll() })
     } catch (error) {
-      if (identity === undefined) throw error
-      return identity
+      if (identity !== undefined) return identity
+      if (recovery === undefined || !(error instanceof AcquireTimeoutError)) throw error
+      // The placeholder only saw a holder, who may be this owner.
+      return { state: 'absent', recovery }
     } finally {
       done.abort()
       dispose()

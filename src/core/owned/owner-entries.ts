@@ -4,13 +4,14 @@ import { inspect } from '../admin/inspection.ts'
 import { readRecovery } from '../admin/recovery.ts'
 import { FRONT_TICKET } from '../admin/seize.ts'
 import { sleep } from '../contract/clock.ts'
-import type { EntryStatus, QueueEntry, Shape } from '../contract/engine.ts'
+import type { EntryStatus, QueueEntry, Recovery, Shape } from '../contract/engine.ts'
 import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import type { LockReport } from '../contract/report.ts'
 import { safeDeadline } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { DEFAULT_LEASE, type LeaseSettings } from '../options/options.ts'
+import { abortable } from '../util/abort.ts'
 
 /** The longest time between two checks of whether the owner holds the lock. */
 export const POLL_MS = 250
@@ -23,6 +24,17 @@ export interface Ownership {
   readonly fence: number
   /** How long the lock was guaranteed to last when the call resolved. */
   readonly remainingMs: number
+}
+
+/** What the engine lists for an owner. */
+interface Listing {
+  /** The identity under which the owner is listed as the holder. */
+  readonly identity: string | undefined
+  /**
+   * Set during a server-wide recovery pause. The listing then proves nothing: the server may have
+   * lost a release and the grants after it, and their holders can still reclaim the lock.
+   */
+  readonly recovery?: Recovery
 }
 
 /**
@@ -61,20 +73,39 @@ export class OwnerEntries {
     return { entry: this.#runtime.createEntry(lock), policy: settings }
   }
 
-  /** The identity under which the owner holds the lock. */
-  async find(): Promise<string | undefined> {
-    return this.#identityIn(await inspect(this.#runtime, this.#name))
+  async find(): Promise<Listing> {
+    const report = await inspect(this.#runtime, this.#name)
+    const identity = this.#identityIn(report)
+    if (report?.recovery === undefined) return { identity }
+    // The pause of this lock alone can hide a shorter one of the server.
+    const recovery = await readRecovery(this.#runtime)
+    if (recovery?.scope === 'server') return { identity, recovery }
+    return { identity: this.#identityIn(await inspect(this.#runtime, this.#name)) }
   }
 
-  /** Like `find`, but waits while the engine may still restore the lock after data loss. */
+  /** The identity under which the owner holds the lock, once no recovery pause leaves that open. */
   async findAfterRecovery(signal: AbortSignal | undefined): Promise<string | undefined> {
-    const runtime = this.#runtime
     for (;;) {
-      const report = await inspect(runtime, this.#name)
-      if (report?.recovery === undefined || report.holders.length > 0)
-        return this.#identityIn(report)
-      if ((await readRecovery(runtime))?.scope !== 'server') return await this.find()
-      await sleep(runtime.clock, POLL_MS, signal)
+      const { identity, recovery } = await this.find()
+      if (recovery === undefined) return identity
+      await sleep(this.#runtime.clock, POLL_MS, signal)
+    }
+  }
+
+  /** Keeps extending a listed lock during a recovery pause, so that it does not expire meanwhile. */
+  async extendAfterRecovery(
+    ttlMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Ownership | null> {
+    for (;;) {
+      const { identity, recovery } = await abortable(signal, () => this.find())
+      const status: EntryStatus =
+        identity === undefined
+          ? { state: 'absent' }
+          : await abortable(signal, () => this.#renew(identity, ttlMs))
+      const pause = recovery ?? (status.state === 'held' ? undefined : status.recovery)
+      if (pause?.scope !== 'server') return this.#toOwnership(status)
+      await sleep(this.#runtime.clock, POLL_MS, signal)
     }
   }
 
