@@ -26,14 +26,16 @@ export async function inspectLock(
   if (okCount < majority) throw readError(context, 'inspect', replies, name)
   const states = replies.flatMap((reply) => resultOf(reply) ?? [])
   if (states.length === 0) return null
-  const recovery = majorityRecovery(replies, (state) => state?.recovery)
-  const pausedCount = states.filter((state) => state.recovery).length
+  // A paused node still counts for the holder that it lists.
+  const pauseOf = (state: LockState | null) => (state?.holders.length ? null : state?.recovery)
+  const recovery = majorityRecovery(replies, pauseOf)
+  const pausedCount = states.filter(pauseOf).length
   const holder = recovery
     ? undefined
     : majorityHolder(context, states, nodes.length - okCount + pausedCount)
   // A node that reports only a pause does not know the lock's kind.
   const longest = states.reduce((max, state) => {
-    const isTieWithPaused = state.waiting === max.waiting && max.recovery !== undefined
+    const isTieWithPaused = state.waiting === max.waiting && Boolean(pauseOf(max))
     return state.waiting > max.waiting || isTieWithPaused ? state : max
   })
   if (holder === undefined && longest.waiting === 0 && recovery === undefined) return null

@@ -45,6 +45,7 @@ import { deliver, GrantChannels } from './notifications.ts'
 import type { RedisSettings } from './options.ts'
 import { RedisRecords } from './records.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
+import { Replication } from './recovery/replication.ts'
 import { isLong, spanOf } from './recovery/spans.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
@@ -151,13 +152,20 @@ export class RedisEngine implements Engine {
     })
     if (settings.waitsAfterFailover) {
       transport.onDemotion((server, info) => this.#handshakes.onDemoted(server, info))
-      this.#protection = new LeaseProtection(this.#handshakes, this.#requests, settings, {
-        serverOf: (name) => this.#serverOf(name),
-        renew: (entries) => this.renew(entries),
-        reclaim: (entry, lease) =>
-          this.#acquire(this.#acquireCall({ ...entry, wait: false }, lease)),
-        release: (entry, force, lease) => this.#release(entry, force, lease),
-      })
+      const replication = new Replication(transport, settings)
+      this.#protection = new LeaseProtection(
+        this.#handshakes,
+        this.#requests,
+        replication,
+        settings,
+        {
+          serverOf: (name) => this.#serverOf(name),
+          renew: (entries) => this.renew(entries),
+          reclaim: (entry, lease) =>
+            this.#acquire(this.#acquireCall({ ...entry, wait: false }, lease)),
+          release: (entry, force, lease) => this.#release(entry, force, lease),
+        },
+      )
     }
     this.records = new RedisRecords({
       engine: this,
@@ -628,7 +636,6 @@ export class RedisEngine implements Engine {
     const state = await this.#inspect(name, options)
     if (this.#protection === undefined) return state
     const lock = state ?? { name, kind: 'mutex', capacity: 1, holders: [], waiters: [], waiting: 0 }
-    if (lock.holders.reduce((sum, { permits }) => sum + permits, 0) >= lock.capacity) return state
     const recovery = await this.#handshakes.recovery(this.#serverOf(name), 'inspect', name)
     return recovery === undefined ? state : { ...lock, recovery }
   }

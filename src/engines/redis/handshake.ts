@@ -10,17 +10,15 @@ import { recoveryKey } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
 import { lowestSlotOfShard } from './recovery/shards.ts'
-import { MAX_PAUSE_MS, RECLAIM_WINDOW_MS } from './recovery/spans.ts'
+import { MAX_PAUSE_MS, PAUSE_MS } from './recovery/spans.ts'
 import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { handshake } from './scripts.generated.ts'
 
-/** The recovery record keeps a lease's span for at least this long, on top of the span itself. */
-const PERIOD_MS = 300_000
-/** After this long, the next call refreshes the record in the background. */
-const REFRESH_MS = PERIOD_MS / 3
-/** After this long, the next call waits for the refresh, because the record may drop a span. */
-const STALE_MS = (PERIOD_MS * 2) / 3
+/** 35 days. A server without a record must pause, so the record outlasts idle periods. */
+export const RECORD_TTL_MS = 3_024_000_000
+/** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
+const REFRESH_MS = 200_000
 /** Backoff range for polling paused and disconnected servers. */
 const MIN_POLL_MS = 25
 const MAX_POLL_MS = 1000
@@ -36,16 +34,12 @@ export interface ServerState {
   readonly replicationId: string
   readonly runId: string
   readonly completedAt: number
-  /** End of the recovery pause on the server's clock, or 0. */
+  /** Start of the latest recovery pause on the server's clock, or 0. */
+  readonly pausedSinceMs: number
+  /** End of that pause, or 0 if it has passed. See also `pauseEndFor`. */
   readonly pausedUntilMs: number
-  /** The longest span that a holder may rely on without another handshake. */
-  readonly ttlMs: number
-  /** The longest TTL that a valid lease may have, including TTLs announced in the last period. */
-  readonly maxTtlMs: number
   /** The server's time at the handshake. */
   readonly nowMs: number
-  /** When the server lost leases whose spans it does not know, or 0. */
-  readonly blindSinceMs: number
   /** The replication offset that covers every earlier write. */
   readonly offset: number
   /** The number of online replicas. */
@@ -67,8 +61,8 @@ interface Demotion {
 
 /**
  * Implements `afterFailover: 'wait'`. A promoted or restarted server may lack recent writes, so a
- * handshake checks each server before first use and after every disconnect. If leases may have been
- * lost, a recovery pause blocks grants until they have all expired.
+ * handshake checks each server before first use and after every disconnect. The first handshake
+ * under a new replication ID starts a recovery pause, during which nothing is granted.
  */
 export class Handshakes {
   readonly #transport: Transport
@@ -79,13 +73,11 @@ export class Handshakes {
   readonly #listener: HandshakeListener
   readonly #states = new Map<string, ServerState>()
   readonly #pending = new Map<string, Promise<ServerState>>()
-  /** By record key. Survives disconnects, so that it can be sent to the server's successor. */
-  readonly #lastKnown = new Map<string, ServerState & { readonly lastReplyAt: number }>()
-  /** Record keys of servers that disconnected while their leases may still be valid. */
-  readonly #disconnected = new Set<string>()
+  /** The last state of each disconnected server, and when it last replied. */
+  readonly #lastKnown = new Map<string, { state: ServerState; lastReplyAt: number }>()
+  /** Record keys of disconnected servers, and until when to poll for their successors. */
+  readonly #disconnected = new Map<string, number>()
   #demotion: Demotion | undefined
-  /** By record key: the longest span granted since the last handshake. */
-  readonly #grantedMs = new Map<string, number>()
   /** By slot. Cached, because a key for a given slot is found by brute force. */
   readonly #recordKeys = new Map<number | undefined, string>()
   #timer: Timer | undefined
@@ -119,19 +111,9 @@ export class Handshakes {
   ): Promise<unknown> | undefined {
     const state = this.#states.get(server)
     if (state === undefined) return this.perform(server, operation, lock)
-    const ageMs = this.#clock.now() - state.completedAt
-    const isPaused = pauseEndFor(state, spanMs) > 0
-    if (ageMs < (isPaused ? MIN_POLL_MS : REFRESH_MS)) return undefined
-    const pending = this.perform(server, operation, lock)
-    if (isPaused || ageMs >= STALE_MS) return pending
-    // A later call reports the failure if it persists.
-    pending.catch(() => {})
-    return undefined
-  }
-
-  /** Makes the next handshake record a span. Only grants count, so a refusal extends no pause. */
-  noteGrant({ key }: ServerState, spanMs: number): void {
-    if (spanMs > (this.#grantedMs.get(key) ?? 0)) this.#grantedMs.set(key, spanMs)
+    const maxAgeMs = pauseEndFor(state, spanMs) > 0 ? MIN_POLL_MS : REFRESH_MS
+    if (this.#clock.now() - state.completedAt < maxAgeMs) return undefined
+    return this.perform(server, operation, lock)
   }
 
   /** The argument for lua/includes/recovery.lua, or `undefined` if the server cannot check it. */
@@ -200,17 +182,17 @@ export class Handshakes {
 
   /**
    * Handles a disconnect, after which another server may take over. If leases may still be valid,
-   * schedules a handshake right away: other clients could acquire before the next renewal.
+   * schedules a handshake right away, so that the pause starts and long leases are reclaimed.
    */
   forget(server: string): void {
     const state = this.#states.get(server)
     this.#pending.delete(server)
     if (state === undefined) return
     this.#states.delete(server)
-    const lastReplyAt = Math.max(this.#clocks.of(server).sampledAt, state.completedAt)
-    this.#lastKnown.set(state.key, { ...state, lastReplyAt })
-    if (lastReplyAt + state.maxTtlMs < this.#clock.now()) return
-    this.#disconnected.add(state.key)
+    const lastReplyAt = this.#lastReplyAt(state)
+    this.#lastKnown.set(server, { state, lastReplyAt })
+    if (lastReplyAt + PAUSE_MS < this.#clock.now()) return
+    this.#disconnected.set(state.key, lastReplyAt + PAUSE_MS)
     this.#schedulePoll()
   }
 
@@ -276,20 +258,18 @@ export class Handshakes {
     const key =
       this.#states.get(server)?.key ??
       (await this.#findRecordKey(server, operation, lock, minTimeoutMs))
-    const ttlMs = this.#grantedMs.get(key) ?? 0
-    this.#grantedMs.delete(key)
     let responder = server
     const sentAt = this.#clock.now()
     const reply = await this.#requests.send(operation, lock, (transport, commandTimeoutMs) => {
       const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
-      const args = [handshake.source, 1, key, ...this.#scriptArguments(server, key, ttlMs)]
-      args.push(PERIOD_MS, RECLAIM_WINDOW_MS, MAX_PAUSE_MS, endsPause ? 1 : 0)
-      const onReply = (name: string) => {
+      const argsFor = (target: string) => this.#evalArguments(target, key, endsPause)
+      const onServer = (name: string) => {
         responder = name
       }
-      return transport.command('eval', args, { timeoutMs, key, server, onServer: onReply })
+      const routing = { timeoutMs, key, server, onServer, argsFor }
+      return transport.command('eval', argsFor(server), routing)
     })
-    const [nowUs, replicationId, runId, pausedUntil, ttl, maxTtl, blindSince, offset, replicas] =
+    const [nowUs, replicationId, runId, pausedSince, pausedUntil, offset, replicas] =
       reply as readonly Reply[]
     this.#clocks.of(responder).record(sentAt, Number(nowUs))
     const previous = this.#states.get(responder)
@@ -300,18 +280,16 @@ export class Handshakes {
       replicationId: asText(replicationId),
       runId: asText(runId),
       completedAt: this.#clock.now(),
+      pausedSinceMs: Number(pausedSince),
       pausedUntilMs: Number(pausedUntil),
-      ttlMs: Number(ttl),
-      maxTtlMs: Number(maxTtl),
       nowMs: Math.floor(Number(nowUs) / 1000),
-      blindSinceMs: Number(blindSince),
       offset: Number(offset),
       replicas: Number(replicas),
     }
     this.#states.set(responder, state)
-    if (responder !== server) this.#states.delete(server)
+    if (responder !== server) this.forget(server)
     this.#disconnected.delete(key)
-    this.#lastKnown.set(key, { ...state, lastReplyAt: state.completedAt })
+    this.#lastKnown.delete(responder)
     this.#reportChange(previous, state)
     return state
   }
@@ -319,28 +297,29 @@ export class Handshakes {
   #reportChange(previous: ServerState | undefined, state: ServerState): void {
     if (!this.#settings.waitsAfterFailover) return
     if (state.replicationId === '') warn(NO_REPLICATION_ID)
-    const { pausedUntilMs = 0, blindSinceMs = 0, replicationId } = previous ?? {}
+    const { pausedUntilMs = 0, pausedSinceMs = 0, replicationId } = previous ?? {}
     if (state.pausedUntilMs > 0 && pausedUntilMs === 0) this.#schedulePoll()
-    if (state.pausedUntilMs < pausedUntilMs || state.blindSinceMs < blindSinceMs)
+    if (state.pausedUntilMs < pausedUntilMs || state.pausedSinceMs < pausedSinceMs)
       this.#listener.resumed()
     if (state.replicationId !== replicationId) this.#listener.connected()
   }
 
-  /** The leading ARGV for lua/handshake.lua. */
-  #scriptArguments(server: string, key: string, ttlMs: number): readonly (string | number)[] {
-    const { replicationId: demotedId = '', offset = 0 } = this.#demotion ?? {}
-    const previous = this.#lastKnown.get(key)
-    const now = this.#clock.now()
-    // Ignore state so old that the server's record would have dropped its spans too.
-    if (previous === undefined || now - previous.completedAt > PERIOD_MS + previous.maxTtlMs) {
-      return ['', '', 0, 0, ttlMs, demotedId, offset]
-    }
-    const lastReplyAt = this.#states.has(server)
-      ? this.#clocks.of(server).sampledAt
-      : previous.lastReplyAt
-    const remainingMs = Math.ceil(Math.max(0, lastReplyAt + previous.maxTtlMs - now))
-    const { replicationId, runId, maxTtlMs: knownTtlMs } = previous
-    return [replicationId, runId, knownTtlMs, remainingMs, ttlMs, demotedId, offset]
+  /** The EVAL arguments for lua/handshake.lua. */
+  #evalArguments(server: string, key: string, endsPause: boolean): readonly (string | number)[] {
+    const current = this.#states.get(server)
+    const { state, lastReplyAt = 0 } = current
+      ? { state: current, lastReplyAt: this.#lastReplyAt(current) }
+      : (this.#lastKnown.get(server) ?? {})
+    const { replicationId = '', runId = '', pausedSinceMs = 0, pausedUntilMs = 0 } = state ?? {}
+    const silenceMs = Math.floor(this.#clock.now() - lastReplyAt)
+    const known = [replicationId, runId, pausedSinceMs, pausedUntilMs, silenceMs]
+    const demoted = [this.#demotion?.replicationId ?? '', this.#demotion?.offset ?? 0]
+    const settings = [PAUSE_MS, RECORD_TTL_MS, endsPause ? 1 : 0]
+    return [handshake.source, 1, key, ...known, ...demoted, ...settings]
+  }
+
+  #lastReplyAt({ server, completedAt }: ServerState): number {
+    return Math.max(this.#clocks.of(server).sampledAt, completedAt)
   }
 
   /**
@@ -375,20 +354,13 @@ export class Handshakes {
   #poll(): void {
     // Errors are not reported here: callers get them from their own requests.
     for (const server of this.#pausedServers) this.perform(server, 'connect').catch(() => {})
-    for (const key of this.#disconnected) {
+    for (const [key, untilAt] of this.#disconnected) {
+      if (untilAt < this.#clock.now()) this.#disconnected.delete(key)
       this.perform(this.#transport.serverOf(key), 'connect').then(
         () => this.#disconnected.delete(key),
-        () => this.#dropIfExpired(key),
+        () => {},
       )
     }
-  }
-
-  /** Stops polling an unreachable server once all its leases have expired. */
-  #dropIfExpired(key: string): void {
-    const previous = this.#lastKnown.get(key)
-    const hasExpired =
-      previous === undefined || previous.lastReplyAt + previous.maxTtlMs < this.#clock.now()
-    if (hasExpired) this.#disconnected.delete(key)
   }
 
   get #pausedServers(): readonly string[] {
@@ -399,10 +371,11 @@ export class Handshakes {
 }
 
 /**
- * The end of the pause for a request of `spanMs`, or 0. If the server cannot tell which leases it
- * lost, each request assumes one like its own. That delays no other caller.
+ * The end of the pause for a request of `spanMs`, or 0. The callers of a lock usually share their
+ * options, so waiting for its own span also protects a holder that is slow to reconnect.
  */
 export function pauseEndFor(state: ServerState, spanMs: number): number {
-  const untilMs = Math.max(state.pausedUntilMs, state.blindSinceMs + Math.min(spanMs, MAX_PAUSE_MS))
+  const ownEndMs = state.pausedSinceMs + Math.min(spanMs, MAX_PAUSE_MS)
+  const untilMs = Math.max(state.pausedUntilMs, ownEndMs)
   return untilMs > state.nowMs ? untilMs : 0
 }

@@ -8,12 +8,12 @@ import type { Handshakes, ServerState } from './handshake.ts'
 import type { RedisSettings } from './options.ts'
 import { type HeldLease, HeldLeases } from './recovery/held-leases.ts'
 import { RecentReleases } from './recovery/recent-releases.ts'
-import { awaitReplication, MIN_REPLICATION_TIMEOUT_MS } from './recovery/replication.ts'
-import { isLong, mustSurvive, pauseFor, RECLAIM_WINDOW_MS } from './recovery/spans.ts'
+import { MIN_REPLICATION_TIMEOUT_MS, type Replication } from './recovery/replication.ts'
+import { isLong, mustSurvive, PAUSE_MS } from './recovery/spans.ts'
 import type { Requests } from './requests.ts'
 
 /** A server that lost power closes no connection, so only a request reveals the failover. */
-const HEARTBEAT_MS = RECLAIM_WINDOW_MS / 5
+const HEARTBEAT_MS = PAUSE_MS / 5
 
 /** The engine operations that reclaiming needs. */
 interface LeaseOperations {
@@ -23,29 +23,30 @@ interface LeaseOperations {
   release(entry: QueueEntry, force: boolean, lease?: HeldLease): Promise<boolean>
 }
 
-/** Makes this engine's leases outlast data loss: records them first, and reclaims them after. */
+/** Makes this engine's leases outlast data loss: replicates them first, and reclaims them after. */
 export class LeaseProtection {
   readonly #handshakes: Handshakes
   readonly #requests: Requests
+  readonly #replication: Replication
   readonly #clock: Clock
   readonly #replicationTimeoutMs: number
   readonly #engine: LeaseOperations
   readonly #leases: HeldLeases
   readonly #releases: RecentReleases
   readonly #restoring = new Set<HeldLease>()
-  /** Leases that share a handshake also share the wait for replicas. */
-  readonly #replications = new WeakMap<ServerState, Map<number, Promise<number>>>()
   #heartbeat: Timer | undefined
   #closed = false
 
   constructor(
     handshakes: Handshakes,
     requests: Requests,
+    replication: Replication,
     { clock, commandTimeoutMs }: RedisSettings,
     engine: LeaseOperations,
   ) {
     this.#handshakes = handshakes
     this.#requests = requests
+    this.#replication = replication
     this.#clock = clock
     this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
     this.#engine = engine
@@ -69,23 +70,43 @@ export class LeaseProtection {
   ): Promise<void> | undefined {
     if (!state?.replicationId) return undefined
     this.#leases.track(entry, held, state.replicationId)
-    this.#handshakes.noteGrant(state, pauseFor(entry))
-    if (isCovered(entry, state)) return undefined
-    if (mustSurvive(entry)) this.#scheduleHeartbeat()
-    return this.#record(operation, entry, state)
+    if (!mustSurvive(entry)) return undefined
+    this.#scheduleHeartbeat()
+    return this.#replicateLease(operation, entry, state)
   }
 
-  /** Accepts a pushed grant if the pause covers it. Otherwise the waiter's poll records it. */
+  /** Accepts a pushed grant if the pause covers it. Otherwise the waiter's poll protects it. */
   acceptPushed(entry: QueueEntry, held: Held): EntryStatus {
     const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
     if (state?.replicationId === '') return held
-    if (state === undefined || state.pausedUntilMs > 0 || !isCovered(entry, state)) return POLL
+    if (state === undefined || state.pausedUntilMs > 0 || mustSurvive(entry)) return POLL
     void this.protect('acquire', entry, held, state)
     return held
   }
 
-  /** Protects a renewed lease, or reclaims a missing one. `lease` was read before the request. */
+  /**
+   * Returns the status to report for a renewal. `lease` was read before the request.
+   *
+   * During the pause, the server may list a holder whose release it lost. A process knows whether
+   * it released its own lease, but not whether another released an owned or adopted one.
+   */
   async afterRenewal(
+    entry: QueueEntry,
+    status: EntryStatus | Unknown,
+    lease: HeldLease | undefined,
+    state: ServerState | undefined,
+  ): Promise<EntryStatus | Unknown> {
+    if (!state?.pausedUntilMs || (lease !== undefined && !isOwned(entry.about))) {
+      return await this.#keep(entry, status, lease, state)
+    }
+    const listed = lease === undefined ? status : await this.#keep(entry, status, lease, state)
+    if (listed.state === 'waiting' || listed.state === 'unknown') return listed
+    const remainingMs = state.pausedUntilMs - state.nowMs
+    return { state: 'absent', recovery: { remainingMs, scope: 'server' } }
+  }
+
+  /** Protects a renewed lease, or reclaims a missing one. */
+  async #keep(
     entry: QueueEntry,
     status: EntryStatus | Unknown,
     lease: HeldLease | undefined,
@@ -151,12 +172,12 @@ export class LeaseProtection {
     this.#heartbeat?.cancel()
   }
 
-  async #record(operation: string, entry: QueueEntry, granted: ServerState): Promise<void> {
+  async #replicateLease(operation: string, entry: QueueEntry, granted: ServerState): Promise<void> {
     const { name: lock } = entry
     try {
       const state = await this.#handshakes.performNext(granted.server, operation, lock)
-      if (state.replicationId !== granted.replicationId || state.ttlMs < pauseFor(entry)) {
-        const problem = 'the primary changed before the lease was recorded'
+      if (state.replicationId !== granted.replicationId) {
+        const problem = 'the primary changed before the lease was replicated'
         throw transientError(operation, lock, 'unknown', problem)
       }
       const { replicas: min } = state
@@ -174,14 +195,9 @@ export class LeaseProtection {
   }
 
   #replicate(operation: string, state: ServerState, withinMs: number): Promise<number> {
-    const waits = this.#replications.get(state) ?? new Map<number, Promise<number>>()
-    const wait =
-      waits.get(withinMs) ??
-      this.#requests.send(operation, undefined, (transport, timeoutMs) =>
-        awaitReplication(transport, state, { clock: this.#clock, timeoutMs, withinMs }),
-      )
-    this.#replications.set(state, waits.set(withinMs, wait))
-    return wait
+    return this.#requests.send(operation, undefined, () =>
+      this.#replication.confirm(state, withinMs),
+    )
   }
 
   async #reclaim(entry: QueueEntry, lease: HeldLease): Promise<Held | undefined> {
@@ -245,21 +261,11 @@ export class LeaseProtection {
     this.#heartbeat ??= this.#clock.setTimer(() => {
       this.#heartbeat = undefined
       const servers = new Set(this.#releases.servers())
-      for (const { entry } of this.#leases.watched()) {
-        const server = this.#engine.serverOf(entry.name)
-        const state = this.#handshakes.stateOf(server)
-        if (state !== undefined) this.#handshakes.noteGrant(state, pauseFor(entry))
-        servers.add(server)
-      }
+      for (const { entry } of this.#leases.watched()) servers.add(this.#engine.serverOf(entry.name))
       for (const server of servers) this.#checkServer(server).catch(() => {})
       this.restoreAll()
       this.#checkOwnedLocks()
       if (servers.size > 0) this.#scheduleHeartbeat()
     }, HEARTBEAT_MS)
   }
-}
-
-/** Whether the pause that the server has on record is all the protection that the lease needs. */
-function isCovered(entry: QueueEntry, state: ServerState): boolean {
-  return pauseFor(entry) <= state.ttlMs && !mustSurvive(entry)
 }

@@ -44,9 +44,9 @@ export interface RedisOptions extends AccessOptions {
    * What to do when a failover or restart may have lost leases.
    *
    * - `grant` (default): grant locks immediately. A lock may then have two holders.
-   * - `wait`: grant nothing until such leases have expired: one TTL, and at most 60 s. Existing
-   *   holders keep their locks. A server that starts empty also pauses, for at least 10 s. Leases
-   *   over 60 s and minimum holds over the TTL wait for the connected replicas, and reject with
+   * - `wait`: grant no lease until the server has been in use for that lease's TTL: at least 10 s,
+   *   and at most 60 s. Existing holders keep their locks. A new server also pauses. Leases over
+   *   10 s and minimum holds over the TTL wait for the connected replicas, and reject with
    *   `ReplicaError` if one does not confirm.
    */
   readonly afterFailover?: 'wait' | 'grant' | undefined

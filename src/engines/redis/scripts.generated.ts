@@ -1260,94 +1260,86 @@ return '0'
 `,
 }
 
-/** Detects whether the server may have lost valid leases, and if so starts a recovery pause. */
+/** Starts a recovery pause unless the server has already served Holdfast under its current identity. */
 export const handshake: Script = {
   name: 'handshake',
-  sha1: '87bfdb9f1492aabacf827d312e1094f55ffa7178',
+  sha1: '826013fd2748061aa5401540fc4142908ad02866',
   keys: ['record'],
-  args: ['known_replid', 'known_run_id', 'known_ttl_ms', 'remaining_ms', 'ttl_ms', 'demoted_replid', 'demoted_offset', 'period_ms', 'blind_pause_ms', 'max_pause_ms', 'end_pause'],
-  source: `${nowLua}${replicationLua}local known_replid, known_run_id, known_ttl, remaining =
-ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
-local ttl, period = tonumber(ARGV[5]), tonumber(ARGV[8])
-local blind_pause, max_pause = tonumber(ARGV[9]), tonumber(ARGV[10])
+  args: ['known_replid', 'known_run_id', 'known_start_ms', 'known_until_ms', 'silence_ms', 'demoted_replid', 'demoted_offset', 'pause_ms', 'record_ttl_ms', 'end_pause'],
+  source: `${nowLua}${replicationLua}local ANNOUNCEMENT_PERIOD_MS = 300000
+local function exchange_ttls(record, pause)
+local function number(field) return tonumber(record[field]) or 0 end
+local current, previous, turn = number('life'), number('life_before'), number('turn')
+local longest = math.max(current, previous)
+if now >= turn + ANNOUNCEMENT_PERIOD_MS + longest then current, longest = 0, 0 end
+if now >= turn then
+current, previous, turn = 0, current, now + ANNOUNCEMENT_PERIOD_MS + current
+end
+record.life, record.life_before, record.turn = math.max(current, pause), previous, turn
+return math.max(longest, pause)
+end
+local function was_started_by_earlier_version(record, run_id, has_switched)
+if record.checked then return record.checked ~= run_id end
+return has_switched
+end
+local known_replid, known_run_id, demoted_replid = ARGV[1], ARGV[2], ARGV[6]
+local pause, record_ttl = tonumber(ARGV[8]), ARGV[9]
 local replid, previous_replid, promotion_offset, replication = read_replication()
 local server = replid and redis.pcall('INFO', 'server')
 local run_id = type(server) == 'string' and string.match(server, 'run_id:(%x+)')
-if not run_id then return { now_us, '', '', 0, 0, 0, 0, 0, 0 } end
-local RECORD_TTL = 3024000000
+if not run_id then return { now_us, '', '', 0, 0, 0, 0 } end
 local FIELDS = {
-'history', 'run', 'until', 'before', 'before_until', 'whole', 'life', 'life_before', 'turn',
-'seen', 'blind', 'blind_before', 'ended',
+'history', 'run', 'blind', 'until', 'before', 'blind_before', 'before_until', 'whole', 'ended',
+'life', 'life_before', 'turn', 'seen', 'checked',
 }
 local record = {}
 for i, value in ipairs(redis.call('HMGET', KEYS[1], unpack(FIELDS))) do
 record[FIELDS[i]] = value or nil
 end
-local function number(field) return tonumber(record[field] or 0) or 0 end
-local recorded_ttl = math.max(number('life'), number('life_before'))
-local is_informed = recorded_ttl > 0 and now < number('turn') + period + recorded_ttl
-if not is_informed then record.life, record.life_before = remaining > 0 and known_ttl or 0, 0 end
-local max_ttl = math.max(ttl, number('life'), number('life_before'))
-local paused_until = math.min(number('until'), now + math.max(max_ttl, remaining))
-local function is_continuous(other_replid, other_run_id)
+local function is_same_identity(other_replid, other_run_id)
 return other_replid == replid or other_run_id == run_id and not previous_replid
 end
-local function may_be_promoted()
-if not previous_replid then return false end
-local stats = redis.pcall('INFO', 'stats', 'commandstats', 'cluster')
-local function has(pattern) return type(stats) == 'string' and string.find(stats, pattern) end
-return has('cmdstat_replicaof') or has('cmdstat_slaveof')
-or not (has('total_net_repl_input_bytes:0%s') and has('cluster_enabled:0'))
+local earlier_ttl = exchange_ttls(record, pause)
+local start = math.min(tonumber(record.blind) or 0, now)
+local paused_until = math.min(tonumber(record['until']) or 0, now + earlier_ttl)
+if is_same_identity(record.history, record.run) then
+local has_switched = known_replid ~= '' and not is_same_identity(known_replid, known_run_id)
+local is_cleared = record.ended == replid or previous_replid and record.whole == previous_replid
+if not is_cleared and was_started_by_earlier_version(record, run_id, has_switched) then
+start = now
+elseif has_switched and record.ended ~= replid and record.whole ~= known_replid then
+start = math.max(start, now - tonumber(ARGV[5]))
 end
-local uptime = string.match(server, 'uptime_in_seconds:(%d+)') or 0
-local started_at = math.min(now, (time[1] - uptime + 1) * 1000)
-local blind = record.seen and math.min(number('blind'), now) or started_at
-if not record.history or not is_continuous(record.history, record.run) then
-local lost_at = (number('seen') > started_at or may_be_promoted()) and now or started_at
-record.before, record.whole = record.history or known_replid, ''
-record.before_until, record.blind_before = paused_until, blind
-paused_until = math.max(paused_until, lost_at + max_ttl)
-if not is_informed then blind = lost_at end
+elseif known_replid == replid then
+start, paused_until = tonumber(ARGV[3]), tonumber(ARGV[4])
+record.before = ''
+else
+record.before, record.whole = record.history, ''
+record.blind_before, record.before_until = start, paused_until
+start, paused_until = now, now + earlier_ttl
 end
-if remaining > 0 and known_replid ~= record.whole and record.ended ~= replid
-and not is_continuous(known_replid, known_run_id)
-then
-paused_until = math.max(paused_until, now + remaining)
-record.life = math.max(number('life'), known_ttl)
-end
-local demoted_replid = ARGV[6]
-if demoted_replid ~= '' and demoted_replid == record.before and demoted_replid == previous_replid
+if demoted_replid == record.before and demoted_replid == previous_replid
 and tonumber(ARGV[7]) <= promotion_offset
 then
-paused_until, record.before, record.whole = number('before_until'), '', demoted_replid
-blind = number('blind_before')
+start, paused_until = tonumber(record.blind_before) or 0, tonumber(record.before_until) or 0
+record.before, record.whole = '', demoted_replid
 end
-if ARGV[11] == '1' then paused_until, blind, record.before, record.ended = 0, 0, '', replid end
-if now >= blind + max_pause then blind = 0 end
-paused_until = math.max(paused_until, blind + blind_pause)
-local rotate_at = number('turn')
-if now >= rotate_at then
-record.life_before, record.life, rotate_at = number('life'), 0, math.huge
-end
-record.life = math.max(number('life'), ttl)
-max_ttl = math.max(record.life, number('life_before'))
-period = period + max_ttl
-record.turn = math.min(rotate_at, now + period)
-record.seen, record.blind = now, blind
-record.history, record.run, record['until'] = replid, run_id, paused_until
+if ARGV[10] == '1' then start, paused_until, record.before, record.ended = 0, 0, '', replid end
+paused_until = math.max(paused_until, start + pause)
+record.history, record.run, record.blind, record['until'] = replid, run_id, start, paused_until
+record.seen, record.checked = now, run_id
 local values = {}
 for _, field in ipairs(FIELDS) do
 local value = record[field] or ''
 values[#values + 1] = field
 values[#values + 1] = type(value) == 'number' and string.format('%.0f', value) or value
 end
-local record_ttl = string.format('%.0f', max_ttl > max_pause and period or RECORD_TTL)
 redis.call('PEXPIRE', KEYS[1], record_ttl)
 redis.call('HSET', KEYS[1], unpack(values))
 redis.call('PEXPIRE', KEYS[1], record_ttl)
 local _, replicas = string.gsub(replication, 'state=online,offset=', '')
-return { now_us, replid, run_id, paused_until > now and paused_until or 0, record.life, max_ttl,
-blind, string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
+return { now_us, replid, run_id, start, paused_until > now and paused_until or 0,
+string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 `,
 }
 

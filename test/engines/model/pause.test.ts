@@ -27,7 +27,6 @@ describe('the recovery pause, explored exhaustively', () => {
     ['scripts check the replication ID', short, 'overlap'],
     ['a new replication ID starts a pause', short, 'overlap'],
     ['an empty server pauses', short, 'overlap'],
-    ['a span is recorded before the holder relies on it', short, 'overlap'],
     ['a long lease is replicated before the holder relies on it', long, 'overlap'],
     ['a long lease is reclaimed within the pause', long, 'overlap'],
     ['a lost lease can be reclaimed', short, 'refused'],

@@ -7,7 +7,6 @@ export type PauseRule =
   | 'scripts check the replication ID'
   | 'a new replication ID starts a pause'
   | 'an empty server pauses'
-  | 'a span is recorded before the holder relies on it'
   | 'a long lease is replicated before the holder relies on it'
   | 'a long lease is reclaimed within the pause'
   | 'a lost lease can be reclaimed'
@@ -24,9 +23,8 @@ export interface PauseConfig {
   readonly without?: PauseRule
 }
 
-/** Longer spans are long leases. An empty server is assumed to pause for this long. */
-const MAX_PAUSE = 2
-const RECLAIM_WINDOW = 1
+/** Longer spans are long leases. */
+const PAUSE = 2
 const NONE = -1
 
 interface Data {
@@ -35,7 +33,6 @@ interface Data {
   fence: number
   /** The recovery record. */
   replid: number
-  span: number
   pause: number
 }
 
@@ -60,7 +57,7 @@ interface World {
   wasRefused: boolean
 }
 
-const EMPTY: Data = { holder: NONE, ttl: 0, fence: 0, replid: NONE, span: 0, pause: 0 }
+const EMPTY: Data = { holder: NONE, ttl: 0, fence: 0, replid: NONE, pause: 0 }
 const NO_LEASE = { ttl: 0, reliesFor: 0, fence: 0, confirmedBy: NONE }
 
 /** The protocol of `afterFailover: 'wait'` for one mutex. See docs/internals/redis.md. */
@@ -111,7 +108,7 @@ export class PauseMachine implements LeaseMachine {
     for (let id = 0; id < this.clients; id++) {
       add(`${id}: handshake`, (world) => this.#handshake(world, id))
       add(`${id}: acquire`, (world) => this.#acquire(world, id))
-      add(`${id}: record`, (world) => this.#record(world, id), { granted: id })
+      add(`${id}: confirm`, (world) => this.#confirm(world, id), { granted: id })
       add(`${id}: renew`, (world) => this.#renew(world, id))
       add(`${id}: release`, (world) => release(world, id))
     }
@@ -128,7 +125,7 @@ export class PauseMachine implements LeaseMachine {
 
   #tick(world: World): boolean {
     const isReclaimDue = world.clients.some(
-      ({ reliesFor }, id) => reliesFor > MAX_PAUSE && world.copy.holder !== id,
+      ({ reliesFor }, id) => reliesFor > PAUSE && world.copy.holder !== id,
     )
     if (world.isEmptied && isReclaimDue && this.#has('a long lease is reclaimed within the pause'))
       return false
@@ -161,10 +158,9 @@ export class PauseMachine implements LeaseMachine {
   }
 
   #handshake({ data, replid, clients }: World, id: number): void {
-    if (data.replid === NONE && this.#has('an empty server pauses')) data.pause = MAX_PAUSE
-    if (data.replid !== replid && this.#has('a new replication ID starts a pause')) {
-      data.pause = Math.max(data.pause, data.span)
-    }
+    const rule =
+      data.replid === NONE ? 'an empty server pauses' : 'a new replication ID starts a pause'
+    if (data.replid !== replid && this.#has(rule)) data.pause = PAUSE
     data.replid = replid
     Object.assign(clients[id] as Client, { replid, isPaused: data.pause > 0 })
   }
@@ -186,15 +182,10 @@ export class PauseMachine implements LeaseMachine {
     Object.assign(data, { holder: id, ttl: client.ttl, fence: client.fence })
   }
 
-  #record({ data, copy, clients, replid }: World, id: number): boolean {
+  #confirm({ data, copy, clients, replid }: World, id: number): boolean {
     const client = clients[id] as Client
     if (client.confirmedBy !== replid) return false
-    const isLong = this.#span(id) > MAX_PAUSE
-    const span = isLong ? RECLAIM_WINDOW : this.#span(id)
-    if (span > data.span && this.#has('a span is recorded before the holder relies on it')) {
-      data.span = span
-      Object.assign(copy, data)
-    }
+    const isLong = this.#span(id) > PAUSE
     if (isLong && this.#has('a long lease is replicated before the holder relies on it'))
       Object.assign(copy, data)
     client.reliesFor = client.ttl

@@ -106,48 +106,16 @@ describe('a server that lost the newest leases', () => {
     await (await other.mutex('a').acquire({ timeoutMs: 30_000 })).release()
   })
 
-  it('is told at once of longer leases that others do not know', async () => {
-    await using server = await startServer()
-    const [one, other] = await two(server.url)
-    await using _one = one
-    await using _other = other
-    const lease = await one.mutex('a').acquire({ ttlMs: 60_000 })
-    await server.kill()
-    await server.start()
-    const next = other.mutex('a').acquire({ timeoutMs: 3 * TTL_MS })
-    await expect(next).rejects.toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
-    expect(lease.held).toBe(true)
-  })
-
-  it.each([
-    ['short', TTL_MS],
-    ['even longer', 600_000],
-  ])('is told of a long lease after it forgot %s ones', async (_, forgottenMs) => {
+  it('gets a long lease back before a caller with a short TTL can take it', async () => {
     await using server = await startServer()
     const [one, other] = await two(server.url)
     await using _one = one
     await using _other = other
     const lease = await one.mutex('a').acquire({ ttlMs: 60_000, renew: false })
-    // As if the time had come at which the record begins to forget lives that nobody tells again.
-    await server.call('hset', '{holdfast:}~history', 'life_before', forgottenMs, 'turn', Date.now())
-    for (let greetings = 0; greetings < 2; greetings++) {
-      await server.call('client', 'kill', 'type', 'normal')
-      for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
-    }
-    expect(Number(await server.call('hget', '{holdfast:}~history', 'life'))).toBe(TTL_MS)
     await server.kill()
     await server.start()
-    const next = other.mutex('a').acquire({ timeoutMs: 3 * TTL_MS })
-    await expect(next).rejects.toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
-    expect(lease.held).toBe(true)
-  })
-
-  it('is told of the longest of the leases that are asked for together', async () => {
-    await using server = await startServer()
-    await endFirstPause(server.url)
-    await using one = await connect(server.url, WAITS)
-    await Promise.all([5000, 60_000].map((ttlMs) => one.mutex(`${ttlMs}`).acquire({ ttlMs })))
-    expect(Number(await server.call('hget', '{holdfast:}~history', 'life'))).toBe(60_000)
+    await other.mutex('b').acquire({ timeoutMs: 30_000 })
+    expect([await other.mutex('a').tryAcquire(), lease.held]).toEqual([null, true])
   })
 
   const moments = ['while it is away', 'once it is back']

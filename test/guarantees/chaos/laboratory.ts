@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { RECLAIM_WINDOW_MS } from '../../../src/engines/redis/recovery/spans.ts'
+import { PAUSE_MS } from '../../../src/engines/redis/recovery/spans.ts'
 import type { Proxy } from '../../support/proxy.ts'
 import { reaper } from '../../support/reaper.ts'
 import { randomFrom } from '../../support/until.ts'
@@ -141,7 +141,7 @@ class Laboratory {
     this.#busy = this.locks.filter((_, group) => !scenario.each?.[group]?.still)
     const further = scenario.faults.map(({ furtherMs = 0 }) => furtherMs)
     const { slackMs = 0 } = options
-    const pauseMs = waits(scenario) ? Math.max(scenario.ttlMs, RECLAIM_WINDOW_MS) + 1000 : 0
+    const pauseMs = waits(scenario) ? Math.max(scenario.ttlMs, PAUSE_MS) + 1000 : 0
     const usualMs = 2 * scenario.ttlMs + pauseMs + LOOK_MS + Math.max(0, ...further)
     this.recoveryMs = (scenario.recoveryMs ?? usualMs) + slackMs
     for (const fault of scenario.faults) this.#left.set(fault, options.strikes)

@@ -1,6 +1,6 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
 
-/** Two reclaim windows. Only successful heartbeats count, so a release outlasts any outage. */
+/** Two recovery pauses. Only successful heartbeats count, so a release outlasts any outage. */
 const KEPT_HEARTBEATS = 10
 
 interface Release {

@@ -1,47 +1,82 @@
-import type { Clock } from '../../../core/contract/clock.ts'
+import { type Clock, sleep } from '../../../core/contract/clock.ts'
+import { backoffMs } from '../../../core/timing/backoff.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 import { RedisFailure, type Transport } from '../clients/base/transport.ts'
+import { RECORD_TTL_MS, type ServerState } from '../handshake.ts'
+import type { RedisSettings } from '../options.ts'
 
-/** A position in a primary's replication stream, and how many replicas should reach it. */
-interface Position {
-  readonly server: string
-  readonly replicationId: string
-  readonly offset: number
-  readonly replicas: number
-}
-
-/** Short, because WAIT blocks the connection that all locks share. */
 const WAIT_MS = 25
+const MAX_POLL_MS = 100
 
 /** Without WAIT, replicas acknowledge once per second. */
 export const MIN_REPLICATION_TIMEOUT_MS = 2000
 
-/**
- * Resolves to the number of replicas that have every write up to the given position, once
- * all do or `withinMs` has passed. The count comes from INFO, which also identifies the server.
- * WAIT only makes replicas acknowledge sooner, so the ACL need not allow it.
- */
-export async function awaitReplication(
-  transport: Transport,
-  { server, replicationId, offset, replicas }: Position,
-  { clock, timeoutMs, withinMs }: { clock: Clock; timeoutMs: number; withinMs: number },
-): Promise<number> {
-  const routing = { server, timeoutMs: timeoutMs + WAIT_MS }
-  const deadline = responsiveNow(clock) + withinMs
-  for (;;) {
-    const isLast = responsiveNow(clock) >= deadline
-    await transport.command('wait', [replicas, WAIT_MS], routing).catch(ignoreRefusal)
-    const info = String(await transport.command('info', ['replication'], routing))
-    if (!info.includes(`master_replid:${replicationId}`)) {
-      throw new RedisFailure('unavailable', true, 'the primary changed during replication')
-    }
-    const offsets = [...info.matchAll(/state=online,offset=(\d+)/g)]
-    const confirmed = offsets.filter(([, reached]) => Number(reached) >= offset).length
-    if (confirmed >= replicas || isLast) return confirmed
-    await new Promise<void>((resolve) => clock.setTimer(resolve, WAIT_MS))
-  }
-}
+/** Waits for replicas without blocking the connection that all locks share. */
+export class Replication {
+  readonly #transport: Transport
+  readonly #clock: Clock
+  readonly #timeoutMs: number
+  /** Leases that share a handshake also share its waits, by timeout. */
+  readonly #waits = new WeakMap<ServerState, Map<number, Promise<number>>>()
+  /** The latest WAIT of each server. At most one is in flight, and one queued behind it. */
+  readonly #requests = new Map<string, { phase: 'queued' | 'sent'; done: Promise<void> }>()
 
-function ignoreRefusal(error: unknown): void {
-  if (!(error instanceof RedisFailure) || !['permission', 'other'].includes(error.kind)) throw error
+  constructor(transport: Transport, { clock, commandTimeoutMs }: RedisSettings) {
+    this.#transport = transport
+    this.#clock = clock
+    this.#timeoutMs = commandTimeoutMs
+  }
+
+  /**
+   * Resolves to the number of replicas that have every write before the handshake, once all do or
+   * `withinMs` has passed. The count comes from INFO, which also identifies the server.
+   */
+  confirm(state: ServerState, withinMs: number): Promise<number> {
+    const waits = this.#waits.get(state) ?? new Map<number, Promise<number>>()
+    const wait = waits.get(withinMs) ?? this.#poll(state, withinMs)
+    this.#waits.set(state, waits.set(withinMs, wait))
+    return wait
+  }
+
+  async #poll(state: ServerState, withinMs: number): Promise<number> {
+    const { server, replicationId, offset, replicas } = state
+    const routing = { server, timeoutMs: this.#timeoutMs }
+    const deadline = responsiveNow(this.#clock) + withinMs
+    await new Promise<void>((resolve) => {
+      const timer = this.#clock.setTimer(resolve, WAIT_MS)
+      void this.#requestAcknowledgement(state).then(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
+    for (let polls = 0; ; polls++) {
+      const isLast = responsiveNow(this.#clock) >= deadline
+      const info = String(await this.#transport.command('info', ['replication'], routing))
+      if (!info.includes(`master_replid:${replicationId}`)) {
+        throw new RedisFailure('unavailable', true, 'the primary changed during replication')
+      }
+      const offsets = [...info.matchAll(/state=online,offset=(\d+)/g)]
+      const confirmed = offsets.filter(([, reached]) => Number(reached) >= offset).length
+      if (confirmed >= replicas || isLast) return confirmed
+      await sleep(this.#clock, backoffMs(polls, WAIT_MS, MAX_POLL_MS))
+    }
+  }
+
+  /** WAIT only makes replicas acknowledge sooner, so it may fail or be denied. Never rejects. */
+  #requestAcknowledgement({ server, key, replicas }: ServerState): Promise<void> {
+    const latest = this.#requests.get(server)
+    if (latest?.phase === 'queued') return latest.done
+    const routing = { server, timeoutMs: this.#timeoutMs + WAIT_MS, pinned: true, blocking: true }
+    const send = async (): Promise<void> => {
+      this.#requests.set(server, { phase: 'sent', done })
+      await Promise.allSettled([
+        // WAIT covers the writes up to the latest one on its own connection.
+        this.#transport.command('pexpire', [key, RECORD_TTL_MS], { ...routing, key }),
+        this.#transport.command('wait', [replicas, WAIT_MS], routing),
+      ])
+    }
+    const done: Promise<void> = Promise.resolve(latest?.done).then(send)
+    this.#requests.set(server, { phase: 'queued', done })
+    return done
+  }
 }

@@ -19,7 +19,15 @@ const connectPeer: typeof connect = RELEASE
       .connect
   : connect
 
-const SETTINGS = [{}, { ttlMs: 8000, lockDelayMs: 1000, renew: false }, { ttlMs: HOUR_MS }]
+/** Earlier releases can skip the pause after these failovers, so there they only hold locks. */
+const PEER_SKIPS_PAUSE = /cluster|slow restart|replacement/
+
+const SETTINGS = [
+  {},
+  { ttlMs: 8000, lockDelayMs: 1000, renew: false },
+  { ttlMs: HOUR_MS },
+  { ttlMs: 50_000 },
+]
 
 interface Target {
   readonly lease: Lease
@@ -85,15 +93,20 @@ async function play(failover: Failover, peerContends: boolean) {
   for (const client of [holder, rival, peer]) await client.mutex(`${tag}warm`).run(() => {})
   await holder.mutex(`${tag}finished`).run(() => {}, { ttlMs: HOUR_MS })
   expect(await tick(holder, `${tag}earlier tick`)).toBe(true)
+  const owned = (holdfast: Holdfast) => holdfast.mutex(`${tag}owned`).ownedBy('ann')
+  await owned(holder).acquire({ ttlMs: HOUR_MS })
   await failover.checkpoint()
+  await owned(holder).release()
   const held = SETTINGS.map((settings, index) => holdEveryKind(holder, `${tag}${index} `, settings))
   const targets = (await Promise.all([...held, holdEveryKind(peer, `${tag}peer `, {})])).flat()
+  const afterOwner = await holder.mutex(`${tag}owned`).acquire({ ttlMs: HOUR_MS })
 
   await failover.fail()
   const failedAt = performance.now()
   const overlaps = await contend(targets, [rival])
   await using newcomer = await protectedClient(url)
   expect((await newcomer.recovery())?.remainingMs ?? 0).toBeLessThanOrEqual(10_000)
+  expect([await owned(newcomer).tryAcquire(), afterOwner.held]).toEqual([null, true])
   const rivals = peerContends ? [rival, newcomer, peer] : [rival, newcomer]
   const results = Promise.all([
     newcomer.mutex(`${tag}unrelated`).run(() => performance.now() - failedAt),
@@ -134,8 +147,7 @@ describe.concurrent.each(Object.entries(FAILOVERS))('first failover: %s', (topol
     { timeout: 180_000 },
     async (round) => {
       await using failover = await start(round)
-      // Earlier releases can skip the pause on a Cluster, so there they only hold locks.
-      times.push(Math.round(await play(failover, !RELEASE || topology !== 'cluster')))
+      times.push(Math.round(await play(failover, !RELEASE || !PEER_SKIPS_PAUSE.test(topology))))
     },
   )
 })

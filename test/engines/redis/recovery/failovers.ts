@@ -1,5 +1,6 @@
 import { slotOf } from '../../../../src/engines/redis/clients/base/slots.ts'
 import { type ClusterNode, startCluster } from '../../../support/cluster.ts'
+import { startProxy } from '../../../support/proxy.ts'
 import { startPair } from '../../../support/roles.ts'
 import { startSentinel } from '../../../support/sentinel.ts'
 import { type RunningServer, startServer } from '../../../support/servers.ts'
@@ -53,6 +54,52 @@ async function restart(round: number): Promise<Failover> {
   }
 }
 
+/** Loading the snapshot takes longer than the pause. */
+async function slowRestart(): Promise<Failover> {
+  const server = await startServer({
+    args: [
+      '--key-load-delay',
+      '60000',
+      '--loading-process-events-interval-bytes',
+      '1024',
+      '--rdbcompression',
+      'no',
+    ],
+  })
+  const fill = "for i = 1, 200 do redis.call('SET', 'data:' .. i, string.rep('x', 2000)) end"
+  await server.call('eval', fill, 0)
+  return {
+    url: server.url,
+    tag: '',
+    checkpoint: () => server.call('save'),
+    async fail() {
+      await server.kill()
+      await server.start()
+    },
+    [Symbol.asyncDispose]: () => server.stop(),
+  }
+}
+
+/** The address moves to an empty server that has been running for longer than the pause. */
+async function replacement(): Promise<Failover> {
+  const [old, next] = await Promise.all([startServer(), startServer()])
+  const proxy = await startProxy({ targetPort: old.port })
+  const uptime = async () => Number(/uptime_in_seconds:(\d+)/.exec(await next.cli('info'))?.[1])
+  await until(async () => (await uptime()) > 11, { what: 'the replacement to age', ...SLOW })
+  return {
+    url: proxy.url,
+    tag: '',
+    checkpoint: async () => {},
+    async fail() {
+      await old.kill()
+      proxy.retarget(next.port)
+    },
+    async [Symbol.asyncDispose]() {
+      await Promise.all([proxy.stop(), old.stop(), next.stop()])
+    },
+  }
+}
+
 async function sentinel(): Promise<Failover> {
   // The failover is requested, so that a stall cannot cause one too early.
   const group = await startSentinel({ replicas: 1, sentinels: 1, downAfterMs: 30_000 })
@@ -74,8 +121,11 @@ async function sentinel(): Promise<Failover> {
   }
 }
 
-/** Rounds rotate through the shards. The old primary replies MOVED in even rounds, or is killed. */
-async function cluster(round: number): Promise<Failover> {
+/**
+ * Rounds rotate through the shards. The old primary replies MOVED in even rounds, or is killed.
+ * With `reshards`, the slot of the shard's recovery record moves away first.
+ */
+async function cluster(round: number, reshards = false): Promise<Failover> {
   const running = await startCluster({ replicas: 1, nodeTimeoutMs: 30_000 })
   const shard = round % 3
   const { server: primary } = running.nodes[shard] as ClusterNode
@@ -85,7 +135,16 @@ async function cluster(round: number): Promise<Failover> {
   return {
     url: `redis+cluster://${running.addresses.map(({ host, port }) => `${host}:${port}`).join(',')}`,
     tag: `{${tag}}`,
-    checkpoint: () => cutReplication(primary, replica),
+    async checkpoint() {
+      if (reshards) {
+        const [record = ''] = (await primary.call('keys', '*~history')) as string[]
+        const target = running.nodes[(shard + 1) % 3] as ClusterNode
+        const migration = await running.migrate(await running.slotOf(record), target)
+        await migration.moveKeys()
+        await migration.finish()
+      }
+      await cutReplication(primary, replica)
+    },
     async fail() {
       if (round % 2 === 1) await primary.kill()
       await replica.call('cluster', 'failover', 'takeover')
@@ -98,4 +157,12 @@ async function cluster(round: number): Promise<Failover> {
   }
 }
 
-export const FAILOVERS = { promotion, restart, sentinel, cluster }
+export const FAILOVERS = {
+  promotion,
+  restart,
+  'slow restart': slowRestart,
+  replacement,
+  sentinel,
+  cluster,
+  'resharded cluster': (round: number): Promise<Failover> => cluster(round, true),
+}

@@ -1,6 +1,8 @@
 // @module-tag redis
 import type { Engine, Holdfast } from 'holdfast'
 import { expect, it, vi } from 'vitest'
+import { queueEntry } from '../../../../src/testing/contract/steps.ts'
+import { startProxy } from '../../../support/proxy.ts'
 import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import { endFirstPause, HOUR_MS, promote, protectedClient } from './support.ts'
@@ -20,7 +22,6 @@ it('keeps an owned lock through a promotion, and does not restore a released one
   await lock(second, 'released').release()
   await promote(server)
   expect(await lock(first, 'kept').extend()).toMatchObject({ fence })
-  expect((await second.recovery())?.remainingMs ?? 0).toBeLessThanOrEqual(10_000)
   await second.mutex('released').acquire({ timeoutMs: 60_000 })
 })
 
@@ -69,4 +70,36 @@ it('repeats a release that the acquiring process missed before an empty restart'
   await second.mutex('released').acquire({ timeoutMs: 40_000, throughOutages: true })
   await second.mutex('forced').acquire({ timeoutMs: 40_000, throughOutages: true })
   expect(await lock(second, 'again').extend()).toMatchObject({ fence })
+})
+
+it('does not take a listed owner for the holder if its release was lost', async () => {
+  await using server = await startServer()
+  await endFirstPause(server.url)
+  await using web = await protectedClient(server.url)
+  await using proxy = await startProxy({ targetPort: server.port })
+  await using worker = await protectedClient(proxy.url)
+  await lock(web, 'a').acquire()
+  const { identity = '' } = (await web.inspect('a'))?.holders[0] ?? {}
+  await server.call('save')
+  await lock(web, 'a').release()
+  // Nothing repeats the release.
+  await web.close()
+  const bob = await worker.mutex('a').acquire({ ttlMs: HOUR_MS })
+  await proxy.refuse()
+  await server.kill()
+  await server.start()
+
+  await using next = await protectedClient(server.url)
+  const ann = lock(next, 'a')
+  const recovery = { scope: 'server' }
+  expect(await next.inspect('a')).toMatchObject({ holders: [{ identity }], recovery })
+  expect(await ann.tryAcquire()).toBeNull()
+  await expect(ann.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ recovery })
+  // The engine also refuses, for a call that listed the holder before the failover.
+  const statuses = await next.engine.renew([queueEntry('a', { identity, ttlMs: 1 })])
+  expect(statuses).toMatchObject([{ state: 'absent', recovery }])
+  const [extended, released] = [ann.extend(), ann.release()]
+  await proxy.accept()
+  await bob.renew()
+  expect([await extended, await released, bob.held]).toEqual([null, false, true])
 })

@@ -1,13 +1,14 @@
 // @module-tag redis
-import { connect, createHoldfast } from 'holdfast'
+import { type AcquireTimeoutError, connect, createHoldfast } from 'holdfast'
 import { connectRedis, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { describe, expect, it, vi } from 'vitest'
 import { ClientEngine } from '../../../../src/compat/shared/client-engine.ts'
 import * as keys from '../../../../src/engines/redis/keys.ts'
-import { startCluster } from '../../../support/cluster.ts'
+import { type ClusterNode, startCluster } from '../../../support/cluster.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
-import { type RunningServer, startReplica, startServer } from '../../../support/servers.ts'
+import { startProxy } from '../../../support/proxy.ts'
+import { type RunningServer, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import {
   endFirstPause,
@@ -24,6 +25,10 @@ const RECORD = '{holdfast:}~history'
 async function untilThreeSecondsUp(server: RunningServer): Promise<void> {
   const uptime = async () => Number(/uptime_in_seconds:(\d+)/.exec(await server.cli('info'))?.[1])
   await until(async () => (await uptime()) >= 3, { what: 'three seconds of uptime', everyMs: 100 })
+}
+
+async function pauseEnd(server: RunningServer): Promise<number> {
+  return Number(await server.call('hget', RECORD, 'until'))
 }
 
 describe('the recovery pause', () => {
@@ -56,7 +61,7 @@ describe('the recovery pause', () => {
     await next
   })
 
-  it('is extended by neither long leases nor refused attempts', async () => {
+  it('does not depend on the leases in use', async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
     await using holdfast = await protectedClient(server.url)
@@ -67,29 +72,65 @@ describe('the recovery pause', () => {
     expect((await holdfast.recovery())?.remainingMs ?? 0).toBeLessThanOrEqual(10_000)
   })
 
-  it.each([false, true])('counts from the restart (with a replica: %s)', async (hasReplica) => {
+  it.each([
+    ['a restart from a snapshot', (server: RunningServer) => server.restart({ keepData: true })],
+    ['an empty restart', (server: RunningServer) => server.restart({ keepData: false })],
+    ['a promotion', promote],
+  ])('counts from the first handshake after %s', async (_, fail) => {
     await using server = await startServer()
-    // With a replica, the snapshot restores a previous replication ID, as a promotion does.
-    await using _replica = hasReplica ? await startReplica(server) : undefined
     await endFirstPause(server.url)
-    {
-      await using holdfast = await protectedClient(server.url)
-      await holdfast.mutex('a').run(() => {}, { ttlMs: 60_000 })
-    }
-    await server.restart({ keepData: true })
-    await untilThreeSecondsUp(server)
-    await using holdfast = await protectedClient(server.url)
-    expect((await holdfast.recovery())?.remainingMs).toBeLessThan(59_500)
-  })
-
-  it('does not count from the start of a replica that never reached its primary', async () => {
-    await using server = await startServer()
+    await fail(server)
     await untilThreeSecondsUp(server)
     const beforeMs = Date.now()
-    await promote(server)
     await using _holdfast = await protectedClient(server.url)
-    const endMs = Number(await server.call('hget', RECORD, 'until'))
-    expect(endMs).toBeGreaterThanOrEqual(beforeMs + 10_000)
+    expect(await pauseEnd(server)).toBeGreaterThanOrEqual(beforeMs + 10_000)
+  })
+
+  it('lasts as long as the requested lease, from 10 s to 60 s', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await promote(server)
+    await using holdfast = await protectedClient(server.url)
+    const startMs = (await pauseEnd(server)) - 10_000
+    for (const [ttlMs, pauseMs] of [
+      [1000, 10_000],
+      [30_000, 30_000],
+      [HOUR_MS, 60_000],
+    ] as const) {
+      const error: unknown = await holdfast
+        .mutex('a')
+        .acquire({ ttlMs, timeoutMs: 0 })
+        .catch((reason: unknown) => reason)
+      const { remainingMs = 0 } = (error as AcquireTimeoutError).recovery ?? {}
+      expect(remainingMs).toBeLessThanOrEqual(pauseMs)
+      expect(remainingMs).toBeGreaterThanOrEqual(startMs + pauseMs - Date.now())
+    }
+  })
+
+  it('starts again if the address moves to a server that Holdfast has used before', async () => {
+    await using old = await startServer()
+    await using replacement = await startServer()
+    await using proxy = await startProxy({ targetPort: old.port })
+    for (const { url } of [old, replacement]) await endFirstPause(url)
+    // Leave no trace of the operator, as if the first pause had ended by itself.
+    await replacement.call('hdel', RECORD, 'ended')
+    await using holdfast = await protectedClient(proxy.url)
+    const beforeMs = Date.now()
+    await holdfast.mutex('a').run(() => {})
+    await old.kill()
+    proxy.retarget(replacement.port)
+    await holdfast.recovery()
+    expect(await pauseEnd(replacement)).toBeGreaterThanOrEqual(beforeMs + 9000)
+  })
+
+  it('does not start if only the record is lost, and a process has a copy', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holdfast = await protectedClient(server.url)
+    await server.call('del', RECORD)
+    expect(await holdfast.recovery()).toBeNull()
+    await using newcomer = await protectedClient(server.url)
+    expect(await newcomer.recovery()).toBeNull()
   })
 
   it('is reported and ended through the engine of the compatibility layers', async () => {
@@ -106,28 +147,10 @@ describe('the recovery pause', () => {
     expect(await holdfast.recovery()).toBeNull()
   })
 
-  it('covers a long TTL in the record of an earlier version', async () => {
-    await using server = await startServer()
-    const record = {
-      history: 'a'.repeat(40),
-      run: 'b'.repeat(40),
-      until: 0,
-      before: '',
-      before_until: '',
-      whole: '',
-      life: HOUR_MS,
-      life_before: 0,
-      turn: Date.now() + HOUR_MS,
-    }
-    await server.call('hset', RECORD, ...Object.entries(record).flat())
-    await using holdfast = await protectedClient(server.url)
-    expect((await holdfast.recovery())?.remainingMs).toBeGreaterThan(HOUR_MS / 2)
-  })
-
-  it('costs a short lease no extra request once its span is on record', async () => {
+  it('costs a short lease no extra request', async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
-    await using holdfast = await protectedClient(server.url, { ttlMs: 60_000 })
+    await using holdfast = await protectedClient(server.url)
     const scripts = async () =>
       (await timesRun(server, 'eval')) + (await timesRun(server, 'evalsha'))
     await holdfast.mutex('a').run(() => {})
@@ -159,6 +182,16 @@ describe('the recovery pause', () => {
     expect(await lease.release()).toBe(true)
   })
 
+  it("does not start when a shard's lowest slot, and with it the record, moves", async () => {
+    await using cluster = await startCluster({ nodeTimeoutMs: 30_000 })
+    await using holdfast = await protectedClient(cluster.url.replace('redis:', 'redis+cluster:'))
+    await holdfast.endRecovery()
+    const migration = await cluster.migrate(0, cluster.nodes[1] as ClusterNode)
+    await migration.moveKeys()
+    await migration.finish()
+    for (let poll = 0; poll < 3; poll++) expect(await holdfast.recovery()).toBeNull()
+  })
+
   it('is reported as unavailable through createHoldfast if scripts cannot call INFO', async () => {
     await using server = await startServer()
     await server.call('acl', 'setuser', 'default', '-info')
@@ -168,6 +201,55 @@ describe('the recovery pause', () => {
     await using holdfast = createHoldfast({ engine, requestTimeoutMs: 30_000 })
     await holdfast.mutex('a').run(() => {})
     expect(String(warning.mock.calls.map(([text]) => text))).toContain('replication ID')
+  })
+})
+
+describe('beside an earlier version', () => {
+  /** Writes what such a version stores at a handshake with this server. */
+  async function writeRecord(server: RunningServer, fields: object = {}): Promise<void> {
+    const info = await server.cli('info')
+    const record = {
+      history: /master_replid:(\w+)/.exec(info)?.[1],
+      run: /run_id:(\w+)/.exec(info)?.[1],
+      until: 0,
+      before: '',
+      before_until: '',
+      whole: '',
+      life: 2000,
+      life_before: 0,
+      turn: Date.now() + HOUR_MS,
+      ...fields,
+    }
+    await server.call('hset', RECORD, ...(Object.entries(record).flat() as string[]))
+  }
+
+  it('an upgrade starts no pause, and announces the pause that its leases need', async () => {
+    await using server = await startServer()
+    await writeRecord(server)
+    await using holdfast = await protectedClient(server.url)
+    expect(await holdfast.recovery()).toBeNull()
+    expect(await server.call('hget', RECORD, 'life')).toBe('10000')
+  })
+
+  it.each([
+    ['covers a TTL that it announces', HOUR_MS, true],
+    ['forgets a TTL that it no longer announces', -2 * HOUR_MS, false],
+  ])('the pause %s', async (_, turnInMs, isCovered) => {
+    await using server = await startServer()
+    await writeRecord(server, { life: HOUR_MS, turn: Date.now() + turnInMs })
+    await promote(server)
+    await using _holdfast = await protectedClient(server.url)
+    expect((await pauseEnd(server)) > Date.now() + 10_000).toBe(isCovered)
+  })
+
+  it('a pause that it counted from the restart starts again', async () => {
+    await using server = await startServer()
+    await (await protectedClient(server.url)).close()
+    await server.restart({ keepData: true })
+    await writeRecord(server, { blind: 0 })
+    const beforeMs = Date.now()
+    await using _holdfast = await protectedClient(server.url)
+    expect(await pauseEnd(server)).toBeGreaterThanOrEqual(beforeMs + 10_000)
   })
 })
 

@@ -1,6 +1,7 @@
 // @module-tag redis
 import { connect, oncePer } from 'holdfast'
 import { describe, expect, it } from 'vitest'
+import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
 import { startPair } from '../../../support/roles.ts'
 import { startServer } from '../../../support/servers.ts'
@@ -23,11 +24,14 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
   it('is not reclaimed beside a newer holder that lacks the option', async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
-    await using holder = await protectedClient(server.url)
+    await using proxy = await startProxy({ targetPort: server.port })
+    await using holder = await protectedClient(proxy.url)
     const first = await granted(tryLock(holder, 'a', MINUTE))
+    await proxy.refuse()
     await server.restart({ keepData: false })
     await using rival = await connect(server.url, TIMEOUTS)
     const second = await granted(tryLock(rival, 'a', MINUTE))
+    await proxy.accept()
     await expect(first.renew()).rejects.toMatchObject(LOST)
     await second.renew()
   })
@@ -36,12 +40,15 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
     await using server = await startServer()
     await endFirstPause(server.url)
     await using one = await protectedClient(server.url)
-    await using other = await protectedClient(server.url)
+    await using proxy = await startProxy({ targetPort: server.port })
+    await using other = await protectedClient(proxy.url)
     const evicted = await granted(tryLock(one, 'a', MINUTE))
     await other.forceRelease('a')
     const latest = await granted(tryLock(other, 'a', MINUTE))
+    await proxy.refuse()
     await server.restart({ keepData: false })
     await evicted.renew()
+    await proxy.accept()
     await latest.renew()
     await expect(evicted.renew()).rejects.toMatchObject(LOST)
     expect((await other.inspect('a'))?.holders).toMatchObject([{ fence: latest.fence }])
@@ -127,7 +134,6 @@ describe('reclaiming', () => {
     for (const name of ['extended', 'handoff', 'tick']) {
       const isBack = async () => Number(await server.call('pttl', `holdfast:${name}`)) > 600_000
       await until(isBack, { what: `"${name}" to be reclaimed`, timeoutMs: 20_000 })
-      expect((await holdfast.inspect(name))?.recovery).toBeUndefined()
     }
     expect(await server.call('exists', 'holdfast:released')).toBe(0)
   })
@@ -163,5 +169,24 @@ describe('a long lease', () => {
       code: 'HOLDFAST_TOO_FEW_REPLICAS',
     })
     await granted(holdfast.mutex('b').tryAcquire())
+  })
+
+  it('waits for a stalled replica without blocking the connection of other locks', async () => {
+    await using pair = await startPair()
+    await endFirstPause(pair.url)
+    await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
+    await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: 10_001 }), { what: 'a grant' })
+    pair.replica.pause()
+    const names = Array.from({ length: 20 }, (_, index) => `long:${index}`)
+    const waits = names.map((name) =>
+      expect(holdfast.mutex(name).acquire({ ttlMs: 10_001 })).rejects.toMatchObject({
+        code: 'HOLDFAST_TOO_FEW_REPLICAS',
+      }),
+    )
+    await Promise.all([...waits, holdfast.mutex('short').run(() => {})])
+    expect(await timesRun(pair.primary, 'wait')).toBeLessThanOrEqual(1 + names.length)
+    // Scripts have run since the last WAIT, so only a separate connection can still show it.
+    const clients = await pair.primary.cli('client', 'list')
+    expect(clients.match(/ cmd=wait /g)).toHaveLength(1)
   })
 })

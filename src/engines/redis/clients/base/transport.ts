@@ -43,6 +43,8 @@ export interface Routing {
   readonly server?: string
   /** Fail with `unavailable` instead of following a redirection. */
   readonly pinned?: boolean
+  /** Use a second connection, which opens on demand, so that other commands are not delayed. */
+  readonly blocking?: boolean
   /**
    * Receives the name of the server that replies, before the command resolves. After a Cluster
    * redirection, this is not the server that the command was first sent to.

@@ -23,7 +23,7 @@ export class ClusterNode extends ServerConnections {
   ): Promise<Reply> {
     this.#pending += 1
     try {
-      return await this.commands.run(name, args, options)
+      return await this.commandsFor(options).run(name, args, options)
     } finally {
       this.#pending -= 1
     }

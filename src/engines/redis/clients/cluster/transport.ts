@@ -146,10 +146,11 @@ export class ClusterTransport extends TransportEvents implements Transport {
     // Keep the caller's timeout if possible: commands with equal timeouts share a timer.
     let timeoutMs =
       knownNode === undefined ? Math.max(1, deadline - responsiveNow(clock)) : options.timeoutMs
+    const { blocking } = options
     let asking = false
     for (let redirections = 0; ; redirections += 1) {
       try {
-        const reply = await this.#node(node).run(name, prefixed, { timeoutMs, asking })
+        const reply = await this.#node(node).run(name, prefixed, { timeoutMs, asking, blocking })
         options.onServer?.(node)
         return reply
       } catch (error) {

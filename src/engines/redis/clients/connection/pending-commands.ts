@@ -8,6 +8,8 @@ import { startIoTimeout } from './io-timeout.ts'
 export interface CommandOptions {
   readonly timeoutMs: number
   readonly asking?: boolean
+  /** See `Routing.blocking`. */
+  readonly blocking?: boolean | undefined
 }
 
 export interface ReplyHandler {

@@ -56,6 +56,7 @@ export class ServerConnections {
   readonly #listener: ServerListener
   readonly #splitDetector: SplitDetector
   readonly #probes: TemporaryConnections
+  #blockingCommands: Commands | undefined
   #timer: Timer | undefined
   #ticks = 0
   #idleTicks = 0
@@ -106,11 +107,25 @@ export class ServerConnections {
     })
   }
 
+  /** The connection for a command. No state depends on the one for blocking commands. */
+  commandsFor({ blocking }: CommandOptions): Commands {
+    if (!blocking || this.#closed) return this.commands
+    this.#blockingCommands ??= new Commands(this.#options, this.#route.dialCommands, {
+      onLost: () => {},
+      onConnect: () => {},
+      isSelfRedirect: (failure) => this.#route.isSelfRedirect?.(failure) ?? false,
+      wantsDemotionInfo: () => false,
+      onDemotion: () => {},
+    })
+    return this.#blockingCommands
+  }
+
   close(): void {
     this.#closed = true
     this.#timer?.cancel()
     this.#probes.destroyAll()
     this.commands.close()
+    this.#blockingCommands?.close()
     this.subscriptions.close()
     this.#splitDetector.close()
   }

@@ -76,7 +76,7 @@ export class ServerTransport extends TransportEvents implements Transport {
     this.#processRef.set(!this.#closed)
     options.onServer?.('')
     const prefixed = withPrefix(this.keyPrefix, name, args, options.key)
-    return this.#server.commands.run(name, prefixed, options)
+    return this.#server.commandsFor(options).run(name, prefixed, options)
   }
 
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {
