@@ -22,9 +22,9 @@ async function diagnose(
   return unhurried(await holdfast.diagnose())
 }
 
-/** Without what a loaded machine adds; that has a test of its own. */
+/** Omits latency findings and the batching note, which have their own tests. */
 const unhurried = (findings: readonly Finding[]): Finding[] =>
-  findings.filter(({ code }) => !code.includes('latency'))
+  findings.filter(({ code }) => !code.includes('latency') && code !== 'batching')
 
 const told = (findings: readonly Finding[]): string[] =>
   findings.map(({ severity, code }) => `${severity} ${code}`)
@@ -193,7 +193,11 @@ describeOnce('a diagnosis', () => {
     const proxy = await startProxy({ targetPort: server.port })
     await using holdfast = await connect(proxy.url, { ttlMs: 1700, commandTimeoutMs: 1700 })
     proxy.delay({ replyMs: 600 })
-    expect(told(await holdfast.diagnose())).toEqual(['danger latency', 'warning command-latency'])
+    expect(told(await holdfast.diagnose())).toEqual([
+      'danger latency',
+      'warning command-latency',
+      'note batching',
+    ])
     await proxy.stop()
   })
 

@@ -11,10 +11,10 @@ import { openCluster, openSentinel } from './support.ts'
 /** With these, nothing endangers a promise. */
 const SOUND = ['--appendonly', 'yes', '--appendfsync', 'always']
 
-/** Without what a loaded machine adds. */
+/** Without what a loaded machine adds, and the note that is always present. */
 const told = (findings: readonly Finding[]): string[] =>
   findings
-    .filter(({ code }) => !code.includes('latency'))
+    .filter(({ code }) => !code.includes('latency') && code !== 'batching')
     .map(({ severity, code, seen }) => `${severity} ${code}: ${seen}`)
 
 describe('a diagnosis of a Cluster', () => {
