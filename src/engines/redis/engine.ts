@@ -21,6 +21,7 @@ import type {
 } from '../../core/contract/engine.ts'
 import { EngineError, ReplicaError, ShapeError } from '../../core/contract/errors.ts'
 import type { Expectations, Finding } from '../../core/contract/finding.ts'
+import { abortable } from '../../core/util/abort.ts'
 import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import { type Exchange, Mailboxes } from '../shared/mailboxes.ts'
 import { type ServerClock, ServerClocks } from '../shared/server-clock.ts'
@@ -461,7 +462,9 @@ export class RedisEngine implements Engine {
     const protection = this.#protection
     if (protection === undefined) return notification
     return notification.then((status) =>
-      status.state === 'held' ? protection.acceptPushed(entry, status) : status,
+      status.state === 'held'
+        ? abortable(signal, () => protection.acceptPushed(entry, status))
+        : status,
     )
   }
 

@@ -75,13 +75,19 @@ export class LeaseProtection {
     return this.#replicateLease(operation, entry, state)
   }
 
-  /** Accepts a pushed grant if the pause covers it. Otherwise the waiter's poll protects it. */
-  acceptPushed(entry: QueueEntry, held: Held): EntryStatus {
+  /** Protects a pushed grant. If that fails, the waiter's poll tries again and reports why. */
+  async acceptPushed(entry: QueueEntry, held: Held): Promise<EntryStatus> {
     const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
-    if (state?.replicationId === '') return held
-    if (state === undefined || state.pausedUntilMs > 0 || mustSurvive(entry)) return POLL
-    void this.protect('acquire', entry, held, state)
-    return held
+    if (state === undefined || state.pausedUntilMs > 0) return POLL
+    // A handoff usually grants less than the full TTL, and is then covered by the pause.
+    const granted = { ...entry, ttlMs: Math.ceil(held.deadline - this.#clock.now()) }
+    try {
+      await this.protect('acquire', granted, held, state)
+      return held
+    } catch (error) {
+      if (error instanceof EngineError) return POLL
+      throw error
+    }
   }
 
   /**

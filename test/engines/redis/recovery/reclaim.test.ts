@@ -1,6 +1,7 @@
 // @module-tag redis
 import { connect, oncePer } from 'holdfast'
 import { describe, expect, it } from 'vitest'
+import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
 import { startPair } from '../../../support/roles.ts'
@@ -169,6 +170,20 @@ describe('a long lease', () => {
       code: 'HOLDFAST_TOO_FEW_REPLICAS',
     })
     await granted(holdfast.mutex('b').tryAcquire())
+  })
+
+  it('is not handed to a waiter until it is replicated', async () => {
+    await using pair = await startPair()
+    await endFirstPause(pair.url)
+    await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
+    await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: HOUR_MS }), { what: 'a grant' })
+    const first = await holdfast.mutex('b').acquire()
+    const waiter = queueEntry('b', { ttlMs: HOUR_MS, grantTtlMs: HOUR_MS })
+    await holdfast.engine.acquire({ ...waiter, wait: true })
+    const notification = holdfast.engine.wait(waiter, new AbortController().signal)
+    pair.replica.pause()
+    await first.release()
+    expect(await notification).toMatchObject({ state: 'waiting', lookMs: 0 })
   })
 
   it('waits for a stalled replica without blocking the connection of other locks', async () => {
