@@ -34,7 +34,7 @@ export class HeldLeases {
     if (lease === undefined || (lease.state === 'cooldown' && fence > lease.fence)) {
       this.delete(entry)
       lease = { entry, grantedAt: this.#clock.now(), fence, deadline, replicationId, state: 'held' }
-      this.#leases.set(entry.identity, lease)
+      this.#leases.set(keyOf(entry), lease)
       if (this.#leases.size >= this.#sweepAt) this.#sweep()
     }
     lease.fence = Math.max(lease.fence, fence)
@@ -44,15 +44,16 @@ export class HeldLeases {
   }
 
   /** The lease, unless it has expired. */
-  get({ identity, name }: QueueEntry): HeldLease | undefined {
-    const lease = this.#leases.get(identity)
-    return lease?.entry.name === name && lease.deadline > this.#clock.now() ? lease : undefined
+  get(entry: QueueEntry): HeldLease | undefined {
+    const lease = this.#leases.get(keyOf(entry))
+    return lease !== undefined && lease.deadline > this.#clock.now() ? lease : undefined
   }
 
-  delete({ identity }: QueueEntry): void {
-    const lease = this.#leases.get(identity)
+  delete(entry: QueueEntry): void {
+    const key = keyOf(entry)
+    const lease = this.#leases.get(key)
     if (lease !== undefined) this.#watched.delete(lease)
-    this.#leases.delete(identity)
+    this.#leases.delete(key)
   }
 
   /** The leases that must be reclaimed without waiting for their next renewal. */
@@ -68,4 +69,9 @@ export class HeldLeases {
     for (const { entry, deadline } of this.#leases.values()) if (deadline <= now) this.delete(entry)
     this.#sweepAt = Math.max(MIN_SWEEP_SIZE, 2 * this.#leases.size)
   }
+}
+
+/** A Redlock holds several names under one identity. */
+function keyOf({ identity, name }: QueueEntry): string {
+  return `${identity} ${name}`
 }

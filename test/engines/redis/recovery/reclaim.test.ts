@@ -119,6 +119,20 @@ describe('reclaiming', () => {
     for (const lease of evicted) await expect(lease.renew()).rejects.toMatchObject(LOST)
   })
 
+  it('keeps every lock that is held under one identity', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holdfast = await protectedClient(server.url)
+    const first = queueEntry('a')
+    const entries = [first, { ...first, name: 'b' }]
+    for (const entry of entries) await holdfast.engine.acquire({ ...entry, wait: false })
+    await promote(server)
+    expect(await holdfast.engine.renew(entries)).toMatchObject([
+      { state: 'held' },
+      { state: 'held' },
+    ])
+  })
+
   it('restores extensions, handoffs and minimum holds without waiting for a renewal', async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
