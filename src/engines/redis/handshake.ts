@@ -19,7 +19,7 @@ import { handshake } from './scripts.generated.ts'
 export const RECORD_TTL_MS = 3_024_000_000
 /** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
 const REFRESH_MS = 200_000
-/** Backoff range for polling paused and disconnected servers. */
+/** Backoff range for polling paused servers. */
 const MIN_POLL_MS = 25
 const MAX_POLL_MS = 1000
 
@@ -75,8 +75,6 @@ export class Handshakes {
   readonly #pending = new Map<string, Promise<ServerState>>()
   /** The last state of each disconnected server, and when it last replied. */
   readonly #lastKnown = new Map<string, { state: ServerState; lastReplyAt: number }>()
-  /** Record keys of disconnected servers, and until when to poll for their successors. */
-  readonly #disconnected = new Map<string, number>()
   #demotion: Demotion | undefined
   /** By slot. Cached, because a key for a given slot is found by brute force. */
   readonly #recordKeys = new Map<number | undefined, string>()
@@ -180,20 +178,13 @@ export class Handshakes {
     return pending
   }
 
-  /**
-   * Handles a disconnect, after which another server may take over. If leases may still be valid,
-   * schedules a handshake right away, so that the pause starts and long leases are reclaimed.
-   */
+  /** Handles a disconnect, after which another server may take over. */
   forget(server: string): void {
     const state = this.#states.get(server)
     this.#pending.delete(server)
     if (state === undefined) return
     this.#states.delete(server)
-    const lastReplyAt = this.#lastReplyAt(state)
-    this.#lastKnown.set(server, { state, lastReplyAt })
-    if (lastReplyAt + PAUSE_MS < this.#clock.now()) return
-    this.#disconnected.set(state.key, lastReplyAt + PAUSE_MS)
-    this.#schedulePoll()
+    this.#lastKnown.set(server, { state, lastReplyAt: this.#lastReplyAt(state) })
   }
 
   /** A record is stored in its server's lowest slot, which may have changed. */
@@ -288,7 +279,6 @@ export class Handshakes {
     }
     this.#states.set(responder, state)
     if (responder !== server) this.forget(server)
-    this.#disconnected.delete(key)
     this.#lastKnown.delete(responder)
     this.#reportChange(previous, state)
     return state
@@ -346,21 +336,13 @@ export class Handshakes {
     const delayMs = backoffMs(retries, MIN_POLL_MS, MAX_POLL_MS)
     this.#timer = this.#clock.setTimer(() => {
       this.#poll()
-      const needsPoll = this.#pausedServers.length + this.#disconnected.size > 0
-      if (needsPoll) this.#schedulePoll(retries + 1)
+      if (this.#pausedServers.length > 0) this.#schedulePoll(retries + 1)
     }, delayMs)
   }
 
   #poll(): void {
     // Errors are not reported here: callers get them from their own requests.
     for (const server of this.#pausedServers) this.perform(server, 'connect').catch(() => {})
-    for (const [key, untilAt] of this.#disconnected) {
-      if (untilAt < this.#clock.now()) this.#disconnected.delete(key)
-      this.perform(this.#transport.serverOf(key), 'connect').then(
-        () => this.#disconnected.delete(key),
-        () => {},
-      )
-    }
   }
 
   get #pausedServers(): readonly string[] {

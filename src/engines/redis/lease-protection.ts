@@ -161,11 +161,7 @@ export class LeaseProtection {
     server: string,
     replicationId: string,
   ): Promise<void> {
-    const state = await this.#handshakes.performNext(server, operation, lock)
-    if (state.replicationId !== replicationId) {
-      throw transientError(operation, lock, 'unknown', 'the primary changed after the write')
-    }
-    if (state.replicas > 0) await this.#replicate(operation, state, MIN_REPLICATION_TIMEOUT_MS)
+    await this.#replicate(operation, lock, { server, replicationId }, MIN_REPLICATION_TIMEOUT_MS)
   }
 
   /** Reclaims long leases and minimum holds whose server has a new replication ID. */
@@ -180,30 +176,33 @@ export class LeaseProtection {
 
   async #replicateLease(operation: string, entry: QueueEntry, granted: ServerState): Promise<void> {
     const { name: lock } = entry
-    try {
-      const state = await this.#handshakes.performNext(granted.server, operation, lock)
-      if (state.replicationId !== granted.replicationId) {
-        const problem = 'the primary changed before the lease was replicated'
-        throw transientError(operation, lock, 'unknown', problem)
-      }
-      const { replicas: min } = state
-      if (min === 0) return
-      const timeoutMs = isLong(entry) ? this.#replicationTimeoutMs : 0
-      const confirmed = await this.#replicate(operation, state, timeoutMs)
-      if (confirmed >= min || !isLong(entry)) return
-      const details = { engine: 'redis', operation, min, confirmed, timeoutMs, lock }
-      throw new ReplicaError({ ...details, outcome: 'unknown' })
-    } catch (error) {
-      if (!(error instanceof EngineError) || error.outcome !== 'none') throw error
-      // The lease exists even if this request had no effect, so the caller has to release it.
-      throw transientError(operation, lock, 'unknown', error.message)
-    }
+    const timeoutMs = isLong(entry) ? this.#replicationTimeoutMs : 0
+    const { min, confirmed } = await this.#replicate(operation, lock, granted, timeoutMs)
+    if (confirmed >= min || !isLong(entry)) return
+    const details = { engine: 'redis', operation, min, confirmed, timeoutMs, lock }
+    throw new ReplicaError({ ...details, outcome: 'unknown' })
   }
 
-  #replicate(operation: string, state: ServerState, withinMs: number): Promise<number> {
-    return this.#requests.send(operation, undefined, () =>
-      this.#replication.confirm(state, withinMs),
-    )
+  /** Counts the online replicas (`min`), and those that receive a write within `withinMs`. */
+  async #replicate(
+    operation: string,
+    lock: string,
+    written: Pick<ServerState, 'server' | 'replicationId'>,
+    withinMs: number,
+  ): Promise<{ min: number; confirmed: number }> {
+    try {
+      const state = await this.#handshakes.performNext(written.server, operation, lock)
+      if (state.replicationId !== written.replicationId) {
+        throw transientError(operation, lock, 'unknown', 'the primary changed after the write')
+      }
+      const confirm = () => this.#replication.confirm(state, withinMs)
+      const confirmed = state.replicas && (await this.#requests.send(operation, lock, confirm))
+      return { min: state.replicas, confirmed }
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.outcome !== 'none') throw error
+      // The write was made even if this request had no effect.
+      throw transientError(operation, lock, 'unknown', error.message)
+    }
   }
 
   async #reclaim(entry: QueueEntry, lease: HeldLease): Promise<Held | undefined> {
