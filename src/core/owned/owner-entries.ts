@@ -92,7 +92,7 @@ export class OwnerEntries {
     }
   }
 
-  /** Keeps extending a listed lock during a recovery pause, so that it does not expire meanwhile. */
+  /** Keeps extending a listed lock during a recovery pause, so that it does not expire. */
   async extendAfterRecovery(
     ttlMs: number,
     signal: AbortSignal | undefined,

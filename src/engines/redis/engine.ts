@@ -153,7 +153,7 @@ export class RedisEngine implements Engine {
     })
     if (settings.waitsAfterFailover) {
       transport.onDemotion((server, info) => this.#handshakes.onDemoted(server, info))
-      const replication = new Replication(transport, settings)
+      const replication = new Replication(transport, settings.clock, settings.commandTimeoutMs)
       this.#protection = new LeaseProtection(
         this.#handshakes,
         this.#requests,

@@ -10,13 +10,11 @@ import { recoveryKey } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
 import { lowestSlotOfShard } from './recovery/shards.ts'
-import { MAX_PAUSE_MS, PAUSE_MS } from './recovery/spans.ts'
+import { MAX_PAUSE_MS, PAUSE_MS, RECORD_TTL_MS } from './recovery/spans.ts'
 import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { handshake } from './scripts.generated.ts'
 
-/** 35 days. A server without a record must pause, so the record outlasts idle periods. */
-export const RECORD_TTL_MS = 3_024_000_000
 /** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
 const REFRESH_MS = 200_000
 /** Backoff range for polling paused servers. */

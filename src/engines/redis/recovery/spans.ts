@@ -10,6 +10,9 @@ export const PAUSE_MS = 10_000
 /** A request for a longer lease waits for its own span instead, up to this limit. */
 export const MAX_PAUSE_MS = 60_000
 
+/** 35 days. A server without a recovery record must pause, so the record outlasts idle periods. */
+export const RECORD_TTL_MS = 3_024_000_000
+
 /** How long a lease keeps its lock taken without a renewal. */
 export function spanOf({ ttlMs, lockDelayMs }: QueueEntry): number {
   return ttlMs + lockDelayMs
