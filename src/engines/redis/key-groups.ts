@@ -68,7 +68,9 @@ export class KeyGroups {
   async #checkConnection(): Promise<RoutingMode> {
     const { clock, commandTimeoutMs: timeoutMs } = this.#settings
     try {
-      const client = asText(await this.#transport.command('client', ['info'], { timeoutMs }))
+      const reply = await this.#transport.command('client', ['info'], { timeoutMs })
+      // Valkey 9 formats the address of a Unix socket like an IPv6 host.
+      const client = asText(reply).replaceAll(/\[(\/\S*:0)]:0/g, '$1')
       const { local, remote } = this.#transport.endpoints?.() ?? {}
       if (local === undefined) return 'unreported'
       return client.includes(` addr=${local} laddr=${remote} `) ? 'direct' : 'indirect'
