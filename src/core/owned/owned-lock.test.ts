@@ -176,6 +176,22 @@ it('takes no listed holder as proof during a server-wide recovery pause', async 
   expect(calls.map(({ value }) => value)).toMatchObject([{ fence }, { fence }, null, false])
 })
 
+it('acquires again if the owner releases while tryAcquire checks for a pause', async () => {
+  const { ann, as, engine } = setUp()
+  const { fence } = await ann.acquire()
+  vi.spyOn(engine, 'inspect').mockImplementationOnce(async () => {
+    await as('ann').release()
+    return null
+  })
+  expect((await ann.tryAcquire())?.fence).toBeGreaterThan(fence)
+})
+
+it('resolves to null if the engine refuses without naming a holder', async () => {
+  const { ann, engine } = setUp()
+  vi.spyOn(engine, 'acquire').mockResolvedValueOnce({ state: 'absent' })
+  expect(await ann.tryAcquire()).toBeNull()
+})
+
 it('keeps waiting if a recovery pause starts between the listing and the extension', async () => {
   const { ann, clock, engine } = setUp()
   const { fence } = await ann.acquire()
