@@ -7,6 +7,7 @@ import { promisify } from 'node:util'
 import { createHoldfast, LeaseLostError } from 'holdfast'
 import { guard, type PostgresClient, postgres } from 'holdfast/postgres'
 import { expect, it } from 'vitest'
+import { expectTransactionUntouched } from '../../engines/postgres/open-transaction.ts'
 import { ecosystemFolder } from '../../support/ecosystem.ts'
 import { exercises } from '../../support/matrix.ts'
 import { startPostgres } from '../../support/postgres.ts'
@@ -36,18 +37,29 @@ interface Prisma {
   $disconnect(): Promise<void>
 }
 
-it('serves every kind of lock and guards a transaction: Prisma', {
-  tags: ['postgresql'],
-}, async () => {
+/** Generates a client, and creates it with these pool options. */
+async function openPrisma(options: object): Promise<Prisma> {
   const folder = ecosystemFolder()
-  await using server = await startPostgres()
   for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text)
   await run(join(folder, 'node_modules/.bin/prisma'), ['generate'], { cwd: folder })
   const load = createRequire(join(folder, 'any.js'))
   const { PrismaClient } = load('./generated') as { PrismaClient: new (o: object) => Prisma }
   const { PrismaPg } = load('@prisma/adapter-pg') as { PrismaPg: new (o: object) => object }
-  const adapter = new PrismaPg({ connectionString: server.url })
-  const prisma = new PrismaClient({ adapter })
+  return new PrismaClient({ adapter: new PrismaPg(options) })
+}
+
+it('leaves an open transaction untouched: Prisma', { tags: ['postgresql'] }, async () => {
+  await using server = await startPostgres()
+  const prisma = await openPrisma({ connectionString: server.url, max: 1 })
+  await expectTransactionUntouched(prisma as PostgresClient)
+  await prisma.$disconnect()
+})
+
+it('serves every kind of lock and guards a transaction: Prisma', {
+  tags: ['postgresql'],
+}, async () => {
+  await using server = await startPostgres()
+  const prisma = await openPrisma({ connectionString: server.url })
   const client = prisma as PostgresClient
   const holdfasts = [1, 2].map(() => createHoldfast({ engine: postgres(client) }))
   const [a, b] = holdfasts
