@@ -292,8 +292,7 @@ export class Executor {
       let timer = statementTimeout(onTimeout, timeoutMs + delayMs, sentAt)
       this.#pending.add(fail)
       traffic.commands += 1
-      // Retries must not lose one slot after another to the same blocked row.
-      send({ slot, timeoutMs, limitsWaiting: this.#slots.hasAbandoned }).then((reply) => {
+      send({ slot, timeoutMs, limitsWaiting: this.#slots.areScarce }).then((reply) => {
         timer.cancel()
         this.#pending.delete(fail)
         this.#replies += 1

@@ -3,6 +3,9 @@ import { systemRandom } from '../../system/random.ts'
 /** How many statements of one engine can be running on the server, including abandoned ones. */
 export const MAX_SLOTS = 5
 
+/** How many slots must remain free if a statement is to wait for a row without a limit. */
+const SPARE_SLOTS = 3
+
 /** What a statement revealed about its slot. */
 export type SlotOutcome =
   /** The statement has ended on the server. */
@@ -41,8 +44,11 @@ export class Slots {
     this.#reserved = count > 1 ? 1 : 0
   }
 
-  get hasAbandoned(): boolean {
-    return this.#abandoned.length > 0 || this.#trying !== undefined
+  /** Whether statements need `lock_timeout`, because one blocked row could use up the slots. */
+  get areScarce(): boolean {
+    return (
+      this.#free.length < SPARE_SLOTS || this.#abandoned.length > 0 || this.#trying !== undefined
+    )
   }
 
   /** Returns `undefined` if the caller has to `wait`. */

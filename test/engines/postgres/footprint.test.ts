@@ -119,6 +119,27 @@ describe('the backends of one engine', () => {
     await engine.close()
   })
 
+  it.each([1, 3, 6])(
+    'are not used up by calls that wait for one row, with connection_limit=%i',
+    async (limit) => {
+      await using server = await startPostgres()
+      const engine = await connectPostgres(`${server.url}?connection_limit=${limit}`, {
+        ...OPTIONS,
+        commandTimeoutMs: 2000,
+      })
+      onTestFinished(() => engine.close())
+      await sql(server.url, 'SELECT holdfast.verify_1()')
+      await until(() => acquire(engine, queueEntry('blocked')), { what: 'a lease', ...LONG_WAIT })
+      const blocker = await openPool(server.url).connect()
+      blocker.on('error', () => {})
+      onTestFinished(() => blocker.release(true))
+      await blocker.query("BEGIN; SELECT FROM holdfast.lock WHERE name = 'blocked' FOR UPDATE")
+      await Promise.allSettled([1, 2, 3, 4].map(() => engine.inspect('blocked')))
+      const other = queueEntry('other')
+      await until(() => acquire(engine, other), { what: 'another lock', timeoutMs: 20_000 })
+    },
+  )
+
   it('are replaced if their connections stop responding', { tags: ['linux'] }, async () => {
     await using server = await startPostgres()
     const engine = await connectPostgres(server.url, OPTIONS)
