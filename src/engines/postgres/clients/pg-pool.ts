@@ -5,7 +5,12 @@ import { systemClock } from '../../../system/clock.ts'
 import { isPgPool } from './detection.ts'
 import { lastRows, type PostgresRow } from './query.ts'
 import { statementTimeout } from './statement-timeout.ts'
-import { isInTransaction, type StatusSource } from './transaction-status.ts'
+import {
+  isInTransaction,
+  observePool,
+  type StatusPool,
+  type StatusSource,
+} from './transaction-status.ts'
 
 /** Resolves to `undefined`, having sent nothing, if every available connection is in a transaction. */
 export type PoolQuery = (
@@ -21,7 +26,7 @@ interface PoolConnection extends StatusSource {
   off(event: 'error', listener: (error: unknown) => void): unknown
 }
 
-interface PgPool {
+interface PgPool extends StatusPool {
   readonly options: { readonly max?: number }
   readonly totalCount: number
   readonly idleCount: number
@@ -47,6 +52,7 @@ interface PoolQuerySettings {
 export function createPoolQuery(given: unknown, settings: PoolQuerySettings): PoolQuery {
   const pool = given as PgPool
   const { isShared } = settings
+  if (isShared) observePool(pool)
   return async (text, values, timeoutMs = settings.timeoutMs) => {
     // A busy shared pool delays every statement, so a late one must still be sent.
     const sendBy = isShared
@@ -57,7 +63,7 @@ export function createPoolQuery(given: unknown, settings: PoolQuerySettings): Po
       do {
         const checkout = await checkOut(pool)
         checkouts.push(checkout)
-        const isOpen = isShared && isInTransaction(checkout.connection)
+        const isOpen = isShared && checkout.isInTransaction()
         if (isOpen !== false && (await isOpen)) continue
         const now = responsiveNow(systemClock)
         if (now > sendBy) throw new Error('timed out waiting for a connection')
@@ -81,7 +87,7 @@ function checkOut(pool: PgPool): Promise<Checkout> {
   })
 }
 
-/** A borrowed connection. It is discarded only if it breaks, or if `query` fails. */
+/** A borrowed connection. It is discarded only if it breaks, or if a statement fails. */
 class Checkout {
   readonly connection: PoolConnection
   #failure: unknown
@@ -94,6 +100,16 @@ class Checkout {
 
   readonly #onError = (reason: unknown): void => {
     this.#failure = reason
+  }
+
+  /** The check fails only if the connection is broken, or exceeds the pool's own `query_timeout`. */
+  isInTransaction(): boolean | Promise<boolean> {
+    const isOpen = isInTransaction(this.connection)
+    if (typeof isOpen === 'boolean') return isOpen
+    return isOpen.catch((reason: unknown) => {
+      this.#onError(reason)
+      throw reason
+    })
   }
 
   query(

@@ -13,6 +13,10 @@ export interface StatusSource {
   }
 }
 
+export interface StatusPool {
+  on?(event: 'acquire', listener: (client: StatusSource) => void): unknown
+}
+
 const IDLE = 'I'
 
 const ASK_SERVER = onPrimary(
@@ -22,12 +26,27 @@ const ASK_SERVER = onPrimary(
 /** The status that each connection of an older `pg` last received. */
 const observed = new WeakMap<StatusSource, string | undefined>()
 
+const observedPools = new WeakSet<StatusPool>()
+
+function observe(client: StatusSource): void {
+  if (client.getTransactionStatus !== undefined || observed.has(client)) return
+  observed.set(client, undefined)
+  client.connection?.on?.('readyForQuery', ({ status }) => observed.set(client, status))
+}
+
+/**
+ * Learns the status of a pool's connections from the application's own statements. Otherwise one
+ * that has stopped responding could never be discarded, because it might be in a transaction.
+ */
+export function observePool(pool: StatusPool): void {
+  if (observedPools.has(pool)) return
+  observedPools.add(pool)
+  pool.on?.('acquire', observe)
+}
+
 function lastStatus(client: StatusSource): string | undefined {
   if (client.getTransactionStatus !== undefined) return client.getTransactionStatus() ?? undefined
-  if (!observed.has(client)) {
-    observed.set(client, undefined)
-    client.connection?.on?.('readyForQuery', ({ status }) => observed.set(client, status))
-  }
+  observe(client)
   return observed.get(client)
 }
 
