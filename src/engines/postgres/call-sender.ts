@@ -60,25 +60,33 @@ export class CallSender implements Transport<LockCall> {
     }
     const calls = given.filter((call) => !rejectIfOver(call))
     if (calls.length === 0) return calls
-    const sentAt = this.#clock.now()
     const { pid } = this.#notifications
-    // Without a deadline, a delayed request could take the lock after its caller has given up.
-    const notAfterUs = this.#handshake.serverClock.latestUsAt(sentAt + this.#executor.timeoutMs)
-    const requests = calls.map(({ request }): LockRequest => {
-      if (!('identity' in request)) return request
-      return { name: 'acquire', argument: encodeAcquire(request, pid, notAfterUs) }
-    })
-    const [first] = requests as [LockRequest]
+    let sentAt = 0
+    // The wait for a slot must not count towards the deadline.
+    const encode = (): LockRequest[] => {
+      sentAt = this.#clock.now()
+      // Without a deadline, a delayed request could take the lock after its caller has given up.
+      const notAfterUs = this.#handshake.serverClock.latestUsAt(sentAt + this.#executor.timeoutMs)
+      return calls.map(({ request }) => {
+        if (!('identity' in request)) return request
+        return { name: 'acquire', argument: encodeAcquire(request, pid, notAfterUs) }
+      })
+    }
     const replies =
       mayWait && calls.length === 1
-        ? [(await this.#executor.call(task, first.name, first.argument)).split(FIELD_SEPARATOR)]
-        : await this.#sendBatch(task, encodeBatch(requests, mayWait))
+        ? await this.#sendOne(calls[0] as LockCall, () => (encode()[0] as LockRequest).argument)
+        : await this.#sendBatch(task, () => encodeBatch(encode(), mayWait))
     return calls.filter(
       (call, index) => !this.#settle(call, { fields: replies[index] ?? [], sentAt, pid }),
     )
   }
 
-  async #sendBatch(task: PostgresTask, argument: string): Promise<string[][]> {
+  async #sendOne({ task, request }: LockCall, argument: () => string): Promise<string[][]> {
+    const name = 'identity' in request ? 'acquire' : request.name
+    return [(await this.#executor.call(task, name, argument)).split(FIELD_SEPARATOR)]
+  }
+
+  async #sendBatch(task: PostgresTask, argument: () => string): Promise<string[][]> {
     try {
       return splitReplies(await this.#executor.call(task, 'batch', argument))
     } catch (error) {

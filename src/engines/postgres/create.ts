@@ -35,6 +35,7 @@ export function createEngineForClient(
     connectTimeoutMs,
     invoker: invokerFor(client, commandTimeoutMs),
     slotCount: MAX_SLOTS,
+    isClientShared: true,
     listener: connector
       ? sharedListener(inner, { address: direct || undefined, clock }, connector)
       : undefined,
@@ -76,6 +77,7 @@ export function createEngineForUrl(
       }),
     invoker: invokeOnPool(pool.query),
     slotCount: size,
+    isClientShared: false,
     listener: listenerUrl
       ? new Listener(connectorFromUrl(listenerUrl, connectTimeoutMs), clock, connectTimeoutMs)
       : undefined,

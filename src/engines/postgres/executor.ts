@@ -27,6 +27,8 @@ export interface ExecutorSettings {
   readonly invoker: Invoker
   /** How many statements may be running at once. */
   readonly slotCount: number
+  /** Whether statements may wait behind the application's for a connection. */
+  readonly isClientShared: boolean
   readonly clock: Clock
   readonly commandTimeoutMs: number
   readonly connectTimeoutMs: number
@@ -44,6 +46,9 @@ interface CallOptions extends Pick<Invocation, 'isConfidential'> {
   /** Receives a reply that arrives after the statement timed out. */
   readonly onLate?: (reply: string) => void
 }
+
+/** A function is called each time the statement is sent, which may be long after the call. */
+type Argument = string | (() => string)
 
 /** Sends one statement. Resolves to `undefined` if its slot was in use. */
 type Send = (limits: Limits) => Promise<string | undefined>
@@ -145,7 +150,7 @@ export class Executor {
   call(
     task: PostgresTask,
     name: FunctionName,
-    argument: string,
+    argument: Argument,
     options?: CallOptions,
   ): Promise<string> {
     const call = `holdfast.${name}_${PROTOCOL}($1)`
@@ -156,7 +161,7 @@ export class Executor {
   async evaluate(
     task: PostgresTask,
     expression: string,
-    argument?: string,
+    given?: Argument,
     options?: CallOptions,
   ): Promise<string> {
     // A renewal cannot wait for one slow attempt, because its lease is running out.
@@ -165,6 +170,7 @@ export class Executor {
     const isConfidential = options?.isConfidential
     const send: Send = (limits) => {
       const needsReadCommitted = this.#needsReadCommitted
+      const argument = typeof given === 'function' ? given() : given
       const invocation = { task, expression, argument, isConfidential, needsReadCommitted }
       return this.#settings.invoker.call(invocation, limits)
     }
@@ -172,7 +178,7 @@ export class Executor {
     let mayInstall = !expression.startsWith('holdfast.batch_')
     for (let attempt = 1; ; attempt++) {
       try {
-        const reply = await this.#run(task, send, options)
+        const reply = await this.#run(task, send, options, attempt === 1)
         if (reply !== undefined) return reply
       } catch (error) {
         const state = sqlState((error as Error).cause)
@@ -229,14 +235,23 @@ export class Executor {
   }
 
   /** Runs one statement once it has a slot. Rejects with `EngineError` if it fails or times out. */
-  #run(task: PostgresTask, send: Send, options?: CallOptions): Promise<string | undefined> {
+  #run(
+    task: PostgresTask,
+    send: Send,
+    options?: CallOptions,
+    isFirstAttempt = false,
+  ): Promise<string | undefined> {
     if (this.#closed) return Promise.reject(closedError(task.lock))
     const isRenewal = task.operation === 'renew'
     const slot = this.#slots.take(isRenewal)
     if (slot !== undefined) return this.#runInSlot(slot, task, send, options)
+    // The slots' statements may only be waiting for a connection. A renewal cannot wait twice.
+    if (isRenewal && isFirstAttempt && this.#settings.isClientShared) {
+      return this.#runInSlot(this.#slots.borrow(), task, send, options, true)
+    }
     return new Promise((resolve, reject) => {
       this.#slots.wait({
-        isRenewal,
+        operation: task.operation,
         resolve: (freed) => resolve(this.#runInSlot(freed, task, send, options)),
         reject: () => reject(this.#handleFailure(task, unsentError(task))),
       })
@@ -248,7 +263,9 @@ export class Executor {
     task: PostgresTask,
     send: Send,
     options?: CallOptions,
+    isBorrowed = false,
   ): Promise<string | undefined> {
+    const owner = isBorrowed ? undefined : this.#slots
     const limitMs = options?.limitMs ?? this.#settings.commandTimeoutMs
     const timeoutMs = Math.min(limitMs, options?.timeoutMs ?? limitMs)
     const sentAt = responsiveNow(systemClock)
@@ -270,7 +287,7 @@ export class Executor {
         if (isStalled && repliesBefore === this.#replies) {
           this.#slots.rejectWaiting('except renewals')
         }
-        this.#slots.release(slot, isAbandoned ? 'abandoned' : 'unchanged')
+        owner?.release(slot, isAbandoned ? 'abandoned' : 'unchanged')
         reject(error)
       }
       const onTimeout = (): void => {
@@ -300,10 +317,10 @@ export class Executor {
         this.#connectDeadline ??= Number.NEGATIVE_INFINITY
         this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)
         if (!hasFailed) {
-          this.#slots.release(slot, reply === undefined ? 'abandoned' : 'free')
+          owner?.release(slot, reply === undefined ? 'abandoned' : 'free')
           resolve(reply)
         } else if (reply !== undefined) {
-          this.#slots.reclaim(slot)
+          owner?.reclaim(slot)
           options?.onLate?.(reply)
         }
       }, fail)

@@ -33,7 +33,7 @@ describe('Slots', () => {
     const events: string[] = []
     for (const name of ['call', 'renewal 1', 'renewal 2', 'renewal 3']) {
       slots.wait({
-        isRenewal: name !== 'call',
+        operation: name === 'call' ? 'acquire' : 'renew',
         resolve: () => events.push(`${name} runs`),
         reject: () => events.push(`${name} fails`),
       })

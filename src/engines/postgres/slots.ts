@@ -15,8 +15,16 @@ export type SlotOutcome =
   /** It failed before it could tell. */
   | 'unchanged'
 
+/** The order in which waiting statements get a slot. */
+const RANKS: Readonly<Record<string, number>> = { renew: 0, acquire: 1, release: 1, batch: 1 }
+const LAST_RANK = 2
+
+function rankOf({ operation }: Request): number {
+  return RANKS[operation] ?? LAST_RANK
+}
+
 interface Request {
-  readonly isRenewal: boolean
+  readonly operation: string
   resolve(slot: string): void
   reject(): void
 }
@@ -35,12 +43,15 @@ export class Slots {
   #trying: string | undefined
   /** How many free slots are left to renewals, which must not wait for slow calls. */
   readonly #reserved: number
-  /** Renewals come first. */
+  /** Ordered by rank. The batcher has so few statements that the last rank cannot starve. */
   #queue: Request[] = []
+  readonly #all: readonly string[]
+  #loans = 0
 
   constructor(count: number) {
     const base = Math.floor(systemRandom.fraction() * 2 ** 52)
-    this.#free = Array.from({ length: count }, (_, index) => String(base + index))
+    this.#all = Array.from({ length: count }, (_, index) => String(base + index))
+    this.#free = [...this.#all]
     this.#reserved = count > 1 ? 1 : 0
   }
 
@@ -59,9 +70,15 @@ export class Slots {
     return this.#trying
   }
 
+  /** Returns a slot that another statement has taken. It must not be released. */
+  borrow(): string {
+    return this.#all[this.#loans++ % this.#all.length] as string
+  }
+
   wait(request: Request): void {
-    const renewals = request.isRenewal ? this.#queue.findIndex((other) => !other.isRenewal) : -1
-    this.#queue.splice(renewals === -1 ? this.#queue.length : renewals, 0, request)
+    const rank = rankOf(request)
+    const next = rank < LAST_RANK ? this.#queue.findIndex((other) => rankOf(other) > rank) : -1
+    this.#queue.splice(next === -1 ? this.#queue.length : next, 0, request)
   }
 
   release(slot: string, outcome: SlotOutcome): void {
@@ -80,7 +97,7 @@ export class Slots {
 
   /** Rejects the requests that wait. */
   rejectWaiting(which: 'all' | 'except renewals'): void {
-    const stays = ({ isRenewal }: Request): boolean => isRenewal && which !== 'all'
+    const stays = ({ operation }: Request): boolean => operation === 'renew' && which !== 'all'
     const queue = this.#queue
     this.#queue = queue.filter(stays)
     for (const request of queue) if (!stays(request)) request.reject()
@@ -88,7 +105,7 @@ export class Slots {
 
   #serve(): void {
     for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
-      const slot = this.take(first.isRenewal)
+      const slot = this.take(first.operation === 'renew')
       if (slot === undefined) return
       this.#queue.shift()
       first.resolve(slot)

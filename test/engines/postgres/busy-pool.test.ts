@@ -2,10 +2,37 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
 import { postgres, postgresSchema } from 'holdfast/postgres'
 import pg from 'pg'
-import { describe, expect, it } from 'vitest'
-import { acquire, queueEntry } from '../../../src/testing/contract/steps.ts'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { systemClock } from '../../../src/system/clock.ts'
+import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
+import { HOUR_MS, nowUs } from './recovery/helpers.ts'
+
+/** An engine with one lease, whose next `count` statements wait until `resume` is called. */
+async function openDelayed(url: string, count: number) {
+  const pool = new pg.Pool({ connectionString: url })
+  const sent: string[] = []
+  let gate: Promise<void> | undefined
+  let resume = (): void => {}
+  let offsetMs = 0
+  const query = async (text: string, values: string[]): Promise<unknown> => {
+    if (gate !== undefined && sent.push(text) <= count) await gate
+    return await pool.query(text, values)
+  }
+  const clock = { ...systemClock, now: () => systemClock.now() + offsetMs }
+  const engine = postgres({ query }, { clock, commandTimeoutMs: 60_000 })
+  onTestFinished(async () => {
+    await engine.close()
+    await pool.end()
+  })
+  const held = queueEntry('held')
+  await acquire(engine, held)
+  gate = new Promise((resolve) => {
+    resume = resolve
+  })
+  return { engine, held, sent, resume, advanceClock: (ms: number) => (offsetMs += ms) }
+}
 
 describe('a busy shared pool', { tags: ['postgresql'] }, () => {
   const { database } = databases()
@@ -39,6 +66,34 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
       await pool.end()
     },
   )
+
+  it('sends an acquire before queued reads, with a deadline that counts from then', async () => {
+    const url = (await database('queued'))()
+    const { engine, sent, resume, advanceClock } = await openDelayed(url, 4)
+    const reads = Array.from({ length: 20 }, () => engine.inspect('held'))
+    const granted = acquire(engine, queueEntry('free'))
+    const startUs = await nowUs(url)
+    advanceClock(HOUR_MS)
+    resume()
+    await Promise.all([granted, ...reads])
+    const deadline = sent
+      .find((text) => text.includes('acquire_1'))
+      ?.match(/(\d+)'\)/)
+      ?.at(1)
+    expect.soft(Number(deadline)).toBeGreaterThan(startUs + (HOUR_MS / 2) * 1000)
+    expect(sent[4]).toContain('acquire_1')
+  })
+
+  it('queues a renewal in the pool while all other statements wait there', async () => {
+    const { engine, held, sent, resume } = await openDelayed((await database('renewal'))(), 5)
+    const waiting = [...[1, 2, 3, 4].map(() => engine.inspect('held')), renew(engine, held)]
+    await until(() => sent.length === 5, { what: 'five statements' })
+    const second = renew(engine, held)
+    await until(() => sent.length === 6, { what: 'the second renewal' })
+    expect(await second).toMatchObject({ state: 'held' })
+    resume()
+    await Promise.all(waiting)
+  })
 
   it.each([2, 102])('reports the held lease among %i after a timeout', async (count) => {
     const url = await database('late')
