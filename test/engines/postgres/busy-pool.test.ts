@@ -13,11 +13,14 @@ import { HOUR_MS, nowUs } from './recovery/helpers.ts'
 async function openDelayed(url: string, count: number) {
   const pool = new pg.Pool({ connectionString: url })
   const sent: string[] = []
-  let gate: Promise<void> | undefined
   let resume = (): void => {}
+  const gate = new Promise<void>((resolve) => {
+    resume = resolve
+  })
+  let isDelaying = false
   let offsetMs = 0
   const query = async (text: string, values: string[]): Promise<unknown> => {
-    if (gate !== undefined && sent.push(text) <= count) await gate
+    if (isDelaying && sent.push(text) <= count) await gate
     return await pool.query(text, values)
   }
   const clock = { ...systemClock, now: () => systemClock.now() + offsetMs }
@@ -28,9 +31,7 @@ async function openDelayed(url: string, count: number) {
   })
   const held = queueEntry('held')
   await acquire(engine, held)
-  gate = new Promise((resolve) => {
-    resume = resolve
-  })
+  isDelaying = true
   return { engine, held, sent, resume, advanceClock: (ms: number) => (offsetMs += ms) }
 }
 
