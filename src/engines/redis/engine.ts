@@ -150,6 +150,7 @@ export class RedisEngine implements Engine {
     this.#handshakes = new Handshakes(transport, this.#requests, this.#clocks, settings, {
       resumed: () => this.#mailboxes.wakeAll(),
       connected: () => this.#protection?.restoreAll(),
+      isReclaiming: () => this.#protection?.isRestoring === true,
     })
     if (settings.waitsAfterFailover) {
       transport.onDemotion((server, info) => this.#handshakes.onDemoted(server, info))

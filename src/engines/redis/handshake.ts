@@ -10,7 +10,7 @@ import { recoveryKey } from './keys.ts'
 import type { RedisSettings } from './options.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
 import { lowestSlotOfShard } from './recovery/shards.ts'
-import { MAX_PAUSE_MS, PAUSE_MS, RECORD_TTL_MS } from './recovery/spans.ts'
+import { MAX_PAUSE_MS, PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS } from './recovery/spans.ts'
 import { asText } from './replies.ts'
 import type { Requests } from './requests.ts'
 import { handshake } from './scripts.generated.ts'
@@ -49,6 +49,8 @@ interface HandshakeListener {
   resumed(): void
   /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
   connected(): void
+  /** Whether this engine has yet to reclaim leases that would outlast the pause. */
+  isReclaiming(): boolean
 }
 
 /** The final replication offset of a primary that has become a replica. */
@@ -302,7 +304,8 @@ export class Handshakes {
     const silenceMs = Math.floor(this.#clock.now() - lastReplyAt)
     const known = [replicationId, runId, pausedSinceMs, pausedUntilMs, silenceMs]
     const demoted = [this.#demotion?.replicationId ?? '', this.#demotion?.offset ?? 0]
-    const settings = [PAUSE_MS, RECORD_TTL_MS, endsPause ? 1 : 0]
+    const graceMs = this.#listener.isReclaiming() ? RECLAIM_GRACE_MS : 0
+    const settings = [PAUSE_MS, RECORD_TTL_MS, endsPause ? 1 : 0, graceMs, MAX_PAUSE_MS]
     return [handshake.source, 1, key, ...known, ...demoted, ...settings]
   }
 

@@ -8,7 +8,10 @@ import { asText } from './replies.ts'
 /** The group of all locks, if they are on one server. */
 export const ALL_LOCKS = -1
 
-/** A proxy may close the connection on a command that it does not know, failing other calls. */
+/**
+ * A proxy may close the connection on a command that it does not know, with or without an error
+ * reply, failing other calls.
+ */
 const RETRY_AFTER_DISCONNECT_MS = 60_000
 
 /**
@@ -76,10 +79,9 @@ export class KeyGroups {
       return client.includes(` addr=${local} laddr=${remote} `) ? 'direct' : 'indirect'
     } catch (error) {
       const { kind, mayHaveRun } = error as RedisFailure
-      if (kind === 'permission' || kind === 'other') return 'unreported'
-      if (kind === 'connection' && mayHaveRun)
+      if (kind === 'other' || (kind === 'connection' && mayHaveRun))
         this.#retryAt = clock.now() + RETRY_AFTER_DISCONNECT_MS
-      return 'unchecked'
+      return kind === 'permission' || kind === 'other' ? 'unreported' : 'unchecked'
     }
   }
 }

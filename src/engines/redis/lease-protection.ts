@@ -15,6 +15,9 @@ import type { Requests } from './requests.ts'
 /** A server that lost power closes no connection, so only a request reveals the failover. */
 const HEARTBEAT_MS = PAUSE_MS / 5
 
+/** A larger burst would time out, and delay the handshakes that keep the server paused. */
+const MAX_RESTORES_IN_FLIGHT = 1000
+
 /** The engine operations that reclaiming needs. */
 interface LeaseOperations {
   serverOf(name: string): string
@@ -34,6 +37,8 @@ export class LeaseProtection {
   readonly #leases: HeldLeases
   readonly #releases: RecentReleases
   readonly #restoring = new Set<HeldLease>()
+  /** Leases that may need restoring, and wait for a turn. */
+  #backlog: HeldLease[] = []
   #heartbeat: Timer | undefined
   #closed = false
 
@@ -80,7 +85,7 @@ export class LeaseProtection {
     const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
     if (state === undefined || state.pausedUntilMs > 0) return POLL
     // A handoff usually grants less than the full TTL, and is then covered by the pause.
-    const granted = { ...entry, ttlMs: Math.ceil(held.deadline - this.#clock.now()) }
+    const granted = this.#asGranted({ ...entry, ttlMs: entry.grantTtlMs }, held)
     try {
       await this.protect('acquire', granted, held, state)
       return held
@@ -88,6 +93,11 @@ export class LeaseProtection {
       if (error instanceof EngineError) return POLL
       throw error
     }
+  }
+
+  /** The entry, with the TTL that the server reported if that is longer. */
+  #asGranted(entry: QueueEntry, { deadline }: Held): QueueEntry {
+    return { ...entry, ttlMs: Math.max(entry.ttlMs, Math.floor(deadline - this.#clock.now())) }
   }
 
   /**
@@ -120,8 +130,11 @@ export class LeaseProtection {
   ): Promise<EntryStatus | Unknown> {
     if (status.state === 'unknown' || (lease && lease.state !== 'held')) return status
     try {
-      if (status.state === 'held') await this.protect('renew', entry, status, state)
-      else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
+      if (status.state === 'held') {
+        // An owner is told the whole time left, which an unconfirmed extension may have set.
+        const renewed = isOwned(entry.about) ? this.#asGranted(entry, status) : entry
+        await this.protect('renew', renewed, status, state)
+      } else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
       return status
     } catch (error) {
       if (error instanceof EngineError) return { state: 'unknown', error }
@@ -166,7 +179,12 @@ export class LeaseProtection {
 
   /** Reclaims long leases and minimum holds whose server has a new replication ID. */
   restoreAll(): void {
-    for (const lease of this.#leases.watched()) void this.#restore(lease)
+    this.#backlog = this.#leases.watched()
+    this.#restoreBacklog()
+  }
+
+  get isRestoring(): boolean {
+    return this.#restoring.size > 0
   }
 
   close(): void {
@@ -219,6 +237,14 @@ export class LeaseProtection {
     return undefined
   }
 
+  #restoreBacklog(): void {
+    while (!this.#closed && this.#restoring.size < MAX_RESTORES_IN_FLIGHT) {
+      const lease = this.#backlog.pop()
+      if (lease === undefined) return
+      void this.#restore(lease)
+    }
+  }
+
   /** Reclaims a lease for the time that it has left. */
   async #restore(lease: HeldLease): Promise<void> {
     const { entry, replicationId, state } = lease
@@ -239,6 +265,7 @@ export class LeaseProtection {
       // The next heartbeat retries, and the holder's own renewals report a lasting failure.
     } finally {
       this.#restoring.delete(lease)
+      this.#restoreBacklog()
     }
   }
 

@@ -44,8 +44,8 @@ export interface RedisOptions extends AccessOptions {
    * What to do when a failover or restart may have lost leases.
    *
    * - `grant` (default): grant locks immediately. A lock may then have two holders.
-   * - `wait`: grant no lease until the server has been in use for that lease's TTL: at least 10 s,
-   *   and at most 60 s. Existing holders keep their locks. A new server also pauses. Leases over
+   * - `wait`: grant nothing for 10 s from the first use of the server. Calls with a longer TTL can
+   *   wait up to 60 s. Existing holders keep their locks. A new server also pauses. Leases over
    *   10 s and minimum holds over the TTL wait for the connected replicas, and reject with
    *   `ReplicaError` if one does not confirm.
    */

@@ -1263,9 +1263,9 @@ return '0'
 /** Starts a recovery pause unless the server has already served Holdfast under its current identity. */
 export const handshake: Script = {
   name: 'handshake',
-  sha1: '826013fd2748061aa5401540fc4142908ad02866',
+  sha1: 'a50b0d198ee11198df4a2858d1da0b2f87d5c251',
   keys: ['record'],
-  args: ['known_replid', 'known_run_id', 'known_start_ms', 'known_until_ms', 'silence_ms', 'demoted_replid', 'demoted_offset', 'pause_ms', 'record_ttl_ms', 'end_pause'],
+  args: ['known_replid', 'known_run_id', 'known_start_ms', 'known_until_ms', 'silence_ms', 'demoted_replid', 'demoted_offset', 'pause_ms', 'record_ttl_ms', 'end_pause', 'grace_ms', 'max_pause_ms'],
   source: `${nowLua}${replicationLua}local ANNOUNCEMENT_PERIOD_MS = 300000
 local function exchange_ttls(record, pause)
 local function number(field) return tonumber(record[field]) or 0 end
@@ -1326,6 +1326,9 @@ record.before, record.whole = '', demoted_replid
 end
 if ARGV[10] == '1' then start, paused_until, record.before, record.ended = 0, 0, '', replid end
 paused_until = math.max(paused_until, start + pause)
+if paused_until > now then
+paused_until = math.max(paused_until, math.min(now + ARGV[11], start + ARGV[12]))
+end
 record.history, record.run, record.blind, record['until'] = replid, run_id, start, paused_until
 record.seen, record.checked = now, run_id
 local values = {}

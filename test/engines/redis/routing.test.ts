@@ -126,6 +126,23 @@ it('pipelines if the ACL denies CLIENT INFO, and asks once per connection', asyn
   expect(await server.cli('info', 'errorstats')).toContain('errorstat_NOPERM:count=1\r')
 })
 
+it('does not repeat a rejected CLIENT INFO on every reconnect', async () => {
+  await using server = await startServer({ args: ['--rename-command', 'client', ''] })
+  await using proxy = await startProxy({ targetPort: server.port })
+  await using holdfast = await open(proxy.url)
+  expect(await modeOf(holdfast)).toContain('CLIENT INFO')
+  // A proxy may close the connection after its error reply.
+  let checks = 0
+  proxy.dropConnections()
+  proxy.cutBeforeServer(({ args }) => {
+    if (args.join(' ').toLowerCase() === 'client info') checks += 1
+    return false
+  })
+  await holdfast.inspect('a')
+  expect(await isBatched(holdfast, server)).toBe(false)
+  expect(checks).toBe(0)
+})
+
 it('checks the connection again after a reconnect', async () => {
   await using server = await startServer()
   await using proxy = await startProxy({ targetPort: server.port })

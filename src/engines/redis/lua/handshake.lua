@@ -1,12 +1,13 @@
 -- Starts a recovery pause unless the server has already served Holdfast under its current identity.
 -- KEYS: record
 -- ARGV: known_replid, known_run_id, known_start_ms, known_until_ms, silence_ms, demoted_replid,
---   demoted_offset, pause_ms, record_ttl_ms, end_pause
+--   demoted_offset, pause_ms, record_ttl_ms, end_pause, grace_ms, max_pause_ms
 --
 --   known_*     the result of the caller's last handshake with this address, or empty and 0
 --   silence_ms  time since the caller's last reply from that server
 --   demoted_*   replication ID and final offset of a former primary, if the caller saw it demoted
 --   end_pause   1 to end the recovery pause
+--   grace_ms    how much longer a running pause must last, because the caller is still reclaiming
 --
 -- Returns: now us, replication ID (empty if unavailable), run ID, start of the latest pause in ms
 -- (or 0), its end (or 0 if it has passed), the replication offset, the number of online replicas.
@@ -77,6 +78,9 @@ then
 end
 if ARGV[10] == '1' then start, paused_until, record.before, record.ended = 0, 0, '', replid end
 paused_until = math.max(paused_until, start + pause)
+if paused_until > now then
+  paused_until = math.max(paused_until, math.min(now + ARGV[11], start + ARGV[12]))
+end
 
 record.history, record.run, record.blind, record['until'] = replid, run_id, start, paused_until
 record.seen, record.checked = now, run_id

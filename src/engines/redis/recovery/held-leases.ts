@@ -57,7 +57,7 @@ export class HeldLeases {
   }
 
   /** The leases that must be reclaimed without waiting for their next renewal. */
-  watched(): readonly HeldLease[] {
+  watched(): HeldLease[] {
     const now = this.#clock.now()
     for (const lease of this.#watched) if (lease.deadline <= now) this.#watched.delete(lease)
     return [...this.#watched]

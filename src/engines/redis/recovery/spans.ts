@@ -7,7 +7,10 @@ import { isOwned } from '../../../core/contract/owner-info.ts'
  */
 export const PAUSE_MS = 10_000
 
-/** A request for a longer lease waits for its own span instead, up to this limit. */
+/** While a process is reclaiming, each of its handshakes makes the pause last this much longer. */
+export const RECLAIM_GRACE_MS = 5000
+
+/** Limits both that extension and the wait of a request for its own span. */
 export const MAX_PAUSE_MS = 60_000
 
 /** 35 days. A server without a recovery record must pause, so the record outlasts idle periods. */

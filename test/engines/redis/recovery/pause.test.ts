@@ -107,6 +107,28 @@ describe('the recovery pause', () => {
     }
   })
 
+  it('continues while a holder is reclaiming, up to 60 s', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await server.call('acl', 'setuser', 'holder', 'on', '>secret', '~*', '&*', '+@all')
+    await using holdfast = await protectedClient(server.url.replace('//', '//holder:secret@'))
+    await holdfast.mutex('a').acquire({ ttlMs: HOUR_MS })
+    // The holder can make handshakes, but cannot finish reclaiming.
+    await server.call('acl', 'setuser', 'holder', 'resetkeys', `~${RECORD}`)
+    await promote(server)
+    await holdfast.recovery()
+    let endMs = 0
+    const isExtended = async () => {
+      if (endMs > 0 && (await pauseEnd(server)) > endMs) return true
+      if (Date.now() < endMs) return false
+      endMs = Date.now() + 2900
+      await server.call('hset', RECORD, 'blind', endMs - 59_900, 'until', endMs)
+      return false
+    }
+    await until(isExtended, { what: 'a longer pause', timeoutMs: 20_000, everyMs: 50 })
+    expect(await pauseEnd(server)).toBe(endMs + 100)
+  })
+
   it('starts again if the address moves to a server that Holdfast has used before', async () => {
     await using old = await startServer()
     await using replacement = await startServer()

@@ -1,10 +1,11 @@
 // @module-tag redis
 import { connect, oncePer } from 'holdfast'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
+import { Dispatcher } from '../../../../src/engines/redis/dispatcher.ts'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'
-import { startPair } from '../../../support/roles.ts'
+import { type Pair, startPair } from '../../../support/roles.ts'
 import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import {
@@ -119,6 +120,30 @@ describe('reclaiming', () => {
     for (const lease of evicted) await expect(lease.renew()).rejects.toMatchObject(LOST)
   })
 
+  it('restores many long leases a limited number at a time', async () => {
+    await using server = await startServer()
+    await endFirstPause(server.url)
+    await using holdfast = await protectedClient(server.url)
+    const names = Array.from({ length: 1500 }, (_, index) => `many:${index}`)
+    await Promise.all(names.map((name) => holdfast.mutex(name).acquire({ ttlMs: HOUR_MS })))
+    // oxlint-disable-next-line typescript/unbound-method -- It is called with its instance.
+    const { run } = Dispatcher.prototype
+    let [inFlight, maxInFlight] = [0, 0]
+    using spy = vi.spyOn(Dispatcher.prototype, 'run')
+    spy.mockImplementation(function (this: Dispatcher, call) {
+      maxInFlight = Math.max(maxInFlight, ++inFlight)
+      return run.call(this, call).finally(() => inFlight--)
+    })
+    await server.restart({ keepData: false })
+    const keys = names.map((name) => `holdfast:${name}`)
+    await until(async () => (await server.call('exists', ...keys)) === keys.length, {
+      what: 'every reclaim',
+      timeoutMs: 40_000,
+      everyMs: 100,
+    })
+    expect(maxInFlight).toBeLessThanOrEqual(1000)
+  })
+
   it('keeps every lock that is held under one identity', async () => {
     await using server = await startServer()
     await endFirstPause(server.url)
@@ -186,18 +211,51 @@ describe('a long lease', () => {
     await granted(holdfast.mutex('b').tryAcquire())
   })
 
-  it('is not handed to a waiter until it is replicated', async () => {
+  it.each([HOUR_MS, 10_001])('is not handed over until it is replicated (%i ms)', async (ttlMs) => {
     await using pair = await startPair()
     await endFirstPause(pair.url)
     await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
     await until(() => holdfast.mutex('a').tryAcquire({ ttlMs: HOUR_MS }), { what: 'a grant' })
     const first = await holdfast.mutex('b').acquire()
-    const waiter = queueEntry('b', { ttlMs: HOUR_MS, grantTtlMs: HOUR_MS })
+    const waiter = queueEntry('b', { ttlMs, grantTtlMs: ttlMs })
     await holdfast.engine.acquire({ ...waiter, wait: true })
     const notification = holdfast.engine.wait(waiter, new AbortController().signal)
     pair.replica.pause()
     await first.release()
     expect(await notification).toMatchObject({ state: 'waiting', lookMs: 0 })
+  })
+
+  it('is not reported to its owner by a short extension until it is replicated', async () => {
+    await using pair = await startPair()
+    await endFirstPause(pair.url)
+    await using holdfast = await protectedClient(pair.url, { commandTimeoutMs: 4000 })
+    const ann = holdfast.mutex('a').ownedBy('ann')
+    await until(() => ann.tryAcquire({ ttlMs: 60_000 }), { what: 'a grant' })
+    pair.replica.pause()
+    for (const ttlMs of [HOUR_MS, 5000]) {
+      await expect(ann.extend({ ttlMs })).rejects.toMatchObject({
+        code: 'HOLDFAST_TOO_FEW_REPLICAS',
+      })
+    }
+  })
+
+  it('sends WAIT to the new primary after the address has moved', async () => {
+    await using old = await startPair()
+    await using next = await startPair()
+    await endFirstPause(old.url)
+    await using holdfast = await protectedClient(old.url, { ttlMs: HOUR_MS })
+    const sendsWait = async ({ primary }: Pair) => {
+      const before = await timesRun(primary, 'wait')
+      await holdfast.mutex('a').run(() => {})
+      return (await timesRun(primary, 'wait')) > before
+    }
+    await until(() => sendsWait(old), { what: 'a WAIT on the old primary' })
+    // The old primary keeps running, and only the command connection is replaced.
+    old.front.retarget(next.primary.port)
+    old.front.cutBeforeServer(({ args: [command = ''] }) => /^eval/i.test(command))
+    await holdfast.inspect('a')
+    await holdfast.endRecovery()
+    await until(() => sendsWait(next), { what: 'a WAIT on the new primary' })
   })
 
   it('waits for a stalled replica without blocking the connection of other locks', async () => {

@@ -77,7 +77,12 @@ export class ServerConnections {
     this.#route = route
     this.#listener = listener
     this.commands = new Commands(options, route.dialCommands, {
-      onLost: () => events.emitDisconnect(route.name),
+      onLost: () => {
+        // It has no address check of its own, and could stay on a former primary.
+        this.#blockingCommands?.close()
+        this.#blockingCommands = undefined
+        events.emitDisconnect(route.name)
+      },
       onConnect: () => {
         this.#timer ??= this.#scheduleTick()
         this.#lastReplyCount = 0
