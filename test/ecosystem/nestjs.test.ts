@@ -181,7 +181,7 @@ it('is not delayed by requests that keep arriving, and finishes them before the 
   let started = 0
   const requests = setInterval(() => {
     void holdfast.mutex(`request:${started++}`).run(() => {
-      const work = sleep(100).then(() => pending.delete(work))
+      const work: Promise<unknown> = sleep(100).then(() => pending.delete(work))
       pending.add(work)
       return work
     })
