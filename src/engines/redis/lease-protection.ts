@@ -131,7 +131,7 @@ export class LeaseProtection {
     if (status.state === 'unknown' || (lease && lease.state !== 'held')) return status
     try {
       if (status.state === 'held') {
-        // An owner is told the whole time left, which an unconfirmed extension may have set.
+        // An owner receives the whole time left, which an unconfirmed extension may have set.
         const renewed = isOwned(entry.about) ? this.#asGranted(entry, status) : entry
         await this.protect('renew', renewed, status, state)
       } else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
