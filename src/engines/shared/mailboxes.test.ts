@@ -45,6 +45,13 @@ describe('a grant that is pushed', () => {
     expect(await next()).toMatchObject({ deadline: 1400 })
   })
 
+  it('only triggers a poll if a later reply says that the entry is waiting again', async () => {
+    const { mailboxes, next } = setUp()
+    mailboxes.notifyGrant('abc', GRANT)
+    mailboxes.markWaiting(entry, { sentAt: 1100, aliveUntil: 50_400 })
+    expect(await next()).toMatchObject(POLL_HINT)
+  })
+
   it('never starts a place a second time when it comes again', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.notifyGrant('abc', GRANT)

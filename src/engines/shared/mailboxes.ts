@@ -163,7 +163,11 @@ export class Mailboxes {
     box.isPolling = false
     if (channel !== undefined) box.channel = channel
     // If the expiry is unchanged, a matching grant may predate this request: keep the earlier time.
-    if (box.exchange?.aliveUntil !== exchange.aliveUntil) box.exchange = exchange
+    if (box.exchange?.aliveUntil !== exchange.aliveUntil) {
+      // An unread grant from before this request has since expired or been released by force.
+      if (box.exchange !== undefined && box.unread?.state === 'held') box.unread = POLL
+      box.exchange = exchange
+    }
     const held = verifyGrant(box.exchange, box.earlyGrant)
     if (held === undefined) return
     box.earlyGrant = undefined
