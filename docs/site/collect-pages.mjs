@@ -13,7 +13,6 @@ const sources = [
   'bench/README.md',
   'bench/results',
   'examples/README.md',
-  'test/guarantees/chaos/RECORD.md',
 ]
 
 rmSync(pages, { recursive: true, force: true })

@@ -54,8 +54,7 @@ const examples: Example[] = pages.flatMap((page) =>
 
 /** Blocks that are not run here, by page and language, and what sees to them instead. */
 const otherwise: Readonly<Record<string, string>> = {
-  'docs/internals/redis.md sh': 'test/engines/redis/recovery/campaign.test.ts',
-  'docs/internals/postgres.md sh': 'the campaign in test/engines/postgres/recovery',
+  'docs/internals/fault-campaign.md sh': 'takes hours; test/guarantees/chaos runs a selection',
   'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
   'docs/guides/migrating.zh-CN.md python': 'run by recipes.test.ts',
@@ -79,7 +78,6 @@ const otherwise: Readonly<Record<string, string>> = {
   'docs/engines/quorum.md js': 'only shows an address; test/engines/quorum connects to such',
   'docs/engines/sqlite.md sh': 'makes a folder for all users of the machine, which takes root',
   'docs/reference/telemetry.md ': 'what test/engines/redis/command-log.test.ts expects',
-  'test/guarantees/chaos/RECORD.md sh': 'how to repeat a run that takes hours',
 }
 
 describe('examples in the documents', () => {

@@ -12,7 +12,7 @@ const UNIT = [
   'test/{guarantees/simulation,engines/quorum/simulated}/*.test.ts',
   'test/engines/model/!(owned|redis|redis-batches|sqlite|postgres|postgres-batches).test.ts',
   'test/{engines/contract,compat/web-locks}/*memory.test.ts',
-  'test/guarantees/chaos/judge.test.ts',
+  'test/guarantees/chaos/checkers.test.ts',
 ]
 
 /** The files of `npm run test:all`. Every other test file belongs to `npm test`. */
@@ -55,7 +55,7 @@ const EXTENDED = [
 
 /** Files that load or time many processes. They run last and one at a time. */
 const SERIAL = [
-  'test/guarantees/chaos/!(judge).test.ts',
+  'test/guarantees/chaos/chaos.test.ts',
   'test/{bench/suite,cli/loss,cli/demo/scenes,package/runtimes}.test.ts',
   'test/engines/sqlite/storm.test.ts',
 ]

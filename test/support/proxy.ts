@@ -119,12 +119,15 @@ function uses(rule: { test: Test; left: number }, request: ProxiedRequest): bool
 export async function startProxy({
   targetPort,
   at,
+  opaque = false,
 }: {
   targetPort: number
+  /** For protocols other than RESP. Faults for commands and messages then have no effect. */
+  opaque?: boolean
   at?: { host: string; port: number }
 }): Promise<Proxy> {
   for (let attempt = 1; ; attempt += 1) {
-    const proxy = new FaultProxy(targetPort, at?.port ?? (await freePort()), at?.host)
+    const proxy = new FaultProxy(targetPort, at?.port ?? (await freePort()), opaque, at?.host)
     try {
       await proxy.accept()
       return proxy
@@ -150,10 +153,12 @@ class FaultProxy implements Proxy {
   }
   readonly rules: Rules = noFaults()
   readonly #links = new Set<Link>()
+  readonly #opaque: boolean
   #targetPort: number
   #listener: Server | undefined
 
-  constructor(targetPort: number, port: number, host = '127.0.0.1') {
+  constructor(targetPort: number, port: number, opaque: boolean, host = '127.0.0.1') {
+    this.#opaque = opaque
     this.#targetPort = targetPort
     this.port = port
     this.host = host
@@ -209,7 +214,7 @@ class FaultProxy implements Proxy {
   async accept(): Promise<void> {
     if (this.#listener) return
     const listener = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      const link = new Link(client, this.#targetPort, this)
+      const link = new Link(client, this.#targetPort, this, this.#opaque)
       this.counters.connections += 1
       this.counters.open += 1
       this.#links.add(link)
@@ -261,11 +266,17 @@ class Link {
   readonly #unanswered: Unanswered[] = []
   #subscribed = false
   /** A replica's connection carries no frames once it is in step. */
-  #opaque = false
+  #opaque: boolean
   #cut = false
   #left = false
 
-  constructor(client: Socket, port: number, proxy: { rules: Rules; counters: Counters }) {
+  constructor(
+    client: Socket,
+    port: number,
+    proxy: { rules: Rules; counters: Counters },
+    opaque: boolean,
+  ) {
+    this.#opaque = opaque
     this.#proxy = proxy
     this.#server = createConnection({
       port,

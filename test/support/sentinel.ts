@@ -36,7 +36,7 @@ export interface RunningSentinel {
   /** Who is the primary now, as the living Sentinels say. */
   primary(): Promise<RunningServer>
   /** Waits until the Sentinels and the server itself agree that it is another than this one. */
-  promoted(old: RunningServer): Promise<RunningServer>
+  promoted(old: RunningServer, timeoutMs?: number): Promise<RunningServer>
   /** Waits until all Sentinels name one primary, which every other server follows. */
   whole(): Promise<RunningServer>
   stop(): Promise<void>
@@ -166,14 +166,14 @@ class Sentinel implements RunningSentinel {
     return found
   }
 
-  async promoted(old: RunningServer): Promise<RunningServer> {
+  async promoted(old: RunningServer, timeoutMs = 90_000): Promise<RunningServer> {
     return await until(
       async () => {
         const now = await this.primary()
         if (now === old) return null
         return (await now.cli('info', 'replication')).includes('role:master') ? now : null
       },
-      { what: 'another primary to be promoted', timeoutMs: 90_000, everyMs: 20 },
+      { what: 'another primary to be promoted', timeoutMs, everyMs: 20 },
     )
   }
 

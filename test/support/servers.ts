@@ -46,7 +46,7 @@ export interface RunningServer {
   /** Ends the process, `SIGKILL` unless told, and keeps port and data for a later `start`. */
   kill(signal?: NodeJS.Signals): Promise<void>
   /** Starts a killed server again on the same port, with what it had on disk. */
-  start(): Promise<void>
+  start(options?: { args?: readonly string[] }): Promise<void>
   /** Resolves when it serves again; with `whileLoading` already when it answers. */
   restart(options: { keepData: boolean; whileLoading?: boolean }): Promise<void>
   /** Freezes the process: it keeps its connections and answers nothing. */
@@ -165,10 +165,10 @@ class ServerProcess implements RunningServer {
     return this.#child.pid
   }
 
-  async start({ whileLoading = false } = {}): Promise<void> {
+  async start({ whileLoading = false, args = [] as readonly string[] } = {}): Promise<void> {
     if (this.#child) throw new Error(`${this.name} on port ${this.port} is running already`)
     const log = openSync(this.#logFile, 'w')
-    const child = spawn(this.#settings.binary.bin, this.#arguments(), {
+    const child = spawn(this.#settings.binary.bin, [...this.#arguments(), ...args], {
       cwd: this.dir,
       stdio: ['ignore', log, log],
       env: { ...process.env, ...this.#settings.environment },

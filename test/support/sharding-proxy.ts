@@ -4,7 +4,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { hashTag } from '../../src/engines/redis/clients/base/slots.ts'
 import { freePort } from './ports.ts'
 import { FrameReader } from './resp.ts'
-import { startServer } from './servers.ts'
+import { type RunningServer, startServer } from './servers.ts'
 
 const hash = (text: string): number => createHash('md5').update(text).digest()[0]! % 2
 
@@ -22,7 +22,9 @@ export const ROUTES = {
  */
 export async function startShardingProxy(
   shardOf: (key: string) => number,
-): Promise<AsyncDisposable & { url: string; failNext(error: string): void }> {
+): Promise<
+  AsyncDisposable & { url: string; shards: RunningServer[]; failNext(error: string): void }
+> {
   const shards = await Promise.all([startServer(), startServer(), startServer()])
   let nextError: string | undefined
   const sockets = new Set<Socket>()
@@ -63,6 +65,7 @@ export async function startShardingProxy(
   await once(proxy.listen(port, '127.0.0.1'), 'listening')
   return {
     url: `redis://127.0.0.1:${port}`,
+    shards,
     failNext(error) {
       nextError = error
     },

@@ -1,29 +1,74 @@
-// @module-tag redis
 // @module-tag linux
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
-import { seed } from '../../support/until.ts'
-import { run } from './laboratory.ts'
-import { line } from './report.ts'
-import { scenario } from './scenarios.ts'
-import { selection } from './selection.ts'
+import { faults, topologies, workloads } from './catalog.ts'
+import { explain, summary } from './report.ts'
+import { run } from './run.ts'
 
-const chosen = seed(import.meta.url)
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
+const libraries = { current: ROOT, release: process.env['HOLDFAST_RELEASE_DIR'] }
+const options = {
+  tags: ['cc', 'postgresql', 'pgbouncer', 'redis-7.0', 'redis-8', 'valkey-8', 'valkey-9'],
+  timeout: 600_000,
+}
 
-it.concurrent.each(selection)(
-  '$name keeps what it promises',
-  { tags: ['cc', 'postgresql', 'pgbouncer', 'redis-7.0', 'redis-8', 'valkey-8', 'valkey-9'] },
-  async (chosenOne) => {
-    const { name, on, kinds, strikes, more = {} } = chosenOne
-    const ground = { on, server: chosenOne.server }
-    const outcome = await run(scenario(name, on, kinds, { processes: 3, ...more, ground }), {
-      seed: chosen,
-      strikes,
-      forMs: 60_000,
-      // How fast service resumes is measured in the long run; here it only has to.
-      slackMs: 10_000,
-    })
-    console.log(line(outcome))
-    expect(outcome.violations).toEqual([])
-    expect(outcome.figures.strikes).toBeGreaterThan(0)
+/** A topology, a seed, the settings that the seed draws, and faults that each occur at least once. */
+const SELECTION: readonly (readonly [string, number, string, string])[] = [
+  ['cluster', 1, 'protected', 'failover resharding replica-disconnected graceful-restart'],
+  ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
+  ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
+  ['sentinel', 1, 'protected', 'failover replica-disconnected clients-killed process-clock-step'],
+  ['redis-replica', 1, 'protected', 'failover crash replica-disconnected connections-refused'],
+  ['postgres', 2, '', 'clean-restart backends-terminated pooler-restart long-transaction kill'],
+  ['redis', 2, '', 'flushall eviction key-overwritten server-clock-step read-only memory-full'],
+  ['quorum', 1, '', 'busy-script permissions-revoked idle-timeout server-suspended half-close'],
+  ['sqlite', 1, '', 'file-locked kill-all blocked-event-loop forced-release deployment'],
+  ['redis-proxy', 1, '', 'connections-cut slow-network lost-requests lost-notifications'],
+  ['redis-replica', 2, '', 'switchover deployment hung-work script-flush'],
+  ['cluster-address', 1, '', 'switchover graceful-restart'],
+  ['cluster', 2, '', 'takeover kill'],
+]
+
+it('selects every topology and fault', () => {
+  expect(new Set(SELECTION.map(([topology]) => topology))).toEqual(new Set(topologies.keys()))
+  expect(new Set(SELECTION.flatMap((row) => row[3].split(' ')))).toEqual(new Set(faults.keys()))
+})
+
+it.concurrent.for(SELECTION)(
+  'has no violation on %s with seed %i: %s %s',
+  options,
+  async ([topology, seed, settings, names], { expect }) => {
+    const selection = { workloads: [...workloads.keys()], faults: names.split(' ') }
+    const result = await run({ topology, seed, libraries, rounds: 1, roundMs: 8000, ...selection })
+    console.log(summary(result))
+    expect(explain(result)).toBe('')
+    expect(result.description).toMatch(new RegExp(`\\b${settings}`))
+    expect(new Set(result.history.injections.map(({ fault }) => fault))).toEqual(
+      new Set(selection.faults),
+    )
   },
 )
+
+it.concurrent('detects a package whose processes do not share locks', options, async (test) => {
+  const current = mkdtempSync(`${tmpdir()}/holdfast-broken-`)
+  const broken = `const real = require('node:module').createRequire(${JSON.stringify(`${ROOT}/`)})
+    module.exports = { ...real('holdfast'), connect: () => real('holdfast').connect('memory:') }
+    if (process.argv[1].endsWith('main.mjs')) setTimeout(() => Promise.reject(new Error('lost')))`
+  writeFileSync(`${current}/index.cjs`, broken)
+  writeFileSync(`${current}/package.json`, '{ "name": "holdfast", "exports": "./index.cjs" }')
+  const selection = { workloads: ['lead', 'once'], faults: ['hung-work'] }
+  const timing = { rounds: 1, roundMs: 15_000 }
+  const result = await run({
+    topology: 'sqlite',
+    seed: 1,
+    libraries: { current },
+    ...timing,
+    ...selection,
+  })
+  for (const folder of [current, result.folder]) rmSync(folder, { recursive: true, force: true })
+  const checks = new Set(result.violations.map(({ check }) => check))
+  test.expect([...checks]).toEqual(test.expect.arrayContaining(['overlap', 'repeat', 'liveness']))
+  test.expect(explain(result)).toMatch(/--topology sqlite --seed 1\b[^]*token \d+ valid/)
+})

@@ -49,6 +49,13 @@ export class SetClock {
     return this.#offsetMs
   }
 
+  /** Environment variables that put a process under this clock. */
+  async environment(): Promise<Record<string, string>> {
+    const shim = await clockShim()
+    if (shim === undefined) throw new Error('Setting a clock needs a C compiler.')
+    return { HOLDFAST_CLOCK_OFFSET: this.path, LD_PRELOAD: shim, HOLDFAST_SERVER_PRELOAD: shim }
+  }
+
   /** Steps the clock from where it is. */
   step(ms: number): void {
     this.#offsetMs += Math.round(ms)

@@ -1,61 +1,45 @@
-import type { Proxy } from '../../support/proxy.ts'
-import type { SetClock } from './clock-shim.ts'
-import type { Crew, Slot } from './crew.ts'
-import type { Ground, GroundSpec } from './ground.ts'
+import type { Holdfast } from 'holdfast'
+import type { AssumptionName } from './assumptions.ts'
+import type { Fleet, Worker } from './fleet.ts'
+import type { Random } from './random.ts'
+import type { Topology } from './topology.ts'
 
-/** What a fault may use. */
-export interface Scene {
-  readonly ground: Ground
-  readonly crew: Crew
-  /** The locks that it may disturb: those of one group, or all. */
-  readonly locks: readonly string[]
-  readonly ttlMs: number
-  readonly random: () => number
-  readonly networkOf: (slot: Slot) => readonly Proxy[]
-  readonly clockOf: (slot: Slot) => SetClock | undefined
-  readonly wait: (ms: number) => Promise<void>
+/** Two faults that use the same resource never overlap. All others can. */
+type Resource = 'server' | 'settings' | 'replica' | 'clock' | 'deployment'
+
+export interface FaultContext {
+  readonly random: Random
+  readonly fleet: Fleet
+  /** An operator's connection. */
+  readonly operator: () => Promise<Holdfast>
+  /** Waits for a random time in this range. */
+  readonly wait: (minMs: number, maxMs: number) => Promise<void>
+  /** Picks a running process as the only one that this fault affects. */
+  readonly target: (accepts?: (worker: Worker) => boolean) => Worker
+  /** Declares, before it happens, that these assumptions are broken until the fault ends. */
+  readonly breaks: (assumptions: readonly AssumptionName[], lock?: string) => void
 }
 
-/** What was done. Moments as the workers count them. */
-export interface Struck {
-  /** When the fault began, where that is later than the call. */
-  readonly from?: number
-  /** When what it broke was whole again: now, unless it says so. */
-  readonly until?: number
-  readonly process?: string
+interface Traits<Need> {
+  readonly needs?: readonly Need[]
+  readonly uses?: readonly Resource[]
+  /** An operation that must cost no lease and fail no call. */
+  readonly isRoutine?: true
+  /** How often it is drawn, relative to other faults. Default: 1. */
+  readonly weight?: number
 }
 
-export interface Fault {
-  readonly kind: string
-  /** What it did, in the words of RECORD.md. */
-  readonly title: string
-  readonly on: readonly GroundSpec['on'][]
-  /** Whether it strikes the processes of one group, or all of them. */
-  readonly scope: 'group' | 'all'
-  /**
-   * It breaks what exclusion rests on (the engine keeps its data, its clock does not jump). Two
-   * leases may then stand at once; the fence holds all the same, and the holder is told.
-   */
-  readonly breaksExclusion?: boolean
-  /** With `afterFailover: 'wait'` two leases do not stand at once even so. */
-  readonly heldByWaiting?: boolean
-  /** Somebody planned it and nothing is lost in it: no lease, no place in a line, no call. */
-  readonly planned?: boolean
-  /** It needs a network that can fail between each process and the servers. */
-  readonly ofNetwork?: boolean
-  /** What the ground must be able to do. */
-  readonly needs?: 'keeps' | 'clock' | 'workers with clocks'
-  /** How long what it needs to be whole again may take besides a lease and a look. */
-  readonly furtherMs?: number
-  /** Does it; undefined where there was nobody to strike. */
-  readonly strike: (scene: Scene) => Promise<Struck | undefined>
+export interface Fault extends Traits<keyof Topology> {
+  /** Injects the fault, and resolves once it has ended. */
+  inject(context: FaultContext & Topology): Promise<unknown>
 }
 
-/** The longest pause between two tries to connect: a connection may find a fault healed so late. */
-export const RECONNECT_MS = 500
+/** The export of each file in `faults`, by name. */
+export type Faults = Readonly<Record<string, Fault>>
 
-export const between = (random: () => number, least: number, most: number): number =>
-  least + random() * (most - least)
-
-export const oneOf = <T>(random: () => number, all: readonly T[]): T | undefined =>
-  all[Math.floor(random() * all.length)]
+export function fault<Need extends keyof Topology = never>(
+  traits: Traits<Need>,
+  inject: (context: FaultContext & Topology & Required<Pick<Topology, Need>>) => Promise<unknown>,
+): Fault {
+  return { ...traits, inject: inject as Fault['inject'] }
+}

@@ -1,151 +1,127 @@
-import { readFileSync } from 'node:fs'
-import type { Row } from './campaign.ts'
-import type { Figures } from './judge.ts'
-import type { Outcome } from './laboratory.ts'
+import type { History, Operation } from './history.ts'
+import { groupBy, intersects } from './queries.ts'
+import type { Result } from './run.ts'
+import type { Violation } from './violation.ts'
 
-/** The median and the largest, in whole milliseconds. */
-export function spread(all: readonly number[]): { median: number; most: number } | undefined {
-  const sorted = [...all].sort((a, b) => a - b)
-  const [median, most] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)]
-  if (median === undefined || most === undefined) return undefined
-  return { median: Math.round(median), most: Math.round(most) }
-}
-
-const brief = (figures: Figures): string => {
-  const recovery = spread(figures.recoveryMs)
-  return [
-    `${figures.strikes} faults`,
-    `${figures.turns} turns`,
-    `overlaps ${figures.overlaps}`,
-    `fence falls ${figures.fenceFalls}`,
-    `lost behind the fence ${figures.fencedLost}, by the lock alone ${figures.lostUpdates}`,
-    `leaks ${figures.leaks}, hangs ${figures.hangs}, unhandled ${figures.unhandled}`,
-    recovery ? `recovered in ${recovery.median} ms, at most ${recovery.most} ms` : 'no recovery',
-    `machine stood still for ${Math.round(figures.lagMs)} ms`,
-  ].join('; ')
-}
-
-/** One line for one run, with what went wrong under it. */
-export function line({ scenario, title, seed, tookMs, figures, violations }: Outcome): string {
-  const seconds = (tookMs / 1000).toFixed(0)
-  const first = `${scenario.name} on ${title} (seed ${seed}, ${seconds} s): ${brief(figures)}`
-  return [first, ...violations.slice(0, 20).map((each) => `  BROKEN: ${each}`)].join('\n')
-}
-
-/** What one row of the record says, in words and numbers. */
-export type RecordRow = readonly string[]
-
-interface Table {
-  readonly head: RecordRow
-  readonly rowOf: (row: Row, outcomes: readonly Outcome[]) => RecordRow
-}
-
-const sum = (all: readonly Figures[], key: NumberKey): number =>
-  all.reduce((total, figures) => total + figures[key], 0)
-
-type NumberKey = { [K in keyof Figures]: Figures[K] extends number ? K : never }[keyof Figures]
-
-const TITLE = ['fault', 'topology'] as const
-const titleOf = ({ fault, title }: Row, outcomes: readonly Outcome[]): readonly string[] => [
-  `${fault}: ${title}`,
-  [...new Set(outcomes.map((outcome) => outcome.title))].join(', '),
-]
-
-const seedOf = (outcomes: readonly Outcome[]): string => {
-  const broken = outcomes.reduce((total, { violations }) => total + violations.length, 0)
-  return `${outcomes[0]?.seed}${broken > 0 ? `, ${broken} BROKEN` : ''}`
-}
-
-/** The tables of RECORD.md by their names. */
-export const tables: Readonly<Record<string, Table>> = {
-  faults: {
-    head: [
-      ...TITLE,
-      'faults',
-      'grants',
-      'losses reported',
-      'overlaps (longest)',
-      'takeovers: holder suspended / notified',
-      'unfenced updates lost (late writes)',
-      'rejected by fencing',
-      'fenced updates lost',
-      'token regressions',
-      'leaks, hangs, crashes, unhandled, unserved',
-      'seed',
-      'version',
-    ],
-    rowOf: faultsRow,
-  },
-  recovery: {
-    head: [
-      ...TITLE,
-      'samples',
-      'median',
-      'p90',
-      'maximum',
-      'limit',
-      'longest stall',
-      'seed',
-      'version',
-    ],
-    rowOf: recoveryRow,
-  },
-}
-
-function faultsRow(row: Row, outcomes: readonly Outcome[]): RecordRow {
-  const all = outcomes.map(({ figures }) => figures)
-  const add = (key: NumberKey): number => sum(all, key)
-  const mayOverlap = row.parts.some(({ scenario }) =>
-    scenario.faults.some(({ breaksExclusion }) => breaksExclusion),
+/** One line about a run. */
+export function summary({ history, description, violations, excused, durationMs }: Result): string {
+  const { plan, operations, leases, injections } = history
+  const failed = injections.filter(({ error }) => error !== undefined).length
+  return (
+    `${plan.topology} seed ${plan.seed} (${description}): ${Math.round(durationMs / 1000)} s, ` +
+    `${operations.length} operations, ${leases.length} leases, ${injections.length} faults ` +
+    `(${failed} incomplete), ${excused.length} excused, ${violations.length} violations`
   )
-  const most = Math.max(0, ...all.map(({ longestOverlapMs }) => longestOverlapMs))
-  const longest = add('overlaps') > 0 ? ` (${Math.round(most)} ms)` : ''
-  const quiet = (['leaks', 'hangs', 'crashes', 'unhandled', 'unserved'] as const).map(add)
+}
+
+/** The first violation of each check and workload, with a timeline. Empty if there are none. */
+export function explain({ history, violations, folder }: Result): string {
+  if (violations.length === 0) return ''
+  const { topology, seed, options, faults } = history.plan
+  const groups = groupBy(violations, ({ check, lock }) => `${check} ${lock?.split(':')[0]}`)
   return [
-    ...titleOf(row, outcomes),
-    String(add('strikes')),
-    String(add('turns')),
-    String(add('told')),
-    `${add('overlaps')}${longest}${mayOverlap ? ', allowed' : ''}`,
-    `${add('overlapsAsleep')} / ${add('overlapsTold')}`,
-    `${add('lostUpdates')} (${add('lateWrites')})`,
-    String(add('fencedRefusals')),
-    String(add('fencedLost')),
-    String(add('fenceFalls')),
-    quiet.some((each) => each > 0) ? quiet.join(', ') : '0',
-    seedOf(outcomes),
-    VERSION,
+    `Repeat with: npm run chaos -- --topology ${topology} --seed ${seed}`,
+    `Options: ${JSON.stringify(options)}. Faults: ${faults.join(', ')}. Logs: ${folder}`,
+    ...[...groups.values()].slice(0, 6).flatMap((group) => {
+      const first = group[0]!
+      const more = group.length > 1 ? ` (and ${group.length - 1} more)` : ''
+      const workload = history.plan.workloads.find(({ id }) => first.lock?.startsWith(id))
+      const heading = `${first.check}: ${first.lock ?? ''} ${first.message}${more}`
+      return ['', heading, JSON.stringify(workload?.options ?? {}), ...timeline(history, first)]
+    }),
+  ].join('\n')
+}
+
+/** Times are seconds relative to the violation. */
+function timeline(history: History, violation: Violation): string[] {
+  const window = { from: Math.max(violation.from, violation.to - 60_000) - 8000, to: violation.to }
+  const time = (at: number | undefined): string =>
+    at === undefined ? 'never' : ((at - violation.to) / 1000).toFixed(3)
+  const faults = history.injections
+    .filter((each) => intersects(each, window))
+    .slice(-14)
+    .map(({ fault, from, to, process = '', error = '' }) => ({
+      at: from,
+      text: `FAULT ${fault} ${process} until ${time(to)} ${error}`,
+    }))
+  const involved = operationsAround(history, violation)
+  const processes = history.processes
+    .filter(({ id }) => id === violation.process || involved.some((each) => each.process === id))
+    .map(({ id, deployment, startedAt, stoppingAt, endedAt, end }) => ({
+      at: startedAt,
+      text:
+        `${id} started (${deployment.version}, ${deployment.client}, revision ` +
+        `${deployment.revision}), SIGTERM ${time(stoppingAt)}, ${end} ${time(endedAt)}`,
+    }))
+  const operations = involved.map((operation) => {
+    const { id, call, input = '', invokedAt, endedAt, error, refusal, output } = operation
+    const leases = history.leases
+      .filter((lease) => lease.operation === operation && lease.lock === violation.lock)
+      .map(({ fence, from, to, loss }) => {
+        const lost = loss ? `, lost (${loss.reason})` : ''
+        return `token ${fence} valid ${time(from)} to ${time(to)}${lost}; `
+      })
+    const outcome = error?.message.slice(0, 200) ?? refusal ?? JSON.stringify(output ?? 'ok')
+    const end = endedAt === undefined ? 'no end' : `${outcome} at ${time(endedAt)}`
+    return {
+      at: invokedAt,
+      text: `${id} ${call} ${JSON.stringify(input)}: ${leases.join('')}${end}`,
+    }
+  })
+  return [...faults, ...processes, ...operations]
+    .sort((a, b) => a.at - b.at)
+    .map(({ at, text }) => `${time(at).padStart(9)}  ${text.trim()}`)
+}
+
+/** The operations on the lock that are closest to the two ends of the violation. */
+function operationsAround({ operations, leases }: History, violation: Violation): Operation[] {
+  const granted = leases.flatMap((each) => (each.lock === violation.lock ? each.operation : []))
+  const all = [
+    ...new Set([...operations.filter(({ lock }) => lock === violation.lock), ...granted]),
+  ]
+  const nearest = (distance: (operation: Operation) => number, from = all): Operation[] =>
+    from.toSorted((a, b) => Math.abs(distance(a)) - Math.abs(distance(b))).slice(0, 3)
+  return [
+    ...new Set([
+      ...nearest(({ invokedAt }) => invokedAt - violation.from),
+      ...nearest(({ invokedAt }) => invokedAt - violation.to, granted),
+      ...nearest(({ invokedAt, endedAt = invokedAt }) => endedAt - violation.to),
+    ]),
   ]
 }
 
-function recoveryRow(row: Row, outcomes: readonly Outcome[]): RecordRow {
-  const sorted = outcomes.flatMap(({ figures }) => figures.recoveryMs).sort((a, b) => a - b)
-  const at = (share: number): string => {
-    const ms = sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]
-    return ms === undefined ? '' : `${Math.round(ms)} ms`
-  }
-  const promised = Math.max(...outcomes.map(({ recoveryMs }) => recoveryMs))
-  const lag = Math.max(0, ...outcomes.map(({ figures }) => figures.lagMs))
-  return [
-    ...titleOf(row, outcomes),
-    String(sorted.length),
-    at(0.5),
-    at(0.9),
-    at(1),
-    `${promised} ms`,
-    `${Math.round(lag)} ms`,
-    seedOf(outcomes),
-    VERSION,
-  ]
+/** A Markdown table with one row per topology. */
+export function table(results: readonly Result[]): string {
+  const sum = (all: readonly Result[], count: (result: Result) => number): string =>
+    Math.round(all.reduce((total, result) => total + count(result), 0)).toLocaleString('en')
+  const rows = [...groupBy(results, ({ history }) => history.plan.topology)].map(([name, all]) => {
+    const recoveries = all
+      .flatMap(({ history }) => history.recoveries.slice(1))
+      .map(({ from, to }) => Math.round((to - from) / 1000))
+      .sort((a, b) => a - b)
+    return [
+      name,
+      all.length,
+      sum(all, ({ durationMs }) => durationMs / 60_000),
+      sum(all, ({ history }) => history.injections.filter(({ error }) => !error).length),
+      sum(all, ({ history }) => history.operations.length),
+      sum(all, ({ history }) => history.leases.length),
+      sum(all, ({ excused }) => excused.length),
+      sum(all, ({ violations }) => violations.length),
+      `${recoveries[recoveries.length >> 1]} s, ${recoveries.at(-1)} s`,
+    ]
+  })
+  const counts = ['Runs', 'Minutes', 'Faults', 'Operations', 'Leases', 'Excused', 'Violations']
+  const head = ['Topology', ...counts, 'Progress after (median, max)']
+  return [head, head.map(() => '---'), ...rows].map((row) => `| ${row.join(' | ')} |`).join('\n')
 }
 
-const VERSION: string = (
-  JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')) as {
-    version: string
-  }
-).version
-
-export function table(head: RecordRow, rows: readonly RecordRow[]): string {
-  const text = (cells: readonly string[]) => `| ${cells.join(' | ')} |`
-  return [text(head), text(head.map(() => '---')), ...rows.map(text)].join('\n')
+/** A Markdown table of the excused violations. */
+export function excuses(results: readonly Result[]): string {
+  const all = results.flatMap(({ excused }) => excused)
+  const rows = [...groupBy(all, ({ assumption }) => assumption)].map(([name, group]) => {
+    const checks = [...groupBy(group, ({ check }) => check)]
+    return `| ${name} | ${checks.map(([check, { length }]) => `${check} ${length}`).join(', ')} |`
+  })
+  return ['| Broken assumption | Violations |', '| --- | --- |', ...rows].join('\n')
 }

@@ -1,0 +1,66 @@
+import type { Breach, History } from './history.ts'
+import { hasRelease, hasServerEvent, intersects, isImpaired, isRelease } from './queries.ts'
+import type { Check, Violation } from './violation.ts'
+
+const MAX_PAUSE_MS = 60_000
+
+/** What can go wrong if the engine forgets a stored result, job history or a release. */
+const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'false report', 'order']
+
+/**
+ * The assumptions of docs/guarantees.md, by their names there, and which violations a breach of
+ * each can cause. Nothing else excuses a violation.
+ */
+const ASSUMPTIONS = {
+  'Steady server clock': (violation, history) => {
+    if (violation.check === 'token') return hasDataLoss(violation, history)
+    // SQLite measures leases on the monotonic clock.
+    if (violation.check === 'overlap') return history.plan.topology !== 'sqlite'
+    return OUTCOMES.includes(violation.check)
+  },
+  'No unprotected data loss': ({ check }) => check === 'overlap' || OUTCOMES.includes(check),
+  'One primary': ({ check }) => ['overlap', 'notice', 'token', ...OUTCOMES].includes(check),
+  'Timely reclaim': ({ check, victim, to }, history, breach) =>
+    check === 'overlap' &&
+    victim !== undefined &&
+    victim.ttlMs > 10_000 &&
+    isImpaired(history, victim.operation.process, { from: breach.from, to }),
+  'No migration during a pause': (violation, history, { from, to }) =>
+    violation.check === 'overlap' && hasDataLoss({ from: from - MAX_PAUSE_MS, to }, history),
+  'Durable records': ({ check }) => OUTCOMES.includes(check),
+  'Replicated long leases': ({ check, victim }) =>
+    check === 'overlap' && (victim?.ttlMs ?? 0) > 10_000,
+  'No forced release': ({ check }) => check === 'overlap' || OUTCOMES.includes(check),
+} satisfies Record<string, (violation: Violation, history: History, breach: Breach) => boolean>
+
+export type AssumptionName = keyof typeof ASSUMPTIONS
+
+const CURRENT_VERSION = 'Current version'
+
+export const ASSUMPTION_NAMES: readonly string[] = [...Object.keys(ASSUMPTIONS), CURRENT_VERSION]
+
+/** The name of the broken assumption that explains the violation, if there is one. */
+export function excuseFor(violation: Violation, history: History): string | undefined {
+  const breach = history.breaches.find(
+    (each) =>
+      intersects(each, violation) &&
+      (each.lock ?? violation.lock) === violation.lock &&
+      ASSUMPTIONS[each.assumption](violation, history, each),
+  )
+  return breach?.assumption ?? (isFaultOfRelease(violation, history) ? CURRENT_VERSION : undefined)
+}
+
+function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History): boolean {
+  const losses: readonly AssumptionName[] = ['No unprotected data loss', 'Durable records']
+  return breaches.some((each) => losses.includes(each.assumption) && intersects(each, span))
+}
+
+/** Versions must exclude each other, but the earlier one keeps its faults in recovery and jobs. */
+function isFaultOfRelease(violation: Violation, history: History): boolean {
+  const { check, process } = violation
+  if (check === 'repeat' || check === 'omission') return hasRelease(history, violation)
+  if (check === 'overlap' || check === 'token' || check === 'total') {
+    return hasRelease(history, violation) && hasServerEvent(history, violation)
+  }
+  return process === undefined ? hasRelease(history, violation) : isRelease(history, process)
+}

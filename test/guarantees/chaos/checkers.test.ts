@@ -1,0 +1,284 @@
+import { readFileSync } from 'node:fs'
+import { describe, expect, it } from 'vitest'
+import { ASSUMPTION_NAMES, type AssumptionName } from './assumptions.ts'
+import type { History, Injection, Lease, Note, Operation, Process } from './history.ts'
+import type { Deployment } from './plan.ts'
+import { judge } from './verdict.ts'
+
+function process(id: string, more: Partial<Process> = {}, version = 'current'): Process {
+  const deployment = { revision: 0, version } as Deployment
+  return { id, pid: 1, deployment, startedAt: -1e6, endedAt: 1e6, end: 'closed', ...more }
+}
+
+function call(
+  id: string,
+  invokedAt: number,
+  endedAt: number,
+  more: Partial<Operation> = {},
+): Operation {
+  const names = { workload: 'w', call: 'acquire', lock: 'w', input: undefined }
+  return { id, process: id, invokedAt, endedAt, ...names, ...more }
+}
+
+/** Its token is its start, and it was requested just before that. */
+function lease(id: string, from: number, to: number, more: Partial<Lease> = {}): Lease {
+  return {
+    operation: call(id, from - 1, to),
+    lock: 'w',
+    ttlMs: 10_000,
+    fence: from,
+    from,
+    to,
+    ...more,
+  }
+}
+
+function note(type: string, at: number, data: object): Note {
+  return { type, at, data, process: 'a', workload: 'w' }
+}
+
+const fault = (from: number, to: number, more: Partial<Injection> = {}): Partial<History> => ({
+  injections: [{ fault: 'x', isRoutine: false, isServerEvent: true, from, to, ...more }],
+})
+
+const breach = (assumption: AssumptionName, from: number, to: number): Partial<History> => ({
+  breaches: [{ assumption, from, to }],
+})
+
+/** The checks that the history violates. */
+function violated(parts: Partial<History>, type = 'burst', options: object = {}): string[] {
+  const { leases = [] } = parts
+  const workloads = [{ type, id: 'w', options: { ttlMs: 10_000, ...options } }]
+  const { violations } = judge({
+    plan: { seed: 1, topology: 'redis', options: {}, workloads, faults: [] },
+    epochMs: 0,
+    processes: ['a', 'b', 'c'].map((id) => process(id)),
+    operations: leases.map(({ operation }) => operation),
+    leases,
+    notes: [],
+    injections: [],
+    breaches: [],
+    recoveries: [],
+    measurements: [],
+    stalls: [],
+    residue: [],
+    ...parts,
+  })
+  return violations.map(({ check }) => check)
+}
+
+describe('safety', () => {
+  it('accepts leases that follow each other, and rejects two at once', () => {
+    expect(violated({ leases: [lease('a', 10, 20), lease('b', 20, 30)] })).toEqual([])
+    expect(violated({ leases: [lease('a', 10, 21), lease('b', 20, 30)] })).toEqual(['overlap'])
+  })
+
+  it('adds up permits', () => {
+    const leases = ['a', 'b', 'c'].map((id, index) => lease(id, 10 + index, 30, { capacity: 2 }))
+    expect(violated({ leases: leases.slice(0, 2) })).toEqual([])
+    expect(violated({ leases })).toEqual(['overlap'])
+  })
+
+  it.each([10, 9])('rejects token %i after token 10', (fence) => {
+    expect(violated({ leases: [lease('a', 10, 20), lease('b', 30, 40, { fence })] })).toEqual([
+      'token',
+    ])
+  })
+
+  it('lets concurrent readers start in any order, and an owner keep its token', () => {
+    const reader = lease('b', 11, 20, { operation: call('b', 5, 20), capacity: 9, fence: 9 })
+    expect(violated({ leases: [lease('a', 10, 20, { capacity: 9 }), reader] })).toEqual([])
+    const owned = { owner: 'a', fence: 10, reusesGrant: true }
+    const [first, again] = [lease('a', 10, 20, owned), lease('a', 50, 60, owned)]
+    expect(violated({ leases: [first, again] })).toEqual([])
+    expect(violated({ leases: [first, lease('b', 30, 40), again] })).toEqual(['overlap'])
+  })
+
+  it('rejects a loss without a signal, and a lease that outlasts maxHoldMs', () => {
+    const loss = { at: 20, reason: 'overdue', isSignalled: false }
+    expect(violated({ leases: [lease('a', 10, 20, { loss })] })).toEqual(['notice'])
+    expect(violated({ leases: [lease('a', 10, 20, { maxHoldMs: 5 })] })).toEqual(['notice'])
+  })
+
+  it('rejects a guarded total that is too low', () => {
+    const audits = (total: number) => ({ notes: [note('audit', 5, { total, entries: 3 })] })
+    expect([3, 2].map((total) => violated(audits(total), 'guard'))).toEqual([[], ['total']])
+  })
+
+  it('rejects a broken application transaction, unless a fault broke it', () => {
+    const operations = [call('a', 10, 20, { call: 'transaction', output: false })]
+    expect(violated({ operations }, 'shared-pool')).toEqual(['transaction'])
+    expect(violated({ operations, ...fault(5, 6) }, 'shared-pool')).toEqual([])
+  })
+})
+
+describe('assumptions', () => {
+  const leases = [lease('a', 10, 30), lease('b', 20, 40)]
+
+  it('are all named on the guarantees page', () => {
+    const page = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
+    expect(ASSUMPTION_NAMES.filter((name) => !page.includes(`**${name}.**`))).toEqual([])
+  })
+
+  it('excuse an overlap only if they were broken between the two grants', () => {
+    const during = (from: number) => breach('No unprotected data loss', from, from + 1)
+    const checks = [5, 15, 25].map((from) => violated({ leases, ...during(from) }))
+    expect(checks).toEqual([['overlap'], [], ['overlap']])
+  })
+
+  it('do not excuse a falling token, or an overlap that outlasts the TTL, after data loss', () => {
+    const loss = breach('No unprotected data loss', 15, 16)
+    const falling = [lease('a', 10, 12), lease('b', 20, 40, { fence: 1 })]
+    expect(violated({ leases: falling, ...loss })).toEqual(['token'])
+    const long = leases.map((each) => ({ ...each, to: 20_000 }))
+    expect(violated({ leases: long, ...loss })).toEqual(['notice'])
+  })
+
+  it('excuse a protected failover only for a long lease whose holder could not reclaim it', () => {
+    const long = leases.map((each) => ({ ...each, ttlMs: 45_000 }))
+    const failover = breach('Timely reclaim', 15, 16)
+    const suspended = fault(12, 19, { process: 'a' })
+    expect(violated({ leases: long, ...failover, ...suspended })).toEqual([])
+    expect(violated({ leases: long, ...failover })).toEqual(['overlap'])
+    expect(violated({ leases, ...failover, ...suspended })).toEqual(['overlap'])
+  })
+
+  it('do not excuse an overlap with the earlier release on healthy servers', () => {
+    const processes = [process('a'), process('b', {}, 'release')]
+    expect(violated({ leases, processes })).toEqual(['overlap'])
+  })
+})
+
+describe('outcomes', () => {
+  const failing = (code: string) => ({
+    operations: [call('a', 10, 20, { error: { code, message: '' } })],
+  })
+
+  it('need a fault for an engine error, and a routine operation is none', () => {
+    const failed = failing('HOLDFAST_ENGINE_FAILED')
+    expect(violated({ ...failed, ...fault(5, 6) })).toEqual([])
+    expect(violated({ ...failed, ...fault(5, 6, { isRoutine: true }) })).toEqual(['failure'])
+    expect(violated({ ...failing('TypeError'), ...fault(5, 6) })).toEqual(['failure'])
+  })
+
+  it('need a fault for a lost lease, and a rejection from its run', () => {
+    const loss = { at: 20, reason: 'refused', isSignalled: true }
+    expect(violated({ leases: [lease('a', 10, 20, { loss })] })).toEqual(['failure'])
+    const leases = [lease('a', 10, 20, { loss, operation: call('a', 9, 21, { call: 'run' }) })]
+    expect(violated({ leases, ...fault(5, 6) })).toEqual(['false report'])
+  })
+
+  it('need another caller for "held", and a server fault for "recovering"', () => {
+    const [held, recovering] = ['held', 'recovering'].map((refusal) =>
+      call('a', 5000, 5001, { refusal }),
+    )
+    const other = (endedAt: number) => call('b', 0, endedAt, { output: 'released' })
+    expect(violated({ operations: [other(5000), held!] })).toEqual([])
+    expect(violated({ operations: [other(10), held!] })).toEqual(['false report'])
+    expect(violated({ operations: [recovering!], ...fault(5, 6) })).toEqual([])
+    expect(violated({ operations: [recovering!] })).toEqual(['false report'])
+  })
+
+  it('reject a caller that overtakes a queued one', () => {
+    const waiter = lease('b', 30, 40, {
+      isFifo: true,
+      operation: call('b', 1, 40, { queuedAt: 2 }),
+    })
+    expect(violated({ leases: [lease('a', 10, 20, { isFifo: true }), waiter] })).toEqual(['order'])
+  })
+
+  it('reject a second run or result of `once`, and a result from nowhere', () => {
+    const ran = (id: string, at: number) =>
+      lease(id, at, at + 5, { operation: call(id, at, at + 6, { output: id }) })
+    expect(violated({ leases: [ran('a', 10)] }, 'once')).toEqual([])
+    expect(violated({ leases: [ran('a', 10), ran('b', 30)] }, 'once')).toEqual(['repeat', 'repeat'])
+    expect(violated({ operations: [call('a', 1, 2, { output: 'x' })] }, 'once')).toEqual([
+      'false report',
+    ])
+  })
+
+  it('reject a `oncePer` job that runs twice or never', () => {
+    expect(violated({ leases: [lease('a', 10, 20), lease('b', 30, 40)] }, 'once-per')).toEqual([
+      'repeat',
+    ])
+    expect(violated({ operations: [call('a', 1, 2, { output: false })] }, 'once-per')).toEqual([
+      'omission',
+    ])
+  })
+
+  it('reject a second `create`', () => {
+    const notes = [note('created', 15, { lock: 'w', wasHeld: true })]
+    const leases = [lease('a', 10, 20), lease('b', 30, 40)]
+    expect(violated({ leases, notes }, 'get-or-create')).toEqual(['repeat'])
+  })
+
+  it('reject a recovery pause that is too long', () => {
+    const pause = (remainingMs: number) => ({
+      operations: [call('a', 1, 2, { output: { scope: 'server', remainingMs } })],
+    })
+    expect([10_000, 10_001].map((ms) => violated(pause(ms), 'recovery'))).toEqual([
+      [],
+      ['false report'],
+    ])
+  })
+})
+
+describe('ticks', () => {
+  const ran = (tick: number, output = 'returned', at = tick) =>
+    call('a', at, at + 1, { input: { tick, attempt: 1 }, output })
+  const reported = (tick: number, outcome = 'succeeded') =>
+    note('run', tick + 5, { name: 'w', tick, attempt: 1, outcome })
+  /** The ticks at 1 s and 3 s succeeded. */
+  const around = (operations: Operation[], notes: Note[], retries = 0) =>
+    violated(
+      {
+        operations: [ran(1000), ...operations, ran(3000)],
+        notes: [reported(1000), ...notes, reported(3000)],
+      },
+      'schedule',
+      { periodsMs: [1000], retries },
+    )
+  const skip = note('skipped', 3005, { name: 'w', from: 2000, to: 2000 })
+
+  it('run or are reported as skipped, but not both', () => {
+    expect(around([ran(2000)], [reported(2000)])).toEqual([])
+    expect(around([], [skip])).toEqual([])
+    expect(around([], [])).toEqual(['omission'])
+    expect(around([ran(2000)], [skip])).toEqual(['false report'])
+  })
+
+  it('start once claimed, and are retried after a failure', () => {
+    expect(around([], [reported(2000, 'interrupted')])).toEqual(['omission'])
+    expect(around([ran(2000, 'threw')], [reported(2000, 'failed')])).toEqual([])
+    expect(around([ran(2000, 'threw')], [reported(2000, 'failed')], 1)).toEqual(['omission'])
+  })
+
+  it('are neither early nor repeated, and succeed only if the job returned', () => {
+    expect(around([ran(2000, 'returned', 1900)], [])).toEqual(['false report'])
+    expect(around([ran(2000), ran(2000)], [])).toEqual(['repeat'])
+    expect(around([ran(2000, 'threw')], [reported(2000)])).toEqual(['false report'])
+  })
+
+  it('run once while a job moves from `oncePer` to `schedule`', () => {
+    const leases = [4010, 4100].map((at) => lease('a', at, at + 1, { operation: ran(4000) }))
+    expect(violated({ leases }, 'job-migration')).toEqual(['repeat'])
+  })
+})
+
+describe('liveness and footprint', () => {
+  it.each<Partial<History>>([
+    { recoveries: [{ from: 0, to: 1, limitMs: 1, stuck: [{ process: 'a', workload: 'w' }] }] },
+    { processes: [process('a', { end: 'hung' })] },
+    { processes: [process('a', { end: 'crashed' })] },
+    { notes: [{ type: 'uncaught', at: 1, process: 'a', data: '' }] },
+    { notes: [{ type: 'lingering', at: 1, process: 'a', data: '' }] },
+    { operations: [call('a', 0, 5000, { call: 'tryRun', refusal: 'unavailable' })] },
+  ])('reject %j', (parts) => {
+    expect(violated(parts)).toEqual(['liveness'])
+  })
+
+  it('reject a measurement above its limit, and anything left behind', () => {
+    const measurements = [7, 8].map((value) => ({ what: 'backends', value, limit: 7, at: 1 }))
+    expect(violated({ measurements, residue: ['a key'] })).toEqual(['footprint', 'footprint'])
+  })
+})

@@ -1,0 +1,13 @@
+import type { Checker } from '../violation.ts'
+
+/** Connections, memory and storage stay within their limits, and nothing is left behind. */
+export const check: Checker = function* ({ measurements, residue, processes }) {
+  for (const { what, value, limit, process, at } of measurements) {
+    if (value <= limit) continue
+    const message = `${what} of ${process ?? 'the server'}: ${value}, above ${limit}`
+    yield { check: 'footprint', message, from: at, to: at, ...(process && { process }) }
+  }
+  const from = Math.min(...processes.map(({ startedAt }) => startedAt))
+  const to = Math.max(...processes.map(({ endedAt = 0 }) => endedAt))
+  for (const message of residue) yield { check: 'footprint', message, from, to }
+}

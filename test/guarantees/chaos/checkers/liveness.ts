@@ -1,0 +1,45 @@
+import { intersects, isDisturbed, notesOf, processOf, spanOf, stalledMs } from '../queries.ts'
+import type { Checker } from '../violation.ts'
+
+/** For a call that does not queue, in addition to routine operations on the servers. */
+const REPLY_LIMIT_MS = 2000
+
+/** Work resumes after the faults, calls settle, and processes exit when they are asked to. */
+export const check: Checker = function* (history) {
+  for (const { from, to, limitMs, stuck } of history.recoveries) {
+    for (const { process, workload } of stuck) {
+      const message = `made no progress in ${process} within ${limitMs} ms`
+      yield { check: 'liveness', message, lock: workload, process, from, to }
+    }
+  }
+  for (const { id, end, status, endedAt = 0, stoppingAt = endedAt } of history.processes) {
+    if (end !== 'crashed' && end !== 'hung') continue
+    yield {
+      check: 'liveness',
+      message: `${id} ${end} (${status})`,
+      process: id,
+      from: stoppingAt,
+      to: endedAt,
+    }
+  }
+  for (const type of ['uncaught', 'lingering']) {
+    for (const { process, at, data } of notesOf(history, type)) {
+      const span = { from: at - 30_000, to: at }
+      // The application's own clients can linger during an outage.
+      if (type === 'lingering' && isDisturbed(history, span)) continue
+      yield { check: 'liveness', message: `${process} ${type}: ${String(data)}`, process, ...span }
+    }
+  }
+  for (const operation of history.operations) {
+    const { id, call, lock, process, refusal } = operation
+    const span = spanOf(operation)
+    if (!call.startsWith('try') || refusal === undefined) continue
+    const routineMs = history.injections
+      .filter((each) => each.isServerEvent && intersects(each, span))
+      .reduce((sum, each) => sum + Math.min(each.to, span.to) - Math.max(each.from, span.from), 0)
+    const ownMs = span.to - span.from - routineMs - 2 * stalledMs(history, span)
+    if (ownMs < REPLY_LIMIT_MS || isDisturbed(history, span)) continue
+    if (processOf(history, process).startedAt > span.from - 5000) continue
+    yield { check: 'liveness', message: `${id} ${call} was slow`, lock, process, ...span }
+  }
+}

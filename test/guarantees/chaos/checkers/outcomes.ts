@@ -1,0 +1,73 @@
+import type { History, Operation, Span } from '../history.ts'
+import { groupBy, hasServerEvent, intersects, isDisturbed, processOf, spanOf } from '../queries.ts'
+import type { Checker, Violation } from '../violation.ts'
+
+/** The errors that a fault can cause. The workloads cause `WORK_FAILED` themselves. */
+const FAULT_CODES = [
+  'HOLDFAST_ENGINE_FAILED',
+  'HOLDFAST_TOO_FEW_REPLICAS',
+  'HOLDFAST_NO_QUORUM',
+  'HOLDFAST_RESULT_NOT_STORED',
+  'HOLDFAST_SHAPE_MISMATCH',
+  'HOLDFAST_OVERLOADED',
+  'APPLICATION_FAILED',
+]
+
+/** Every error, refusal and lost lease has a cause, and every success was one. */
+export const check: Checker = function* (history) {
+  const leases = groupBy(history.leases, ({ operation }) => operation)
+  const byLock = groupBy(history.operations, ({ lock }) => lock)
+  for (const operation of history.operations) {
+    const { id, call, lock, process, error, refusal, endedAt } = operation
+    if (endedAt === undefined) continue
+    const report = (kind: Violation['check'], problem: string, span = spanOf(operation)) => {
+      return { check: kind, message: `${id} ${call} ${problem}`, lock, process, ...span }
+    }
+    if (error && !isExplained(history, operation, error.code)) {
+      yield report('failure', `failed without a cause: ${error.code} ${error.message}`)
+    }
+    const wasLost = leases.get(operation)?.some(({ loss }) => loss !== undefined)
+    if (call.endsWith('run') && wasLost && !error) {
+      yield report('false report', 'succeeded after losing its lease')
+    }
+    const recently = { from: operation.invokedAt - 75_000, to: endedAt }
+    if (refusal === 'recovering' && !hasServerEvent(history, recently)) {
+      yield report('false report', 'reported a recovery pause without a cause')
+    }
+    if (refusal === 'held') {
+      const free = freeSince(history, operation, byLock.get(lock) ?? [])
+      if (free) yield report('false report', 'reported a free lock as held', free)
+    }
+  }
+  for (const { operation, lock, loss, ttlMs, from } of history.leases) {
+    // A shorter lease can be lost to a routine switchover, or to a busy machine.
+    if (ttlMs < 10_000 || !['expired', 'refused'].includes(loss?.reason ?? '')) continue
+    const span = { from, to: loss?.at ?? from }
+    if (span.to - from >= ttlMs * 0.9 || isDisturbed(history, span, operation.process)) continue
+    const message = `${operation.id} lost its lease without a cause: ${loss?.reason}`
+    yield { check: 'failure', message, lock, process: operation.process, ...span }
+  }
+}
+
+function isExplained(history: History, operation: Operation, code: string): boolean {
+  // Lost leases are checked separately.
+  if (code === 'WORK_FAILED' || code === 'HOLDFAST_LEASE_LOST') return true
+  const span = spanOf(operation)
+  const { stoppingAt = Number.POSITIVE_INFINITY } = processOf(history, operation.process)
+  if (stoppingAt <= span.to && /CLOSED|RESULT_NOT_STORED|APPLICATION/.test(code)) return true
+  return FAULT_CODES.includes(code) && isDisturbed(history, span, operation.process)
+}
+
+/** The time from the last call for the lock, unless some call may have left it taken. */
+function freeSince(history: History, refused: Operation, all: Operation[]): Span | undefined {
+  const { ttlMs = 0 } =
+    history.plan.workloads.find(({ id }) => id === refused.workload)?.options ?? {}
+  // A grant to a dead waiter can follow a lease, and a recovery pause can delay both.
+  const window = { from: refused.invokedAt - 2 * ttlMs - 90_000, to: spanOf(refused).to }
+  const others = all.filter((other) => other !== refused && intersects(spanOf(other), window))
+  const mayHold = (other: Operation): boolean =>
+    spanOf(other).to > refused.invokedAt - 1000 ||
+    (other.output !== 'released' &&
+      (other.error !== undefined || isDisturbed(history, spanOf(other))))
+  return others.some(mayHold) ? undefined : window
+}

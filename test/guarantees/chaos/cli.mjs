@@ -1,0 +1,17 @@
+/** `npm run chaos`: loads `long-run.ts` through Vite, because Node 20 cannot run TypeScript. */
+import { fileURLToPath } from 'node:url'
+import { createViteServer } from 'vitest/node'
+
+const path = (name) => fileURLToPath(new URL(name, import.meta.url))
+const vite = await createViteServer({
+  configFile: false,
+  appType: 'custom',
+  logLevel: 'error',
+  oxc: { target: 'node20' },
+  optimizeDeps: { noDiscovery: true },
+  server: { middlewareMode: true, ws: false, watch: null },
+})
+const { main } = await vite.ssrLoadModule(path('long-run.ts'))
+const code = await main(process.argv.slice(2))
+await vite.close()
+process.exit(code)

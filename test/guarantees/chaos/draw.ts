@@ -1,0 +1,65 @@
+import { faults, workloads } from './catalog.ts'
+import type { Plan, PlannedWorkload } from './plan.ts'
+import type { Random } from './random.ts'
+import type { Topology } from './topology.ts'
+
+/** The longest TTL in use can decide how long a recovery takes, so runs differ in it. */
+const TTL_SETS_MS = [
+  [500, 2000, 10_000],
+  [2000, 10_000, 10_000],
+  [2000, 10_000, 3_600_000, 3_600_000],
+  [500, 10_000, 45_000, 45_000, 3_600_000],
+]
+
+/** Names that replace the random choice. Those that do not apply to a topology are left out. */
+export interface Selection {
+  readonly workloads?: readonly string[] | undefined
+  readonly faults?: readonly string[] | undefined
+}
+
+/**
+ * Each run gets a random part of the workloads and faults (swarm testing). If all were in every
+ * run, the same few would rarely meet, and the harshest would excuse everything else.
+ */
+export function drawPlan(
+  run: Selection & { readonly seed: number; readonly topology: string },
+  topology: Topology,
+  random: Random,
+): Plan {
+  const namespace = random.chance(0.3) ? { namespace: 'chaos' } : {}
+  return {
+    seed: run.seed,
+    topology: run.topology,
+    options: { ...topology.options, ...namespace },
+    workloads: drawWorkloads(run, topology, random),
+    faults: drawFaults(run, topology, random),
+  }
+}
+
+function drawWorkloads(run: Selection, { features }: Topology, random: Random): PlannedWorkload[] {
+  const possible = [...workloads].filter(([, { needs }]) => !needs || features.includes(needs))
+  const drawn = random.shuffle(possible).slice(0, Math.ceil(possible.length * 0.65))
+  const ttlsMs = random.pick(TTL_SETS_MS)
+  const chosen = run.workloads ? possible.filter(([type]) => run.workloads?.includes(type)) : drawn
+  return chosen.flatMap(([type, workload]) =>
+    Array.from({ length: workload.instances ?? 1 }, (_, index) => ({
+      type,
+      id: `${type}-${index + 1}`,
+      options: workload.draw(random, { features, ttlsMs }),
+    })),
+  )
+}
+
+function drawFaults(run: Selection, topology: Topology, random: Random): string[] {
+  const possible = [...faults].filter(([, { needs = [] }]) => needs.every((key) => topology[key]))
+  if (run.faults) return possible.map(([name]) => name).filter((name) => run.faults?.includes(name))
+  // Routine operations excuse nothing, so a run with only those is checked most strictly.
+  if (random.chance(0.15)) return possible.flatMap(([name, each]) => (each.isRoutine ? name : []))
+  const cards = cardsOf(possible.map(([name]) => name))
+  return [...new Set(random.shuffle(cards))].slice(0, random.integer(4, 9))
+}
+
+/** Repeats each fault by its weight. */
+export function cardsOf(names: readonly string[]): string[] {
+  return names.flatMap((name) => Array<string>(faults.get(name)?.weight ?? 1).fill(name))
+}

@@ -1,0 +1,77 @@
+/** Faults of any engine that has servers. A second one often arrives during the recovery. */
+import { type Fault, type Faults, fault } from '../fault.ts'
+
+const onReplica = (action: 'stall' | 'disconnect'): Fault =>
+  fault({ needs: ['replica'], uses: ['replica'], weight: 4 }, async ({ replica, random, wait }) => {
+    const undo = await (await replica(random))[action]()
+    await wait(3000, 30_000)
+    await undo()
+  })
+
+export const faults: Faults = {
+  crash: fault({ needs: ['primary'], uses: ['server'], weight: 4 }, async (context) => {
+    const server = await context.primary(context.random)
+    context.breaks(server.crashBreaks)
+    await server.crash()
+    await context.wait(0, 1500)
+    await server.start()
+    await context.wait(0, 15_000)
+  }),
+
+  'clean-restart': fault({ needs: ['primary'], uses: ['server'] }, async (context) => {
+    const server = await context.primary(context.random)
+    if (server.shutDown === undefined) context.breaks(server.crashBreaks)
+    await (server.shutDown?.() ?? server.crash())
+    await server.start()
+    await context.wait(0, 5000)
+  }),
+
+  'server-suspended': fault({ needs: ['primary'], uses: ['server'] }, async (context) => {
+    const server = await context.primary(context.random)
+    await server.suspend()
+    await context.wait(200, 4000)
+    server.resume()
+  }),
+
+  failover: fault({ needs: ['replica'], uses: ['server'], weight: 6 }, async (context) => {
+    const replica = await context.replica(context.random)
+    // Often the replica has missed the primary's last seconds.
+    const reconnect = context.random.chance(0.6) ? await replica.disconnect() : undefined
+    await context.wait(500, 10_000)
+    context.breaks(replica.failoverBreaks)
+    await replica.promote().finally(reconnect)
+  }),
+
+  'replica-stalled': onReplica('stall'),
+
+  'replica-disconnected': onReplica('disconnect'),
+
+  'server-replaced': fault(
+    { needs: ['replace', 'standalone'], uses: ['server'], weight: 3 },
+    async ({ replace, standalone, breaks, wait }) => {
+      await wait(0, 15_000)
+      breaks(standalone.lossBreaks)
+      await replace()
+    },
+  ),
+
+  'server-clock-step': fault({ needs: ['clock'], uses: ['clock'] }, async (context) => {
+    const ms = context.random.pick([-1, 1]) * context.random.integer(100, 3000)
+    context.breaks(['Steady server clock'])
+    context.clock.step(ms)
+    await context.wait(500, 4000)
+    context.clock.step(-ms)
+    // Until then, tokens and deadlines can be ahead of the clock.
+    await context.wait(Math.abs(ms), Math.abs(ms))
+  }),
+
+  'forced-release': fault({}, async ({ operator, random, breaks, wait }) => {
+    await using holdfast = await operator()
+    const { names } = await holdfast.list()
+    if (names.length === 0) return
+    const name = random.pick(names)
+    breaks(['No forced release'], name)
+    await holdfast.forceRelease(name)
+    await wait(1000, 3000)
+  }),
+}

@@ -1,0 +1,97 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { faults } from './catalog.ts'
+import { cardsOf } from './draw.ts'
+import type { Fault, FaultContext } from './fault.ts'
+import { type Breach, type Injection, now } from './history.ts'
+import { Random } from './random.ts'
+import type { Topology } from './topology.ts'
+
+/** Draws faults independently of each other, and injects several at a time. */
+export class Nemesis {
+  readonly injections: Injection[] = []
+  readonly breaches: Breach[] = []
+  readonly #names: readonly string[]
+  readonly #unused: Set<string>
+  readonly #context: Topology & Pick<FaultContext, 'fleet' | 'operator'>
+  readonly #random: Random
+  readonly #active = new Set<Fault>()
+  /** Faults are dealt from a shuffled deck, so that none is left out for long. */
+  #deck: string[] = []
+
+  constructor(
+    names: readonly string[],
+    context: Topology & Pick<FaultContext, 'fleet' | 'operator'>,
+    seed: number,
+  ) {
+    this.#names = names
+    this.#unused = new Set(names)
+    this.#context = context
+    this.#random = new Random(seed)
+  }
+
+  /**
+   * Starts faults, two or three at a time, for `ms` and until each has occurred in this run.
+   * Resolves when all have ended.
+   */
+  async round(ms: number): Promise<void> {
+    const endsAt = now() + ms
+    const lane = async (): Promise<void> => {
+      while (now() < endsAt || this.#unused.size > 0) {
+        const name = this.#deal(now() < endsAt ? this.#names : [...this.#unused])
+        if (name !== undefined) await this.#inject(name)
+        await sleep(this.#random.between(50, 1500))
+      }
+    }
+    await Promise.all(Array.from({ length: this.#random.integer(2, 3) }, lane))
+  }
+
+  #deal(names: readonly string[]): string | undefined {
+    const used = [...this.#active].flatMap(({ uses = [] }) => uses)
+    const isFree = (name: string): boolean =>
+      names.includes(name) && !faults.get(name)?.uses?.some((resource) => used.includes(resource))
+    if (!this.#deck.some(isFree)) {
+      const missing = names.filter((name) => !this.#deck.includes(name))
+      this.#deck.push(...this.#random.shuffle(cardsOf(missing)))
+    }
+    const index = this.#deck.findIndex(isFree)
+    return index < 0 ? undefined : this.#deck.splice(index, 1)[0]
+  }
+
+  async #inject(name: string): Promise<void> {
+    const fault = faults.get(name)!
+    // A copy, because a fault without resources can overlap with itself.
+    const active = { ...fault }
+    this.#active.add(active)
+    this.#unused.delete(name)
+    const random = new Random(this.#random.seed())
+    const from = now()
+    const breaches: Omit<Breach, 'to'>[] = []
+    const details: { process?: string; error?: string } = {}
+    const helpers: Omit<FaultContext, 'fleet' | 'operator'> = {
+      random,
+      wait: (minMs, maxMs) => sleep(random.between(minMs, maxMs)),
+      target: (accepts = () => true) => {
+        const { running } = this.#context.fleet
+        const worker = random.pick(running.filter((each) => !each.isBusy && accepts(each)))
+        details.process = worker.record.id
+        return worker
+      },
+      breaks(assumptions, lock) {
+        for (const assumption of assumptions) {
+          breaches.push({ assumption, from: now(), ...(lock !== undefined && { lock }) })
+        }
+      },
+    }
+    try {
+      await fault.inject({ ...this.#context, ...helpers })
+    } catch (error) {
+      details.error = String(error)
+    }
+    const to = now()
+    this.#active.delete(active)
+    this.breaches.push(...breaches.map((breach) => ({ ...breach, to })))
+    const { isRoutine = false, uses = [] } = fault
+    const isServerEvent = uses.includes('server')
+    this.injections.push({ fault: name, isRoutine, isServerEvent, from, to, ...details })
+  }
+}

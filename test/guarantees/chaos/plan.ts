@@ -1,0 +1,55 @@
+/** What a seed decides about a run. It is JSON, because the workers receive it. */
+export interface Plan {
+  readonly seed: number
+  readonly topology: string
+  /** Options of `connect`, for every process. */
+  readonly options: {
+    readonly namespace?: string
+    readonly afterFailover?: 'wait'
+    readonly singleServer?: boolean
+  }
+  readonly workloads: readonly PlannedWorkload[]
+  readonly faults: readonly string[]
+}
+
+export interface PlannedWorkload {
+  /** The name of its file in `workloads`. */
+  readonly type: string
+  /** Unique within the run. It starts every lock name of this workload. */
+  readonly id: string
+  readonly options: WorkloadOptions
+}
+
+export interface WorkloadOptions {
+  readonly ttlMs: number
+  /** Set if processes take turns so slowly that progress of any one of them counts for all. */
+  readonly isShared?: boolean
+}
+
+/** What a rolling deployment changes. */
+export interface Deployment {
+  /** Workloads derive changed options from it. The first deployment has 0. */
+  readonly revision: number
+  readonly version: 'current' | 'release'
+  /** A key of `worker/clients.ts`. */
+  readonly client: string
+  readonly shutdown: { readonly stopsSchedules: boolean; readonly finishMs: number }
+}
+
+export interface WorkerSettings {
+  readonly id: string
+  /** A replacement has the slot of the process that it replaces. */
+  readonly slot: number
+  readonly seed: number
+  readonly plan: Plan
+  readonly deployment: Deployment
+  /** The folder of the package to load. */
+  readonly library: string
+  readonly url: string
+  /** For connections other than those of the main instance, so that they are counted apart. */
+  readonly applicationUrl: string
+  /** Shared by all processes of the run. */
+  readonly folder: string
+  /** Added to `now()`, it gives the true wall clock. */
+  readonly epochMs: number
+}

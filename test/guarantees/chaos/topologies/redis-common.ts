@@ -1,0 +1,145 @@
+/** What the Redis topologies share. */
+import { type Proxy, startProxy } from '../../../support/proxy.ts'
+import type { RunningServer, ServerName } from '../../../support/servers.ts'
+import { until } from '../../../support/until.ts'
+import type { AssumptionName } from '../assumptions.ts'
+import type { Random } from '../random.ts'
+import type { Primary, Replica, Topology } from '../topology.ts'
+
+export const SLOW = { timeoutMs: 90_000, everyMs: 50 } as const
+export const CLIENTS = ['url', 'ioredis 6', 'ioredis 5', 'node-redis 6', 'node-redis 5', 'GLIDE']
+
+const VERSIONS: readonly ServerName[] = ['redis-7.0', 'redis-8', 'valkey-8', 'valkey-9']
+const MEMORY_LIMIT = 32 * 2 ** 20
+
+export interface RedisSettings {
+  readonly server: ServerName
+  readonly args: readonly string[]
+  readonly isDurable: boolean
+  readonly isProtected: boolean
+  readonly lossBreaks: readonly AssumptionName[]
+}
+
+export function drawSettings(
+  random: Random,
+  { protect = 0.75, durable = 0.25 } = {},
+): RedisSettings {
+  const [isProtected, isDurable] = [random.chance(protect), random.chance(durable)]
+  // A killed process keeps what it wrote, even without fsync.
+  const persistence = isDurable ? ['--appendonly', 'yes', '--appendfsync', 'no'] : []
+  return {
+    server: random.pick(VERSIONS),
+    args: [...persistence, '--enable-debug-command', 'yes', '--busy-reply-threshold', '50'],
+    isDurable,
+    isProtected,
+    lossBreaks: isProtected ? ['Durable records', 'Timely reclaim'] : ['No unprotected data loss'],
+  }
+}
+
+/** The members that only depend on the list of servers. */
+export function common(
+  { server, isDurable, isProtected }: RedisSettings,
+  servers: () => readonly RunningServer[],
+): Pick<
+  Topology,
+  'description' | 'options' | 'features' | 'pauses' | 'processClocks' | 'measure' | 'residue'
+> {
+  const running = (): RunningServer[] => servers().filter((each) => each.running)
+  return {
+    description: `${server}${isDurable ? ', AOF' : ''}${isProtected ? ', protected' : ''}`,
+    options: isProtected ? { afterFailover: 'wait' } : {},
+    features: ['permits', 'records', 'fifo'],
+    pauses: isProtected,
+    processClocks: true,
+    measure: () =>
+      Promise.all(
+        running().map(async (each) => {
+          const value = Number(/used_memory:(\d+)/.exec(await each.cli('info', 'memory'))?.[1])
+          return { what: 'server memory', value, limit: MEMORY_LIMIT }
+        }),
+      ),
+    residue: async () => (await Promise.all(running().map(keysWithoutTtl))).flat(),
+  }
+}
+
+async function keysWithoutTtl(server: RunningServer): Promise<string[]> {
+  if (!(await isPrimary(server))) return []
+  const keys = (await server.call('keys', '*holdfast*')) as string[]
+  const found: string[] = []
+  for (const key of keys) {
+    if ((await server.call('pttl', key)) === -1) found.push(`key without a TTL: ${key}`)
+  }
+  return found
+}
+
+export async function isPrimary(server: RunningServer): Promise<boolean> {
+  return server.running && (await server.cli('info', 'replication')).includes('role:master')
+}
+
+export async function untilLinked(replica: RunningServer): Promise<void> {
+  const isLinked = async (): Promise<boolean> =>
+    (await replica.cli('info', 'replication')).includes('master_link_status:up')
+  await until(isLinked, { what: 'replication', ...SLOW })
+}
+
+/** Makes a server that was first started as a replica come back as a primary. */
+export const AS_PRIMARY = ['--replicaof', 'no', 'one'] as const
+
+export function asPrimary(
+  server: RunningServer,
+  { isDurable, lossBreaks }: RedisSettings,
+  args: readonly string[] = AS_PRIMARY,
+): Primary {
+  return {
+    crashBreaks: isDurable ? [] : lossBreaks,
+    crash: () => server.kill(),
+    ...(isDurable && { shutDown: () => server.kill('SIGTERM') }),
+    start: () => server.start({ args }),
+    suspend: () => server.pause(),
+    resume: () => server.resume(),
+  }
+}
+
+/** `takeOver` runs once the primary is dead. */
+export function asReplica(
+  { primary, replica }: { primary: RunningServer; replica: RunningServer },
+  { lossBreaks }: RedisSettings,
+  takeOver: () => Promise<unknown>,
+): Replica {
+  return {
+    failoverBreaks: lossBreaks,
+    async stall() {
+      replica.pause()
+      return () => replica.resume()
+    },
+    async disconnect() {
+      await replica.call('config', 'set', 'masterauth', 'wrong')
+      await replica.call('client', 'kill', 'type', 'master')
+      return () => undo(replica, 'config', 'set', 'masterauth', '')
+    },
+    async promote() {
+      await primary.kill()
+      replica.resume()
+      await takeOver()
+    },
+  }
+}
+
+/** Retries a command that ends a fault. A server that was killed has forgotten the fault. */
+export async function undo(server: RunningServer, ...command: (string | number)[]): Promise<void> {
+  const isUndone = async (): Promise<boolean> =>
+    !server.running || (await server.call(...command)) !== undefined
+  await until(isUndone, { what: command.join(' '), ...SLOW })
+}
+
+/** Gives each process its own network to the address. */
+export function linkTo(address: Proxy): Pick<Topology, 'connect' | 'network' | 'resp'> {
+  return {
+    network: true,
+    resp: true,
+    async connect() {
+      const link = await startProxy({ targetPort: address.port })
+      return { url: link.url, links: [link] }
+    },
+  }
+}

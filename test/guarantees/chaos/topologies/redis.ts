@@ -1,0 +1,34 @@
+import { startProxy } from '../../../support/proxy.ts'
+import { startServer } from '../../../support/servers.ts'
+import { SetClock } from '../clock-shim.ts'
+import type { StartTopology } from '../topology.ts'
+import { asPrimary, CLIENTS, common, drawSettings, linkTo } from './redis-common.ts'
+
+/** One server behind an address, and an empty one that is ready to replace it. */
+export const start: StartTopology = async (random, folder) => {
+  const settings = drawSettings(random)
+  const clock = new SetClock(folder, 'server')
+  const options = { ...settings, environment: await clock.environment() }
+  let [server, spare] = await Promise.all([startServer(options), startServer(options)])
+  const address = await startProxy({ targetPort: server.port, opaque: true })
+  const base = common(settings, () => [server])
+  return {
+    ...base,
+    ...linkTo(address),
+    options: { ...base.options, ...(random.chance(0.5) && { singleServer: true }) },
+    clients: CLIENTS,
+    url: address.url,
+    clock,
+    standalone: settings,
+    redis: async () => server,
+    primary: async () => asPrimary(server, settings),
+    async replace() {
+      await server.stop()
+      server = spare
+      address.retarget(server.port)
+      spare = await startServer(options)
+    },
+    repair: async () => void (server.running || (await server.start())),
+    stop: async () => void (await Promise.all([address.stop(), server.stop(), spare.stop()])),
+  }
+}

@@ -1,0 +1,85 @@
+import type { RunningCluster } from '../../support/cluster.ts'
+import type { Proxy } from '../../support/proxy.ts'
+import type { Pair } from '../../support/roles.ts'
+import type { RunningServer } from '../../support/servers.ts'
+import type { AssumptionName } from './assumptions.ts'
+import type { SetClock } from './clock-shim.ts'
+import type { Measurement } from './history.ts'
+import type { Plan } from './plan.ts'
+import type { Random } from './random.ts'
+
+/** What a workload may need beyond mutexes and elections. */
+export type Feature = 'permits' | 'records' | 'fifo' | 'postgres'
+
+/** The export of each file in `topologies`. It draws its own settings. */
+export type StartTopology = (random: Random, folder: string) => Promise<Topology>
+
+/** Running servers. A fault applies to every topology that has the members it needs. */
+export interface Topology {
+  readonly description: string
+  readonly options: Plan['options']
+  readonly features: readonly Feature[]
+  /** Keys of `worker/clients.ts`. */
+  readonly clients: readonly string[]
+  /** Bypasses network faults. */
+  readonly url: string
+  /** Whether data loss starts a recovery pause. */
+  readonly pauses: boolean
+  /** Set if earlier releases are known to be unsafe on this topology. */
+  readonly excludesRelease?: true
+  /** Gives one more process its address. */
+  connect(process: string): Promise<Access>
+  /** Waits until every server is running and replicating. Faults have ended by then. */
+  repair(): Promise<void>
+  measure(): Promise<Measurement[]>
+  /** Describes unexpected stored data and log entries, after the last process has exited. */
+  residue(): Promise<string[]>
+  stop(): Promise<void>
+
+  /** One of the servers that grant locks. */
+  readonly primary?: (random: Random) => Promise<Primary>
+  /** A primary's replica. */
+  readonly replica?: (random: Random) => Promise<Replica>
+  /** Set if `connect` returns links. Those for `resp` understand commands and replies. */
+  readonly network?: true
+  readonly resp?: true
+  /** The server's wall clock. */
+  readonly clock?: SetClock
+  /** Set if each process has its own wall clock. */
+  readonly processClocks?: true
+  readonly redis?: (random: Random) => Promise<RunningServer>
+  /** Set if a Redis server may be restarted or demoted by hand, and what losing its data breaks. */
+  readonly standalone?: { readonly lossBreaks: readonly AssumptionName[] }
+  /** Kills the server, and moves its address to an empty one that has long been running. */
+  readonly replace?: () => Promise<void>
+  readonly pair?: Pair
+  readonly cluster?: RunningCluster
+  /** Runs statements on the primary, as the administrator. */
+  readonly postgres?: { sql(text: string): Promise<unknown[]>; restartPooler(): Promise<void> }
+  readonly file?: string
+}
+
+export interface Access {
+  readonly url: string
+  readonly applicationUrl?: string
+  readonly links: readonly Proxy[]
+}
+
+export interface Primary {
+  readonly crashBreaks: readonly AssumptionName[]
+  crash(): Promise<void>
+  /** Stops it without losing anything. */
+  shutDown?(): Promise<void>
+  start(): Promise<void>
+  suspend(): Promise<void> | void
+  resume(): void
+}
+
+export interface Replica {
+  readonly failoverBreaks: readonly AssumptionName[]
+  /** Each returns the function that undoes it, which must tolerate a failover in between. */
+  stall(): Promise<() => unknown>
+  disconnect(): Promise<() => unknown>
+  /** Kills the primary and promotes this replica, whatever it has received. */
+  promote(): Promise<void>
+}

@@ -1,0 +1,32 @@
+import type { History, Lease, Span } from './history.ts'
+
+export type Check =
+  // Safety
+  | 'overlap'
+  | 'token'
+  | 'notice'
+  | 'total'
+  | 'transaction'
+  // Outcomes
+  | 'repeat'
+  | 'omission'
+  | 'false report'
+  | 'failure'
+  | 'order'
+  // The other two groups
+  | 'liveness'
+  | 'footprint'
+
+/** The span reaches from the first event that the violation depends on to the last. */
+export interface Violation extends Span {
+  readonly check: Check
+  readonly message: string
+  readonly lock?: string
+  /** The process that did the wrong thing. */
+  readonly process?: string
+  /** The lease that should have been protected. */
+  readonly victim?: Lease
+}
+
+/** The export of each file in `checkers`. */
+export type Checker = (history: History) => Iterable<Violation>

@@ -1,0 +1,57 @@
+/** What an application passes to `connect`, by the name of the library. */
+export const clients: Record<string, (url: string) => Promise<Connection> | Connection> = {
+  url: (url) => ({ client: url }),
+  'ioredis 6': async (url) => ioredis(await import('ioredis'), url),
+  'ioredis 5': async (url) => ioredis((await import('ioredis5')) as never, url),
+  'node-redis 6': async (url) => await nodeRedis(await import('redis'), url),
+  'node-redis 5': async (url) => await nodeRedis((await import('redis5')) as never, url),
+  async GLIDE(url) {
+    const { GlideClient, GlideClusterClient, Logger } = await import('@valkey/valkey-glide')
+    Logger.init('off')
+    const { isCluster, ...address } = parse(url)
+    const settings = { addresses: [address] }
+    const client = await (isCluster ? GlideClusterClient : GlideClient).createClient(settings)
+    return { client, close: () => client.close() }
+  },
+  async pg(url) {
+    const { default: pg } = await import('pg')
+    const client = new pg.Pool({ connectionString: url, max: 5 }).on('error', () => {})
+    return { client, close: () => client.end() }
+  },
+  async 'postgres.js'(url) {
+    const { default: postgres } = await import('postgres')
+    const client = postgres(url, { max: 5, prepare: false, backoff: () => 0.5, onnotice() {} })
+    return { client, close: () => client.end({ timeout: 0 }) }
+  },
+}
+
+interface Connection {
+  readonly client: unknown
+  readonly close?: () => unknown
+}
+
+function parse(url: string): { host: string; port: number; isCluster: boolean } {
+  const { hostname, port, protocol } = new URL(url.split(',')[0] ?? '')
+  return { host: hostname, port: Number(port), isCluster: protocol.includes('cluster') }
+}
+
+function ioredis(
+  { Redis, Cluster }: Pick<typeof import('ioredis'), 'Redis' | 'Cluster'>,
+  url: string,
+): Connection {
+  const { isCluster, ...address } = parse(url)
+  const client = isCluster ? new Cluster([address]) : new Redis(address)
+  client.on('error', () => {})
+  return { client, close: () => client.disconnect() }
+}
+
+async function nodeRedis(library: typeof import('redis'), url: string): Promise<Connection> {
+  const { isCluster, host, port } = parse(url)
+  const node = { url: `redis://${host}:${port}` }
+  const client = isCluster
+    ? library.createCluster({ rootNodes: [node] })
+    : library.createClient(node)
+  client.on('error', () => {})
+  await client.connect()
+  return { client, close: () => client.destroy() }
+}

@@ -1,0 +1,61 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { now } from '../history.ts'
+import type { Call } from '../worker/call.ts'
+import type { Client } from '../worker/client.ts'
+import type { Workload } from '../workload.ts'
+
+const ERRORS: Record<number, string> = {
+  65: 'HOLDFAST_SHAPE_MISMATCH',
+  69: 'HOLDFAST_ENGINE_FAILED',
+  75: 'HOLDFAST_ACQUIRE_TIMEOUT',
+  79: 'HOLDFAST_LEASE_LOST',
+}
+
+/** `holdfast run` competes with the library for one mutex. */
+export const workload: Workload = {
+  draw: () => ({ ttlMs: 10_000 }),
+
+  run(client, { ttlMs }) {
+    const { id, holdfast } = client
+    const library = (): Promise<void> =>
+      client.call('run', id, (call) =>
+        holdfast.mutex(id).run((lease) => call.hold(lease, { ttlMs }, 200), { timeoutMs: 15_000 }),
+      )
+    const command = async (): Promise<void> => {
+      await client.sleep(client.random.between(1000, 25_000))
+      if (client.stopping.aborted) return
+      await client.call('cli', id, (call) => runCli(client, call, ['--ttl', '10s', '--wait', '5s']))
+    }
+    return Promise.all([client.repeat(library, { pauseMs: 1500 }), client.repeat(command)])
+  },
+}
+
+/** Runs a command that echoes its input. The lease counts as valid for as long as it does that. */
+export async function runCli(client: Client, call: Call, flags: string[]): Promise<boolean> {
+  const { library, applicationUrl, plan } = client.settings
+  const { namespace, afterFailover } = plan.options
+  const url = applicationUrl + (afterFailover ? `?afterFailover=${afterFailover}` : '')
+  const options = ['--url', url, ...(namespace ? ['--namespace', namespace] : []), ...flags]
+  const command = ['sh', '-c', 'echo $HOLDFAST_FENCE; exec cat']
+  const args = [`${library}/dist/cli/main.js`, 'run', ...options, call.lock, '--', ...command]
+  const child = spawn(process.execPath, args)
+  const closed = once(child, 'close')
+  let errors = ''
+  child.stderr.on('data', (chunk) => (errors += chunk))
+  child.stdin.on('error', () => {})
+  const endsAt = now() + client.random.between(0, 3000)
+  let fence: number | undefined
+  for await (const line of createInterface({ input: child.stdout })) {
+    // The first line is the token. Each later one is a time at which the command was running.
+    if (fence === undefined) fence = Number(line)
+    else call.confirm(fence, { ttlMs: 10_000 }, Number(line))
+    await client.sleep(100)
+    child.stdin.write(`${now()}\n`)
+    if (now() > endsAt || client.stopping.aborted) child.stdin.end()
+  }
+  const [status] = (await closed) as [number]
+  if (status === 0) return fence !== undefined
+  throw Object.assign(new Error(errors), { code: ERRORS[status] ?? `exit ${status}` })
+}

@@ -1,0 +1,111 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Lease } from 'holdfast'
+import pg from 'pg'
+import { lifetimeOf, notesOf, operationsOf, processOf, spanOf } from '../queries.ts'
+import type { Call } from '../worker/call.ts'
+import type { Client } from '../worker/client.ts'
+import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
+
+interface Options {
+  readonly ttlMs: number
+  readonly isTwoPhase: boolean
+}
+
+interface Audit {
+  readonly total: number
+  readonly entries: number
+}
+
+/** The coordinator finishes a prepared transaction this long after its process gave up on it. */
+const ORPHAN_AGE = '20 s'
+
+/**
+ * Each guarded transaction reads a counter, waits, writes it back plus one and adds a ledger entry,
+ * even if its lease has ended meanwhile. Only the guard keeps the two totals equal.
+ */
+export const workload: Workload<Options> = {
+  needs: 'postgres',
+
+  draw: (random) => ({ ttlMs: random.pick(SHORT_TTLS_MS), isTwoPhase: random.chance(0.5) }),
+
+  async run(client, options) {
+    const { ttlMs } = options
+    const timeouts = { connectionTimeoutMillis: 5000, query_timeout: 15_000 }
+    const pool = new pg.Pool({ connectionString: client.settings.applicationUrl, ...timeouts })
+    pool.on('error', () => {}).on('connect', (connection) => connection.on('error', () => {}))
+    const mutex = client.holdfast.mutex(client.id, { ttlMs })
+    const transfer = (): Promise<void> =>
+      client.call('guard', client.id, (call) =>
+        mutex.run((lease) => increment(client, call, lease, pool, options), { timeoutMs: 15_000 }),
+      )
+    const supervise = (): Promise<unknown> => audit(client, pool).catch(() => {})
+    await Promise.all([client.repeat(transfer), client.repeat(supervise, { pauseMs: 3000 })])
+    void pool.end()
+  },
+
+  *check(history, id) {
+    // The history lists a lease only if it was valid, but an update is lost between any two calls.
+    let correct = { at: 0, difference: 0 }
+    for (const { at, data, process } of notesOf<Audit>(history, 'audit', id)) {
+      const difference = data.entries - data.total
+      if (difference > correct.difference) {
+        const message = `${data.entries} transactions committed, but the total is ${data.total}`
+        const open = operationsOf(history, id).filter((each) => spanOf(each).to > correct.at)
+        const from = Math.min(
+          correct.at || lifetimeOf(processOf(history, process)).from,
+          ...open.map(({ invokedAt }) => invokedAt),
+        )
+        yield { check: 'total', message, lock: id, from: from - 30_000, to: at }
+      }
+      correct = { at, difference: Math.max(difference, correct.difference) }
+    }
+  },
+}
+
+async function increment(
+  client: Client,
+  call: Call,
+  lease: Lease,
+  pool: pg.Pool,
+  { ttlMs, isTwoPhase }: Options,
+): Promise<void> {
+  const { id: name } = client
+  const fail = (cause: unknown): never => {
+    throw Object.assign(new Error(String(cause)), { code: 'APPLICATION_FAILED' })
+  }
+  const connection = await pool.connect().catch(fail)
+  const query = (text: string, ...values: unknown[]): Promise<pg.QueryResult> =>
+    connection.query(text, values).catch(fail)
+  let isClean = false
+  try {
+    await query('BEGIN ISOLATION LEVEL READ COMMITTED')
+    const { guard } = client.load('holdfast/postgres')
+    await guard(lease, connection).catch((error: unknown) => {
+      if (error instanceof client.load('holdfast').HoldfastError) throw error
+      fail(error)
+    })
+    const { rows } = await query('SELECT total FROM counter WHERE name = $1', name)
+    await call.hold(lease, { ttlMs }, client.workMs(ttlMs))
+    const upsert = 'INSERT INTO counter VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET total = $2'
+    await query(upsert, name, (rows[0]?.total ?? 0) + 1)
+    await query('INSERT INTO ledger VALUES ($1, $2)', name, call.id)
+    if (isTwoPhase) {
+      await query(`PREPARE TRANSACTION '${call.id}'`)
+      await sleep(client.random.between(0, 400))
+    }
+    await query(isTwoPhase ? `COMMIT PREPARED '${call.id}'` : 'COMMIT')
+    isClean = true
+  } finally {
+    connection.release(!isClean)
+  }
+}
+
+async function audit(client: Client, pool: pg.Pool): Promise<void> {
+  const totals = `SELECT total, (SELECT count(*)::int FROM ledger WHERE name = $1) AS entries
+    FROM counter WHERE name = $1`
+  for (const row of (await pool.query(totals, [client.id])).rows) client.note('audit', row)
+  const orphans = `SELECT gid FROM pg_prepared_xacts WHERE age(now(), prepared) > '${ORPHAN_AGE}'`
+  for (const { gid } of (await pool.query(orphans)).rows) {
+    await pool.query(`COMMIT PREPARED '${gid}'`)
+  }
+}

@@ -1,0 +1,28 @@
+import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
+
+/** Leaders serve a short term and resign. */
+export const workload: Workload = {
+  draw: (random) => ({ ttlMs: random.pick(SHORT_TTLS_MS) }),
+
+  run(client, { ttlMs }) {
+    const terms = { ttlMs, maxHoldMs: 5000 }
+    const election = client.holdfast.election(client.id)
+    const lead = (): Promise<void> =>
+      client.call('lead', client.id, async (call) => {
+        await election.lead(async ({ lease }) => {
+          // Each term is an operation, because `lead` outlives one that hangs or is lost.
+          const term = client.begin('term', client.id)
+          term.succeed(
+            await term.hold(
+              lease,
+              { ...terms, reusesGrant: true },
+              client.random.between(50, 1500),
+            ),
+          )
+        }, terms)
+        // The terms report progress.
+        return call.refuse('resigned')
+      })
+    return client.repeat(lead)
+  },
+}

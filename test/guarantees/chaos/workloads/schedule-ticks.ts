@@ -1,0 +1,138 @@
+/** The checks of the `schedule` workload. */
+import type { JobRun, SkippedTicks } from 'holdfast'
+import type { History, Note, Operation, Span } from '../history.ts'
+import { groupBy, intersects, isDisturbed, notesOf, operationsOf } from '../queries.ts'
+import type { Violation } from '../violation.ts'
+
+export interface TickOptions {
+  readonly ttlMs: number
+  /** Deployments take turns with these. */
+  readonly periodsMs: readonly number[]
+  readonly retries: number
+}
+
+type Run = Operation<{ tick: number; attempt: number }, 'returned' | 'threw'>
+type Reported = Note<JobRun & { name: string }>
+
+interface Job {
+  readonly lock: string
+  readonly runs: readonly Run[]
+  readonly reported: readonly Reported[]
+  readonly skipped: readonly Note<SkippedTicks>[]
+}
+
+export function* checkTicks(
+  history: History,
+  id: string,
+  options: TickOptions,
+): Iterable<Violation> {
+  const reported = notesOf<Reported['data']>(history, 'run', id)
+  const skipped = notesOf<SkippedTicks & { name: string }>(history, 'skipped', id)
+  for (const [lock, runs] of groupBy(operationsOf(history, id) as Run[], (run) => run.lock)) {
+    const isOwn = ({ data }: Note<{ name: string }>): boolean => data.name === lock
+    const job = { lock, runs, reported: reported.filter(isOwn), skipped: skipped.filter(isOwn) }
+    yield* checkRuns(history, job)
+    yield* checkReports(history, job)
+    yield* checkAccounting(history, job, options)
+  }
+}
+
+/** No run is early, no attempt starts twice, and none follows a recorded success. */
+function* checkRuns({ epochMs }: History, { lock, runs, reported }: Job): Iterable<Violation> {
+  for (const [tick, attempts] of groupBy(runs, ({ input }) => input.tick)) {
+    const success = reported.find(({ data }) => data.tick === tick && data.outcome === 'succeeded')
+    const from = tick - epochMs
+    for (const [index, { id, input, invokedAt: to, process }] of attempts.entries()) {
+      // The margin covers the slewing of the wall clock during a run.
+      if (to < from - 50) {
+        yield {
+          check: 'false report',
+          message: `${id} was early`,
+          lock,
+          process,
+          from: to,
+          to: from,
+        }
+      }
+      const isRepeat = attempts.slice(0, index).some((each) => each.input.attempt === input.attempt)
+      if (isRepeat || (success && input.attempt > success.data.attempt)) {
+        yield { check: 'repeat', message: `${id} ran tick ${tick} again`, lock, process, from, to }
+      }
+    }
+  }
+}
+
+/** What the history says about a run or a skip is true. */
+function* checkReports(history: History, job: Job): Iterable<Violation> {
+  const { lock, runs, reported, skipped } = job
+  for (const { data, at } of reported) {
+    const { tick, attempt, outcome } = data
+    const own = runs.filter(({ input }) => input.tick === tick && input.attempt === attempt)
+    const expected = { succeeded: 'returned', failed: 'threw' }[outcome as string]
+    if (expected === undefined || own.some(({ output }) => output === expected)) continue
+    // A run whose lease was lost before it started can also be reported as failed.
+    if (outcome === 'failed' && own.every(({ output }) => output !== 'returned')) continue
+    const message = `tick ${tick} is reported as ${outcome}, but the job did otherwise`
+    yield { check: 'false report', message, lock, from: tick - history.epochMs, to: at }
+  }
+  for (const { id, input, invokedAt } of runs) {
+    const skip = skipped.find(({ data }) => data.from <= input.tick && input.tick <= data.to)
+    // A range can also cover the ticks of another timing.
+    if (skip === undefined || ![skip.data.from, skip.data.to].includes(input.tick)) continue
+    const message = `tick ${input.tick} is reported as skipped, but ${id} ran it`
+    const span = { from: input.tick - history.epochMs, to: Math.max(invokedAt, skip.at) }
+    yield { check: 'false report', message, lock, ...span }
+  }
+}
+
+/** Between two reported runs, every tick has started, been skipped, or been cut short by a fault. */
+function* checkAccounting(history: History, job: Job, options: TickOptions): Iterable<Violation> {
+  const { lock, runs, reported, skipped } = job
+  const { epochMs } = history
+  const ticks = [...new Set(reported.map(({ data }) => data.tick))].sort((a, b) => a - b)
+  const started = groupBy(runs, ({ input }) => input.tick)
+  for (let tick = ticks[0] ?? 0; tick < (ticks.at(-1) ?? 0); tick += 1000) {
+    const next = reported.find(({ data }) => data.tick > tick)!
+    const span = { from: tick - epochMs, to: Math.max(next.at, tick - epochMs) }
+    const periodMs = periodDuring(history, options, span)
+    if (periodMs === undefined || tick % periodMs !== 0) continue
+    if (skipped.some(({ data }) => data.from <= tick && tick <= data.to)) continue
+    const attempts = started.get(tick) ?? []
+    const claims = reported.filter(({ data }) => data.tick === tick).map(({ data }) => data)
+    const lastAttempt = Math.max(
+      0,
+      ...claims.map(({ attempt }) => attempt),
+      ...attempts.map(({ input }) => input.attempt),
+    )
+    const wasCutShort = ({ pid }: JobRun): boolean => {
+      const { id } = history.processes.findLast((process) => process.pid === pid) ?? {}
+      return isDisturbed(history, span, id, options.ttlMs / 3)
+    }
+    const previous = runs.findLast(({ input }) => input.tick < tick)
+    const omit = (problem: string): Violation => {
+      // A skip is derived from the previous run's record, so losing that record also counts.
+      const from = Math.min(span.from, previous?.invokedAt ?? 0)
+      return { check: 'omission', message: `tick ${tick} ${problem}`, lock, from, to: span.to }
+    }
+    if (lastAttempt === 0) yield omit('neither ran nor was reported as skipped')
+    else if (attempts.length === 0 && !claims.some(wasCutShort))
+      yield omit('was claimed but never started')
+    else if (lastAttempt <= options.retries && !attempts.some(hasReturned))
+      yield omit('was not retried')
+  }
+}
+
+const hasReturned = (run: Run): boolean => run.output === 'returned'
+
+/** The period in force, unless processes with different timings were running at about that time. */
+function periodDuring(
+  history: History,
+  { periodsMs }: TickOptions,
+  span: Span,
+): number | undefined {
+  const around = { from: span.from - 10_000, to: span.to + 5000 }
+  const periods = history.processes
+    .filter(({ startedAt: from, endedAt: to = 0 }) => intersects({ from, to }, around))
+    .map(({ deployment }) => periodsMs[deployment.revision % periodsMs.length])
+  return new Set(periods).size === 1 ? periods[0] : undefined
+}

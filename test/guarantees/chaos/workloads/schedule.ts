@@ -1,0 +1,98 @@
+import type { JobContext } from 'holdfast/schedule'
+import type { Client } from '../worker/client.ts'
+import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
+import { checkTicks, type TickOptions } from './schedule-ticks.ts'
+
+interface Options extends TickOptions {
+  readonly jobs: number
+  readonly catchUp: boolean
+  /** If not shared, each process has jobs of its own, so it must keep running them itself. */
+  readonly isShared: boolean
+}
+
+const MAX_HOLD_MS = 5000
+
+/** Jobs that fail, overrun their period or hang, and that deployments may give another timing. */
+export const workload: Workload<Options> = {
+  needs: 'records',
+  instances: 2,
+
+  draw: (random) => ({
+    ttlMs: random.pick(SHORT_TTLS_MS),
+    jobs: random.pick([1, 2, 4]),
+    periodsMs: random.pick([[1000], [2000], [2000], [2000, 3000]]),
+    retries: random.pick([0, 0, 3]),
+    catchUp: random.chance(0.5),
+    isShared: random.chance(0.7),
+  }),
+
+  async run(client, { ttlMs, jobs, periodsMs, retries, catchUp, isShared }) {
+    const { slot, deployment } = client.settings
+    const everyMs = periodsMs[deployment.revision % periodsMs.length] ?? 0
+    const options = { everyMs, ttlMs, retries, catchUp, maxHoldMs: MAX_HOLD_MS, retryDelayMs: 100 }
+    for (let index = 0; index < jobs; index++) {
+      const name = `${client.id}:${isShared ? '' : `slot${slot}-`}${index}`
+      scheduleJob(client, name, options, async (work) => {
+        await work(client.random.chance(0.05) ? 1.5 * everyMs : client.random.between(0, 100))
+        if (client.random.chance(0.05)) throw new Error('The job failed.')
+      })
+    }
+    await watchReports(client)
+  },
+
+  check: checkTicks,
+}
+
+/** Records each run as an operation whose output says whether the job returned. */
+export function scheduleJob(
+  client: Client,
+  name: string,
+  options: { everyMs: number; ttlMs: number; maxHoldMs?: number },
+  job: (work: (ms: number) => Promise<void>) => Promise<void>,
+): void {
+  const run = async ({ tick, attempt, fence, signal }: JobContext): Promise<void> => {
+    const call = client.begin('job', name, { tick: tick.getTime(), attempt })
+    const lease = {
+      fence,
+      signal,
+      get held() {
+        return !signal.aborted
+      },
+    }
+    const { ttlMs, maxHoldMs } = options
+    // The run was claimed before this call, so its token is older.
+    const terms = { ttlMs, reusesGrant: true, ...(maxHoldMs && { maxHoldMs }) }
+    try {
+      await job(async (ms) => {
+        if (!(await call.hold(lease, terms, ms))) signal.throwIfAborted()
+      })
+    } catch (error) {
+      call.succeed('threw')
+      throw error
+    }
+    call.succeed('returned')
+  }
+  if (client.stopping.aborted) return
+  const { schedule } = client.load('holdfast/schedule')
+  client.schedules.push(schedule(client.holdfast, name, { ...options, onError: () => {} }, run))
+}
+
+/** The engine keeps only the latest runs, so every process logs what is new to it. */
+async function watchReports(client: Client): Promise<void> {
+  const seen = new Set<string>()
+  const noteOnce = (type: string, data: object): void => {
+    const key = JSON.stringify(data)
+    if (!seen.has(key)) client.note(type, data)
+    seen.add(key)
+  }
+  const poll = async (): Promise<void> => {
+    const reports = await client.holdfast.jobs({ prefix: `${client.id}:` }).catch(() => [])
+    for (const { name, runs, skipped } of reports) {
+      for (const { tick, attempt, fence, outcome, pid } of runs) {
+        noteOnce('run', { name, tick, attempt, fence, outcome, pid })
+      }
+      for (const range of skipped) noteOnce('skipped', { name, ...range })
+    }
+  }
+  await client.repeat(poll, { pauseMs: 6000 })
+}
