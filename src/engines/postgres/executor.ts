@@ -107,7 +107,7 @@ export class Executor {
   constructor(settings: ExecutorSettings) {
     this.#settings = settings
     this.#poolDelay = new PoolDelay(settings.commandTimeoutMs)
-    this.#slots = new Slots(settings.slotCount)
+    this.#slots = new Slots(settings.slotCount, systemClock)
   }
 
   /** The timeout of a statement sent now, including the expected wait for a connection. */
@@ -242,30 +242,27 @@ export class Executor {
     isFirstAttempt = false,
   ): Promise<string | undefined> {
     if (this.#closed) return Promise.reject(closedError(task.lock))
-    const isRenewal = task.operation === 'renew'
-    const slot = this.#slots.take(isRenewal)
+    const slot = this.#slots.take(task.operation === 'renew')
     if (slot !== undefined) return this.#runInSlot(slot, task, send, options)
-    // The slots' statements may only be waiting for a connection. A renewal cannot wait twice.
-    if (isRenewal && isFirstAttempt && this.#settings.isClientShared) {
-      return this.#runInSlot(this.#slots.borrow(), task, send, options, true)
-    }
     return new Promise((resolve, reject) => {
       this.#slots.wait({
         operation: task.operation,
+        // After the reply "busy", the slots are known to be in use on the server.
+        mayOverflow: isFirstAttempt && this.#settings.isClientShared,
         resolve: (freed) => resolve(this.#runInSlot(freed, task, send, options)),
         reject: () => reject(this.#handleFailure(task, unsentError(task))),
       })
     })
   }
 
+  /** `slot` is `undefined` for a statement that overflows. */
   #runInSlot(
-    slot: string,
+    slot: string | undefined,
     task: PostgresTask,
     send: Send,
     options?: CallOptions,
-    isBorrowed = false,
   ): Promise<string | undefined> {
-    const owner = isBorrowed ? undefined : this.#slots
+    const slots = this.#slots
     const limitMs = options?.limitMs ?? this.#settings.commandTimeoutMs
     const timeoutMs = Math.min(limitMs, options?.timeoutMs ?? limitMs)
     const sentAt = responsiveNow(systemClock)
@@ -284,10 +281,8 @@ export class Executor {
         const isAbandoned = isOutcomeUnknown(error)
         // If the server has not replied at all meanwhile, the queued statements would fail in turn.
         const isStalled = isAbandoned || sqlState(error) === LOCK_NOT_AVAILABLE
-        if (isStalled && repliesBefore === this.#replies) {
-          this.#slots.rejectWaiting('except renewals')
-        }
-        owner?.release(slot, isAbandoned ? 'abandoned' : 'unchanged')
+        if (isStalled && repliesBefore === this.#replies) slots.rejectWaiting('except renewals')
+        if (slot !== undefined) slots.release(slot, isAbandoned ? 'abandoned' : 'unchanged')
         reject(error)
       }
       const onTimeout = (): void => {
@@ -309,7 +304,11 @@ export class Executor {
       let timer = statementTimeout(onTimeout, timeoutMs + delayMs, sentAt)
       this.#pending.add(fail)
       traffic.commands += 1
-      send({ slot, timeoutMs, limitsWaiting: this.#slots.areScarce }).then((reply) => {
+      const keys = slots.keysFor(slot, task.operation === 'renew')
+      const sent = send({ keys, timeoutMs, limitsWaiting: slots.areScarce })
+      // Not at its timeout, because it stays in the pool's queue.
+      if (slot === undefined) sent.then(slots.endOverflow, slots.endOverflow)
+      sent.then((reply) => {
         timer.cancel()
         this.#pending.delete(fail)
         this.#replies += 1
@@ -317,10 +316,10 @@ export class Executor {
         this.#connectDeadline ??= Number.NEGATIVE_INFINITY
         this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)
         if (!hasFailed) {
-          owner?.release(slot, reply === undefined ? 'abandoned' : 'free')
+          if (slot !== undefined) slots.release(slot, reply === undefined ? 'abandoned' : 'free')
           resolve(reply)
         } else if (reply !== undefined) {
-          owner?.reclaim(slot)
+          if (slot !== undefined) slots.reclaim(slot)
           options?.onLate?.(reply)
         }
       }, fail)

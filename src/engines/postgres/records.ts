@@ -19,9 +19,7 @@ import {
   joinFields,
   unescapeText,
 } from './protocol.ts'
-
-/** More would time out in the pool's queue, and delay renewals and the application's queries. */
-const MAX_IN_FLIGHT = 32
+import { MAX_OVERFLOW } from './slots.ts'
 
 const SCHEMA_STATE = `CASE
   WHEN pg_catalog.to_regprocedure('holdfast.write_record_quietly_1(text)') IS NOT NULL THEN 'quiet'
@@ -37,7 +35,7 @@ export class PostgresRecords implements Records {
   /** After a failure, the queued calls go back to the core, which decides whether to retry. */
   readonly #limiter = new RequestLimiter(
     { clock: systemClock, requestTimeoutMs: 0, runOutside: (work) => work() },
-    MAX_IN_FLIGHT,
+    MAX_OVERFLOW,
   )
   /** Cached only if it succeeds, because an operator may upgrade the schema at any time. */
   #schemaCheck: Promise<Writer> | undefined

@@ -8,8 +8,8 @@ import { ERROR_PREFIX } from './protocol.ts'
 import { installation } from './schema.ts'
 
 export interface Limits {
-  /** The key of the statement's advisory lock. See `Slots`. */
-  readonly slot: string
+  /** The statement takes the first of these advisory locks that is free. See `Slots`. */
+  readonly keys: readonly string[]
   /** How long the client waits for the reply. */
   readonly timeoutMs: number
   /** Whether to set `lock_timeout`, which costs a tenth of a call. */
@@ -34,8 +34,9 @@ export function selectAnswer(expression: string, limits: Limits, outside?: strin
   const limited = limits.limitsWaiting
     ? `CASE WHEN ${setLockTimeout(limits.timeoutMs)} <> '' THEN ${result} END`
     : result
+  const locks = limits.keys.map((key) => `pg_catalog.pg_try_advisory_xact_lock(${key})`)
   return (
-    `SELECT CASE ${inTransaction}WHEN pg_catalog.pg_try_advisory_xact_lock(${limits.slot}) ` +
+    `SELECT CASE ${inTransaction}WHEN ${locks.join(' OR ')} ` +
     `THEN ${limited} ELSE '${SLOT_IN_USE}' END AS answer`
   )
 }
@@ -62,6 +63,6 @@ export function serverError(code: string, message: string): Error {
 export function installStatement(limits: Limits, outside = 'true'): string {
   return installation(`  IF NOT (${outside}) THEN RETURN; END IF;
   PERFORM ${setLockTimeout(limits.timeoutMs)};
-  PERFORM pg_catalog.pg_advisory_xact_lock(${limits.slot});
+  PERFORM pg_catalog.pg_advisory_xact_lock(${limits.keys[0]});
 `)
 }

@@ -68,6 +68,24 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
     },
   )
 
+  it.each(['pool', 'custom'])('lets a burst wait in its queue together: %s', async (kind) => {
+    const pool = new pg.Pool({ connectionString: (await database('burst'))(), max: 1 })
+    const query = (text: string, values: string[]): Promise<unknown> => pool.query(text, values)
+    const engine = postgres(kind === 'pool' ? pool : { query }, { commandTimeoutMs: 60_000 })
+    const read = async () => (await engine.records?.read('result', 'a'))?.value
+    await read()
+    const connection = await pool.connect()
+    const reads = Promise.all(Array.from({ length: 20 }, read))
+    try {
+      await until(() => pool.waitingCount === 20, { what: 'every read to wait for a connection' })
+    } finally {
+      connection.release()
+    }
+    expect(await reads).toEqual(Array(20).fill(null))
+    await engine.close()
+    await pool.end()
+  })
+
   it('sends an acquire before queued reads, with a deadline that counts from then', async () => {
     const url = (await database('queued'))()
     const { engine, sent, resume, advanceClock } = await openDelayed(url, 4)
@@ -89,9 +107,7 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
     const { engine, held, sent, resume } = await openDelayed((await database('renewal'))(), 5)
     const waiting = [...[1, 2, 3, 4].map(() => engine.inspect('held')), renew(engine, held)]
     await until(() => sent.length === 5, { what: 'five statements' })
-    const second = renew(engine, held)
-    await until(() => sent.length === 6, { what: 'the second renewal' })
-    expect(await second).toMatchObject({ state: 'held' })
+    expect(await renew(engine, held)).toMatchObject({ state: 'held' })
     resume()
     await Promise.all(waiting)
   })

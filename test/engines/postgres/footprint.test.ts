@@ -97,9 +97,10 @@ describe('the backends of one engine', () => {
     },
   )
 
-  it('leave room for renewals while other calls wait for the standby', async () => {
+  it('leave room for renewals and the application while calls wait for the standby', async () => {
     await using server = await startPostgres()
-    const engine = postgres(openPool(server.url), { commandTimeoutMs: 60_000 })
+    const pool = openPool(server.url)
+    const engine = postgres(pool, { commandTimeoutMs: 60_000 })
     const held = queueEntry('held')
     await acquire(engine, held)
     await sql(server.url, KEEP_WINDOW_OPEN)
@@ -112,7 +113,11 @@ describe('the backends of one engine', () => {
         `count(*) = ${count} FROM pg_stat_activity WHERE wait_event = 'SyncRep'`,
       )
     }
-    grants.push(...[1, 2, 3].map(() => engine.inspect('long 1')))
+    let returned = 0
+    pool.on('release', () => (returned += 1))
+    grants.push(...Array.from({ length: 10 }, () => engine.inspect('long 1')))
+    await until(() => returned === 10, { what: 'the reads to find no slot', ...LONG_WAIT })
+    expect(pool.totalCount - pool.idleCount).toBe(4)
     expect(await renew(engine, held)).toMatchObject({ state: 'held' })
     await setStandby(server.url, '')
     await Promise.all(grants)
