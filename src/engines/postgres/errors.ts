@@ -149,6 +149,8 @@ interface ClientError {
   readonly originalCode?: unknown
   /** Set by Sequelize. */
   readonly original?: unknown
+  /** The SQLSTATE in Bun, and a number in Node's own errors. */
+  readonly errno?: unknown
 }
 
 /** The SQLSTATE of an error, or `''` if the error did not come from the server. */
@@ -159,10 +161,10 @@ export function sqlState(error: unknown): string {
     depth < MAX_CAUSE_DEPTH && typeof current === 'object' && current !== null;
     depth++
   ) {
-    const { meta, originalCode, code, cause, original } = current as ClientError
+    const { meta, originalCode, code, errno, cause, original } = current as ClientError
     const inner = meta?.driverAdapterError
     if (inner === undefined) {
-      const state = originalCode ?? meta?.code ?? code
+      const state = originalCode ?? meta?.code ?? (typeof errno === 'string' ? errno : code)
       // Excludes Node's codes, which have no digit, and Prisma's, such as P2010.
       if (typeof state === 'string' && /^(?!P[1-9])(?=.*\d)[0-9A-Z]{5}$/.test(state)) return state
     }

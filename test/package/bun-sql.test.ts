@@ -1,0 +1,18 @@
+// @module-tag postgresql
+// @module-tag runtimes
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { expect, it } from 'vitest'
+import { obtainRuntime } from '../../scripts/nodes.mjs'
+import { cleanEnvironment, root } from '../support/packed.ts'
+import { startPostgres } from '../support/postgres.ts'
+
+it("works through Bun's SQL client", async () => {
+  await using server = await startPostgres()
+  const program = fileURLToPath(new URL('bun-sql.mjs', import.meta.url))
+  const env = { ...cleanEnvironment(), DATABASE_URL: server.url, DO_NOT_TRACK: '1', NO_COLOR: '1' }
+  const args = ['test', '--timeout=60000', program]
+  const { stderr } = await promisify(execFile)(await obtainRuntime('bun'), args, { cwd: root, env })
+  expect(stderr).toContain('3 pass')
+}, 240_000)
