@@ -279,6 +279,11 @@ export function errorForTask(error: unknown, task: PostgresTask): unknown {
   return createError({ ...failure, ...task })
 }
 
+export function isSchemaUnusable(error: unknown): boolean {
+  const state = sqlState(error)
+  return MISSING_OBJECT.test(state) || state === INSUFFICIENT_PRIVILEGE
+}
+
 export function isOutcomeUnknown(error: unknown): boolean {
   return error instanceof EngineError && error.outcome === 'unknown'
 }

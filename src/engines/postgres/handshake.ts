@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import { ServerClock } from '../shared/server-clock.ts'
-import { INSUFFICIENT_PRIVILEGE, MISSING_OBJECT, type PostgresTask, sqlState } from './errors.ts'
+import { isSchemaUnusable, type PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
 
 /** Short enough for clock drift to be negligible. */
@@ -60,7 +60,6 @@ export class Handshake {
 
   /** The schema may have been dropped, or replaced with an older one by a restore or a failover. */
   noteBatchFailure(error: unknown): void {
-    const state = sqlState(error)
-    if (MISSING_OBJECT.test(state) || state === INSUFFICIENT_PRIVILEGE) this.#canBatch = undefined
+    if (isSchemaUnusable(error)) this.#canBatch = undefined
   }
 }

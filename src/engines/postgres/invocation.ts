@@ -16,6 +16,7 @@ import {
 import {
   INSUFFICIENT_PRIVILEGE,
   isOpenTransaction,
+  isSchemaUnusable,
   openTransactionError,
   type PostgresTask,
   shortMessage,
@@ -60,6 +61,11 @@ const STARTED_TRANSACTION = 'pg_catalog.now() = pg_catalog.statement_timestamp()
 
 /** All that the extended protocol reveals: any enclosing transaction has no work to lose. */
 const WROTE_NOTHING = 'pg_catalog.txid_current_if_assigned() IS NULL'
+
+/** False after BEGIN READ ONLY, but not on a read-only server, which reports its own error. */
+const NOT_READ_ONLY = `(pg_catalog.pg_is_in_recovery()
+  OR pg_catalog.current_setting('transaction_read_only')
+    IN ('off', pg_catalog.current_setting('default_transaction_read_only')))`
 
 /** The extended protocol runs a statement in a portal that pg_cursors lists. */
 const SIMPLE_PROTOCOL =
@@ -187,8 +193,12 @@ interface Mode {
  * to the wrong connection.
  */
 export function invokeOnClient(query: Query): Invoker {
-  /** Known once the schema has been found usable. */
+  /** Known while the schema is usable. */
   let known: Mode | undefined
+  const checkUsable = (error: unknown): never => {
+    if (isSchemaUnusable(error)) known = undefined
+    throw error
+  }
   return {
     canSetIsolation: false,
     async call({ task, expression, argument }, limits) {
@@ -204,7 +214,8 @@ export function invokeOnClient(query: Query): Invoker {
         : query(
             withTransactionId(selectAnswer(expression, limits, outside)),
             argument === undefined ? [] : [argument],
-          ))
+          )
+      ).catch(checkUsable)
       const [answer, id] = [columnValue(row, 'answer'), columnValue(row, 'xid')]
       if (answer === null) throw openTransactionError(task, 'none')
       if (typeof id === 'string' && !(await isCommitted(query, task, id))) {
@@ -230,7 +241,8 @@ async function readMode(
   if (typeof id !== 'string') return { outside: STARTED_TRANSACTION, isExact: true }
   if (!(await isCommitted(query, task, id))) throw openTransactionError(task, 'none')
   // The client's own wrapper may write before each statement.
-  const outside = columnValue(contact, 'unwritten') === 'true' ? WROTE_NOTHING : undefined
+  const isUnwritten = columnValue(contact, 'unwritten') === 'true'
+  const outside = isUnwritten ? `${WROTE_NOTHING} AND ${NOT_READ_ONLY}` : undefined
   return { outside, isExact: false }
 }
 

@@ -1,12 +1,12 @@
 // @module-tag postgresql
 import type { Engine } from 'holdfast'
-import { postgres } from 'holdfast/postgres'
+import { type PostgresClient, postgres } from 'holdfast/postgres'
 import pg from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { acquire, queueEntry, renew } from '../../../src/testing/contract/steps.ts'
 import { databases } from './databases.ts'
 import { expectTransactionUntouched } from './open-transaction.ts'
-import { untilTrue } from './recovery/helpers.ts'
+import { sql, untilTrue } from './recovery/helpers.ts'
 
 /** Reveals nothing about its transaction status, like older versions of `pg-native`. */
 class OpaqueClient extends pg.Client {
@@ -22,8 +22,8 @@ class CustomPool extends pg.Pool {
   }
 }
 
-function openEngine(pool: pg.Pool): Engine {
-  const engine = postgres(pool, { commandTimeoutMs: 30_000 })
+function openEngine(client: PostgresClient): Engine {
+  const engine = postgres(client, { commandTimeoutMs: 30_000 })
   onTestFinished(() => engine.close())
   return engine
 }
@@ -53,6 +53,32 @@ describe("the application's transaction on a shared pool", () => {
     await acquire(engine, queueEntry('a'))
     expect((await pool.query('COMMIT')).command).toBe('COMMIT')
     expect((await pool.query('SELECT FROM kept')).rowCount).toBe(1)
+  })
+
+  it('survives if it is read-only and the client prepares every statement', async () => {
+    const { pool } = await openPool({ max: 1 })
+    const engine = openEngine({
+      query: (text, values) =>
+        pool.query({ text, values, queryMode: 'extended' } as pg.QueryConfig),
+    })
+    await acquire(engine, queueEntry('a'))
+    await pool.query('BEGIN READ ONLY')
+    await expect(acquire(engine, queueEntry('b'))).rejects.toThrow(/open transaction/)
+    expect((await pool.query('COMMIT')).command).toBe('COMMIT')
+  })
+
+  it('survives once the engine has found that it may no longer use the schema', async () => {
+    const { url, pool } = await openPool({ max: 1 })
+    const client = await pool.connect()
+    onTestFinished(() => client.release())
+    const engine = openEngine({ query: (text, values) => client.query(text, values) })
+    await acquire(engine, queueEntry('a'))
+    await sql(url, 'DROP SCHEMA holdfast CASCADE')
+    await client.query(`SET ROLE ${await here.user('app')}`)
+    await expect(engine.inspect('a')).rejects.toThrow(/lacks permission/)
+    await client.query('BEGIN')
+    await expect(engine.inspect('a')).rejects.toThrow(/open transaction/)
+    expect((await client.query('COMMIT')).command).toBe('COMMIT')
   })
 
   it('survives a renewal that overrides the isolation level', async () => {
