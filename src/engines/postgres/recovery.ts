@@ -2,7 +2,7 @@ import type { Recovery } from '../../core/contract/engine.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import type { PostgresTask } from './errors.ts'
 import type { Executor } from './executor.ts'
-import { decodeRecovery, FIELD_SEPARATOR } from './protocol.ts'
+import { decodeRecovery, FIELD_SEPARATOR, joinFields } from './protocol.ts'
 
 /** Schema versions 1 and 2 lack `recovery_1`, and store their pause in `epoch`. */
 const IS_OLD_SCHEMA = "(pg_catalog.to_regprocedure('holdfast.recovery_1(text)') IS NULL)::text"
@@ -15,7 +15,17 @@ export async function readRecovery(
 ): Promise<Recovery | null> {
   const pause = await readOldSchemaPause(executor, task)
   if (pause !== undefined) return pause
-  return decodeRecovery((await executor.call(task, 'recovery', 'read')).split(FIELD_SEPARATOR))
+  let longest: Recovery | null = null
+  // Schema versions 3 and 4 read everything at once, and return no cursor.
+  for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+    const reply: string = await executor.call(task, 'recovery', joinFields(['page', cursor]))
+    const fields = reply.split(FIELD_SEPARATOR)
+    const found = decodeRecovery(fields)
+    if (found?.scope === 'server') return found
+    if (found !== null && found.remainingMs > (longest?.remainingMs ?? 0)) longest = found
+    cursor = fields[2]
+  }
+  return longest
 }
 
 export async function endRecovery(executor: Executor, task: PostgresTask): Promise<boolean> {

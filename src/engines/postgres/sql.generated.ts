@@ -1090,20 +1090,29 @@ END $recover$;
 
 CREATE OR REPLACE FUNCTION holdfast.recovery_1(call text) RETURNS text
 LANGUAGE plpgsql
-SET jit = off AS $recovery$
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off SET jit = off AS $recovery$
 DECLARE
   s holdfast.state := holdfast.verify_1();
   now_us bigint := holdfast.now_1();
   m holdfast.meta;
+  after_name text := split_part(call, E'\\001;', 2);
+  last_name text;
   reply text;
 BEGIN
   IF s.paused_until_us > now_us THEN
     reply := concat_ws(E'\\001;', s.paused_until_us - now_us, 'server');
   ELSE
-    SELECT concat_ws(E'\\001;', r.ends_us - now_us, 'lock') INTO reply
-      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0) AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us))
-      ORDER BY r.ends_us DESC LIMIT 1;
-    IF NOT FOUND THEN RETURN ''; END IF;
+    SELECT lock INTO last_name FROM holdfast.long_lease
+      WHERE starts_with(call, 'page') AND lock > after_name
+      ORDER BY lock OFFSET 9999 LIMIT 1;
+    SELECT (max(r.ends_us) - now_us)::text || E'\\001;' || 'lock' INTO reply
+      FROM holdfast.long_lease r WHERE r.ends_us > now_us AND NOT EXISTS (SELECT 1 FROM holdfast.holder WHERE holder.lock = r.lock AND holder.identity = r.identity AND holder.joined > 0) AND NOT EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT (l.fence = 0 OR l.kind NOT IN ('mutex', 'election') AND l.ends_us > now_us)) AND r.lock > after_name
+        AND r.lock <= coalesce(last_name, (SELECT max(lock) FROM holdfast.long_lease));
+    IF last_name IS NOT NULL THEN
+      RETURN coalesce(reply, E'\\001;') || E'\\001;' || last_name;
+    END IF;
+    IF reply IS NULL THEN RETURN ''; END IF;
   END IF;
   IF call = 'end' THEN
   PERFORM 1 FROM holdfast.state WHERE id = 1 FOR UPDATE;

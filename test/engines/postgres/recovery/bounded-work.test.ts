@@ -78,6 +78,24 @@ describe(`a statement in a database with ${NAMES} names`, () => {
     expect([page.names.length, rest.names.length, rest.cursor]).toEqual([6, 5, undefined])
   })
 
+  it('finds the longest pause of any lock, a page at a time', async () => {
+    const lose = (name: string, hours: number) => `UPDATE holdfast.long_lease
+      SET ends_us = holdfast.now_1() + ${hours * HOUR_MS * 1000} WHERE lock = '${name}'`
+    const { url, engine } = await setUp(ADD_HOLDS, CRASH)
+    await skipServerPause(url)
+    expect((await measure(url, 'recovery', joinFields(['page', '']))).read).toBeLessThan(NAMES)
+    expect(await engine.recovery?.()).toBeNull()
+    // In the middle, at the end, at the end of the first page and at the start.
+    for (const [index, name] of ['hold:3', 'hold:9999', 'hold:18999', 'hold:1'].entries()) {
+      await sql(url, lose(name, index + 1))
+      const pause = await engine.recovery?.()
+      expect(Math.ceil(pause!.remainingMs / HOUR_MS)).toBe(index + 1)
+    }
+    // A released client reads everything at once.
+    await sql(url, `UPDATE holdfast.long_lease SET ends_us = 0; ${lose('hold:9999', 1)}`)
+    expect((await measure(url, 'recovery', 'read')).reply).toMatch(/lock$/)
+  })
+
   describe.each([
     ['copy', COPY, 'absent'],
     ['move', MOVE, 'held'],

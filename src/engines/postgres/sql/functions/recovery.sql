@@ -1,25 +1,38 @@
 -- Replies with the remaining time and scope of the server-wide pause, or else of the longest pause
 -- of any lock, or with ''. The request 'end' also ends them all. Minimum holds remain.
+--
+-- The request 'page' is followed by a cursor. It covers only the next page of recorded leases, and
+-- appends a cursor to the reply if there may be more.
 
+\set LAST_PAGE_OFFSET 9999
 \set IS_OPEN EXISTS (SELECT 1 FROM holdfast.lock l WHERE l.name = r.lock AND NOT :MAY_BE_PAUSED)
 \set PAUSES_LOCK r.ends_us > now_us AND :IS_LOST AND NOT :IS_OPEN
 
 CREATE OR REPLACE FUNCTION holdfast.recovery_1(call text) RETURNS text
 LANGUAGE plpgsql
-SET jit = off AS $recovery$
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off SET jit = off AS $recovery$
 DECLARE
   s holdfast.state := holdfast.verify_1();
   now_us bigint := holdfast.now_1();
   m holdfast.meta;
+  after_name text := split_part(call, :FIELD_SEPARATOR, 2);
+  last_name text;
   reply text;
 BEGIN
   IF s.paused_until_us > now_us THEN
     reply := concat_ws(:FIELD_SEPARATOR, s.paused_until_us - now_us, 'server');
   ELSE
-    SELECT concat_ws(:FIELD_SEPARATOR, r.ends_us - now_us, 'lock') INTO reply
-      FROM holdfast.long_lease r WHERE :PAUSES_LOCK
-      ORDER BY r.ends_us DESC LIMIT 1;
-    IF NOT FOUND THEN RETURN ''; END IF;
+    SELECT lock INTO last_name FROM holdfast.long_lease
+      WHERE starts_with(call, 'page') AND lock > after_name
+      ORDER BY lock OFFSET :LAST_PAGE_OFFSET LIMIT 1;
+    SELECT (max(r.ends_us) - now_us)::text || :FIELD_SEPARATOR || 'lock' INTO reply
+      FROM holdfast.long_lease r WHERE :PAUSES_LOCK AND r.lock > after_name
+        AND r.lock <= coalesce(last_name, (SELECT max(lock) FROM holdfast.long_lease));
+    IF last_name IS NOT NULL THEN
+      RETURN coalesce(reply, :FIELD_SEPARATOR) || :FIELD_SEPARATOR || last_name;
+    END IF;
+    IF reply IS NULL THEN RETURN ''; END IF;
   END IF;
   IF call = 'end' THEN
 \ir ../includes/lock-meta.sql
