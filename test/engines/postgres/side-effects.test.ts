@@ -75,6 +75,16 @@ describe('Holdfast in the database of an application', () => {
     await pool.end()
   })
 
+  it('gives each unlogged table a dependent, so that Multigres keeps it', async () => {
+    const { client } = await setUp()
+    const { rows } = await client.query(`SELECT oid::regclass::text AS name FROM pg_class
+      WHERE relkind = 'r' AND relpersistence = 'u'`)
+    expect(rows).toHaveLength(5)
+    for (const { name } of rows) {
+      await expect(client.query(`DROP TABLE ${name}`)).rejects.toThrow(/other objects depend/)
+    }
+  })
+
   it('logs no error when it creates its schema', async () => {
     const url = await here.database('first')
     const before = here.server.log()
