@@ -79,6 +79,8 @@ describe('Slots', () => {
     const all = takeAll(slots, true)
     expect(enqueue(slots, 1, 'renew')).toEqual([undefined])
     for (const slot of all) slots.release(slot, 'free')
+    // A statement that may run under another's key must not keep it indefinitely.
+    expect(slots.areScarce).toBe(true)
     const keys = [undefined, ...takeAll(slots, false)].flatMap((slot) => slots.keysFor(slot, false))
     expect(new Set(keys).size).toBe(4)
     expect(slots.keysFor(undefined, true)).toHaveLength(5)

@@ -74,9 +74,8 @@ export class Slots {
 
   /** Whether statements need `lock_timeout`, because one blocked row could use up the slots. */
   get areScarce(): boolean {
-    return (
-      this.#free.length < SPARE_SLOTS || this.#abandoned.length > 0 || this.#trying !== undefined
-    )
+    const isUncertain = this.#abandoned.length + this.#overflowing > 0 || this.#trying !== undefined
+    return isUncertain || this.#free.length < SPARE_SLOTS
   }
 
   /** Returns `undefined` if the caller has to `wait`. */
