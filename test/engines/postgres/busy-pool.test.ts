@@ -89,9 +89,11 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
   it('sends an acquire before queued reads, with a deadline that counts from then', async () => {
     const url = (await database('queued'))()
     const { engine, sent, resume, advanceClock } = await openDelayed(url, 4)
+    const startUs = await nowUs(url)
     const reads = Array.from({ length: 20 }, () => engine.inspect('held'))
     const granted = acquire(engine, queueEntry('free'))
-    const startUs = await nowUs(url)
+    // The acquire is queued at the end of this tick, before a timer can let it overflow.
+    await new Promise((resolve) => process.nextTick(resolve))
     advanceClock(HOUR_MS)
     resume()
     await Promise.all([granted, ...reads])
