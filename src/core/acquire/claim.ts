@@ -28,6 +28,7 @@ export function createClaim(entry: QueueEntry, options: ClaimOptions): Claim {
     about,
     wait,
   }
+  if (entry.intendedTtlMs !== undefined) claim.intendedTtlMs = entry.intendedTtlMs
   if (fence !== undefined) claim.fence = fence
   if (ticket !== undefined) claim.ticket = ticket
   if (queued !== undefined) claim.queued = queued

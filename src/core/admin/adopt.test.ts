@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { type Process, rig, watch } from '../../../test/support/rig.ts'
 import { DEFAULT_LEASE } from '../options/options.ts'
 import { adopt } from './adopt.ts'
@@ -44,6 +44,17 @@ describe('a lease that is taken over', () => {
     const held = { state: 'held', fence: 1, deadline: clock.now() } as const
     Object.assign(two.engine, { renew: async () => [held] })
     expect(await adopt(two.holdfast.runtime, placeOf(two, 'a'.repeat(32)), KEPT)).toBeNull()
+  })
+
+  it('is decided only once a server-wide recovery pause has ended', async () => {
+    const { clock, process } = rig()
+    const [one, two] = [process(), process()]
+    const first = await one.holdfast.mutex('m').acquire()
+    const recovery = { remainingMs: 100, scope: 'server' } as const
+    vi.spyOn(two.engine, 'renew').mockResolvedValueOnce([{ state: 'absent', recovery }])
+    const adopted = watch(adopt(two.holdfast.runtime, placeOf(two, first.identity), KEPT))
+    await clock.advance(250)
+    expect(adopted.value?.fence).toBe(first.fence)
   })
 
   it('rejects when the engine does not answer, or is closed', async () => {

@@ -35,6 +35,11 @@ export interface QueueEntry {
    * renews automatically, so that a dead waiter does not hold the lock for a full TTL.
    */
   readonly grantTtlMs: number
+  /**
+   * Set on a placeholder: the TTL of the lease that will replace it. It matters only to an engine
+   * whose recovery pause depends on the requested TTL.
+   */
+  readonly intendedTtlMs?: number
   /** The lock stays taken this long after the grant, even if released. 0 disables it. */
   readonly minHoldMs: number
   /** The lock stays taken this long after the lease expires unreleased. 0 disables it. */

@@ -176,6 +176,22 @@ it('takes no listed holder as proof during a server-wide recovery pause', async 
   expect(calls.map(({ value }) => value)).toMatchObject([{ fence }, { fence }, null, false])
 })
 
+it('reports a longer recovery pause that applies to its own TTL', async () => {
+  const { ann, clock, engine } = setUp()
+  const acquire = vi.spyOn(engine, 'acquire')
+  const { fence } = await ann.acquire(HOUR)
+  expect(acquire.mock.calls[0]?.[0]).toMatchObject({ ttlMs: 10_000, intendedTtlMs: HOUR.ttlMs })
+  const recovery = { remainingMs: 50_000, scope: 'server' } as const
+  const renew = vi.spyOn(engine, 'renew').mockResolvedValue([{ state: 'absent', recovery }])
+  expect(await ann.tryAcquire(HOUR)).toBeNull()
+  const [timedOut, waiting] = [watch(ann.acquire({ timeoutMs: 1100 })), watch(ann.acquire())]
+  await clock.advance(1100)
+  expect([timedOut.error, waiting.settled]).toMatchObject([{ recovery }, false])
+  renew.mockRestore()
+  await clock.advance(250)
+  expect(waiting.value?.fence).toBe(fence)
+})
+
 it('acquires again if the owner releases while tryAcquire checks for a pause', async () => {
   const { ann, as, engine } = setUp()
   const { fence } = await ann.acquire()

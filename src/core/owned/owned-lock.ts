@@ -139,12 +139,12 @@ export class OwnedLock {
     let { timeoutMs } = limits
     for (let attempts = 0; attempts < MAX_ATTEMPTS; ) {
       const found = await (timeoutMs > 0
-        ? this.#wait({ ...limits, timeoutMs })
-        : this.#try(limits.signal))
+        ? this.#wait(ttlMs, { ...limits, timeoutMs })
+        : this.#try(ttlMs, limits.signal))
       if (typeof found !== 'string' && !(found instanceof Lease)) return found
       try {
         const ownership = await (typeof found === 'string'
-          ? abortable(limits.signal, () => this.#entries.extend(found, ttlMs))
+          ? this.#entries.extend(found, ttlMs, deadline, limits.signal)
           : this.#entries.replace(found, ttlMs))
         if (ownership !== null) return ownership
         attempts += 1
@@ -165,12 +165,12 @@ export class OwnedLock {
   }
 
   /** Resolves to a placeholder, or to the identity under which the owner already holds the lock. */
-  async #try(signal: AbortSignal | undefined): Promise<Lease | string | Absent> {
+  async #try(ttlMs: number, signal: AbortSignal | undefined): Promise<Lease | string | Absent> {
     const { clock, requestTimeoutMs } = this.#runtime
     const deadline = clock.now() + requestTimeoutMs
     for (let polls = 0; ; polls++) {
       const result = await acquire(this.#runtime, {
-        ...this.#entries.placeholder(),
+        ...this.#entries.placeholder(ttlMs),
         timeoutMs: 0,
         signal,
       })
@@ -189,7 +189,7 @@ export class OwnedLock {
   }
 
   /** Like `#try`, but queues the placeholder until it is granted or the owner holds the lock. */
-  async #wait({ signal, ...limits }: Limits): Promise<Lease | string | Absent> {
+  async #wait(ttlMs: number, { signal, ...limits }: Limits): Promise<Lease | string | Absent> {
     const done = new AbortController()
     const [cancel, dispose] = anySignal(signal ? [signal, done.signal] : [done.signal])
     let identity: string | undefined
@@ -207,7 +207,7 @@ export class OwnedLock {
       }
     }
     try {
-      const request = { ...this.#entries.placeholder(), ...limits, signal: cancel }
+      const request = { ...this.#entries.placeholder(ttlMs), ...limits, signal: cancel }
       return await acquire(this.#runtime, { ...request, onQueued: () => void poll() })
     } catch (error) {
       if (identity !== undefined) return identity

@@ -1,10 +1,10 @@
 import type { AcquireRequest } from '../acquire/caller.ts'
-import { renewEntry } from '../admin/adopt.ts'
+import { renewAfterRecovery, renewEntry } from '../admin/adopt.ts'
 import { inspect } from '../admin/inspection.ts'
 import { readRecovery } from '../admin/recovery.ts'
 import { FRONT_TICKET } from '../admin/seize.ts'
 import { sleep } from '../contract/clock.ts'
-import type { EntryStatus, QueueEntry, Recovery, Shape } from '../contract/engine.ts'
+import type { Absent, EntryStatus, QueueEntry, Recovery, Shape } from '../contract/engine.ts'
 import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import type { LockReport } from '../contract/report.ts'
 import { safeDeadline } from '../lease/keep-alive.ts'
@@ -61,7 +61,7 @@ export class OwnerEntries {
     this.#settings = { ...DEFAULT_LEASE, label, onDeadlock }
   }
 
-  placeholder(): Pick<AcquireRequest, 'entry' | 'policy'> {
+  placeholder(intendedTtlMs: number): Pick<AcquireRequest, 'entry' | 'policy'> {
     const settings = this.#settings
     const lock = {
       name: this.#name,
@@ -70,7 +70,7 @@ export class OwnerEntries {
       settings,
       note: this.placeholderNote,
     }
-    return { entry: this.#runtime.createEntry(lock), policy: settings }
+    return { entry: { ...this.#runtime.createEntry(lock), intendedTtlMs }, policy: settings }
   }
 
   async find(): Promise<Listing> {
@@ -132,7 +132,7 @@ export class OwnerEntries {
       // release must not end the next grant.
       if (status.state === 'absent') entry = { ...entry, identity: runtime.random.identity() }
       await this.#claim(entry, false)
-      return await this.extend(entry.identity, ttlMs)
+      return this.#toOwnership(await this.#renew(entry.identity, ttlMs))
     } catch (error) {
       const leaving = this.#claim({ ...entry, ttlMs: 1 }, false)
       runtime.background.add(
@@ -143,8 +143,17 @@ export class OwnerEntries {
     }
   }
 
-  async extend(identity: string, ttlMs: number): Promise<Ownership | null> {
-    return this.#toOwnership(await this.#renew(identity, ttlMs))
+  /** Resolves to `Absent` if the recovery pause for `ttlMs` lasts beyond `deadline`. */
+  async extend(
+    identity: string,
+    ttlMs: number,
+    deadline: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Ownership | Absent | null> {
+    const entry = this.#entry(identity, ttlMs)
+    const status = await renewAfterRecovery(this.#runtime, entry, deadline, signal)
+    const recovery = status.state === 'held' ? undefined : status.recovery
+    return recovery?.scope === 'server' ? { state: 'absent', recovery } : this.#toOwnership(status)
   }
 
   /** Forced, so that the process that acquired the lock cannot reclaim it after a failover. */
@@ -175,8 +184,10 @@ export class OwnerEntries {
     return remainingMs > 0 ? { fence: status.fence, remainingMs } : null
   }
 
+  /** The first waiter of a free lock counts too: an engine may grant it only at its next poll. */
   #identityIn(report: LockReport | null): string | undefined {
-    return report?.holders.find(({ about }) => about.owner === this.#owner)?.identity
+    const entries = report?.holders.length === 0 ? report.waiters.slice(0, 1) : report?.holders
+    return entries?.find(({ about }) => about.owner === this.#owner)?.identity
   }
 
   /** It names no process, because the lock belongs to none. */
