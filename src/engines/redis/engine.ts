@@ -47,7 +47,7 @@ import type { RedisSettings } from './options.ts'
 import { RedisRecords } from './records.ts'
 import type { HeldLease } from './recovery/held-leases.ts'
 import { Replication } from './recovery/replication.ts'
-import { isLong, spanOf } from './recovery/spans.ts'
+import { isLong, pauseFor } from './recovery/spans.ts'
 import { ReplicaPolicy } from './replicas/policy.ts'
 import type { ReplicaWrites } from './replicas/writes.ts'
 import {
@@ -148,7 +148,6 @@ export class RedisEngine implements Engine {
       changed: () => this.#mailboxes.wakeAll(),
     })
     this.#handshakes = new Handshakes(transport, this.#requests, this.#clocks, settings, {
-      resumed: () => this.#mailboxes.wakeAll(),
       connected: () => this.#protection?.restoreAll(),
       isReclaiming: () => this.#protection?.isRestoring === true,
     })
@@ -402,7 +401,12 @@ export class RedisEngine implements Engine {
   /** Returns a promise if a handshake must complete before a request for this entry. */
   #ensureHandshake(operation: string, entry: QueueEntry): Promise<unknown> | undefined {
     if (this.#protection === undefined) return undefined
-    return this.#handshakes.ensure(this.#serverOf(entry.name), spanOf(entry), operation, entry.name)
+    return this.#handshakes.ensure(
+      this.#serverOf(entry.name),
+      pauseFor(entry),
+      operation,
+      entry.name,
+    )
   }
 
   /**
@@ -422,7 +426,7 @@ export class RedisEngine implements Engine {
       const isNewNode = asking && this.#transport.firstSlotOf(server) === undefined
       const state = this.#handshakes.stateOf(isNewNode ? owner : server)
       states.set(server, state)
-      const recovery = this.#handshakes.recoveryArgument(state, spanOf(entry), lostOn?.(state))
+      const recovery = this.#handshakes.recoveryArgument(state, pauseFor(entry), lostOn?.(state))
       return build(isNewNode ? recovery?.replace(/^\w+/, '*') : recovery)
     }
     const { script, keys, args } = callFor(owner)
@@ -492,7 +496,7 @@ export class RedisEngine implements Engine {
   #groupOf(entry: QueueEntry): string {
     const { name, shape } = entry
     const state = this.#protection && this.#handshakes.stateOf(this.#serverOf(name))
-    const recovery = state ? `${pauseEndFor(state, spanOf(entry))} ${isLong(entry)}` : ''
+    const recovery = state ? `${pauseEndFor(state, pauseFor(entry))} ${isLong(entry)}` : ''
     return `${this.#keyGroups.of(name)} ${shape.kind === 'mutex'} ${recovery}`
   }
 
@@ -503,7 +507,7 @@ export class RedisEngine implements Engine {
   ): Promise<readonly (EntryStatus | Unknown)[]> {
     const [first] = entries
     if (first === undefined) return []
-    const longest = entries.reduce((a, b) => (spanOf(b) > spanOf(a) ? b : a))
+    const longest = entries.reduce((a, b) => (pauseFor(b) > pauseFor(a) ? b : a))
     const handshake = this.#ensureHandshake('renew', longest)
     if (handshake !== undefined) await handshake
     const targets = entries.map((entry) => ({
@@ -741,7 +745,6 @@ export class RedisEngine implements Engine {
 
   async #close(): Promise<void> {
     this.#protection?.close()
-    this.#handshakes.close()
     this.#mailboxes.close()
     await this.#grantChannels.close()
     await this.#requests.close()

@@ -1,10 +1,8 @@
-import type { Clock, Timer } from '../../core/contract/clock.ts'
+import type { Clock } from '../../core/contract/clock.ts'
 import type { Recovery } from '../../core/contract/engine.ts'
-import { backoffMs } from '../../core/timing/backoff.ts'
 import { warn } from '../../system/warnings.ts'
 import type { ServerClocks } from '../shared/server-clock.ts'
-import type { Reply, Transport } from './clients/base/transport.ts'
-import { transientError } from './errors.ts'
+import { RedisFailure, type Reply, type Transport } from './clients/base/transport.ts'
 import { NO_REPLICATION_ID } from './findings/server.ts'
 import { recoveryKey } from './keys.ts'
 import type { RedisSettings } from './options.ts'
@@ -17,9 +15,9 @@ import { handshake } from './scripts.generated.ts'
 
 /** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
 const REFRESH_MS = 200_000
-/** Backoff range for polling paused servers. */
-const MIN_POLL_MS = 25
-const MAX_POLL_MS = 1000
+/** How long a handshake is reused by a paused request, and by others while any can be paused. */
+const PAUSED_REFRESH_MS = 25
+const RECOVERING_REFRESH_MS = 1000
 
 /** The result of a handshake. */
 export interface ServerState {
@@ -45,8 +43,6 @@ export interface ServerState {
 }
 
 interface HandshakeListener {
-  /** A recovery pause ended, which may be earlier than waiters expect. */
-  resumed(): void
   /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
   connected(): void
   /** Whether this engine has yet to reclaim leases that would outlast the pause. */
@@ -78,8 +74,6 @@ export class Handshakes {
   #demotion: Demotion | undefined
   /** By slot. Cached, because a key for a given slot is found by brute force. */
   readonly #recordKeys = new Map<number | undefined, string>()
-  #timer: Timer | undefined
-  #closed = false
 
   constructor(
     transport: Transport,
@@ -109,7 +103,8 @@ export class Handshakes {
   ): Promise<unknown> | undefined {
     const state = this.#states.get(server)
     if (state === undefined) return this.perform(server, operation, lock)
-    const maxAgeMs = pauseEndFor(state, spanMs) > 0 ? MIN_POLL_MS : REFRESH_MS
+    const refreshMs = isRecovering(state) ? RECOVERING_REFRESH_MS : REFRESH_MS
+    const maxAgeMs = pauseEndFor(state, spanMs) > 0 ? PAUSED_REFRESH_MS : refreshMs
     if (this.#clock.now() - state.completedAt < maxAgeMs) return undefined
     return this.perform(server, operation, lock)
   }
@@ -122,12 +117,12 @@ export class Handshakes {
   ): string | undefined {
     if (state === undefined) return '-'
     const { replicationId } = state
-    if (replicationId === '' && lease === undefined) return undefined
-    const untilMs = pauseEndFor(state, spanMs)
-    if (lease === undefined) return untilMs === 0 ? replicationId : `${replicationId} ${untilMs}`
+    if (lease === undefined && !isRecovering(state)) return replicationId || undefined
+    const pause = `${pauseEndFor(state, spanMs)} ${isRecovering(state) ? 1 : 0}`
+    if (lease === undefined) return `${replicationId} ${pause}`
     const heldMs = Math.floor(this.#clock.now() - lease.grantedAt)
     const mayBeLost = lease.replicationId === replicationId ? 0 : 1
-    return `${replicationId || '*'} ${untilMs} ${lease.fence} ${heldMs} ${mayBeLost}`
+    return `${replicationId || '*'} ${pause} ${lease.fence} ${heldMs} ${mayBeLost}`
   }
 
   /** Reads the server's pause, as it applies to leases with the default TTL. */
@@ -140,16 +135,18 @@ export class Handshakes {
   /** Ends the server's pause, and resolves to whether there was one. */
   async endRecovery(server: string): Promise<boolean> {
     const before = await this.performNext(server, 'endRecovery')
-    await this.#perform(before.server, 'endRecovery', undefined, 0, true)
-    return pauseEndFor(before, MAX_PAUSE_MS) > 0
+    await this.#requests.send('endRecovery', undefined, (_, timeoutMs) =>
+      this.#perform(before.server, undefined, timeoutMs, true),
+    )
+    return isRecovering(before)
   }
 
   /** Whether any process with `afterFailover: 'wait'` uses the server. */
   async hasRecord(server: string, operation: string): Promise<boolean> {
-    const key = await this.#findRecordKey(server, operation, undefined, 0)
-    const count = await this.#requests.send(operation, undefined, (transport, timeoutMs) =>
-      transport.command('exists', [key], { timeoutMs, key }),
-    )
+    const count = await this.#requests.send(operation, undefined, async (transport, timeoutMs) => {
+      const key = await this.#findRecordKey(server, timeoutMs)
+      return await transport.command('exists', [key], { timeoutMs, key })
+    })
     return count === 1
   }
 
@@ -171,7 +168,9 @@ export class Handshakes {
   ): Promise<ServerState> {
     const existing = this.#pending.get(server)
     if (existing !== undefined) return existing
-    const pending = this.#perform(server, operation, lock, minTimeoutMs).finally(() => {
+    const handshake = (_: Transport, timeoutMs: number) =>
+      this.#perform(server, lock, Math.max(timeoutMs, minTimeoutMs))
+    const pending = this.#requests.send(operation, lock, handshake).finally(() => {
       if (this.#pending.get(server) === pending) this.#pending.delete(server)
     })
     this.#pending.set(server, pending)
@@ -194,33 +193,18 @@ export class Handshakes {
     }
   }
 
-  close(): void {
-    this.#closed = true
-    this.#timer?.cancel()
-  }
-
   /**
    * Asks a Cluster node for its shard's slots. The client's own map will not do: after a failover
    * it is corrected one slot at a time, and would lead to a record that no other process uses.
    */
-  async #findRecordKey(
-    server: string,
-    operation: string,
-    lock: string | undefined,
-    minTimeoutMs: number,
-  ): Promise<string> {
+  async #findRecordKey(server: string, timeoutMs: number): Promise<string> {
     let slot = this.#transport.firstSlotOf(server)
     if (slot !== undefined) {
-      const reply = await this.#requests.send(operation, lock, (transport, timeoutMs) =>
-        transport.command('cluster', ['slots'], {
-          server,
-          timeoutMs: Math.max(timeoutMs, minTimeoutMs),
-        }),
-      )
+      const reply = await this.#transport.command('cluster', ['slots'], { server, timeoutMs })
       slot = lowestSlotOfShard(reply, slot)
     }
     if (slot === undefined && this.#transport.topology === 'cluster') {
-      throw transientError(operation, lock, 'none', 'the Cluster node no longer serves the slot')
+      throw new RedisFailure('unavailable', false, 'the Cluster node no longer serves the slot')
     }
     const key =
       this.#recordKeys.get(slot) ??
@@ -229,44 +213,34 @@ export class Handshakes {
     return key
   }
 
+  /** An empty `server` selects the lock's server, or any. */
   async #perform(
-    requested: string,
-    operation: string,
+    server: string,
     lock: string | undefined,
-    minTimeoutMs: number,
+    timeoutMs: number,
     endsPause = false,
   ): Promise<ServerState> {
-    const server = await this.#requests.send(
-      operation,
-      lock,
-      async (transport, commandTimeoutMs) => {
-        const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
-        if (requested !== '' || transport.topology !== 'cluster') return requested
-        const [first = ''] = await transport.servers({ timeoutMs })
-        return lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
-      },
-    )
-    const key =
-      this.#states.get(server)?.key ??
-      (await this.#findRecordKey(server, operation, lock, minTimeoutMs))
+    const transport = this.#transport
+    if (server === '' && transport.topology === 'cluster') {
+      const [first = ''] = await transport.servers({ timeoutMs })
+      server = lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
+    }
+    const key = this.#states.get(server)?.key ?? (await this.#findRecordKey(server, timeoutMs))
     let responder = server
+    const argsFor = (target: string) => this.#evalArguments(target, key, endsPause)
+    const onServer = (name: string) => {
+      responder = name
+    }
+    const routing = { timeoutMs, key, server, onServer, argsFor }
     const sentAt = this.#clock.now()
-    const reply = await this.#requests.send(operation, lock, (transport, commandTimeoutMs) => {
-      const timeoutMs = Math.max(commandTimeoutMs, minTimeoutMs)
-      const argsFor = (target: string) => this.#evalArguments(target, key, endsPause)
-      const onServer = (name: string) => {
-        responder = name
-      }
-      const routing = { timeoutMs, key, server, onServer, argsFor }
-      return transport.command('eval', argsFor(server), routing)
-    })
+    const reply = await transport.command('eval', argsFor(server), routing)
     const [nowUs, replicationId, runId, pausedSince, pausedUntil, offset, replicas] =
       reply as readonly Reply[]
     this.#clocks.of(responder).record(sentAt, Number(nowUs))
     const previous = this.#states.get(responder)
     const state = {
       server: responder,
-      slot: this.#transport.firstSlotOf(responder),
+      slot: transport.firstSlotOf(responder),
       key,
       replicationId: asText(replicationId),
       runId: asText(runId),
@@ -280,18 +254,9 @@ export class Handshakes {
     this.#states.set(responder, state)
     if (responder !== server) this.forget(server)
     this.#lastKnown.delete(responder)
-    this.#reportChange(previous, state)
+    if (state.replicationId === '' && this.#settings.waitsAfterFailover) warn(NO_REPLICATION_ID)
+    if (state.replicationId !== previous?.replicationId) this.#listener.connected()
     return state
-  }
-
-  #reportChange(previous: ServerState | undefined, state: ServerState): void {
-    if (!this.#settings.waitsAfterFailover) return
-    if (state.replicationId === '') warn(NO_REPLICATION_ID)
-    const { pausedUntilMs = 0, pausedSinceMs = 0, replicationId } = previous ?? {}
-    if (state.pausedUntilMs > 0 && pausedUntilMs === 0) this.#schedulePoll()
-    if (state.pausedUntilMs < pausedUntilMs || state.pausedSinceMs < pausedSinceMs)
-      this.#listener.resumed()
-    if (state.replicationId !== replicationId) this.#listener.connected()
   }
 
   /** The EVAL arguments for lua/handshake.lua. */
@@ -327,35 +292,21 @@ export class Handshakes {
       // It already replicates from the new primary.
       this.#demotion = { replicationId, offset: Number(field('second_repl_offset')) - 1 }
     } else return
-    this.#poll()
+    // On a Cluster, a redirected call may have started the successor's pause already.
+    for (const other of new Set([...this.#states.keys(), ...this.#pending.keys()])) {
+      if (other !== server) this.performNext(other, 'connect').catch(() => {})
+    }
   }
+}
 
-  /** A pause can end early if another process proves that nothing was lost. */
-  #schedulePoll(retries = 0): void {
-    if (this.#closed) return
-    this.#timer?.cancel()
-    const delayMs = backoffMs(retries, MIN_POLL_MS, MAX_POLL_MS)
-    this.#timer = this.#clock.setTimer(() => {
-      this.#poll()
-      if (this.#pausedServers.length > 0) this.#schedulePoll(retries + 1)
-    }, delayMs)
-  }
-
-  #poll(): void {
-    // Errors are not reported here: callers get them from their own requests.
-    for (const server of this.#pausedServers) this.perform(server, 'connect').catch(() => {})
-  }
-
-  get #pausedServers(): readonly string[] {
-    return [...this.#states.values()]
-      .filter((state) => state.pausedUntilMs > 0)
-      .map(({ server }) => server)
-  }
+/** Whether a request of any span is still paused. */
+function isRecovering(state: ServerState): boolean {
+  return pauseEndFor(state, MAX_PAUSE_MS) > 0
 }
 
 /**
  * The end of the pause for a request of `spanMs`, or 0. The callers of a lock usually share their
- * options, so waiting for its own span also protects a holder that is slow to reconnect.
+ * options, so waiting for its own span also protects a holder that cannot reclaim its lease.
  */
 export function pauseEndFor(state: ServerState, spanMs: number): number {
   const ownEndMs = state.pausedSinceMs + Math.min(spanMs, MAX_PAUSE_MS)

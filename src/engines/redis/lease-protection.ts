@@ -4,12 +4,12 @@ import { EngineError, ReplicaError, ShapeError } from '../../core/contract/error
 import { isOwned } from '../../core/contract/owner-info.ts'
 import { POLL } from '../shared/mailboxes.ts'
 import { transientError } from './errors.ts'
-import type { Handshakes, ServerState } from './handshake.ts'
+import { type Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import type { RedisSettings } from './options.ts'
 import { type HeldLease, HeldLeases } from './recovery/held-leases.ts'
 import { RecentReleases } from './recovery/recent-releases.ts'
 import { MIN_REPLICATION_TIMEOUT_MS, type Replication } from './recovery/replication.ts'
-import { isLong, mustSurvive, PAUSE_MS } from './recovery/spans.ts'
+import { isLong, mustSurvive, PAUSE_MS, pauseFor } from './recovery/spans.ts'
 import type { Requests } from './requests.ts'
 
 /** A server that lost power closes no connection, so only a request reveals the failover. */
@@ -112,12 +112,12 @@ export class LeaseProtection {
     lease: HeldLease | undefined,
     state: ServerState | undefined,
   ): Promise<EntryStatus | Unknown> {
-    if (!state?.pausedUntilMs || (lease !== undefined && !isOwned(entry.about))) {
+    const remainingMs = state ? pauseEndFor(state, pauseFor(entry)) - state.nowMs : 0
+    if (remainingMs <= 0 || (lease !== undefined && !isOwned(entry.about))) {
       return await this.#keep(entry, status, lease, state)
     }
     const listed = lease === undefined ? status : await this.#keep(entry, status, lease, state)
     if (listed.state === 'waiting' || listed.state === 'unknown') return listed
-    const remainingMs = state.pausedUntilMs - state.nowMs
     return { state: 'absent', recovery: { remainingMs, scope: 'server' } }
   }
 
@@ -294,8 +294,9 @@ export class LeaseProtection {
       this.#heartbeat = undefined
       const servers = new Set(this.#releases.servers())
       for (const { entry } of this.#leases.watched()) servers.add(this.#engine.serverOf(entry.name))
-      for (const server of servers) this.#checkServer(server).catch(() => {})
+      // First, so that the handshakes report any unfinished reclaim.
       this.restoreAll()
+      for (const server of servers) this.#checkServer(server).catch(() => {})
       this.#checkOwnedLocks()
       if (servers.size > 0) this.#scheduleHeartbeat()
     }, HEARTBEAT_MS)

@@ -73,20 +73,19 @@ tonumber(string.match(info, 'second_repl_offset:(%-?%d+)')), info
 end
 `
 
-const recoveryLua = `local paused_until = 0
+const recoveryLua = `local PAUSE_POLL_MS = 250
+local paused_until = 0
+local no_handoffs = false
 local reclaim
 local function replid_changed(recovery)
 if not recovery then return false end
-local replid, until_ms, fence, held_ms, lost =
-string.match(recovery, '^(%S+) ?(%d*) ?(%d*) ?(%d*) ?(%d?)$')
-paused_until = tonumber(until_ms) or 0
+local replid, until_ms, flag, fence, held_ms, lost =
+string.match(recovery, '^(%S+) ?(%d*) ?(%d?) ?(%d*) ?(%d*) ?(%d?)$')
+paused_until, no_handoffs = tonumber(until_ms) or 0, flag == '1'
 if fence ~= '' then
 reclaim = { fence = tonumber(fence), granted_at = now - held_ms, may_be_lost = lost == '1' }
 end
 return replid ~= '*' and replid ~= read_replication()
-end
-local function after_pause(ms)
-return paused_until > 0 and math.max(ms, paused_until - now + 1) or ms
 end
 local function pause_ms(fits)
 return fits and paused_until > 0 and math.max(1, paused_until - now) or nil
@@ -395,13 +394,13 @@ local function grant_next()
 local head, entry = read_head(keys)
 lock.head = head
 if not head or entry and lock.taken + entry.permits > entry.capacity then return false end
-if budget <= 0 then
+if budget <= 0 or no_handoffs and head ~= caller then
 budget = budget - 1
 if wake_head(keys) or budget <= -MAX_GRANTS then return false end
 dequeue(keys, head)
 return true
 end
-local batch, key_ttl = next_batch(lock, entry, budget, caller, caller_ttl)
+local batch, key_ttl = next_batch(lock, entry, no_handoffs and 1 or budget, caller, caller_ttl)
 local first = issue_fences(lock, #batch, key_ttl, fence_ttl)
 if not first then return false end
 local identities = {}
@@ -457,9 +456,9 @@ redis.call('HSET', keys.leases, identity, format_lease(lease))
 return lease.expires_at - now
 end
 local function next_poll_ms(lock)
+if paused_until > 0 then return PAUSE_POLL_MS end
 local first = redis.call('ZRANGE', lock.keys.holders, 0, 0, 'WITHSCORES')[2]
-if not first and paused_until > 0 then return after_pause(0) end
-return after_pause(first and math.max(0, first - now) + 1 or IDLE_POLL_MS)
+return first and math.max(0, first - now) + 1 or IDLE_POLL_MS
 end
 `
 
@@ -765,6 +764,9 @@ skipped[channel] = {}
 end
 if channel and skipped[channel] then
 table.insert(skipped[channel], head)
+elseif channel and no_handoffs then
+publish(channel, head)
+return nil
 elseif entry then
 local ttl = channel and entry.ttl or caller_ttl
 local fence, key_ttl = issue_fence(keys.fence, head, ttl, entry.delay, entry.min_hold,
@@ -785,10 +787,10 @@ wake_skipped(skipped)
 return fence
 end
 local function next_poll_ms(keys, ours)
+if paused_until > 0 then return PAUSE_POLL_MS end
 local remaining = redis.call('PTTL', keys.lock)
-if remaining == -2 and paused_until > 0 then return after_pause(0) end
 if remaining < 0 then return FOREIGN_POLL_MS end
-return after_pause(ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POLL_MS))
+return ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POLL_MS)
 end
 `
 
@@ -1087,7 +1089,7 @@ end
 /** Acquires permits, or queues for them. */
 export const acquirePermits: Script = {
   name: 'acquire-permits',
-  sha1: 'a167bd67857929cd996dd19c59dc603680835e9f',
+  sha1: '06030e0ce58490d60ae7da7685a648fb74d22fc8',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
   args: ['identity', 'ttl_ms', 'grant_ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence_ttl_ms', 'not_after_ms', 'wait', 'ticket', 'channel', 'owner_info', 'min_fence', 'shape', 'permits', 'recovery'],
   source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${acquirePermitsLua}`,
@@ -1096,7 +1098,7 @@ export const acquirePermits: Script = {
 /** Acquires a mutex, or queues for it. */
 export const acquire: Script = {
   name: 'acquire',
-  sha1: 'b24d5eec414ea9da60756b4a81cc76fed032da8e',
+  sha1: '347e5e3640b546c09aff5aaf3ee71e16a2ab1610',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'not_after_ms', 'ttl_ms', 'key_ttl_ms', 'fence_ttl_ms', 'delay_and_owner', 'wait_options', 'min_fence', 'min_hold_ms', 'recovery'],
   source: `${nowLua}${advanceMarkLua}${freeMutexLua}${acquireLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${acquireLua2}`,
@@ -1105,7 +1107,7 @@ export const acquire: Script = {
 /** Runs several acquires and releases in order, each as its own script would. */
 export const batch: Script = {
   name: 'batch',
-  sha1: 'cf99fa88ef3c50b72da93f23115ddbcd8ee5aad1',
+  sha1: '698134bfdafbd07896584323afedf24f28471410',
   keys: ['keys...'],
   args: ['plan', 'rest...'],
   source: `local probe = redis.pcall('ZADD', KEYS[3], 'XX', '0', '')
@@ -1349,7 +1351,7 @@ string.match(replication, 'master_repl_offset:(%d+)') or 0, replicas }
 /** Reads the state of a lock of any kind without changing it. */
 export const inspect: Script = {
   name: 'inspect',
-  sha1: 'd03aff69f472acd20c171dc6f68d6456cabc9499',
+  sha1: '095542bf2ead992232f2c48705116a483e5410c4',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases'],
   args: ['max_waiters'],
   source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${permitsLua}local keys, max_waiters = keys_at(1, 7), tonumber(ARGV[1])
@@ -1475,7 +1477,7 @@ return { now, redis.call('HGET', KEYS[2], 'value') or nil }
 /** Releases permits or leaves the queue, and grants to the next waiters. */
 export const releasePermits: Script = {
   name: 'release-permits',
-  sha1: '3c10fe9a9f039f20259cf106ad1b0e389d9969bc',
+  sha1: '5b5621df77cb768d0d607a3c577526b6f1282f3c',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases', 'mark'],
   args: ['identity', 'min_hold_ms', 'fence_ttl_ms', 'force', 'shape', 'fence', 'recovery', 'permits'],
   source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}${reclaimPermitsLua}${releasePermitsLua}`,
@@ -1484,7 +1486,7 @@ export const releasePermits: Script = {
 /** Releases a mutex or leaves its queue, and grants to the next waiter. */
 export const release: Script = {
   name: 'release',
-  sha1: 'b0fc8151c6c5482590fdfa5130e3ad547c118ed7',
+  sha1: '3236c8f82d4c5ab2f0582d3c40921040b4e237d5',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'mark'],
   args: ['identity', 'fence_ttl_ms', 'force', 'min_hold_ms', 'lock_delay_ms', 'fence', 'recovery'],
   source: `${releaseLua}${advanceMarkLua}${releaseLua2}${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}${releaseLua3}`,
@@ -1493,7 +1495,7 @@ export const release: Script = {
 /** Renews a batch of holders and waiters of permit-based locks, and returns their statuses. */
 export const renewPermits: Script = {
   name: 'renew-permits',
-  sha1: 'f87268eaeb8155924481ea4446639ba155a9d677',
+  sha1: '961b19d01377c6d4d6313ff037ec25e8bc03f0d9',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries', 'holders', 'leases...'],
   args: ['fence_ttl_ms', 'channel', 'identity', 'ttl_ms', 'wait_ttl_ms', 'fence', 'shape...'],
   source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${permitsLua}local fence_ttl = tonumber(ARGV[1])
@@ -1540,7 +1542,7 @@ return renew_all(7, 5, renew)
 /** Renews a batch of mutex holders and waiters, and returns their statuses. */
 export const renew: Script = {
   name: 'renew',
-  sha1: '4dfe063e2899646fe2efaf364b28dbcdbc13b527',
+  sha1: 'be0c3ba4a3f33f20bf6f6e011181046dea21f9fb',
   keys: ['lock', 'fence', 'queue', 'alive', 'entries...'],
   args: ['fence_ttl_ms', 'channel', 'identity', 'ttl_ms', 'wait_ttl_ms', 'lock_delay_ms', 'min_hold_ms', 'fence...'],
   source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local fence_ttl = tonumber(ARGV[1])
@@ -1634,7 +1636,7 @@ return { now_us, acquired, released }
 /** Replaces a record if the caller holds the mutex. */
 export const writeRecord: Script = {
   name: 'write-record',
-  sha1: 'cf23d5f27752e1a6e998ad1d04696c83ade7e1f1',
+  sha1: '4b0b987614111cbb70971998b8e116b5e8347806',
   keys: ['lock', 'fence', 'record'],
   args: ['identity', 'sequence', 'keep_ms', 'report_replid', 'value'],
   source: `${nowLua}${clockMarkLua}${issueFenceLua}${replicationLua}${recoveryLua}${queueLua}${mutexLua}local record, identity, sequence = KEYS[3], ARGV[1], ARGV[2]

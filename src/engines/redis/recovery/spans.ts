@@ -17,8 +17,13 @@ export const MAX_PAUSE_MS = 60_000
 export const RECORD_TTL_MS = 3_024_000_000
 
 /** How long a lease keeps its lock taken without a renewal. */
-export function spanOf({ ttlMs, lockDelayMs }: QueueEntry): number {
+function spanOf({ ttlMs, lockDelayMs }: QueueEntry): number {
   return ttlMs + lockDelayMs
+}
+
+/** The span that must have passed since the start of a pause before the entry is granted. */
+export function pauseFor(entry: QueueEntry): number {
+  return Math.max(spanOf(entry), entry.intendedTtlMs ?? 0)
 }
 
 /** Whether the lease can outlast the pause, or its minimum hold can outlast the lease. */

@@ -7,6 +7,9 @@ import { startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import { endFirstPause, HOUR_MS, promote, protectedClient } from './support.ts'
 
+/** A longer extension would wait for its own span after a failover. */
+const SHORT = { ttlMs: 10_000 }
+
 const lock = (holdfast: Holdfast, name: string) =>
   holdfast.mutex(name, { ttlMs: HOUR_MS }).ownedBy('ann')
 
@@ -21,7 +24,7 @@ it('keeps an owned lock through a promotion, and does not restore a released one
   await lock(first, 'released').acquire()
   await lock(second, 'released').release()
   await promote(server)
-  expect(await lock(first, 'kept').extend()).toMatchObject({ fence })
+  expect(await lock(first, 'kept').extend(SHORT)).toMatchObject({ fence })
   await second.mutex('released').acquire({ timeoutMs: 60_000 })
 })
 
@@ -44,7 +47,7 @@ it('restores owned locks after an empty restart, as another process left them', 
   await server.restart({ keepData: false })
 
   await using third = await protectedClient(server.url)
-  const restored = await lock(third, 'extended').extend()
+  const restored = await lock(third, 'extended').extend(SHORT)
   expect(restored?.fence).toBe(fence)
   expect(restored?.remainingMs).toBeGreaterThan(23 * HOUR_MS)
   expect(await lock(third, 'short').release()).toBe(true)
@@ -69,7 +72,7 @@ it('repeats a release that the acquiring process missed before an empty restart'
 
   await second.mutex('released').acquire({ timeoutMs: 40_000, throughOutages: true })
   await second.mutex('forced').acquire({ timeoutMs: 40_000, throughOutages: true })
-  expect(await lock(second, 'again').extend()).toMatchObject({ fence })
+  expect(await lock(second, 'again').extend(SHORT)).toMatchObject({ fence })
 })
 
 it('does not take a listed owner for the holder if its release was lost', async () => {
@@ -98,7 +101,7 @@ it('does not take a listed owner for the holder if its release was lost', async 
   // The engine also refuses, for a call that listed the holder before the failover.
   const statuses = await next.engine.renew([queueEntry('a', { identity, ttlMs: 1 })])
   expect(statuses).toMatchObject([{ state: 'absent', recovery }])
-  const [extended, released] = [ann.extend(), ann.release()]
+  const [extended, released] = [ann.extend(SHORT), ann.release()]
   await proxy.accept()
   await bob.renew()
   expect([await extended, await released, bob.held]).toEqual([null, false, true])

@@ -132,6 +132,9 @@ local function advance(keys, fence_ttl, caller, caller_ttl, dead_channel)
       end
       if channel and skipped[channel] then
         table.insert(skipped[channel], head)
+      elseif channel and no_handoffs then
+        publish(channel, head)
+        return nil
       elseif entry then
         local ttl = channel and entry.ttl or caller_ttl
         local fence, key_ttl = issue_fence(keys.fence, head, ttl, entry.delay, entry.min_hold,
@@ -154,8 +157,8 @@ end
 
 -- Delay until the first waiter should poll again.
 local function next_poll_ms(keys, ours)
+  if paused_until > 0 then return PAUSE_POLL_MS end
   local remaining = redis.call('PTTL', keys.lock)
-  if remaining == -2 and paused_until > 0 then return after_pause(0) end
   if remaining < 0 then return FOREIGN_POLL_MS end
-  return after_pause(ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POLL_MS))
+  return ours and remaining + 1 or math.min(remaining + 1, FOREIGN_POLL_MS)
 end

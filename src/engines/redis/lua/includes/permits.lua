@@ -241,13 +241,13 @@ local function admit(lock, fence_ttl, caller, caller_ttl)
     local head, entry = read_head(keys)
     lock.head = head
     if not head or entry and lock.taken + entry.permits > entry.capacity then return false end
-    if budget <= 0 then
+    if budget <= 0 or no_handoffs and head ~= caller then
       budget = budget - 1
       if wake_head(keys) or budget <= -MAX_GRANTS then return false end
       dequeue(keys, head)
       return true
     end
-    local batch, key_ttl = next_batch(lock, entry, budget, caller, caller_ttl)
+    local batch, key_ttl = next_batch(lock, entry, no_handoffs and 1 or budget, caller, caller_ttl)
     local first = issue_fences(lock, #batch, key_ttl, fence_ttl)
     if not first then return false end
     local identities = {}
@@ -313,7 +313,7 @@ end
 
 -- Delay until the first waiter should poll again: when the next permits may become free.
 local function next_poll_ms(lock)
+  if paused_until > 0 then return PAUSE_POLL_MS end
   local first = redis.call('ZRANGE', lock.keys.holders, 0, 0, 'WITHSCORES')[2]
-  if not first and paused_until > 0 then return after_pause(0) end
-  return after_pause(first and math.max(0, first - now) + 1 or IDLE_POLL_MS)
+  return first and math.max(0, first - now) + 1 or IDLE_POLL_MS
 end

@@ -1,30 +1,29 @@
 -- Reads the optional `recovery` argument: a handshake result, valid for one replication ID only.
--- Format: "<replication ID>[ <paused until, in ms, or 0>[ <token> <ms held> <may be lost>]]".
+-- Format: "<replication ID>[ <paused until> <no handoffs>[ <token> <ms held> <may be lost>]]".
 -- The last three describe a lease that the caller is reclaiming or releasing. It may be lost (1) if
 -- it was last confirmed under another replication ID. The ID * matches any server.
 -- @include replication
 
--- While nonzero, nothing is granted, because lost leases may still be valid. Only a new handshake
--- ends the pause, even if this time has passed.
+-- A pause can end early, so the first waiter keeps polling.
+local PAUSE_POLL_MS = 250
+-- The end of the caller's pause in ms. While nonzero, nothing is granted, because lost leases may
+-- still be valid. Only a new handshake ends the pause, even if this time has passed.
 local paused_until = 0
+-- Set while a longer pause may apply to another waiter, which is then woken instead of granted.
+local no_handoffs = false
 local reclaim
 
--- Sets the two variables above, and returns whether the replication ID differs from the caller's.
+-- Sets the variables above, and returns whether the replication ID differs from the caller's.
 -- If it does, the script must change nothing, and the caller repeats the handshake.
 local function replid_changed(recovery)
   if not recovery then return false end
-  local replid, until_ms, fence, held_ms, lost =
-    string.match(recovery, '^(%S+) ?(%d*) ?(%d*) ?(%d*) ?(%d?)$')
-  paused_until = tonumber(until_ms) or 0
+  local replid, until_ms, flag, fence, held_ms, lost =
+    string.match(recovery, '^(%S+) ?(%d*) ?(%d?) ?(%d*) ?(%d*) ?(%d?)$')
+  paused_until, no_handoffs = tonumber(until_ms) or 0, flag == '1'
   if fence ~= '' then
     reclaim = { fence = tonumber(fence), granted_at = now - held_ms, may_be_lost = lost == '1' }
   end
   return replid ~= '*' and replid ~= read_replication()
-end
-
--- Postpones a poll delay to the end of the recovery pause.
-local function after_pause(ms)
-  return paused_until > 0 and math.max(ms, paused_until - now + 1) or ms
 end
 
 -- Time left of the pause if it keeps out an entry that otherwise fits, or nil.
