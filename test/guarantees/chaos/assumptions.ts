@@ -20,16 +20,18 @@ const ASSUMPTIONS = {
   },
   'No unprotected data loss': ({ check }) => check === 'overlap' || OUTCOMES.includes(check),
   'One primary': ({ check }) => ['overlap', 'notice', 'token', ...OUTCOMES].includes(check),
-  'Timely reclaim': ({ check, victim, to }, history, breach) =>
-    check === 'overlap' &&
-    victim !== undefined &&
-    victim.ttlMs > 10_000 &&
-    isImpaired(history, victim.operation.process, { from: breach.from, to }),
+  'Timely reclaim': (violation, history, { from }) => {
+    const { victim, to, ttlMs = 0 } = violation
+    const pauseMs = Math.min(Math.max(10_000, ttlMs), MAX_PAUSE_MS)
+    if (victim === undefined || !outlasts(violation, pauseMs)) return false
+    const { call, process } = victim.operation
+    // The CLI exits with its command.
+    return call === 'cli' || isImpaired(history, process, { from, to })
+  },
   'No migration during a pause': (violation, history, { from, to }) =>
     violation.check === 'overlap' && hasDataLoss({ from: from - MAX_PAUSE_MS, to }, history),
-  'Durable records': ({ check }) => OUTCOMES.includes(check),
-  'Replicated long leases': ({ check, victim }) =>
-    check === 'overlap' && (victim?.ttlMs ?? 0) > 10_000,
+  'Durable records': ({ check, victim }) => OUTCOMES.includes(check) && victim === undefined,
+  'Replicated long leases': (violation) => outlasts(violation, 10_000),
   'No forced release': ({ check }) => check === 'overlap' || OUTCOMES.includes(check),
 } satisfies Record<string, (violation: Violation, history: History, breach: Breach) => boolean>
 
@@ -48,6 +50,11 @@ export function excuseFor(violation: Violation, history: History): string | unde
       ASSUMPTIONS[each.assumption](violation, history, each),
   )
   return breach?.assumption ?? (isFaultOfRelease(violation, history) ? CURRENT_VERSION : undefined)
+}
+
+/** Whether the violation is the loss of a lease longer than this, or of a minimum hold. */
+function outlasts({ check, victim }: Violation, ms: number): boolean {
+  return victim !== undefined && (check === 'repeat' || (check === 'overlap' && victim.ttlMs > ms))
 }
 
 function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History): boolean {

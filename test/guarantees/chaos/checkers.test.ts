@@ -135,12 +135,13 @@ describe('assumptions', () => {
   })
 
   it('excuse a protected failover only for a long lease whose holder could not reclaim it', () => {
-    const long = leases.map((each) => ({ ...each, ttlMs: 45_000 }))
+    const long = [{ ...leases[0]!, ttlMs: 45_000 }, leases[1]!]
     const failover = breach('Timely reclaim', 15, 16)
     const suspended = fault(12, 19, { process: 'a' })
     expect(violated({ leases: long, ...failover, ...suspended })).toEqual([])
     expect(violated({ leases: long, ...failover })).toEqual(['overlap'])
-    expect(violated({ leases, ...failover, ...suspended })).toEqual(['overlap'])
+    const equal = leases.map((each) => ({ ...each, ttlMs: 45_000 }))
+    expect(violated({ leases: equal, ...failover, ...suspended })).toEqual(['overlap'])
   })
 
   it('do not excuse an overlap with the earlier release on healthy servers', () => {

@@ -24,7 +24,9 @@ export interface Violation extends Span {
   readonly lock?: string
   /** The process that did the wrong thing. */
   readonly process?: string
-  /** The lease that should have been protected. */
+  /** The TTL that it asked for. */
+  readonly ttlMs?: number
+  /** The lease, or minimum hold, that should have been protected. */
   readonly victim?: Lease
 }
 

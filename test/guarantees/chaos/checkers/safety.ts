@@ -21,7 +21,15 @@ function about(lease: Lease, kind: Violation['check'], problem: string, victim?:
   const from = operation.invokedAt - (reusesGrant ? Math.min(ttlMs, 10_000) : 0)
   const message = `the lease of ${id} ${problem}`
   const span = { from: Math.min(from, lease.operation.invokedAt), to: lease.from }
-  return { check: kind, message, lock: lease.lock, process, ...span, ...(victim && { victim }) }
+  return {
+    check: kind,
+    message,
+    lock: lease.lock,
+    process,
+    ttlMs: lease.ttlMs,
+    ...span,
+    ...(victim && { victim }),
+  }
 }
 
 function* overlaps(history: History, leases: readonly Lease[]): Iterable<Violation> {

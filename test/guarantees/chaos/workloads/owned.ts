@@ -34,7 +34,6 @@ export const workload: Workload = {
       if (operation.output !== 'disowned') continue
       const { lock, process } = operation
       const message = `${operation.id} was told that it does not hold its unexpired lock`
-      // PostgreSQL lets an owned lock of up to 60 s expire in the pause, which `extend` waits for.
       yield { check: 'false report', message, lock, process, ...spanOf(operation) }
     }
   },
