@@ -6,6 +6,9 @@ import { type Breach, type Injection, now } from './history.ts'
 import { Random } from './random.ts'
 import type { Topology } from './topology.ts'
 
+/** Enough for a rollback in which every process hangs at shutdown. */
+const FAULT_LIMIT_MS = 330_000
+
 /** Draws faults independently of each other, and injects several at a time. */
 export class Nemesis {
   readonly injections: Injection[] = []
@@ -82,10 +85,12 @@ export class Nemesis {
         }
       },
     }
-    try {
-      await fault.inject({ ...this.#context, ...helpers })
-    } catch (error) {
+    const injected = fault.inject({ ...this.#context, ...helpers }).catch((error: unknown) => {
       details.error = String(error)
+    })
+    const overdue = sleep(FAULT_LIMIT_MS, 'overdue', { ref: false })
+    if ((await Promise.race([injected, overdue])) === 'overdue') {
+      throw new Error(`The fault ${name} did not end within ${FAULT_LIMIT_MS} ms.`)
     }
     const to = now()
     this.#active.delete(active)

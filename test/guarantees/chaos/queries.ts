@@ -50,27 +50,25 @@ export function stalledMs({ stalls }: Pick<History, 'stalls'>, span: Span): numb
   return Math.max(0, ...totals)
 }
 
-/**
- * Whether a fault, or a stall of the machine above `toleranceMs`, can explain a failure in this
- * process. A routine operation cannot.
- */
-export function isDisturbed(
-  history: History,
-  { from, to }: Span,
-  process?: string,
-  toleranceMs: number = 700,
-): boolean {
+/** Whether a fault affected this process, or any. A routine operation does not count. */
+export function isFaulted(history: History, { from, to }: Span, process?: string): boolean {
   const span = { from: from - AFTERMATH_MS, to }
   // On SQLite, a suspended process can keep the whole file locked.
   const scope = history.plan.topology === 'sqlite' ? undefined : process
-  const affects = (fault: Injection): boolean =>
-    !fault.isRoutine && intersects(fault, span) && (!scope || (fault.process ?? scope) === scope)
-  if (history.injections.some(affects)) return true
-  const recently = { from: from - 2000, to }
+  return history.injections.some(
+    (each) =>
+      !each.isRoutine && intersects(each, span) && (!scope || (each.process ?? scope) === scope),
+  )
+}
+
+/** Whether a fault or a stall of the machine can explain a failed call. */
+export function isDisturbed(history: History, span: Span, process?: string): boolean {
+  if (isFaulted(history, span, process)) return true
+  const recently = { from: span.from - 2000, to: span.to }
   const stalls = history.stalls.filter(
     (each) => intersects(each, recently) && !isInjected(history, each),
   )
-  return stalledMs({ stalls }, recently) > toleranceMs
+  return stalledMs({ stalls }, recently) > 700
 }
 
 function isInjected({ injections }: History, stall: History['stalls'][number]): boolean {

@@ -134,6 +134,7 @@ class Run {
     await this.#fleet.fill()
     await this.#awaitProgress()
     for (let round = 0; round < this.#options.rounds; round++) {
+      if (this.#recoveries.some(({ stuck }) => stuck.length > 0)) return
       await this.#nemesis.round(this.#options.roundMs)
       await this.#topology.repair()
       await this.#fleet.fill()

@@ -77,7 +77,9 @@ export const faults: Faults = {
       // With an append-only file, the delay would apply to every command in it.
       const isDurable = (await server.cli('config', 'get', 'appendonly')).includes('yes')
       await server.call('debug', 'populate', 100, 'filler', 100)
-      const settings = isDurable ? [] : await slowLoading(server, random.between(2000, 14_000))
+      const settings = isDurable
+        ? []
+        : await slowLoading(server, random.pick([3000, 12_000, 14_000]))
       await server.call('save')
       await wait(0, 8000)
       if (!isDurable) breaks(standalone.lossBreaks)

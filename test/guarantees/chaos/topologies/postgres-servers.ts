@@ -68,7 +68,10 @@ export class PostgresServers {
   }
 
   stopStandby(): Promise<void> {
-    return this.#inTurn(async () => await this.#standby?.stop('crash'))
+    return this.#inTurn(async () => {
+      this.#resumeStandby()
+      await this.#standby?.stop('crash')
+    })
   }
 
   restoreStandby(): Promise<RunningPostgres> {

@@ -4,12 +4,13 @@ import { SetClock } from '../clock-shim.ts'
 import type { StartTopology } from '../topology.ts'
 import { asPrimary, CLIENTS, common, drawSettings, linkTo } from './redis-common.ts'
 
-/** One server behind an address, and an empty one that is ready to replace it. */
+/** One server behind an address, and empty ones that are ready to replace it. */
 export const start: StartTopology = async (random, folder) => {
   const settings = drawSettings(random)
   const clock = new SetClock(folder, 'server')
   const options = { ...settings, environment: await clock.environment() }
-  let [server, spare] = await Promise.all([startServer(options), startServer(options)])
+  const spares = await Promise.all([0, 1, 2].map(() => startServer(options)))
+  let server = await startServer(options)
   const address = await startProxy({ targetPort: server.port, opaque: true })
   const base = common(settings, () => [server])
   return {
@@ -24,11 +25,12 @@ export const start: StartTopology = async (random, folder) => {
     primary: async () => asPrimary(server, settings),
     async replace() {
       await server.stop()
-      server = spare
+      server = spares.shift()!
       address.retarget(server.port)
-      spare = await startServer(options)
+      spares.push(await startServer(options))
     },
     repair: async () => void (server.running || (await server.start())),
-    stop: async () => void (await Promise.all([address.stop(), server.stop(), spare.stop()])),
+    stop: async () =>
+      void (await Promise.all([address, server, ...spares].map((each) => each.stop()))),
   }
 }

@@ -1,4 +1,4 @@
-import { groupBy, isDisturbed } from '../queries.ts'
+import { groupBy, isFaulted } from '../queries.ts'
 import type { Workload } from '../workload.ts'
 import { scheduleJob } from './schedule.ts'
 
@@ -35,11 +35,9 @@ export const workload: Workload = {
       if (first === undefined || second === undefined) continue
       const span = { from: tick - history.epochMs, to: second.from }
       // As documented, `oncePer` runs the job anyway if it is late or cannot read the history.
-      if (
-        span.to - span.from > PERIOD_MS / 2 ||
-        isDisturbed(history, span, second.operation.process)
-      )
-        continue
+      const isSlow =
+        span.to - second.operation.invokedAt > 1000 || span.to - span.from > PERIOD_MS / 2
+      if (isSlow || isFaulted(history, span, second.operation.process)) continue
       const message = `tick ${tick} ran in ${first.operation.id} and in ${second.operation.id}`
       yield { check: 'repeat', message, lock: first.lock, ...span }
     }

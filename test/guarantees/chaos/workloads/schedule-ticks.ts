@@ -1,7 +1,7 @@
 /** The checks of the `schedule` workload. */
 import type { JobRun, SkippedTicks } from 'holdfast'
 import type { History, Note, Operation, Span } from '../history.ts'
-import { groupBy, intersects, isDisturbed, notesOf, operationsOf } from '../queries.ts'
+import { groupBy, intersects, isFaulted, notesOf, operationsOf, stalledMs } from '../queries.ts'
 import type { Violation } from '../violation.ts'
 
 export interface TickOptions {
@@ -106,7 +106,8 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
     )
     const wasCutShort = ({ pid }: JobRun): boolean => {
       const { id } = history.processes.findLast((process) => process.pid === pid) ?? {}
-      return isDisturbed(history, span, id, options.ttlMs / 3)
+      const claiming = { from: span.from, to: span.from + periodMs + options.ttlMs }
+      return isFaulted(history, span, id) || stalledMs(history, claiming) > options.ttlMs / 2
     }
     const previous = runs.findLast(({ input }) => input.tick < tick)
     const omit = (problem: string): Violation => {
