@@ -1,11 +1,13 @@
 import type { Breach, History } from './history.ts'
-import { hasRelease, hasServerEvent, intersects, isImpaired, isRelease } from './queries.ts'
+import { hasRelease, intersects, isImpaired, isRelease } from './queries.ts'
 import type { Check, Violation } from './violation.ts'
 
 const MAX_PAUSE_MS = 60_000
 
 /** What can go wrong if the engine forgets a stored result, job history or a release. */
-const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'false report', 'order']
+const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'stale report', 'order']
+/** What can go wrong if it forgets a lease. */
+const EXCLUSION: readonly Check[] = ['overlap', 'revoked']
 
 /**
  * The assumptions of docs/guarantees.md, by their names there, and which violations a breach of
@@ -15,11 +17,11 @@ const ASSUMPTIONS = {
   'Steady server clock': (violation, history) => {
     if (violation.check === 'token') return hasDataLoss(violation, history)
     // SQLite measures leases on the monotonic clock.
-    if (violation.check === 'overlap') return history.plan.topology !== 'sqlite'
-    return OUTCOMES.includes(violation.check)
+    if (EXCLUSION.includes(violation.check)) return history.plan.topology !== 'sqlite'
+    return [...OUTCOMES, 'false report'].includes(violation.check)
   },
-  'No unprotected data loss': ({ check }) => check === 'overlap' || OUTCOMES.includes(check),
-  'One primary': ({ check }) => ['overlap', 'notice', 'token', ...OUTCOMES].includes(check),
+  'No unprotected data loss': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
+  'One primary': ({ check }) => [...EXCLUSION, ...OUTCOMES, 'notice', 'token'].includes(check),
   'Timely reclaim': (violation, history, { from }) => {
     const { victim, to, ttlMs = 0 } = violation
     const pauseMs = Math.min(Math.max(10_000, ttlMs), MAX_PAUSE_MS)
@@ -29,10 +31,10 @@ const ASSUMPTIONS = {
     return call === 'cli' || isImpaired(history, process, { from, to })
   },
   'No migration during a pause': (violation, history, { from, to }) =>
-    violation.check === 'overlap' && hasDataLoss({ from: from - MAX_PAUSE_MS, to }, history),
+    EXCLUSION.includes(violation.check) && hasDataLoss({ from: from - MAX_PAUSE_MS, to }, history),
   'Durable records': ({ check, victim }) => OUTCOMES.includes(check) && victim === undefined,
   'Replicated long leases': (violation) => outlasts(violation, 10_000),
-  'No forced release': ({ check }) => check === 'overlap' || OUTCOMES.includes(check),
+  'No forced release': ({ check }) => [...EXCLUSION, ...OUTCOMES].includes(check),
 } satisfies Record<string, (violation: Violation, history: History, breach: Breach) => boolean>
 
 export type AssumptionName = keyof typeof ASSUMPTIONS
@@ -54,7 +56,9 @@ export function excuseFor(violation: Violation, history: History): string | unde
 
 /** Whether the violation is the loss of a lease longer than this, or of a minimum hold. */
 function outlasts({ check, victim }: Violation, ms: number): boolean {
-  return victim !== undefined && (check === 'repeat' || (check === 'overlap' && victim.ttlMs > ms))
+  return (
+    victim !== undefined && (check === 'repeat' || (EXCLUSION.includes(check) && victim.ttlMs > ms))
+  )
 }
 
 function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History): boolean {
@@ -65,9 +69,13 @@ function hasDataLoss(span: Pick<Violation, 'from' | 'to'>, { breaches }: History
 /** Versions must exclude each other, but the earlier one keeps its faults in recovery and jobs. */
 function isFaultOfRelease(violation: Violation, history: History): boolean {
   const { check, process } = violation
-  if (check === 'repeat' || check === 'omission') return hasRelease(history, violation)
-  if (check === 'overlap' || check === 'token' || check === 'total') {
-    return hasRelease(history, violation) && hasServerEvent(history, violation)
+  if (OUTCOMES.includes(check)) return hasRelease(history, violation)
+  if ([...EXCLUSION, 'token', 'total'].includes(check)) {
+    const failures = history.injections.filter((each) => each.isServerEvent && !each.isRoutine)
+    return hasRelease(history, violation) && failures.some((each) => intersects(each, violation))
   }
-  return process === undefined ? hasRelease(history, violation) : isRelease(history, process)
+  // Its PostgreSQL functions can deadlock.
+  if (process === undefined)
+    return violation.message.includes('deadlock') && hasRelease(history, violation)
+  return isRelease(history, process)
 }

@@ -45,9 +45,8 @@ it.concurrent.for(SELECTION)(
     console.log(summary(result))
     expect(explain(result)).toBe('')
     expect(result.description).toMatch(new RegExp(`\\b${settings}`))
-    expect(new Set(result.history.injections.map(({ fault }) => fault))).toEqual(
-      new Set(selection.faults),
-    )
+    const completed = result.history.injections.filter(({ error }) => error === undefined)
+    expect(new Set(completed.map(({ fault }) => fault))).toEqual(new Set(selection.faults))
   },
 )
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { ASSUMPTION_NAMES, type AssumptionName } from './assumptions.ts'
 import type { History, Injection, Lease, Note, Operation, Process } from './history.ts'
 import type { Deployment } from './plan.ts'
-import { judge } from './verdict.ts'
+import { checkHistory } from './verdict.ts'
 
 function process(id: string, more: Partial<Process> = {}, version = 'current'): Process {
   const deployment = { revision: 0, version } as Deployment
@@ -49,7 +49,7 @@ const breach = (assumption: AssumptionName, from: number, to: number): Partial<H
 function violated(parts: Partial<History>, type = 'burst', options: object = {}): string[] {
   const { leases = [] } = parts
   const workloads = [{ type, id: 'w', options: { ttlMs: 10_000, ...options } }]
-  const { violations } = judge({
+  const { violations } = checkHistory({
     plan: { seed: 1, topology: 'redis', options: {}, workloads, faults: [] },
     epochMs: 0,
     processes: ['a', 'b', 'c'].map((id) => process(id)),
@@ -169,13 +169,32 @@ describe('outcomes', () => {
     expect(violated({ leases, ...fault(5, 6) })).toEqual(['false report'])
   })
 
+  it('need a reason for an expiry, a late start or the loss of a protected long lease', () => {
+    const loss = { at: 2100, reason: 'expired', isSignalled: true }
+    const expired = (renew: boolean) => ({
+      leases: [lease('a', 10, 2000, { loss, ttlMs: 2000, renew })],
+    })
+    expect([true, false].map((renew) => violated(expired(renew)))).toEqual([['failure'], []])
+    const notes = [{ type: 'late start', at: 1, process: 'a', data: {} }]
+    expect(violated({ notes })).toEqual(['notice'])
+    const plan = {
+      seed: 1,
+      topology: 'redis',
+      options: { afterFailover: 'wait' },
+      workloads: [],
+      faults: [],
+    } as const
+    const leases = [lease('a', 10, 20, { loss: { ...loss, reason: 'refused' }, ttlMs: 3_600_000 })]
+    expect(violated({ plan, leases, ...fault(15, 16) })).toEqual(['revoked'])
+  })
+
   it('need another caller for "held", and a server fault for "recovering"', () => {
     const [held, recovering] = ['held', 'recovering'].map((refusal) =>
       call('a', 5000, 5001, { refusal }),
     )
     const other = (endedAt: number) => call('b', 0, endedAt, { output: 'released' })
     expect(violated({ operations: [other(5000), held!] })).toEqual([])
-    expect(violated({ operations: [other(10), held!] })).toEqual(['false report'])
+    expect(violated({ operations: [other(10), held!] })).toEqual(['stale report'])
     expect(violated({ operations: [recovering!], ...fault(5, 6) })).toEqual([])
     expect(violated({ operations: [recovering!] })).toEqual(['false report'])
   })
@@ -226,9 +245,9 @@ describe('outcomes', () => {
 
 describe('ticks', () => {
   const ran = (tick: number, output = 'returned', at = tick) =>
-    call('a', at, at + 1, { input: { tick, attempt: 1 }, output })
+    call('a', at, at + 1, { input: { tick, attempt: 1, fence: tick }, output })
   const reported = (tick: number, outcome = 'succeeded') =>
-    note('run', tick + 5, { name: 'w', tick, attempt: 1, outcome })
+    note('run', tick + 5, { name: 'w', tick, attempt: 1, fence: tick, outcome })
   /** The ticks at 1 s and 3 s succeeded. */
   const around = (operations: Operation[], notes: Note[], retries = 0) =>
     violated(
@@ -245,7 +264,7 @@ describe('ticks', () => {
     expect(around([ran(2000)], [reported(2000)])).toEqual([])
     expect(around([], [skip])).toEqual([])
     expect(around([], [])).toEqual(['omission'])
-    expect(around([ran(2000)], [skip])).toEqual(['false report'])
+    expect(around([ran(2000)], [skip])).toEqual(['stale report'])
   })
 
   it('start once claimed, and are retried after a failure', () => {
@@ -273,6 +292,7 @@ describe('liveness and footprint', () => {
     { processes: [process('a', { end: 'crashed' })] },
     { notes: [{ type: 'uncaught', at: 1, process: 'a', data: '' }] },
     { notes: [{ type: 'lingering', at: 1, process: 'a', data: '' }] },
+    { operations: [call('a', 0, 70_000)] },
     { operations: [call('a', 0, 5000, { call: 'tryRun', refusal: 'unavailable' })] },
   ])('reject %j', (parts) => {
     expect(violated(parts)).toEqual(['liveness'])

@@ -6,7 +6,7 @@ import type { Topology } from './topology.ts'
 /** The longest TTL in use can decide how long a recovery takes, so runs differ in it. */
 const TTL_SETS_MS = [
   [500, 2000, 10_000],
-  [2000, 10_000, 10_000],
+  [2000, 8000, 10_000],
   [2000, 10_000, 3_600_000, 3_600_000],
   [500, 10_000, 45_000, 45_000, 3_600_000],
 ]

@@ -25,6 +25,8 @@ interface Traits<Need> {
   readonly uses?: readonly Resource[]
   /** An operation that must cost no lease and fail no call. */
   readonly isRoutine?: true
+  /** The longest time after its end for which its resources stay reserved. */
+  readonly restMs?: number
   /** How often it is drawn, relative to other faults. Default: 1. */
   readonly weight?: number
 }

@@ -32,6 +32,7 @@ export interface LeaseTerms {
   readonly ttlMs: number
   readonly permits?: number
   readonly capacity?: number
+  readonly renew?: boolean
   readonly maxHoldMs?: number
   /** The token can be older than the call, as after a handover or for an owned lock. */
   readonly reusesGrant?: boolean

@@ -8,13 +8,15 @@ import type { Topology } from './topology.ts'
 
 /** Enough for a rollback in which every process hangs at shutdown. */
 const FAULT_LIMIT_MS = 330_000
+const NO_TARGET = 'Every process is busy with another fault.'
 
 /** Draws faults independently of each other, and injects several at a time. */
 export class Nemesis {
   readonly injections: Injection[] = []
   readonly breaches: Breach[] = []
   readonly #names: readonly string[]
-  readonly #unused: Set<string>
+  /** The faults that have not occurred yet, with the attempts that they have left. */
+  readonly #unused: Map<string, number>
   readonly #context: Topology & Pick<FaultContext, 'fleet' | 'operator'>
   readonly #random: Random
   readonly #active = new Set<Fault>()
@@ -27,7 +29,7 @@ export class Nemesis {
     seed: number,
   ) {
     this.#names = names
-    this.#unused = new Set(names)
+    this.#unused = new Map(names.map((name) => [name, 5]))
     this.#context = context
     this.#random = new Random(seed)
   }
@@ -40,7 +42,7 @@ export class Nemesis {
     const endsAt = now() + ms
     const lane = async (): Promise<void> => {
       while (now() < endsAt || this.#unused.size > 0) {
-        const name = this.#deal(now() < endsAt ? this.#names : [...this.#unused])
+        const name = this.#deal(now() < endsAt ? this.#names : [...this.#unused.keys()])
         if (name !== undefined) await this.#inject(name)
         await sleep(this.#random.between(50, 1500))
       }
@@ -65,6 +67,7 @@ export class Nemesis {
     // A copy, because a fault without resources can overlap with itself.
     const active = { ...fault }
     this.#active.add(active)
+    const attemptsLeft = (this.#unused.get(name) ?? 0) - 1
     this.#unused.delete(name)
     const random = new Random(this.#random.seed())
     const from = now()
@@ -75,7 +78,9 @@ export class Nemesis {
       wait: (minMs, maxMs) => sleep(random.between(minMs, maxMs)),
       target: (accepts = () => true) => {
         const { running } = this.#context.fleet
-        const worker = random.pick(running.filter((each) => !each.isBusy && accepts(each)))
+        const candidates = running.filter((each) => !each.isBusy && accepts(each))
+        if (candidates.length === 0) throw new Error(NO_TARGET)
+        const worker = random.pick(candidates)
         details.process = worker.record.id
         return worker
       },
@@ -93,10 +98,14 @@ export class Nemesis {
       throw new Error(`The fault ${name} did not end within ${FAULT_LIMIT_MS} ms.`)
     }
     const to = now()
-    this.#active.delete(active)
-    this.breaches.push(...breaches.map((breach) => ({ ...breach, to })))
-    const { isRoutine = false, uses = [] } = fault
+    const { isRoutine = false, uses = [], restMs = 0 } = fault
     const isServerEvent = uses.includes('server')
-    this.injections.push({ fault: name, isRoutine, isServerEvent, from, to, ...details })
+    this.breaches.push(...breaches.map((breach) => ({ ...breach, to })))
+    if (details.error !== undefined && attemptsLeft > 0) this.#unused.set(name, attemptsLeft)
+    if (!details.error?.includes(NO_TARGET)) {
+      this.injections.push({ fault: name, isRoutine, isServerEvent, from, to, ...details })
+      await sleep(random.between(0, restMs))
+    }
+    this.#active.delete(active)
   }
 }

@@ -1,5 +1,5 @@
 /** Questions that checkers ask about a history. */
-import type { History, Injection, Note, Operation, Process, Span } from './history.ts'
+import type { History, Note, Operation, Process, Span } from './history.ts'
 
 /** Connections and queue entries can take this long to recover after a fault has ended. */
 const AFTERMATH_MS = 15_000

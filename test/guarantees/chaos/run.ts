@@ -21,7 +21,7 @@ import { Nemesis } from './nemesis.ts'
 import type { Plan } from './plan.ts'
 import { Random } from './random.ts'
 import type { Topology } from './topology.ts'
-import { judge, type Verdict } from './verdict.ts'
+import { checkHistory, type Verdict } from './verdict.ts'
 
 export interface RunOptions extends Selection {
   readonly topology: string
@@ -57,7 +57,7 @@ export async function run(options: RunOptions): Promise<Result> {
   } finally {
     await topology.stop()
   }
-  const verdict = judge(history)
+  const verdict = checkHistory(history)
   if (verdict.violations.length === 0) rmSync(folder, { recursive: true, force: true })
   else writeFileSync(`${folder}/history.json`, JSON.stringify(history))
   const { description } = topology

@@ -9,7 +9,7 @@ export interface Verdict {
 }
 
 /** Applies every checker, and sets aside the violations that a broken assumption explains. */
-export function judge(history: History): Verdict {
+export function checkHistory(history: History): Verdict {
   const general = [...checkers.values()].flatMap((check) => [...check(history)])
   const specific = history.plan.workloads.flatMap(({ type, id, options }) => [
     ...(workloads.get(type)?.check?.(history, id, options) ?? []),

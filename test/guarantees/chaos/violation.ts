@@ -3,6 +3,7 @@ import type { History, Lease, Span } from './history.ts'
 export type Check =
   // Safety
   | 'overlap'
+  | 'revoked'
   | 'token'
   | 'notice'
   | 'total'
@@ -11,6 +12,8 @@ export type Check =
   | 'repeat'
   | 'omission'
   | 'false report'
+  /** Like a false report, but losing stored data can cause it. */
+  | 'stale report'
   | 'failure'
   | 'order'
   // The other two groups

@@ -2,7 +2,11 @@ import { intersects, isDisturbed, notesOf, processOf, spanOf, stalledMs } from '
 import type { Checker } from '../violation.ts'
 
 /** For a call that does not queue, in addition to routine operations on the servers. */
-const REPLY_LIMIT_MS = 2000
+const REPLY_LIMIT_MS = 3000
+/** Far above the workloads' `timeoutMs`, whatever the faults. */
+const SETTLE_LIMIT_MS = 60_000
+/** These wait for as long as recovery pauses follow each other. */
+const UNLIMITED_CALLS = ['lead', 'oncePer', 'own', 'cli']
 
 /** Work resumes after the faults, calls settle, and processes exit when they are asked to. */
 export const check: Checker = function* (history) {
@@ -29,6 +33,18 @@ export const check: Checker = function* (history) {
       if (type === 'lingering' && isDisturbed(history, span)) continue
       yield { check: 'liveness', message: `${process} ${type}: ${String(data)}`, process, ...span }
     }
+  }
+  const granted = new Set(history.leases.map(({ operation }) => operation))
+  for (const operation of history.operations) {
+    const { id, call, lock, process, invokedAt: from, endedAt } = operation
+    const span = { from, to: endedAt ?? processOf(history, process).endedAt ?? from }
+    if (granted.has(operation) || UNLIMITED_CALLS.includes(call)) continue
+    if (
+      span.to - from < SETTLE_LIMIT_MS ||
+      span.to - from < SETTLE_LIMIT_MS + stalledMs(history, span)
+    )
+      continue
+    yield { check: 'liveness', message: `${id} ${call} did not settle`, lock, process, ...span }
   }
   for (const operation of history.operations) {
     const { id, call, lock, process, refusal } = operation

@@ -15,12 +15,15 @@ export const check: Checker = function* (history) {
   }
 }
 
+/** The earliest time at which the engine may have granted it. */
+function requestedAt({ operation, reusesGrant, ttlMs }: Lease): number {
+  return operation.invokedAt - (reusesGrant ? Math.min(ttlMs, 10_000) : 0)
+}
+
 function about(lease: Lease, kind: Violation['check'], problem: string, victim?: Lease): Violation {
   const { id, process } = lease.operation
-  const { operation, reusesGrant, ttlMs } = victim ?? lease
-  const from = operation.invokedAt - (reusesGrant ? Math.min(ttlMs, 10_000) : 0)
   const message = `the lease of ${id} ${problem}`
-  const span = { from: Math.min(from, lease.operation.invokedAt), to: lease.from }
+  const span = { from: Math.min(requestedAt(victim ?? lease), requestedAt(lease)), to: lease.from }
   return {
     check: kind,
     message,
@@ -66,10 +69,10 @@ function* tokens(leases: readonly Lease[]): Iterable<Violation> {
       .slice(0, index < 0 ? undefined : index)
       .filter(({ fence, owner }) => !owner || owner !== lease.owner || fence > lease.fence)
     earlier.splice(index < 0 ? earlier.length : index, 0, lease)
-    const before = above.find(
-      ({ from, fence }) =>
-        !lease.reusesGrant && (from < lease.operation.invokedAt || fence === lease.fence),
-    )
+    // An owner can get its old token back if the engine has lost its release.
+    const before = lease.owner
+      ? undefined
+      : above.find(({ from, fence }) => from < requestedAt(lease) || fence === lease.fence)
     const other = before ?? above.find((each) => conflict(each, lease))
     if (other === undefined) continue
     const problem = `has token ${lease.fence}, after ${other.fence} of ${other.operation.id}`

@@ -26,19 +26,17 @@ async function replace(context: FaultContext, fleet: Fleet, old: Worker): Promis
 }
 
 export const faults: Faults = {
-  kill: fault({ weight: 2 }, async (context) => {
+  kill: fault({ restMs: 5000, weight: 2 }, async (context) => {
     await aim(context)
     const worker = context.target()
     await worker.killAtGrant()
     await context.fleet.start(worker.slot)
-    await context.wait(0, 5000)
   }),
 
-  'kill-all': fault({ uses: ['deployment'] }, async ({ fleet, wait }) => {
+  'kill-all': fault({ restMs: 10_000, uses: ['deployment'] }, async ({ fleet }) => {
     const workers = fleet.running.filter(({ isBusy }) => !isBusy)
     await Promise.all(workers.map((worker) => worker.kill()))
     for (const { slot } of workers) await fleet.start(slot)
-    await wait(0, 10_000)
   }),
 
   suspend: fault({}, async ({ target, wait }) => {
@@ -64,12 +62,11 @@ export const faults: Faults = {
     await wait(3000, 3000)
   }),
 
-  'graceful-restart': fault({ isRoutine: true, weight: 2 }, async (context) => {
+  'graceful-restart': fault({ restMs: 5000, isRoutine: true, weight: 2 }, async (context) => {
     await aim(context)
     const worker = context.target()
     await worker.shutDown()
     await context.fleet.start(worker.slot)
-    await context.wait(0, 5000)
   }),
 
   deployment: fault({ isRoutine: true, uses: ['deployment'], weight: 3 }, async (context) => {

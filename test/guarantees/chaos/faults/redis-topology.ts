@@ -25,7 +25,13 @@ export const faults: Faults = {
 
   /** `redis-cli` moves a shard's lowest slot first. Otherwise, one with a lock in it moves. */
   resharding: fault(
-    { needs: ['cluster', 'redis'], uses: ['server', 'settings'], isRoutine: true, weight: 4 },
+    {
+      restMs: 5000,
+      needs: ['cluster', 'redis'],
+      uses: ['server', 'settings'],
+      isRoutine: true,
+      weight: 4,
+    },
     async ({ cluster, redis, random, wait, breaks }) => {
       const source = await redis(random)
       const nodes = (await source.cli('cluster', 'nodes')).split('\n')
@@ -44,7 +50,6 @@ export const faults: Faults = {
         return true
       }
       await until(finish, { what: 'the migration', ...SLOW })
-      await wait(0, 5000)
     },
   ),
 

@@ -34,10 +34,12 @@ async function slowLoading(server: RunningServer, ms: number): Promise<string[]>
 }
 
 export const faults: Faults = {
-  'script-flush': fault({ needs: ['redis'], isRoutine: true }, async ({ redis, random, wait }) => {
-    await (await redis(random)).call('script', 'flush')
-    await wait(0, 3000)
-  }),
+  'script-flush': fault(
+    { restMs: 3000, needs: ['redis'], isRoutine: true },
+    async ({ redis, random }) => {
+      await (await redis(random)).call('script', 'flush')
+    },
+  ),
 
   'clients-killed': fault({ needs: ['redis'] }, async ({ redis, random }) => {
     await (await redis(random)).call('client', 'kill', 'type', random.pick(['normal', 'pubsub']))

@@ -9,22 +9,26 @@ const onReplica = (action: 'stall' | 'disconnect'): Fault =>
   })
 
 export const faults: Faults = {
-  crash: fault({ needs: ['primary'], uses: ['server'], weight: 4 }, async (context) => {
-    const server = await context.primary(context.random)
-    context.breaks(server.crashBreaks)
-    await server.crash()
-    await context.wait(0, 1500)
-    await server.start()
-    await context.wait(0, 15_000)
-  }),
+  crash: fault(
+    { restMs: 15_000, needs: ['primary'], uses: ['server'], weight: 4 },
+    async (context) => {
+      const server = await context.primary(context.random)
+      context.breaks(server.crashBreaks)
+      await server.crash()
+      await context.wait(0, 1500)
+      await server.start()
+    },
+  ),
 
-  'clean-restart': fault({ needs: ['primary'], uses: ['server'] }, async (context) => {
-    const server = await context.primary(context.random)
-    if (server.shutDown === undefined) context.breaks(server.crashBreaks)
-    await (server.shutDown?.() ?? server.crash())
-    await server.start()
-    await context.wait(0, 5000)
-  }),
+  'clean-restart': fault(
+    { restMs: 5000, needs: ['primary'], uses: ['server'] },
+    async (context) => {
+      const server = await context.primary(context.random)
+      if (server.shutDown === undefined) context.breaks(server.crashBreaks)
+      await (server.shutDown?.() ?? server.crash())
+      await server.start()
+    },
+  ),
 
   'server-suspended': fault({ needs: ['primary'], uses: ['server'] }, async (context) => {
     const server = await context.primary(context.random)
@@ -65,13 +69,12 @@ export const faults: Faults = {
     await context.wait(Math.abs(ms), Math.abs(ms))
   }),
 
-  'forced-release': fault({}, async ({ operator, random, breaks, wait }) => {
+  'forced-release': fault({ restMs: 3000 }, async ({ operator, random, breaks }) => {
     await using holdfast = await operator()
     const { names } = await holdfast.list()
     if (names.length === 0) return
     const name = random.pick(names)
     breaks(['No forced release'], name)
     await holdfast.forceRelease(name)
-    await wait(1000, 3000)
   }),
 }

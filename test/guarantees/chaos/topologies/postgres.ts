@@ -99,6 +99,7 @@ export const start: StartTopology = async (random) => {
     },
     async measure() {
       const rows = (await sql(servers.primary, MEASURE)) as Measurement[]
+      rows.push({ what: 'log size', value: servers.primary.log().length, limit: 2 ** 22 })
       return rows.map(({ process, ...row }) => ({ ...row, ...(process && { process }) }))
     },
     async residue() {

@@ -1,8 +1,10 @@
 /** What the Redis topologies share. */
+import { readFileSync } from 'node:fs'
 import { type Proxy, startProxy } from '../../../support/proxy.ts'
 import type { RunningServer, ServerName } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import type { AssumptionName } from '../assumptions.ts'
+import type { Measurement } from '../history.ts'
 import type { Random } from '../random.ts'
 import type { Primary, Replica, Topology } from '../topology.ts'
 
@@ -10,7 +12,6 @@ export const SLOW = { timeoutMs: 90_000, everyMs: 50 } as const
 export const CLIENTS = ['url', 'ioredis 6', 'ioredis 5', 'node-redis 6', 'node-redis 5', 'GLIDE']
 
 const VERSIONS: readonly ServerName[] = ['redis-7.0', 'redis-8', 'valkey-8', 'valkey-9']
-const MEMORY_LIMIT = 32 * 2 ** 20
 
 export interface RedisSettings {
   readonly server: ServerName
@@ -51,15 +52,26 @@ export function common(
     features: ['permits', 'records', 'fifo'],
     pauses: isProtected,
     processClocks: true,
-    measure: () =>
-      Promise.all(
-        running().map(async (each) => {
-          const value = Number(/used_memory:(\d+)/.exec(await each.cli('info', 'memory'))?.[1])
-          return { what: 'server memory', value, limit: MEMORY_LIMIT }
-        }),
+    measure: async () => (await Promise.all(running().map(measure))).flat(),
+    residue: async () => [
+      ...servers().flatMap(
+        (each) => logOf(each).match(/.*(BUG REPORT|ASSERTION|CRITICAL).*/g) ?? [],
       ),
-    residue: async () => (await Promise.all(running().map(keysWithoutTtl))).flat(),
+      ...(await Promise.all(running().map(keysWithoutTtl))).flat(),
+    ],
   }
+}
+
+const logOf = ({ dir }: RunningServer): string => readFileSync(`${dir}/server.log`, 'utf8')
+
+async function measure(server: RunningServer): Promise<Measurement[]> {
+  const info = await server.cli('info')
+  const read = (field: string): number => Number(new RegExp(`${field}:(\\d+)`).exec(info)?.[1])
+  return [
+    { what: 'memory', value: read('used_memory'), limit: 32 * 2 ** 20 },
+    { what: 'connections', value: read('connected_clients'), limit: 100 },
+    { what: 'log size', value: logOf(server).length, limit: 2 ** 20 },
+  ]
 }
 
 async function keysWithoutTtl(server: RunningServer): Promise<string[]> {

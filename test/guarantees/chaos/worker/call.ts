@@ -24,6 +24,8 @@ export class Call {
   readonly lock: string
   /** Resolves if the work hangs, after which the caller no longer waits for the call. */
   readonly abandoned: Promise<undefined>
+  /** What counts as progress of the workload. */
+  progress: 'grant or success' | 'success' | 'nothing' = 'grant or success'
   readonly #workload: string
   readonly #shared: Shared
   #abandon: (value: undefined) => void = () => {}
@@ -50,11 +52,18 @@ export class Call {
     const { id } = this
     // The time is read first, so a lease that is valid afterwards was valid then.
     const startedAt = now()
-    if (!lease.held) return false
+    if (!lease.held) {
+      const isExpired =
+        (lease.signal?.reason as { reason?: string } | undefined)?.reason === 'expired'
+      if (isExpired && terms.ttlMs >= 2000) {
+        log({ type: 'note', note: { type: 'late start', data: { id, lock: this.lock } } })
+      }
+      return false
+    }
     for (const [lock, fence] of lease.fences ?? [[this.lock, lease.fence ?? 0]]) {
       log({ type: 'granted', id, lock, fence, terms }, startedAt)
     }
-    this.#shared.reportProgress(this.#workload)
+    if (this.progress === 'grant or success') this.#shared.reportProgress(this.#workload)
     const hangs = terms.maxHoldMs !== undefined && startedAt < this.#shared.hangsUntil
     if (hangs) log({ type: 'hung', id })
     let isHeld: boolean
@@ -87,10 +96,12 @@ export class Call {
     this.#isConfirmed = true
   }
 
+  /** An output of `false` means that no work was done. */
   succeed(output: unknown): void {
     const refusal = this.#refusal
     log({ type: 'end', id: this.id, output, ...(refusal && { refusal }) })
-    if (refusal === undefined) this.#shared.reportProgress(this.#workload)
+    const counts = refusal === undefined && output !== false && this.progress !== 'nothing'
+    if (counts) this.#shared.reportProgress(this.#workload)
   }
 
   fail(cause: unknown): void {

@@ -13,22 +13,32 @@ const ERRORS: Record<number, string> = {
   79: 'HOLDFAST_LEASE_LOST',
 }
 
-/** `holdfast run` competes with the library for one mutex. */
+/** `holdfast run` competes with the library's leases. */
 export const workload: Workload = {
-  draw: () => ({ ttlMs: 10_000 }),
+  draw: (random, { ttlsMs }) => ({ ttlMs: Math.max(10_000, random.pick(ttlsMs)), isShared: true }),
 
   run(client, { ttlMs }) {
-    const { id, holdfast } = client
+    const { holdfast, random } = client
     const library = (): Promise<void> =>
-      client.call('run', id, (call) =>
-        holdfast.mutex(id).run((lease) => call.hold(lease, { ttlMs }, 200), { timeoutMs: 15_000 }),
-      )
+      client.call('run', client.lockName(ttlMs), (call) => {
+        call.progress = 'nothing'
+        const mutex = holdfast.mutex(call.lock, { ttlMs })
+        const workMs = client.workMs(ttlMs) / 2
+        return mutex.run((lease) => call.hold(lease, { ttlMs }, workMs), { timeoutMs: 3000 })
+      })
+    let hasRun = false
     const command = async (): Promise<void> => {
-      await client.sleep(client.random.between(1000, 25_000))
+      // Starting a process is expensive, so it is rare unless it keeps being refused.
+      await client.sleep(random.between(0, hasRun ? 20_000 : 6000))
       if (client.stopping.aborted) return
-      await client.call('cli', id, (call) => runCli(client, call, ['--ttl', '10s', '--wait', '5s']))
+      const flags = ['--ttl', '10s', ...random.pick([['--nonblock'], ['--wait', '5s']])]
+      hasRun = false
+      await client.call('cli', client.lockName(ttlMs), async (call) => {
+        hasRun = await runCli(client, call, flags)
+        return hasRun
+      })
     }
-    return Promise.all([client.repeat(library, { pauseMs: 1500 }), client.repeat(command)])
+    return Promise.all([client.repeat(library, { pauseMs: 3000 }), client.repeat(command)])
   },
 }
 
@@ -56,6 +66,7 @@ export async function runCli(client: Client, call: Call, flags: string[]): Promi
     if (now() > endsAt || client.stopping.aborted) child.stdin.end()
   }
   const [status] = (await closed) as [number]
+  if (status === 1 && flags.includes('--nonblock')) return false
   if (status === 0) return fence !== undefined
   throw Object.assign(new Error(errors), { code: ERRORS[status] ?? `exit ${status}` })
 }

@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Lease } from 'holdfast'
 import pg from 'pg'
-import { lifetimeOf, notesOf, operationsOf, processOf, spanOf } from '../queries.ts'
+import { now } from '../history.ts'
+import { notesOf, operationsOf } from '../queries.ts'
 import type { Call } from '../worker/call.ts'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
@@ -14,6 +15,7 @@ interface Options {
 interface Audit {
   readonly total: number
   readonly entries: number
+  readonly startedAt: number
 }
 
 /** The coordinator finishes a prepared transaction this long after its process gave up on it. */
@@ -44,20 +46,23 @@ export const workload: Workload<Options> = {
   },
 
   *check(history, id) {
-    // The history lists a lease only if it was valid, but an update is lost between any two calls.
-    let correct = { at: 0, difference: 0 }
-    for (const { at, data, process } of notesOf<Audit>(history, 'audit', id)) {
-      const difference = data.entries - data.total
-      if (difference > correct.difference) {
-        const message = `${data.entries} transactions committed, but the total is ${data.total}`
-        const open = operationsOf(history, id).filter((each) => spanOf(each).to > correct.at)
-        const from = Math.min(
-          correct.at || lifetimeOf(processOf(history, process)).from,
-          ...open.map(({ invokedAt }) => invokedAt),
-        )
-        yield { check: 'total', message, lock: id, from: from - 30_000, to: at }
+    const audits = notesOf<Audit>(history, 'audit', id)
+    const commits = operationsOf(history, id).filter(({ output }) => output === 'committed')
+    if (audits.length === 0 && commits.length > 20) {
+      yield { check: 'liveness', message: 'was never audited', lock: id, from: 0, to: 0 }
+    }
+    let previous = { at: 0, lost: 0 }
+    for (const { at, data } of audits) {
+      const { entries, total, startedAt } = data
+      if (entries - total > previous.lost) {
+        const message = `${entries} transactions committed, but the total is ${total}`
+        // The first of the two may have stayed prepared for a long time.
+        yield { check: 'total', message, lock: id, from: previous.at - 60_000, to: at }
       }
-      correct = { at, difference: Math.max(difference, correct.difference) }
+      previous = { at, lost: Math.max(entries - total, previous.lost) }
+      if (entries >= commits.filter(({ endedAt = 0 }) => endedAt < startedAt).length) continue
+      const message = `only ${entries} of the acknowledged transactions are in the ledger`
+      yield { check: 'omission', message, lock: id, from: 0, to: at }
     }
   },
 }
@@ -68,8 +73,9 @@ async function increment(
   lease: Lease,
   pool: pg.Pool,
   { ttlMs, isTwoPhase }: Options,
-): Promise<void> {
+): Promise<'committed'> {
   const { id: name } = client
+  call.progress = 'success'
   const fail = (cause: unknown): never => {
     throw Object.assign(new Error(String(cause)), { code: 'APPLICATION_FAILED' })
   }
@@ -95,6 +101,7 @@ async function increment(
     }
     await query(isTwoPhase ? `COMMIT PREPARED '${call.id}'` : 'COMMIT')
     isClean = true
+    return 'committed'
   } finally {
     connection.release(!isClean)
   }
@@ -103,7 +110,9 @@ async function increment(
 async function audit(client: Client, pool: pg.Pool): Promise<void> {
   const totals = `SELECT total, (SELECT count(*)::int FROM ledger WHERE name = $1) AS entries
     FROM counter WHERE name = $1`
-  for (const row of (await pool.query(totals, [client.id])).rows) client.note('audit', row)
+  const startedAt = now()
+  const [row = { total: 0, entries: 0 }] = (await pool.query(totals, [client.id])).rows
+  client.note('audit', { ...row, startedAt })
   const orphans = `SELECT gid FROM pg_prepared_xacts WHERE age(now(), prepared) > '${ORPHAN_AGE}'`
   for (const { gid } of (await pool.query(orphans)).rows) {
     await pool.query(`COMMIT PREPARED '${gid}'`)

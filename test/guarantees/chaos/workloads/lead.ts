@@ -9,6 +9,7 @@ export const workload: Workload = {
     const election = client.holdfast.election(client.id)
     const lead = (): Promise<void> =>
       client.call('lead', client.id, async (call) => {
+        call.progress = 'nothing'
         await election.lead(async ({ lease }) => {
           // Each term is an operation, because `lead` outlives one that hangs or is lost.
           const term = client.begin('term', client.id)
@@ -20,8 +21,6 @@ export const workload: Workload = {
             ),
           )
         }, terms)
-        // The terms report progress.
-        return call.refuse('resigned')
       })
     return client.repeat(lead)
   },

@@ -24,7 +24,7 @@ export const workload: Workload<Options> = {
       kind,
       ttlMs,
       renew: random.chance(0.8),
-      lockDelayMs: ttlMs < 10_000 && random.chance(0.2) ? 1000 : 0,
+      lockDelayMs: ttlMs < 10_000 && random.chance(0.3) ? 1000 : 0,
       isFifo: features.includes('fifo') && kind !== 'handover' && kind !== 'all',
       isShared: ttlMs > 10_000,
     }
@@ -47,7 +47,7 @@ function step(client: Client, options: Options): Promise<void> {
   const capacity = { semaphore: isChanged ? 4 : 3, 'read-write': 1000 }[kind as string] ?? 1
   const permits = random.pick([1, 1, kind === 'semaphore' ? 2 : 1, capacity])
   const limit = ttlMs <= 10_000 && random.chance(0.3) ? { maxHoldMs: 5000 } : {}
-  const terms: LeaseTerms = { ttlMs, permits, capacity, isFifo, ...limit }
+  const terms: LeaseTerms = { ttlMs, renew, permits, capacity, isFifo, ...limit }
   const leaseOptions = {
     ttlMs,
     renew,

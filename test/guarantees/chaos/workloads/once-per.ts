@@ -6,7 +6,7 @@ const TICK_MS = 4000
 
 /** An hourly job, with a new name in place of each new hour. Callers can be a minute late. */
 export const workload: Workload = {
-  draw: (random) => ({ ttlMs: random.pick([2000, 10_000]) }),
+  draw: (random) => ({ ttlMs: random.pick([2000, 10_000]), isShared: true }),
 
   run(client, { ttlMs }) {
     const { holdfast, random } = client

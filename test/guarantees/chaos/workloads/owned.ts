@@ -33,8 +33,8 @@ export const workload: Workload = {
     for (const operation of operationsOf(history, id)) {
       if (operation.output !== 'disowned') continue
       const { lock, process } = operation
-      const message = `${operation.id} was told that it does not hold its unexpired lock`
-      yield { check: 'false report', message, lock, process, ...spanOf(operation) }
+      const message = `${operation.id} could not extend its unexpired lock`
+      yield { check: 'stale report', message, lock, process, ...spanOf(operation) }
     }
   },
 }

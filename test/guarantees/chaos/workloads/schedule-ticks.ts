@@ -1,7 +1,17 @@
 /** The checks of the `schedule` workload. */
 import type { JobRun, SkippedTicks } from 'holdfast'
 import type { History, Note, Operation, Span } from '../history.ts'
-import { groupBy, intersects, isFaulted, notesOf, operationsOf, stalledMs } from '../queries.ts'
+import {
+  groupBy,
+  hasServerEvent,
+  intersects,
+  isDisturbed,
+  isFaulted,
+  isImpaired,
+  notesOf,
+  operationsOf,
+  stalledMs,
+} from '../queries.ts'
 import type { Violation } from '../violation.ts'
 
 export interface TickOptions {
@@ -11,7 +21,7 @@ export interface TickOptions {
   readonly retries: number
 }
 
-type Run = Operation<{ tick: number; attempt: number }, 'returned' | 'threw'>
+type Run = Operation<{ tick: number; attempt: number; fence: number }, 'returned' | 'threw'>
 type Reported = Note<JobRun & { name: string }>
 
 interface Job {
@@ -31,8 +41,12 @@ export function* checkTicks(
   for (const [lock, runs] of groupBy(operationsOf(history, id) as Run[], (run) => run.lock)) {
     const isOwn = ({ data }: Note<{ name: string }>): boolean => data.name === lock
     const job = { lock, runs, reported: reported.filter(isOwn), skipped: skipped.filter(isOwn) }
+    // A routing proxy lists the jobs of one shard only.
+    if (runs.length > 20 && job.reported.length === 0 && history.plan.topology !== 'redis-proxy') {
+      yield { check: 'liveness', message: 'was never listed by jobs()', lock, from: 0, to: 0 }
+    }
     yield* checkRuns(history, job)
-    yield* checkReports(history, job)
+    yield* checkReports(history, job, options)
     yield* checkAccounting(history, job, options)
   }
 }
@@ -63,25 +77,37 @@ function* checkRuns({ epochMs }: History, { lock, runs, reported }: Job): Iterab
 }
 
 /** What the history says about a run or a skip is true. */
-function* checkReports(history: History, job: Job): Iterable<Violation> {
+function* checkReports(history: History, job: Job, options: TickOptions): Iterable<Violation> {
   const { lock, runs, reported, skipped } = job
   for (const { data, at } of reported) {
-    const { tick, attempt, outcome } = data
-    const own = runs.filter(({ input }) => input.tick === tick && input.attempt === attempt)
-    const expected = { succeeded: 'returned', failed: 'threw' }[outcome as string]
-    if (expected === undefined || own.some(({ output }) => output === expected)) continue
-    // A run whose lease was lost before it started can also be reported as failed.
-    if (outcome === 'failed' && own.every(({ output }) => output !== 'returned')) continue
+    const { tick, outcome } = data
+    const run = runs.find(({ input }) => input.fence === data.fence)
+    const span = { from: tick - history.epochMs, to: at }
+    const isTrue = {
+      running: () => true,
+      succeeded: () => run?.output === 'returned' && run.input.tick === tick,
+      failed: () => run?.output !== 'returned',
+      // The job can also have returned without being able to record that.
+      interrupted: () =>
+        run?.output !== 'returned' ||
+        isDisturbed(history, span, run.process) ||
+        isImpaired(history, run.process, span) ||
+        stalledMs(history, span) > options.ttlMs / 4 ||
+        hasServerEvent(history, span),
+    }[outcome]
+    if (isTrue()) continue
     const message = `tick ${tick} is reported as ${outcome}, but the job did otherwise`
-    yield { check: 'false report', message, lock, from: tick - history.epochMs, to: at }
+    yield { check: 'false report', message, lock, ...span }
   }
   for (const { id, input, invokedAt } of runs) {
     const skip = skipped.find(({ data }) => data.from <= input.tick && input.tick <= data.to)
+    if (skip === undefined) continue
     // A range can also cover the ticks of another timing.
-    if (skip === undefined || ![skip.data.from, skip.data.to].includes(input.tick)) continue
+    const isEnd = [skip.data.from, skip.data.to].includes(input.tick)
+    if (options.periodsMs.length > 1 && !isEnd) continue
     const message = `tick ${input.tick} is reported as skipped, but ${id} ran it`
     const span = { from: input.tick - history.epochMs, to: Math.max(invokedAt, skip.at) }
-    yield { check: 'false report', message, lock, ...span }
+    yield { check: 'stale report', message, lock, ...span }
   }
 }
 
@@ -131,7 +157,8 @@ function periodDuring(
   { periodsMs }: TickOptions,
   span: Span,
 ): number | undefined {
-  const around = { from: span.from - 10_000, to: span.to + 5000 }
+  // The timing of a process that has exited can stay in force for three minutes.
+  const around = { from: span.from - 200_000, to: span.to + 5000 }
   const periods = history.processes
     .filter(({ startedAt: from, endedAt: to = 0 }) => intersects({ from, to }, around))
     .map(({ deployment }) => periodsMs[deployment.revision % periodsMs.length])

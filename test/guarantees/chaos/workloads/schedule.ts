@@ -51,7 +51,7 @@ export function scheduleJob(
   job: (work: (ms: number) => Promise<void>) => Promise<void>,
 ): void {
   const run = async ({ tick, attempt, fence, signal }: JobContext): Promise<void> => {
-    const call = client.begin('job', name, { tick: tick.getTime(), attempt })
+    const call = client.begin('job', name, { tick: tick.getTime(), attempt, fence })
     const lease = {
       fence,
       signal,

@@ -28,7 +28,7 @@ export const workload: Workload = {
       (await pool.query('SELECT txid_current() AS id')).rows[0].id
     const transact = (): Promise<void> =>
       client.call('transaction', `${client.id}:application`, async (call) => {
-        call.refuse('not a lock')
+        call.progress = 'nothing'
         try {
           await pool.query('BEGIN')
           const id = await transactionId()

@@ -1,0 +1,42 @@
+import type { History, Lease } from '../history.ts'
+import { hasServerEvent, isDisturbed, isFaulted, notesOf, stalledMs } from '../queries.ts'
+import type { Checker } from '../violation.ts'
+
+/** A lease is lost only for a reason, and work does not start under one that has expired. */
+export const check: Checker = function* (history) {
+  for (const lease of history.leases) {
+    const { operation, lock, loss, ttlMs } = lease
+    if (loss?.reason !== 'expired' && loss?.reason !== 'refused') continue
+    const { id, process, invokedAt: from } = operation
+    const where = { lock, process, from, to: loss.at }
+    if (!isExplained(history, lease, loss.at)) {
+      yield { check: 'failure', message: `${id} lost its lease: ${loss.reason}`, ...where }
+    }
+    // It cannot have expired, and a protected Redis restores it after any failover.
+    if (history.plan.options.afterFailover && ttlMs > 600_000) {
+      yield { check: 'revoked', message: `${id} lost a long lease`, victim: lease, ...where }
+    }
+  }
+  for (const { data, at, process } of notesOf<{ id: string; lock: string }>(
+    history,
+    'late start',
+  )) {
+    const span = { from: at - 1000, to: at }
+    if (isDisturbed(history, span, process) || stalledMs(history, span) > 0) continue
+    const message = `${data.id} started under an expired lease`
+    yield { check: 'notice', message, lock: data.lock, process, ...span }
+  }
+}
+
+function isExplained(history: History, lease: Lease, at: number): boolean {
+  const { operation, ttlMs, renew = true } = lease
+  // The TTL counts from the request, and a shorter one can pass unnoticed on a busy machine.
+  if (ttlMs < 2000 || (!renew && at - operation.invokedAt > 0.9 * ttlMs)) return true
+  const span = { from: at - ttlMs, to: at }
+  return (
+    isFaulted(history, span, operation.process) ||
+    stalledMs(history, span) > Math.min(ttlMs / 8, 2000) ||
+    // A routine switchover can take longer than a short TTL.
+    (ttlMs < 10_000 && hasServerEvent(history, span))
+  )
+}
