@@ -16,19 +16,19 @@ const options = {
 
 /** A topology, a seed, the settings that the seed draws, and faults that each occur at least once. */
 const SELECTION: readonly (readonly [string, number, string, string])[] = [
-  ['cluster', 1, 'protected', 'failover resharding replica-disconnected graceful-restart'],
+  ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
   ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],
   ['redis', 1, 'protected', 'slow-restart server-replaced partition lost-replies kill'],
-  ['sentinel', 1, 'protected', 'failover replica-disconnected clients-killed process-clock-step'],
+  ['sentinel', 3, 'protected', 'failover replica-disconnected clients-killed process-clock-step'],
   ['redis-replica', 1, 'protected', 'failover crash replica-disconnected connections-refused'],
   ['postgres', 2, '', 'clean-restart backends-terminated pooler-restart long-transaction kill'],
   ['redis', 2, '', 'flushall eviction key-overwritten server-clock-step read-only memory-full'],
-  ['quorum', 1, '', 'busy-script permissions-revoked idle-timeout server-suspended half-close'],
+  ['quorum', 2, '', 'busy-script permissions-revoked idle-timeout server-suspended half-close'],
   ['sqlite', 1, '', 'file-locked kill-all blocked-event-loop forced-release deployment'],
   ['redis-proxy', 1, '', 'connections-cut slow-network lost-requests lost-notifications'],
-  ['redis-replica', 2, '', 'switchover deployment hung-work script-flush'],
-  ['cluster-address', 1, '', 'switchover graceful-restart'],
-  ['cluster', 2, '', 'takeover kill'],
+  ['redis-replica', 6, '', 'switchover deployment hung-work script-flush'],
+  ['cluster-address', 3, '', 'switchover graceful-restart'],
+  ['cluster', 3, '', 'takeover kill'],
 ]
 
 it('selects every topology and fault', () => {

@@ -64,6 +64,9 @@ async function connect(): Promise<{ holdfast: Holdfast; close?: () => unknown } 
 
 async function serve(holdfast: Holdfast): Promise<void> {
   holdfast.on('error', ({ error }) => note('error event', describeError(error)))
+  holdfast.on('lost', ({ lease, error }) =>
+    note('lost', { fence: lease.fence, reason: error.reason }),
+  )
   holdfast.on('granted', () => onGrant())
   const running = plan.workloads.map(({ type, id, options }) => {
     const client = new Client(id, holdfast, random.seed(), shared)

@@ -116,6 +116,7 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
   const { lock, runs, reported, skipped } = job
   const { epochMs } = history
   const ticks = [...new Set(reported.map(({ data }) => data.tick))].sort((a, b) => a - b)
+  const losses = notesOf<{ fence: number; reason: string }>(history, 'lost')
   const started = groupBy(runs, ({ input }) => input.tick)
   for (let tick = ticks[0] ?? 0; tick < (ticks.at(-1) ?? 0); tick += 1000) {
     const next = reported.find(({ data }) => data.tick > tick)!
@@ -130,10 +131,14 @@ function* checkAccounting(history: History, job: Job, options: TickOptions): Ite
       ...claims.map(({ attempt }) => attempt),
       ...attempts.map(({ input }) => input.attempt),
     )
-    const wasCutShort = ({ pid }: JobRun): boolean => {
+    const wasCutShort = ({ pid, fence }: JobRun): boolean => {
       const { id } = history.processes.findLast((process) => process.pid === pid) ?? {}
-      const claiming = { from: span.from, to: span.from + periodMs + options.ttlMs }
-      return isFaulted(history, span, id) || stalledMs(history, claiming) > options.ttlMs / 2
+      const isLongStall = (stall: History['stalls'][number]): boolean =>
+        stall.process === id && stall.to - stall.from > options.ttlMs / 2 && intersects(stall, span)
+      const hasExpired = losses.some(
+        ({ data }) => data.fence === fence && data.reason === 'expired',
+      )
+      return hasExpired || isFaulted(history, span, id) || history.stalls.some(isLongStall)
     }
     const previous = runs.findLast(({ input }) => input.tick < tick)
     const omit = (problem: string): Violation => {

@@ -22,8 +22,13 @@ export const workload: Workload = {
       client.call('run', client.id, (call) =>
         holdfast
           .mutex(client.id)
-          .run((lease) => call.hold(lease, { ttlMs }, client.workMs(100)), { timeoutMs: 15_000 }),
+          .run((lease) => call.hold(lease, { ttlMs }, 0), { timeoutMs: 15_000 }),
       )
+    // All processes start together, so that their statements conflict.
+    const contend = async (): Promise<void> => {
+      await client.sleep(4000 - (client.wallMs % 4000))
+      for (let count = 0; count < 5 && !client.stopping.aborted; count++) await lock()
+    }
     const transactionId = async (): Promise<string> =>
       (await pool.query('SELECT txid_current() AS id')).rows[0].id
     const transact = (): Promise<void> =>
@@ -32,7 +37,7 @@ export const workload: Workload = {
         try {
           await pool.query('BEGIN')
           const id = await transactionId()
-          await client.sleep(client.random.between(0, 300))
+          await client.sleep(client.random.between(0, 600))
           const isIntact = id === (await transactionId())
           return isIntact && (await pool.query('COMMIT')).command === 'COMMIT'
         } catch {
@@ -41,7 +46,8 @@ export const workload: Workload = {
         }
       })
     await Promise.all([
-      client.repeat(lock, { pauseMs: 400 }),
+      client.repeat(contend),
+      client.repeat(lock),
       client.repeat(transact, { pauseMs: 3000 }),
     ])
     await holdfast.close()
