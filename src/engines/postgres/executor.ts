@@ -96,7 +96,8 @@ export class Executor {
   readonly #slots: Slots
   /** At stricter levels, all but one of the concurrent calls on a lock fail to serialize. */
   #needsReadCommitted = false
-  #replies = 0
+  /** Excludes the reply "busy", which a stalled server sends too. */
+  #results = 0
   #lastTimedOut = false
   /** Set by the first timeout, or to `-Infinity` if a reply comes first. */
   #connectDeadline: number | undefined
@@ -266,7 +267,7 @@ export class Executor {
     const limitMs = options?.limitMs ?? this.#settings.commandTimeoutMs
     const timeoutMs = Math.min(limitMs, options?.timeoutMs ?? limitMs)
     const sentAt = responsiveNow(systemClock)
-    const repliesBefore = this.#replies
+    const resultsBefore = this.#results
     let delayMs = this.#poolDelay.estimateMs(sentAt)
     // Hot path: one promise covers the reply, the timeout and close().
     const result = new Promise<string | undefined>((resolve, reject) => {
@@ -279,9 +280,9 @@ export class Executor {
         this.#pending.delete(fail)
         const error = this.#handleFailure(task, cause)
         const isAbandoned = isOutcomeUnknown(error)
-        // If the server has not replied at all meanwhile, the queued statements would fail in turn.
+        // If no statement got through meanwhile, the queued statements would fail in turn.
         const isStalled = isAbandoned || sqlState(error) === LOCK_NOT_AVAILABLE
-        if (isStalled && repliesBefore === this.#replies) slots.rejectWaiting('except renewals')
+        if (isStalled && resultsBefore === this.#results) slots.rejectWaiting('except renewals')
         if (slot !== undefined) slots.release(slot, isAbandoned ? 'abandoned' : 'unchanged')
         reject(error)
       }
@@ -311,7 +312,7 @@ export class Executor {
       sent.then((reply) => {
         timer.cancel()
         this.#pending.delete(fail)
-        this.#replies += 1
+        if (reply !== undefined) this.#results += 1
         this.#lastTimedOut = false
         this.#connectDeadline ??= Number.NEGATIVE_INFINITY
         this.#poolDelay.record(sentAt, responsiveNow(systemClock), timeoutMs)

@@ -1,0 +1,38 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
+import { LOCK_NOT_AVAILABLE } from './errors.ts'
+import { Executor } from './executor.ts'
+import { MAX_SLOTS } from './slots.ts'
+import { serverError } from './statements.ts'
+
+it('fails queued calls after a stall in which the only reply was "busy"', async () => {
+  const clock = new SimulatedClock()
+  const sent: { resolve(reply: undefined): void; reject(error: Error): void }[] = []
+  const executor = new Executor({
+    invoker: {
+      canSetIsolation: false,
+      call: () => new Promise((resolve, reject) => sent.push({ resolve, reject })),
+      install: async () => {},
+    },
+    slotCount: MAX_SLOTS,
+    isClientShared: true,
+    clock,
+    commandTimeoutMs: 600_000,
+    connectTimeoutMs: 600_000,
+  })
+  onTestFinished(() => executor.close())
+  const failures: string[] = []
+  for (let index = 0; index < MAX_SLOTS; index++) {
+    executor
+      .call({ operation: 'inspect', lock: 'a' }, 'inspect', 'a')
+      .catch((error: Error) => failures.push(error.message))
+  }
+  await vi.waitUntil(() => sent.length === MAX_SLOTS, { timeout: 20_000 })
+  // The last call overflowed. It finds every slot in use, and queues for one.
+  sent.at(-1)?.resolve(undefined)
+  await clock.advance(10)
+  sent[0]?.reject(serverError(LOCK_NOT_AVAILABLE, 'canceling statement due to lock timeout'))
+  await clock.advance(10)
+  expect(sent).toHaveLength(MAX_SLOTS)
+  expect(failures).toContainEqual(expect.stringContaining('it was not sent'))
+})
