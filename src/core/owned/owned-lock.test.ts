@@ -184,6 +184,7 @@ it('reports a longer recovery pause that applies to its own TTL', async () => {
   const recovery = { remainingMs: 50_000, scope: 'server' } as const
   const renew = vi.spyOn(engine, 'renew').mockResolvedValue([{ state: 'absent', recovery }])
   expect(await ann.tryAcquire(HOUR)).toBeNull()
+  expect(renew.mock.calls).toMatchObject([[[{ ttlMs: 10_000, intendedTtlMs: HOUR.ttlMs }]]])
   const [timedOut, waiting] = [watch(ann.acquire({ timeoutMs: 1100 })), watch(ann.acquire())]
   await clock.advance(1100)
   expect([timedOut.error, waiting.settled]).toMatchObject([{ recovery }, false])

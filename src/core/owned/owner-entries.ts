@@ -150,8 +150,13 @@ export class OwnerEntries {
     deadline: number,
     signal: AbortSignal | undefined,
   ): Promise<Ownership | Absent | null> {
-    const entry = this.#entry(identity, ttlMs)
-    const status = await renewAfterRecovery(this.#runtime, entry, deadline, signal)
+    // A call that is refused must not leave the lock extended, so it first asks for a short TTL.
+    const shortMs = Math.min(ttlMs, DEFAULT_LEASE.ttlMs)
+    const probe = { ...this.#entry(identity, shortMs), intendedTtlMs: ttlMs }
+    let status = await renewAfterRecovery(this.#runtime, probe, deadline, signal)
+    if (status.state === 'held' && shortMs < ttlMs) {
+      status = await abortable(signal, () => this.#renew(identity, ttlMs))
+    }
     const recovery = status.state === 'held' ? undefined : status.recovery
     return recovery?.scope === 'server' ? { state: 'absent', recovery } : this.#toOwnership(status)
   }

@@ -96,7 +96,8 @@ describe('an owned lock', () => {
     await server.restart({ keepData })
     await using holdfast = await protectedClient(server.url)
     await backdatePause(server, holdfast, 10_000)
-    expect(await lock(holdfast, owner).tryAcquire()).toBeNull()
+    expect(await lock(holdfast, owner).tryAcquire({ ttlMs: 3_600_000 })).toBeNull()
+    expect(await server.call('pttl', 'holdfast:a')).toBeLessThanOrEqual(600_000)
     await expect(lock(holdfast, owner).acquire({ timeoutMs: 1000 })).rejects.toMatchObject({
       recovery: RECOVERY,
     })
