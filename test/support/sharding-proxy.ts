@@ -50,6 +50,7 @@ export async function startShardingProxy(
       })
       return { socket, replies }
     })
+    client.once('close', () => upstreams.forEach(({ socket }) => socket.end()))
     const reader = new FrameReader()
     track(client).on('data', (chunk: Buffer) => {
       for (const { value, raw } of reader.push(chunk)) {

@@ -52,9 +52,12 @@ export const faults: Faults = {
     await reserve(worker, () => sleep(ms))
   }),
 
-  'process-clock-step': fault({ needs: ['processClocks'] }, async ({ target, random }) => {
-    target().clock?.step(random.pick([-1, 1]) * random.between(100, 3_600_000))
-  }),
+  'process-clock-step': fault(
+    { needs: ['processClocks'], restMs: 8000 },
+    async ({ target, random }) => {
+      target().clock?.step(random.pick([-1, 1]) * random.between(100, 3_600_000))
+    },
+  ),
 
   // The earlier release would stay stuck, and every later round would wait for it.
   'hung-work': fault({ isRoutine: true, weight: 2 }, async ({ target, wait }) => {
