@@ -1,4 +1,4 @@
-import type { Breach, History } from './history.ts'
+import type { Breach, History, Injection } from './history.ts'
 import { hasRelease, intersects, isImpaired, isRelease } from './queries.ts'
 import type { Check, Violation } from './violation.ts'
 
@@ -28,7 +28,12 @@ const ASSUMPTIONS = {
     if (victim === undefined || !outlasts(violation, pauseMs)) return false
     const { call, process } = victim.operation
     // The CLI exits with its command.
-    return call === 'cli' || isImpaired(history, process, { from, to })
+    if (call === 'cli') return true
+    // A forward step of its clock makes a process forget its minimum holds, whenever it occurs.
+    const isStep = (each: Injection): boolean =>
+      each.fault === 'process-clock-step' && each.process === process && intersects(each, violation)
+    const hasForgotten = violation.check === 'repeat' && history.injections.some(isStep)
+    return hasForgotten || isImpaired(history, process, { from, to })
   },
   'No migration during a pause': (violation, history, { from, to }) =>
     EXCLUSION.includes(violation.check) && hasDataLoss({ from: from - MAX_PAUSE_MS, to }, history),

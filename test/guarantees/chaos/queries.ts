@@ -81,17 +81,13 @@ export function hasServerEvent({ injections }: History, span: Span): boolean {
   return injections.some((each) => each.isServerEvent && intersects(each, span))
 }
 
-/** Whether the process was stopping, had ended, or was the target of a fault that delays it. */
+/** Whether the process was stopping, had ended, or was the target of a fault. */
 export function isImpaired(history: History, id: string, span: Span): boolean {
   const { stoppingAt, endedAt = Number.POSITIVE_INFINITY } = processOf(history, id)
   return (
     (stoppingAt ?? endedAt) <= span.to ||
     history.injections.some(
-      (each) =>
-        each.process === id &&
-        !each.isRoutine &&
-        !each.fault.includes('clock') &&
-        intersects(each, span),
+      (each) => each.process === id && !each.isRoutine && intersects(each, span),
     )
   )
 }

@@ -83,7 +83,7 @@ export const faults: Faults = {
         ? []
         : await slowLoading(server, random.pick([3000, 12_000, 14_000]))
       await server.call('save')
-      await wait(0, 8000)
+      await wait(0, 12_000)
       if (!isDurable) breaks(standalone.lossBreaks)
       await server.kill()
       const args = settings.map((word, index) => (index % 2 === 0 ? `--${word}` : word))

@@ -64,7 +64,7 @@ export class Client {
 
   /** Mostly short, but at times long enough to need a renewal or to outlast a recovery pause. */
   workMs(ttlMs: number): number {
-    if (ttlMs > 10_000) return this.random.between(0, this.random.chance(0.3) ? 25_000 : 500)
+    if (ttlMs > 10_000 && this.random.chance(0.25)) return this.random.between(15_000, 30_000)
     const longMs = Math.min(1.5 * ttlMs, 4000)
     return this.random.between(5, this.random.chance(0.06) ? longMs : 150)
   }

@@ -32,7 +32,7 @@ export const workload: Workload<Options> = {
 
   run: (client, options) =>
     client.repeat(() => step(client, options), {
-      tasks: options.kind === 'handover' ? 3 : options.ttlMs > 10_000 ? 2 : 1,
+      tasks: options.kind === 'handover' || options.ttlMs > 10_000 ? 3 : 1,
     }),
 }
 
@@ -55,14 +55,13 @@ function step(client: Client, options: Options): Promise<void> {
     ...limit,
     ...(kind === 'semaphore' && { permits }),
   }
-  const waiting = { ...leaseOptions, timeoutMs: ttlMs > 10_000 ? 3000 : 15_000 }
+  const timeoutMs = ttlMs > 10_000 ? random.pick([1000, 20_000]) : 15_000
+  const waiting = { ...leaseOptions, timeoutMs, throughOutages: random.chance(0.7) }
   const lock = lockOf(holdfast, kind, name, terms)
   const method = kind === 'election' ? 'acquire' : random.pick(['run', 'run', 'tryRun', 'acquire'])
   const held = { ...terms, reusesGrant: kind === 'handover' }
-  const workMs =
-    kind === 'handover'
-      ? Math.min(client.workMs(ttlMs), ttlMs > 10_000 ? 25_000 : 20)
-      : client.workMs(ttlMs)
+  // A lease is handed over only within 100 ms of its grant.
+  const workMs = kind === 'handover' && random.chance(0.8) ? 10 : client.workMs(ttlMs)
 
   return client.call(`${kind}.${method}`, name, async (call) => {
     if (method === 'run') return await lock.run((lease) => call.hold(lease, held, workMs), waiting)
@@ -71,7 +70,7 @@ function step(client: Client, options: Options): Promise<void> {
       // `all` can also be refused by its other lock.
       return outcome.ran || call.refuse(kind === 'all' ? undefined : outcome.reason)
     }
-    const lease = await lock.acquire({ ...waiting, throughOutages: random.chance(0.5) })
+    const lease = await lock.acquire(waiting)
     await call.hold(lease, held, workMs)
     return (await lease.release()) ? 'released' : 'ended'
   })
