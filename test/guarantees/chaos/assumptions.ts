@@ -79,8 +79,8 @@ function isFaultOfRelease(violation: Violation, history: History): boolean {
     const failures = history.injections.filter((each) => each.isServerEvent && !each.isRoutine)
     return hasRelease(history, violation) && failures.some((each) => intersects(each, violation))
   }
-  // Its PostgreSQL functions can deadlock.
+  // On PostgreSQL, it causes these two errors in the server's log.
   if (process === undefined)
-    return violation.message.includes('deadlock') && hasRelease(history, violation)
+    return /deadlock|SET TRANSACTION/.test(violation.message) && hasRelease(history, violation)
   return isRelease(history, process)
 }

@@ -129,12 +129,17 @@ export class Fleet {
   }
 
   drawDeployment(): Deployment {
-    const { topology, libraries } = this.#settings
+    const { plan, topology, libraries } = this.#settings
     const random = this.#random
-    const mayBeRelease = libraries.release !== undefined && !topology.excludesRelease
+    // Without deployments, a run that starts with the release would test nothing else.
+    const mayBeRelease =
+      libraries.release !== undefined &&
+      !topology.excludesRelease &&
+      plan.faults.includes('deployment') &&
+      this.deployment?.version !== 'release'
     return {
       revision: this.#revisions++,
-      version: random.chance(0.3) && mayBeRelease ? 'release' : 'current',
+      version: random.chance(0.5) && mayBeRelease ? 'release' : 'current',
       client: random.chance(0.4) ? 'url' : random.pick(topology.clients),
       shutdown: { stopsSchedules: random.chance(0.3), finishMs: random.pick([0, 5000, 5000]) },
     }
