@@ -43,6 +43,8 @@ export class Worker {
   readonly clock: SetClock | undefined
   /** When each workload last made progress. */
   readonly progressAt = new Map<string, number>()
+  /** The total time for which it did not run. */
+  stalledMs = 0
   /** Set while a fault suspends, blocks or replaces it. */
   isBusy = false
   readonly #child: ChildProcess
@@ -57,7 +59,8 @@ export class Worker {
     child.stdin!.on('error', () => {})
     createInterface({ input: child.stdout! }).on('line', (line) => {
       const [workload = '', at] = line.split(' ')
-      this.progressAt.set(workload, Number(at))
+      if (workload === 'stalled') this.stalledMs = Number(at)
+      else this.progressAt.set(workload, Number(at))
     })
     this.#exited = once(child, 'exit').then(([code, signal]) => {
       this.record.status = String(signal ?? code)

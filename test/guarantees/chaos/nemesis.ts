@@ -50,6 +50,15 @@ export class Nemesis {
     await Promise.all(Array.from({ length: this.#random.integer(2, 3) }, lane))
   }
 
+  /** A server fault that could not be completed may have lasted until this repair. */
+  markRepaired(since: number): void {
+    for (const [index, injection] of this.injections.entries()) {
+      const { error, isServerEvent, from } = injection
+      if (error === undefined || !isServerEvent || from < since) continue
+      this.injections[index] = { ...injection, isRoutine: false, to: now() }
+    }
+  }
+
   #deal(names: readonly string[]): string | undefined {
     const used = [...this.#active].flatMap(({ uses = [] }) => uses)
     const isFree = (name: string): boolean =>

@@ -42,6 +42,7 @@ export interface Result extends Verdict {
 
 /** The time for progress after the last fault, to which the recovery pause is added. */
 const PROGRESS_MS = 45_000
+const MAX_STALL_MS = 180_000
 
 /** Runs the workloads through rounds of faults, and checks the history. */
 export async function run(options: RunOptions): Promise<Result> {
@@ -135,8 +136,10 @@ class Run {
     await this.#awaitProgress()
     for (let round = 0; round < this.#options.rounds; round++) {
       if (this.#recoveries.some(({ stuck }) => stuck.length > 0)) return
+      const startedAt = now()
       await this.#nemesis.round(this.#options.roundMs)
       await this.#topology.repair()
+      this.#nemesis.markRepaired(startedAt)
       await this.#fleet.fill()
       await this.#awaitProgress()
     }
@@ -155,7 +158,12 @@ class Run {
         if (options.isShared && stuck.length < running.length) return []
         return stuck.map(({ record }) => ({ process: record.id, workload: id }))
       })
-    while (findStuck().length > 0 && now() < from + limitMs) await sleep(100)
+    // The limit counts only the time for which the machine ran the processes.
+    const before = running.map(({ stalledMs }) => stalledMs)
+    const lostMs = (): number =>
+      Math.max(...running.map(({ stalledMs }, index) => stalledMs - before[index]!))
+    const isOver = (): boolean => now() > from + limitMs + Math.min(lostMs(), MAX_STALL_MS)
+    while (findStuck().length > 0 && !isOver()) await sleep(100)
     this.#recoveries.push({ from, to: now(), limitMs, stuck: findStuck() })
   }
 

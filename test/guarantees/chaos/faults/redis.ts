@@ -27,10 +27,17 @@ function destroying(act: (server: RunningServer, random: Random) => Promise<unkn
   })
 }
 
-/** Arguments that make loading the server's keys take about this long. */
-async function slowLoading(server: RunningServer, ms: number): Promise<string[]> {
-  const delayUs = Math.round((ms * 1000) / Math.max(1, Number(await server.call('dbsize'))))
-  return ['key-load-delay', String(delayUs), 'loading-process-events-interval-bytes', '1024']
+/** Arguments for a slow start, during which the server replies LOADING or not at all. */
+async function slowLoading(server: RunningServer, random: Random): Promise<string[]> {
+  const keys = Math.max(1, Number(await server.call('dbsize')))
+  const delayUs = Math.round((random.pick([3000, 12_000, 14_000]) * 1000) / keys)
+  const intervalBytes = random.pick(['1024', '2097152'])
+  return [
+    '--key-load-delay',
+    `${delayUs}`,
+    '--loading-process-events-interval-bytes',
+    intervalBytes,
+  ]
 }
 
 export const faults: Faults = {
@@ -79,15 +86,15 @@ export const faults: Faults = {
       // With an append-only file, the delay would apply to every command in it.
       const isDurable = (await server.cli('config', 'get', 'appendonly')).includes('yes')
       await server.call('debug', 'populate', 100, 'filler', 100)
-      const settings = isDurable
-        ? []
-        : await slowLoading(server, random.pick([3000, 12_000, 14_000]))
+      const args = isDurable ? [] : await slowLoading(server, random)
       await server.call('save')
       await wait(0, 12_000)
       if (!isDurable) breaks(standalone.lossBreaks)
       await server.kill()
-      const args = settings.map((word, index) => (index % 2 === 0 ? `--${word}` : word))
-      await server.start({ args: [...AS_PRIMARY, ...args] })
+      // On a busy machine, the loading can outlast the limit for a start.
+      await server
+        .start({ args: [...AS_PRIMARY, ...args] })
+        .catch(() => server.start({ args: AS_PRIMARY }))
     },
   ),
 

@@ -34,7 +34,12 @@ const shared: Shared = {
 
 process.on('SIGTERM', () => stop.abort())
 process.on('uncaughtException', (error) => note('uncaught', error.stack ?? String(error)))
-watchStalls(({ from, to }) => log({ type: 'stall', from }, to))
+let stalledMs = 0
+watchStalls(({ from, to }) => {
+  log({ type: 'stall', from }, to)
+  stalledMs += to - from
+  process.stdout.write(`stalled ${stalledMs}\n`)
+})
 const random = new Random(settings.seed)
 let onGrant = (): void => {}
 const commands = createInterface({ input: process.stdin }).on('line', (line) => {

@@ -1,5 +1,5 @@
 import { now } from '../history.ts'
-import { operationsOf, spanOf } from '../queries.ts'
+import { isImpaired, operationsOf, spanOf } from '../queries.ts'
 import type { Call } from '../worker/call.ts'
 import type { Client } from '../worker/client.ts'
 import type { Workload } from '../workload.ts'
@@ -33,6 +33,8 @@ export const workload: Workload = {
     for (const operation of operationsOf(history, id)) {
       if (operation.output !== 'disowned') continue
       const { lock, process } = operation
+      // A forward step of the process's clock can end its leases early.
+      if (isImpaired(history, process, spanOf(operation))) continue
       const message = `${operation.id} could not extend its unexpired lock`
       yield { check: 'stale report', message, lock, process, ...spanOf(operation) }
     }
