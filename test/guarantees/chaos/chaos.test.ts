@@ -14,7 +14,7 @@ const options = {
   timeout: 600_000,
 }
 
-/** A topology, a seed, the settings that the seed draws, and faults that each occur at least once. */
+/** A topology, a seed, the settings that the seed draws, and faults that must each occur. */
 const SELECTION: readonly (readonly [string, number, string, string])[] = [
   ['cluster', 4, 'protected', 'failover resharding replica-disconnected graceful-restart'],
   ['postgres', 1, 'synchronous', 'failover crash replica-stalled server-timeouts suspend'],

@@ -2,7 +2,7 @@ import { now } from '../history.ts'
 import { groupBy, operationsOf } from '../queries.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
 
-/** Requests with recent idempotency keys. The result is the ID of the operation that did the work. */
+/** Requests with recent idempotency keys. The result names the operation that did the work. */
 export const workload: Workload = {
   needs: 'records',
 

@@ -111,7 +111,7 @@ function* checkReports(history: History, job: Job, options: TickOptions): Iterab
   }
 }
 
-/** Between two reported runs, every tick has started, been skipped, or been cut short by a fault. */
+/** Between two reported runs, every tick has started, was skipped, or was cut short. */
 function* checkAccounting(history: History, job: Job, options: TickOptions): Iterable<Violation> {
   const { lock, runs, reported, skipped } = job
   const { epochMs } = history
