@@ -7,10 +7,10 @@ import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
 
 const LOCK = { 'holdfast.engine': 'faulty memory', 'holdfast.lock.kind': 'mutex' }
-const SILENT = { loseRequest: 1, patienceMs: 100 }
+const UNRESPONSIVE = { loseRequest: 1, patienceMs: 100 }
 
 let reports: Reports
-const report = (...options: ConstructorParameters<typeof Reports>): Reports => {
+const startTelemetry = (...options: ConstructorParameters<typeof Reports>): Reports => {
   reports = new Reports(...options)
   return reports
 }
@@ -21,7 +21,7 @@ describe('metrics', () => {
     const { clock, process } = rig()
     const server = new RecoveringServer(clock)
     const mutex = process({ engine: server.engine() }).holdfast.mutex('m', { handover: true })
-    report()
+    startTelemetry()
     server.pause(8000)
     await mutex.tryAcquire()
     watch(mutex.acquire({ timeoutMs: 1000 }))
@@ -40,10 +40,10 @@ describe('metrics', () => {
     )
   })
 
-  it('count the wait by its outcome', async () => {
+  it('record the wait duration by outcome', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     const lease = await holdfast.mutex('m').acquire()
     const granted = holdfast.mutex('m').acquire()
     const late = watch(holdfast.mutex('m').acquire({ timeoutMs: 1500 }))
@@ -72,10 +72,10 @@ describe('metrics', () => {
     ])
   })
 
-  it('count waiters and leases of this moment', async () => {
+  it('track the current number of waiters and leases', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     const now = async () => {
       const [waiters] = await reports.series('holdfast.waiter.count')
       const [leases] = await reports.series('holdfast.lease.count')
@@ -98,10 +98,10 @@ describe('metrics', () => {
     expect(await now()).toEqual([0, 0])
   })
 
-  it('count losses by their reason, and how long was held, also where nobody releases', async () => {
+  it('record losses by reason, and hold durations even without a release', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     await holdfast.mutex('expires').acquire({ ttlMs: 1000, renew: false })
     await holdfast.mutex('broken').acquire({ ttlMs: 6000 })
     await process().holdfast.forceRelease('broken')
@@ -131,10 +131,10 @@ describe('metrics', () => {
     expect(await reports.series('holdfast.lease.count')).toMatchObject([{ value: 0 }])
   })
 
-  it('count losses from zero, so that the first one shows as a rise', async () => {
+  it('initialize loss counters to zero, so that the first loss is an increase', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     for (let each = 0; each < 3; each++) await holdfast.mutex('m').run(async () => {})
     const losses = await reports.series('holdfast.lease.losses')
     const seen = losses.map(({ attributes, value }) => [attributes['holdfast.loss.reason'], value])
@@ -145,10 +145,10 @@ describe('metrics', () => {
     ])
   })
 
-  it('count the renewals of leases, not of waiters, by what came of them', async () => {
+  it('count renewals of leases by outcome, excluding those of waiters', async () => {
     const { clock, process } = rig()
-    const { holdfast } = process({ plan: [{ fromMs: 4000, ...SILENT }] })
-    report()
+    const { holdfast } = process({ plan: [{ fromMs: 4000, ...UNRESPONSIVE }] })
+    startTelemetry()
     await holdfast.mutex('m').acquire({ ttlMs: 3000 })
     void holdfast
       .mutex('m')
@@ -174,7 +174,7 @@ describe('metrics', () => {
   it('count a renewal that was refused', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     await holdfast.mutex('m').acquire({ ttlMs: 3000 })
     await process().holdfast.forceRelease('m')
     await clock.advance(3000)
@@ -183,19 +183,19 @@ describe('metrics', () => {
     ])
   })
 
-  it('tell no names of locks unless asked to', async () => {
+  it('omit lock names by default', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     for (let each = 0; each < 50; each++) await holdfast.mutex(`m${each}`).run(async () => {})
     expect(await reports.series('holdfast.wait.duration')).toHaveLength(1)
     expect(await reports.series('holdfast.hold.duration')).toHaveLength(1)
   })
 
-  it('keep at most 100 names apart, however many the user lets through', async () => {
+  it('limit lock name cardinality to 100, and group the rest as _OTHER', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report({ lockName: (name) => name })
+    startTelemetry({ lockName: (name) => name })
     for (let each = 0; each < 250; each++) {
       await holdfast.mutex(`m${each}`).run(async () => {})
     }
@@ -210,26 +210,26 @@ describe('metrics', () => {
       waits.find(({ attributes }) => attributes['holdfast.lock.name'] === name)?.value
     expect(counts('_OTHER')).toMatchObject({ count: 150 })
     expect(counts('m7')).toMatchObject({ count: 2 })
-    // Spans are not kept: they tell every name.
+    // Spans have no cardinality limit, so they include every name.
     const named = new Set(reports.spans.map(({ attributes }) => attributes['holdfast.lock.name']))
     expect(named.size).toBe(250)
   })
 })
 
-describe('the reports', () => {
-  it('listen to nothing before and after', async () => {
+describe('instrument', () => {
+  it('subscribes to the diagnostics channels only until it is stopped', async () => {
     expect(heard()).toBe(false)
-    report()
+    startTelemetry()
     expect(heard()).toBe(true)
     reports.end()
     reports.end()
     expect(heard()).toBe(false)
   })
 
-  it('count back what is under way when they end', async () => {
+  it('resets the waiter and lease counts to zero when it is stopped', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     const lease = await holdfast.mutex('m').acquire()
     const waiting = holdfast.mutex('m').acquire()
     await clock.advance(10)
@@ -241,14 +241,14 @@ describe('the reports', () => {
     expect(await reports.series('holdfast.lease.count')).toMatchObject([{ value: 0 }])
   })
 
-  it('pass over what began before them', async () => {
+  it('ignores calls that started before it', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const early = new Reports()
     const lease = await holdfast.mutex('m').acquire()
     const waiting = holdfast.mutex('m').acquire()
     await clock.advance(10)
-    report()
+    startTelemetry()
     const third = holdfast.mutex('m').acquire()
     await clock.advance(10)
     await lease.release()
@@ -261,22 +261,22 @@ describe('the reports', () => {
     await early.stop()
   })
 
-  it('never fail a call: what goes wrong is told to diag', async () => {
+  it('logs telemetry errors to diag instead of failing the call', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    const said: string[] = []
-    const silent = () => {}
+    const logged: string[] = []
+    const noop = () => {}
     diag.setLogger(
       {
-        error: (text) => said.push(text),
-        warn: silent,
-        info: silent,
-        debug: silent,
-        verbose: silent,
+        error: (text) => logged.push(text),
+        warn: noop,
+        info: noop,
+        debug: noop,
+        verbose: noop,
       },
       { logLevel: DiagLogLevel.ERROR, suppressOverrideMessage: true },
     )
-    report({
+    startTelemetry({
       tracerProvider: {
         getTracer: () => ({
           startSpan: () => {
@@ -290,24 +290,24 @@ describe('the reports', () => {
     })
     await holdfast.mutex('m').run(async () => {})
     diag.disable()
-    expect(said).toEqual([
+    expect(logged).toEqual([
       'holdfast: recording telemetry for tracing:holdfast:acquire:start failed',
       'holdfast: recording telemetry for tracing:holdfast:hold:start failed',
     ])
   })
 
-  it('refuse options that cannot be read', () => {
-    report()
+  it('rejects invalid options', () => {
+    startTelemetry()
     expect(() => instrument(7 as never)).toThrow('options must be an object, got 7.')
     expect(() => instrument({ lockName: true as never })).toThrow(
       'lockName must be a function, got true.',
     )
   })
 
-  it('go to the global SDK by default, and to nobody where there is none', async () => {
+  it('uses the global SDK by default, and does nothing if none is registered', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     reports.end()
     const end = instrument()
     await holdfast.mutex('m').run(async () => {})

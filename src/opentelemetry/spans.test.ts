@@ -11,10 +11,10 @@ const { version } = JSON.parse(
 ) as { version: string }
 
 const ENGINE = 'faulty memory'
-const SILENT = { loseRequest: 1, patienceMs: 100 }
+const UNRESPONSIVE = { loseRequest: 1, patienceMs: 100 }
 
 let reports: Reports
-const report = (...options: ConstructorParameters<typeof Reports>): Reports => {
+const startTelemetry = (...options: ConstructorParameters<typeof Reports>): Reports => {
   reports = new Reports(...options)
   return reports
 }
@@ -24,10 +24,10 @@ beforeAll(() => {
 afterEach(() => reports.stop())
 afterAll(() => context.disable())
 
-const inTrace = (span: ReadableSpan): string => span.spanContext().traceId
+const traceId = (span: ReadableSpan): string => span.spanContext().traceId
 
-/** Runs `work` inside a span of the user, and ends that. */
-async function within<T>(work: () => Promise<T>): Promise<T> {
+/** Runs `work` inside an application span, and then ends that span. */
+async function withRequestSpan<T>(work: () => Promise<T>): Promise<T> {
   const span = reports.tracers.getTracer('user').startSpan('request', {}, ROOT_CONTEXT)
   try {
     return await context.with(trace.setSpan(ROOT_CONTEXT, span), work)
@@ -37,16 +37,16 @@ async function within<T>(work: () => Promise<T>): Promise<T> {
 }
 
 describe('the span of an acquire', () => {
-  it('is a child of the span that is active where the call is made', async () => {
+  it("is a child of the caller's active span", async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report()
-    await within(async () => {
+    startTelemetry()
+    await withRequestSpan(async () => {
       await holdfast.semaphore('s', { capacity: 3 }).run(async () => {}, { permits: 2 })
     })
     const [acquire, request] = [reports.span('acquire semaphore'), reports.span('request')]
     expect(acquire.parentSpanContext?.spanId).toBe(request.spanContext().spanId)
-    expect(inTrace(acquire)).toBe(inTrace(request))
+    expect(traceId(acquire)).toBe(traceId(request))
     expect(acquire.attributes).toEqual({
       'holdfast.engine': ENGINE,
       'holdfast.lock.kind': 'semaphore',
@@ -60,13 +60,13 @@ describe('the span of an acquire', () => {
     expect(acquire.instrumentationScope).toMatchObject({ name: 'holdfast', version })
   })
 
-  it('tells the wait and the place in the line', async () => {
+  it('records the wait duration and queue position', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const first = await holdfast.mutex('m').acquire()
     const second = holdfast.mutex('m').acquire()
     await clock.advance(10)
-    report()
+    startTelemetry()
     const third = holdfast.mutex('m').acquire()
     await clock.advance(250)
     await first.release()
@@ -84,7 +84,7 @@ describe('the span of an acquire', () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('secret').acquire({ ttlMs: 60_000 })
-    report()
+    startTelemetry()
     const late = watch(holdfast.mutex('secret').acquire({ timeoutMs: 100 }))
     await clock.advance(100)
     expect(late.error).toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
@@ -102,18 +102,18 @@ describe('the span of an acquire', () => {
     expect(JSON.stringify({ attributes, events, status })).not.toContain('secret')
   })
 
-  it('is no failure where the lock is taken or the caller gives up', async () => {
+  it('has no error status if the lock is busy or the caller aborts', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('m').acquire({ ttlMs: 60_000 })
-    report()
+    startTelemetry()
     await holdfast.mutex('m').tryAcquire()
     const controller = new AbortController()
-    const given = watch(holdfast.mutex('m').acquire({ signal: controller.signal }))
+    const aborted = watch(holdfast.mutex('m').acquire({ signal: controller.signal }))
     await clock.advance(10)
     controller.abort()
     await clock.advance(10)
-    expect(given.settled).toBe(true)
+    expect(aborted.settled).toBe(true)
     const outcomes = reports.spans.map(({ attributes }) => attributes['holdfast.acquire.outcome'])
     expect(outcomes).toEqual(['busy', 'aborted'])
     for (const { attributes, status } of reports.spans) {
@@ -122,10 +122,10 @@ describe('the span of an acquire', () => {
     }
   })
 
-  it('tells a failure of the engine apart', async () => {
+  it('records an engine error with the outcome "failed"', async () => {
     const { clock, process } = rig()
-    const { holdfast } = process({ plan: [{ ...SILENT }], requestTimeoutMs: 300 })
-    report()
+    const { holdfast } = process({ plan: [{ ...UNRESPONSIVE }], requestTimeoutMs: 300 })
+    startTelemetry()
     const failed = watch(holdfast.mutex('m').acquire({ timeoutMs: 1000 }))
     await clock.advance(2000)
     expect(failed.settled).toBe(true)
@@ -137,11 +137,11 @@ describe('the span of an acquire', () => {
 })
 
 describe('the span of a hold', () => {
-  it('lasts from the grant to the release, beside the acquire', async () => {
+  it('lasts from grant to release, as a sibling linked to the acquire span', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report()
-    const lease = await within(() => holdfast.mutex('m').acquire())
+    startTelemetry()
+    const lease = await withRequestSpan(() => holdfast.mutex('m').acquire())
     expect(reports.spans.map(({ name }) => name)).toEqual(['acquire mutex', 'request'])
     await lease.release()
     const [acquire, hold] = [reports.span('acquire mutex'), reports.span('hold mutex')]
@@ -157,12 +157,12 @@ describe('the span of a hold', () => {
     expect(hold.status.code).toBe(SpanStatusCode.UNSET)
   })
 
-  it("belongs to the caller's trace, also where a look of all waiters finds the grant", async () => {
+  it("belongs to the caller's trace, even if a shared poll discovers the grant", async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ operations: ['push'], loseRequest: 1 }] })
     const first = await holdfast.mutex('m').acquire()
-    report()
-    const second = within(() => holdfast.mutex('m').acquire())
+    startTelemetry()
+    const second = withRequestSpan(() => holdfast.mutex('m').acquire())
     await clock.advance(10)
     const other = reports.tracers.getTracer('user').startSpan('other', {}, ROOT_CONTEXT)
     await context.with(trace.setSpan(ROOT_CONTEXT, other), async () => {
@@ -170,14 +170,14 @@ describe('the span of a hold', () => {
       await clock.advance(10_000)
     })
     await (await second).release()
-    expect(inTrace(reports.span('hold mutex'))).toBe(inTrace(reports.span('request')))
+    expect(traceId(reports.span('hold mutex'))).toBe(traceId(reports.span('request')))
     other.end()
   })
 
   it('ends with the loss of a lease that is never released', async () => {
     const { clock, process } = rig()
-    const { holdfast } = process({ plan: [{ fromMs: 10, ...SILENT }] })
-    report()
+    const { holdfast } = process({ plan: [{ fromMs: 10, ...UNRESPONSIVE }] })
+    startTelemetry()
     await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     await clock.advance(980)
     expect(reports.spans.map(({ name }) => name)).toEqual(['acquire mutex'])
@@ -192,10 +192,10 @@ describe('the span of a hold', () => {
     expect(events[0]?.attributes?.['exception.type']).toBe('HOLDFAST_LEASE_LOST')
   })
 
-  it('tells a release that was not confirmed from a loss', async () => {
+  it('distinguishes an unconfirmed release from a lost lease', async () => {
     const { clock, process } = rig()
-    const { holdfast } = process({ plan: [{ fromMs: 10, ...SILENT }], requestTimeoutMs: 300 })
-    report()
+    const { holdfast } = process({ plan: [{ fromMs: 10, ...UNRESPONSIVE }], requestTimeoutMs: 300 })
+    startTelemetry()
     const lease = await holdfast.mutex('m').acquire()
     await clock.advance(20)
     const released = watch(lease.release())
@@ -209,10 +209,10 @@ describe('the span of a hold', () => {
 })
 
 describe('the name of a lock', () => {
-  it('is told as the user maps it, and with it nothing that names it', async () => {
+  it('is recorded as lockName maps it, and the original name does not leak', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report({ lockName: (name) => name.split(':')[0] })
+    startTelemetry({ lockName: (name) => name.split(':')[0] })
     await holdfast.mutex('invoice:42').acquire({ ttlMs: 1000, renew: false })
     await clock.advance(2000)
     expect(reports.spans).toHaveLength(2)
@@ -223,10 +223,10 @@ describe('the name of a lock', () => {
     expect(text).not.toContain('invoice:42')
   })
 
-  it('brings the whole error along where it is told unchanged', async () => {
+  it('enables error messages and stack traces if lockName returns it unchanged', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    report({ lockName: (name) => name })
+    startTelemetry({ lockName: (name) => name })
     const lease = await holdfast.mutex('nightly').acquire({ ttlMs: 1000, renew: false })
     await clock.advance(2000)
     const { events, status } = reports.span('hold mutex')
@@ -235,10 +235,10 @@ describe('the name of a lock', () => {
     expect(events[0]?.attributes?.['exception.stacktrace']).toContain('at ')
   })
 
-  it('is left out where the mapping gives none or throws', async () => {
+  it('is omitted if lockName throws or does not return a string', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report({
+    startTelemetry({
       lockName: (name) => {
         if (name === 'b') throw new Error('mapping')
         return name === 'a' ? undefined : (7 as never)
@@ -252,11 +252,11 @@ describe('the name of a lock', () => {
   })
 })
 
-describe('spans under way', () => {
-  it('end when the reports end, and their calls go on', async () => {
+describe('open spans', () => {
+  it('end when instrumentation stops, without affecting their calls', async () => {
     const { process } = rig()
     const { holdfast } = process()
-    report()
+    startTelemetry()
     const lease = await holdfast.mutex('m').acquire()
     const waiting = holdfast.mutex('m').acquire()
     reports.end()

@@ -33,7 +33,7 @@ beforeEach(() => {
   warnings = []
 })
 
-describe('a changed timing', () => {
+describe('a changed schedule', () => {
   it('replaces the old one on every process, and is reported', async () => {
     start(OLD)
     await until(20)
@@ -45,7 +45,7 @@ describe('a changed timing', () => {
     expect(warnings[0]).toMatchObject({ code: 'job-conflict', seen })
   })
 
-  it('is rolled back by a process that starts with the old one', async () => {
+  it('is rolled back by a process that starts with the old schedule', async () => {
     start(OLD)
     await until(20)
     start(NEW)
@@ -56,7 +56,7 @@ describe('a changed timing', () => {
     expect((await cluster.report()).skipped).toEqual([])
   })
 
-  it('stays in force without a gap until the remaining processes take over', async () => {
+  it('stays in effect after its process stops, until the others restore theirs', async () => {
     start(OLD)
     await until(20)
     const canary = start(NEW)
@@ -83,7 +83,7 @@ describe('a changed timing', () => {
     expect((await cluster.report()).schedule).toMatchObject(daily)
   })
 
-  it('withdraws a skip if an earlier release has restored its timing and run the tick', async () => {
+  it('removes a skip if an older version restored its schedule and ran the tick', async () => {
     const run = { tick: 70_000, attempt: 1, startedAt: 70_000, durationMs: 1, outcome: 'succeeded' }
     const skipped = [{ from: 70_000, to: 70_000, reason: 'changed' }]
     const schedule = { ...OLD, timezone: 'UTC' }
@@ -96,7 +96,7 @@ describe('a changed timing', () => {
   it.each([
     [10_000, [10, 100]],
     [30_000, [100]],
-  ])('keeps a retry that an earlier release has not given up (cursor: %i)', async (cursor, ran) => {
+  ])('keeps a retry that an older version left pending (cursor: %i)', async (cursor, ran) => {
     const run = { tick: 10_000, attempt: 1, startedAt: 10_000, durationMs: 1, outcome: 'failed' }
     const record = { revision: 1, schedule: { ...OLD, timezone: 'UTC' }, cursor, nextTick: 70_000 }
     await until(45)
@@ -133,17 +133,20 @@ describe('a changed timing', () => {
   it.each([
     [true, [10, 40], []],
     [false, [40], [{ from: 10_000, to: 10_000, reason: 'changed' }]],
-  ])('accounts for a tick that was due before it (catchUp: %s)', async (catchUp, ran, skipped) => {
-    const old = start(OLD)
-    await until(9)
-    await old.stop()
-    await until(11)
-    start({ ...NEW, catchUp })
-    await until(41)
-    expect([ticks, (await cluster.report()).skipped]).toEqual([ran, skipped])
-  })
+  ])(
+    'runs or skips a tick that was due before the change (catchUp: %s)',
+    async (catchUp, ran, skipped) => {
+      const old = start(OLD)
+      await until(9)
+      await old.stop()
+      await until(11)
+      start({ ...NEW, catchUp })
+      await until(41)
+      expect([ticks, (await cluster.report()).skipped]).toEqual([ran, skipped])
+    },
+  )
 
-  it('records the day that a new zone leaves out, unless it is rolled back in time', async () => {
+  it('records a tick skipped by a time zone change, unless rolled back in time', async () => {
     const old = start({ cron: '0 9 * * *' })
     await until(5 * 3600)
     await old.stop()
@@ -156,7 +159,7 @@ describe('a changed timing', () => {
     expect([ticks, (await cluster.report()).skipped]).toEqual([[9 * 3600], []])
   })
 
-  it('yields to a process that does not know about disputes, until that one is gone', async () => {
+  it('yields to an older version that keeps restoring its schedule, until it stops', async () => {
     start(NEW)
     const restore = async () => {
       const { revision, ...record } = await stored()
@@ -174,7 +177,7 @@ describe('a changed timing', () => {
     expect(ticks).toEqual([10, 70, 130, 190, 250, 310, 370, 400, 460])
   })
 
-  it('replaces a stored timing that it cannot compute', async () => {
+  it('replaces a stored schedule that it cannot parse', async () => {
     const schedule = { cron: 'H H * * *', timezone: 'UTC' }
     const record = { revision: 1, schedule, cursor: 0, nextTick: 5000, runs: [], skipped: [] }
     await cluster.overwrite('job', JSON.stringify(record))
@@ -183,7 +186,7 @@ describe('a changed timing', () => {
     expect(ticks).toEqual([40])
   })
 
-  it('warns of two schedules with one name, which do not keep rewriting the record', async () => {
+  it('warns about two schedules with the same name, and does not rewrite the record in a loop', async () => {
     const { holdfast } = start(OLD)
     const granted = vi.fn()
     holdfast.on('granted', granted)
@@ -196,12 +199,12 @@ describe('a changed timing', () => {
   })
 })
 
-describe('beside oncePer', () => {
+describe('a schedule that shares its name with oncePer', () => {
   const PERIOD = { everyMs: 60_000 }
   const call = () => oncePer(cluster.observer.mutex('job'), 60_000, () => ticks.push(-1))
 
   it.each([-20, -0.4, 0, 0.4, 20])(
-    'runs each tick once if its cron is %d s off',
+    'runs each tick once if oncePer is called %d s from the tick',
     async (offset) => {
       start(PERIOD)
       for (const tick of [60, 120, 180]) await until(tick + offset).then(call)
@@ -212,7 +215,7 @@ describe('beside oncePer', () => {
     },
   )
 
-  it('runs the tick of a call that its own start has refused', async () => {
+  it('runs the current tick on startup, because its lock may have made oncePer skip it', async () => {
     await until(60.4).then(call)
     await until(120.4)
     start(PERIOD)
@@ -227,7 +230,7 @@ describe('beside oncePer', () => {
     expect(ticks).toEqual([60, -1, -1])
   })
 
-  it('warns of an older oncePer, and neither repeats nor retries its run', async () => {
+  it('warns about an older version of oncePer, and does not repeat or retry its run', async () => {
     await until(59).then(call)
     await until(90)
     const record = await stored()
@@ -243,7 +246,7 @@ describe('beside oncePer', () => {
   })
 })
 
-describe('a timing that other schedulers read differently', () => {
+describe('a cron expression or time zone that other schedulers interpret differently', () => {
   it.each([
     [
       { cron: '0 15 10 ? * 6L' },
@@ -283,7 +286,7 @@ describe('a timing that other schedulers read differently', () => {
     '0 0 1-31/2 * 1',
     '0 0 */2 * +1',
     '0 0 */2 * *',
-  ])('causes none if it is unambiguous: %s', async (cron) => {
+  ])('causes no warning if it is unambiguous: %s', async (cron) => {
     start({ cron, timezone: 'CET' })
     await until(1)
     expect([warnings, (await cluster.report()).nextTick]).toEqual([[], expect.any(Number)])

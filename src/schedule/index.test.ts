@@ -190,7 +190,7 @@ describe('failures', () => {
     expect(await cluster.runs()).toEqual(['60000/1 failed', '120000/1 succeeded'])
   })
 
-  it('falls back to one warning, or to the error event', async () => {
+  it('without a working onError, emits the error event or warns once', async () => {
     const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const holdfast = cluster.machine()
     schedule(holdfast, 'a', { everyMs: 1000 }, ({ tick }) => Promise.reject(new Error(`${+tick}`)))
@@ -212,7 +212,7 @@ describe('failures', () => {
 })
 
 describe('outages', () => {
-  it('runs the latest tick afterwards, even if a new process comes first', async () => {
+  it('runs the latest tick after an outage, even if a new process connects first', async () => {
     const onError = vi.fn()
     schedule(cluster.machine(outage(1000, 150_000)), 'job', { ...MINUTE, onError }, job)
     await until(140_000)
@@ -268,7 +268,7 @@ describe('outages', () => {
     expect(await cluster.runs()).toEqual(['600000/1 succeeded'])
   })
 
-  it('runs every tick once on a network that loses, delays and duplicates', async () => {
+  it('runs every tick once on a network that drops, delays and duplicates messages', async () => {
     const plan = [{ loseRequest: 0.05, loseReply: 0.05, late: 0.05, duplicate: 0.1, delayMs: 40 }]
     await until(1000)
     for (const _ of [1, 2, 3]) schedule(cluster.machine({ plan }), 'job', MINUTE, job)
@@ -308,24 +308,27 @@ describe('the history', () => {
   })
 })
 
-describe('stopping', () => {
+describe('stopping a schedule', () => {
   it.each([
     ['stop', false, 'succeeded'],
     ['drain', false, 'succeeded'],
     ['close', true, 'interrupted'],
-  ])('%s during a run', async (how, isImmediate, outcome) => {
-    const holdfast = cluster.machine()
-    const handle = schedule(holdfast, 'job', MINUTE, ({ signal }) => cluster.work(5000, signal))
-    await until(61_000)
-    const options = how === 'drain' ? { finishMs: 9000 } : {}
-    const stopped = watch(how === 'stop' ? handle.stop() : holdfast.close(options))
-    await until(64_000)
-    expect(stopped.settled).toBe(isImmediate)
-    await until(200_000)
-    expect(stopped.settled).toBe(true)
-    expect(await cluster.runs()).toEqual([`60000/1 ${outcome}`])
-    expect(cluster.clock.timers).toBe(0)
-  })
+  ])(
+    '%s during a run records the outcome and leaves no timer',
+    async (how, isImmediate, outcome) => {
+      const holdfast = cluster.machine()
+      const handle = schedule(holdfast, 'job', MINUTE, ({ signal }) => cluster.work(5000, signal))
+      await until(61_000)
+      const options = how === 'drain' ? { finishMs: 9000 } : {}
+      const stopped = watch(how === 'stop' ? handle.stop() : holdfast.close(options))
+      await until(64_000)
+      expect(stopped.settled).toBe(isImmediate)
+      await until(200_000)
+      expect(stopped.settled).toBe(true)
+      expect(await cluster.runs()).toEqual([`60000/1 ${outcome}`])
+      expect(cluster.clock.timers).toBe(0)
+    },
+  )
 
   it('can be awaited inside the job', async () => {
     const handle = schedule(cluster.machine(), 'job', MINUTE, (): Promise<void> => handle.stop())
@@ -369,7 +372,7 @@ it('rejects misplaced options, and a Holdfast that cannot schedule', async () =>
   expect(() => schedule(observer, 'job', MINUTE, job)).toThrow('was closed')
 })
 
-it('lets the event loop turn between the runs of many schedules with one tick', async () => {
+it('yields to the event loop when many schedules share a tick', async () => {
   const holdfast = cluster.machine()
   for (let index = 0; index < 200; index++) schedule(holdfast, `job-${index}`, MINUTE, job)
   await until(59_999)

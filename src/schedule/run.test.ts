@@ -133,7 +133,7 @@ describe('a hung run', () => {
   })
 })
 
-it('lets a job extend its lease before work that cannot renew', async () => {
+it('lets a job extend its lease to cover a period without renewals', async () => {
   const holdfast = cluster.machine({ plan: [{ fromMs: 60_001, untilMs: 90_000, refuse: 1 }] })
   schedule(holdfast, 'job', MINUTE, async ({ lease }) => {
     await lease.renew({ ttlMs: 50_000 })

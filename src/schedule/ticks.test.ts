@@ -62,7 +62,7 @@ it.each([
   ['0 0/5 * * * ?', ['01-01T00:05', '01-01T00:10']],
   ['10/20 * * * *', ['01-01T00:10', '01-01T00:30', '01-01T00:50', '01-01T01:10']],
   ['0 30 ? * * *', ['01-01T00:30', '01-01T01:30']],
-])('uses the only valid reading of %s', (cron, expected) => {
+])('uses the only valid interpretation of %s', (cron, expected) => {
   expect(next(cronTicks(cron, 'UTC'), '2026-01-01', expected.length)).toEqual(expected)
 })
 

@@ -38,7 +38,7 @@ describe('the dashboard', () => {
     end = instrument({ meterProvider: meters, lockName: (name) => name })
     server = await startServer()
     holdfast = await connect(server.url)
-    await story()
+    await runWorkload()
   })
   afterAll(async () => {
     end()
@@ -47,23 +47,23 @@ describe('the dashboard', () => {
     await server.stop()
   })
 
-  /** Something of everything that the panels show. */
-  async function story(): Promise<void> {
+  /** Produces data for every panel. */
+  async function runWorkload(): Promise<void> {
     const lease = await holdfast.mutex('m').acquire()
     await lease.renew()
     await expect(holdfast.mutex('m').acquire({ timeoutMs: 20 })).rejects.toThrow()
-    // On a busy machine the time above is over before that call waits.
+    // On a busy machine, the call above can time out before it is queued.
     const waits = new Promise((resolve) => holdfast.on('waiting', resolve))
     const next = holdfast.mutex('m').acquire()
     await waits
     await lease.release()
     await (await next).release()
-    const broken = await holdfast.mutex('m').acquire()
+    const forced = await holdfast.mutex('m').acquire()
     await holdfast.forceRelease('m')
-    await expect(broken.renew()).rejects.toThrow()
+    await expect(forced.renew()).rejects.toThrow()
   }
 
-  /** What the real exporter says: the labels of each metric. */
+  /** Scrapes the real exporter and returns the labels of each metric. */
   async function exported(): Promise<Map<string, Set<string>>> {
     const found = new Map<string, Set<string>>()
     for (const [, name = '', labels = ''] of (await (await fetch(url)).text()).matchAll(
@@ -76,36 +76,39 @@ describe('the dashboard', () => {
     return found
   }
 
-  it.each(queries)('asks only for what is exported: $title, $expression', async (query) => {
-    const metrics = await exported()
-    const { expression } = query
-    const wanted = [...expression.matchAll(/(?:__name__=~"(holdfast[^"]+)"|\b(holdfast\w+)\{)/g)]
-    expect(wanted).toHaveLength(1)
-    const [, pattern, plain] = wanted[0] ?? []
-    const exact = new RegExp(`^(?:${pattern ?? plain})$`)
-    const name = [...metrics.keys()].find((each) => exact.test(each))
-    expect(name, `${exact} among ${[...metrics.keys()].join()}`).toBeDefined()
-    // Added by the server that scrapes.
-    const labels = new Set([
-      ...(metrics.get(name ?? '') ?? []),
-      '__name__',
-      'job',
-      'instance',
-      'le',
-    ])
-    const used = [...expression.matchAll(/(\w+)(?:=~|!=|=)"/g)].map(([, label = '']) => label)
-    const grouped = [...expression.matchAll(/ by \(([^)]*)\)/g)].map(([, label = '']) => label)
-    expect([...used, ...grouped].filter((label) => !labels.has(label))).toEqual([])
-  })
+  it.each(queries)(
+    'queries only exported metrics and labels: $title, $expression',
+    async (query) => {
+      const metrics = await exported()
+      const { expression } = query
+      const wanted = [...expression.matchAll(/(?:__name__=~"(holdfast[^"]+)"|\b(holdfast\w+)\{)/g)]
+      expect(wanted).toHaveLength(1)
+      const [, pattern, plain] = wanted[0] ?? []
+      const exact = new RegExp(`^(?:${pattern ?? plain})$`)
+      const name = [...metrics.keys()].find((each) => exact.test(each))
+      expect(name, `${exact} among ${[...metrics.keys()].join()}`).toBeDefined()
+      // Prometheus adds these labels when it scrapes.
+      const labels = new Set([
+        ...(metrics.get(name ?? '') ?? []),
+        '__name__',
+        'job',
+        'instance',
+        'le',
+      ])
+      const used = [...expression.matchAll(/(\w+)(?:=~|!=|=)"/g)].map(([, label = '']) => label)
+      const grouped = [...expression.matchAll(/ by \(([^)]*)\)/g)].map(([, label = '']) => label)
+      expect([...used, ...grouped].filter((label) => !labels.has(label))).toEqual([])
+    },
+  )
 
-  it('asks for every metric there is', async () => {
+  it('queries every exported metric', async () => {
     const all = new Set([...(await exported()).keys()].map((name) => name.replace(/_sum$/, '')))
-    const asked = (name: string) =>
+    const isQueried = (name: string) =>
       queries.some(({ expression }) =>
         expression.replaceAll('(_seconds)?', '').includes(name.replace(/_(bucket|count)$/, '')),
       )
     expect(all.size).toBeGreaterThan(10)
-    expect([...all].filter((name) => !asked(name))).toEqual([])
+    expect([...all].filter((name) => !isQueried(name))).toEqual([])
   })
 
   describe('on a real Prometheus', { tags: ['prometheus'] }, () => {
@@ -118,7 +121,7 @@ describe('the dashboard', () => {
       const targets = [`127.0.0.1:${port}`]
       prometheus = await startPrometheus({ bin: await obtainPrometheus(), targets, folder })
       work = (async () => {
-        while (working) await story()
+        while (working) await runWorkload()
       })()
     })
     afterAll(async () => {
@@ -128,13 +131,13 @@ describe('the dashboard', () => {
       rmSync(folder, { recursive: true, force: true })
     })
 
-    it.each(queries)('gets an answer: $title, $expression', async ({ expression }) => {
+    it.each(queries)('returns data: $title, $expression', async ({ expression }) => {
       await until(
         async () => {
           const series = await prometheus.query(expression)
           return series.some(({ values }) => values.some(([, value]) => Number.isFinite(value)))
         },
-        { what: `an answer to ${expression}`, timeoutMs: 25_000, everyMs: 100 },
+        { what: `data for ${expression}`, timeoutMs: 25_000, everyMs: 100 },
       )
     })
   })

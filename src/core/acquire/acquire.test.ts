@@ -8,7 +8,7 @@ import type { Claim, QueueEntry } from '../contract/engine.ts'
 const MUTEX = { shape: { kind: 'mutex', capacity: 1 }, permits: 1, minHoldMs: 0 }
 
 describe('tryAcquire', () => {
-  it('resolves to null when the lock is taken, and leaves nothing', async () => {
+  it('resolves to null if the lock is held, and leaves no queue entry', async () => {
     const { process, store } = rig()
     const mutex = process().holdfast.mutex('m')
     const lease = await mutex.tryAcquire()
@@ -19,7 +19,7 @@ describe('tryAcquire', () => {
 })
 
 describe('acquire', () => {
-  it('waits in the line and is granted first come, first served', async () => {
+  it('grants the lock to waiters in FIFO order', async () => {
     const { clock, process } = rig()
     const holder = await process().holdfast.mutex('m').acquire()
     const order: number[] = []
@@ -38,7 +38,7 @@ describe('acquire', () => {
     expect(order).toEqual([0, 1, 2])
   })
 
-  it('is granted when the holder vanished, at the end of its lease', async () => {
+  it('is granted when the lease of an unresponsive holder expires', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire({ ttlMs: 4000, renew: false })
     const waiter = watch(process().holdfast.mutex('m').acquire())
@@ -62,7 +62,7 @@ describe('acquire', () => {
     })
   })
 
-  it('gives up after timeoutMs, says who is ahead, and leaves the line', async () => {
+  it('times out after timeoutMs, reports its queue position and leaves the queue', async () => {
     const { clock, process, store } = rig()
     const lease = await process().holdfast.mutex('m').acquire()
     const first = watch(process().holdfast.mutex('m').acquire({ timeoutMs: 1000 }))
@@ -83,7 +83,7 @@ describe('acquire', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('is cancelled by its signal, with the reason as it is, and leaves the line', async () => {
+  it('rejects with the abort reason of its signal and leaves the queue', async () => {
     const { clock, process } = rig()
     await process().holdfast.mutex('m').acquire()
     const controller = new AbortController()
@@ -100,7 +100,7 @@ describe('acquire', () => {
     expect(await process().holdfast.inspect('n')).toBeNull()
   })
 
-  it('passes the grant on when cancelled at the moment of the grant', async () => {
+  it('passes the lock to the next waiter if aborted at the moment of the grant', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire()
     const controller = new AbortController()
@@ -116,7 +116,7 @@ describe('acquire', () => {
     expect(second.value?.held).toBe(true)
   })
 
-  it('gives back whole what was granted to a call that was over, whatever its minimum hold', async () => {
+  it('releases a lock granted to an aborted call without applying minHoldMs', async () => {
     const { clock, process, store } = rig(3)
     const { holdfast } = process({ plan: [{ untilMs: 5, delayMs: 50 }] })
     const late = new AbortController()
@@ -128,7 +128,7 @@ describe('acquire', () => {
     await clock.advance(200)
     expect(cancelled.settled).toBe(true)
     expect(store.size.locks).toBe(0)
-    // The same where the grant came by push, at the moment at which its waiter left.
+    // The same applies if the grant notification arrives as the waiter aborts.
     const lease = await process().holdfast.mutex('n').acquire()
     const leaving = new AbortController()
     watch(process().holdfast.mutex('n').acquire({ signal: leaving.signal, minHoldMs: 20_000 }))
@@ -140,7 +140,7 @@ describe('acquire', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('cleans up a request that was under way when it was cancelled', async () => {
+  it('releases the lock if aborted while the request is in flight', async () => {
     const { clock, process, store } = rig(3)
     const { holdfast } = process({ plan: [{ untilMs: 5, delayMs: 50 }] })
     const controller = new AbortController()
@@ -152,7 +152,7 @@ describe('acquire', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('survives a lost reply without blocking itself', async () => {
+  it('retries after a lost reply without waiting behind its own entry', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({
       plan: [{ untilMs: 50, operations: ['acquire'], loseReply: 1, patienceMs: 60 }],
@@ -160,12 +160,11 @@ describe('acquire', () => {
     const lease = watch(holdfast.mutex('m').acquire())
     await clock.advance(200)
     expect(lease.value?.held).toBe(true)
-    // The lease counts from before the request that was answered, and the engine's view is not
-    // shorter.
+    // The TTL counts from before the successful request, so the lease never outlasts the engine's.
     expect(lease.value?.remainingMs).toBeLessThan(10_000 - 60)
   })
 
-  it('rejects with EngineError when the engine is gone, and cleans up later', async () => {
+  it('rejects with EngineError if the engine is unreachable, and cleans up later', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process({ plan: [{ untilMs: 5900, loseReply: 1, patienceMs: 1000 }] })
     const waiter = watch(holdfast.mutex('m').acquire({ ttlMs: 60_000 }))
@@ -176,7 +175,7 @@ describe('acquire', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('tells unreachable from busy when the time is over before any answer', async () => {
+  it('rejects with EngineError, not a timeout, if no reply arrives within timeoutMs', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ loseRequest: 1, patienceMs: 1000 }] })
     const silent = watch(holdfast.mutex('m').acquire({ timeoutMs: 300 }))
@@ -188,7 +187,7 @@ describe('acquire', () => {
     expect(failed.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })
 
-  it('finds its grant by itself when the push was lost', async () => {
+  it('discovers its grant by polling if the notification is lost', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire()
     const waiter = watch(
@@ -202,31 +201,31 @@ describe('acquire', () => {
     expect(waiter.value?.held).toBe(true)
   })
 
-  it('keeps its place over a spell without an engine, if it is no longer than the place', async () => {
+  it('keeps waiting through an outage shorter than its TTL, but not a longer one', async () => {
     const { clock, process } = rig()
     await process().holdfast.mutex('m').acquire()
-    const patient = watch(
+    const shortOutage = watch(
       process({ plan: [{ fromMs: 10, untilMs: 8000, refuse: 1 }] })
         .holdfast.mutex('m')
         .acquire(),
     )
-    const unlucky = watch(
+    const longOutage = watch(
       process({ plan: [{ fromMs: 10, refuse: 1 }] })
         .holdfast.mutex('m')
         .acquire(),
     )
     await clock.advance(9000)
-    expect(patient.settled).toBe(false)
+    expect(shortOutage.settled).toBe(false)
     await clock.advance(8000)
-    expect(patient.settled).toBe(false)
-    expect(unlucky.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
+    expect(shortOutage.settled).toBe(false)
+    expect(longOutage.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })
 
-  it('outlasts any spell without an engine where it is told to, and keeps its turn', async () => {
+  it('keeps its queue position through a long outage with throughOutages', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire({ ttlMs: 3_600_000 })
-    const away = { fromMs: 10, untilMs: 600_000, refuse: 1 }
-    const { holdfast, told } = process({ plan: [away] })
+    const outage = { fromMs: 10, untilMs: 600_000, refuse: 1 }
+    const { holdfast, told } = process({ plan: [outage] })
     const through = { throughOutages: true } as const
     const first = watch(holdfast.mutex('m').acquire(through))
     await clock.advance(1)
@@ -241,25 +240,29 @@ describe('acquire', () => {
     expect([first.value?.held, second.settled]).toEqual([true, false])
   })
 
-  it('waits for an engine that is away from the start until its time is over', async () => {
+  it('with throughOutages, retries an initially unreachable engine until timeoutMs', async () => {
     const { clock, process } = rig()
     const plan = [{ untilMs: 60_000, refuse: 1 }]
     const { holdfast } = process({ plan })
-    const take = (timeoutMs: number, signal?: AbortSignal) => {
+    const startAcquire = (timeoutMs: number, signal?: AbortSignal) => {
       const waiting = { timeoutMs, throughOutages: true, ...(signal ? { signal } : {}) }
       return watch(holdfast.mutex('m').acquire(waiting))
     }
     const stop = new AbortController()
-    const [late, stopped, once] = [take(50_000), take(90_000, stop.signal), take(0)]
+    const [late, stopped, once] = [
+      startAcquire(50_000),
+      startAcquire(90_000, stop.signal),
+      startAcquire(0),
+    ]
     const several = [holdfast.mutex('a'), holdfast.mutex('b')]
     const limits = { timeoutMs: 90_000, throughOutages: true }
     const both = watch(holdfast.all(several).acquire(limits))
     const leader = watch(holdfast.election('e').campaign(limits))
-    const heir = watch(holdfast.mutex('h', { handover: true }).acquire(limits))
-    const hasty = watch(holdfast.mutex('h', { handover: true }).acquire())
+    const handoverLease = watch(holdfast.mutex('h', { handover: true }).acquire(limits))
+    const withoutRetry = watch(holdfast.mutex('h', { handover: true }).acquire())
     await clock.advance(6000)
-    // Who does not wait asks as long as ever.
-    for (const { error } of [once, hasty]) {
+    // Calls that do not wait through outages fail after the usual request timeout.
+    for (const { error } of [once, withoutRetry]) {
       expect(error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
     }
     stop.abort(new Error('enough'))
@@ -267,13 +270,17 @@ describe('acquire', () => {
     expect(stopped.error).toMatchObject({ message: 'enough' })
     expect(late.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
     await clock.advance(11_000)
-    expect([both, leader, heir].map(({ value }) => value?.held)).toEqual([true, true, true])
+    expect([both, leader, handoverLease].map(({ value }) => value?.held)).toEqual([
+      true,
+      true,
+      true,
+    ])
     await expect(holdfast.mutex('m').acquire({ throughOutages: 1 as never })).rejects.toThrow(
       'throughOutages must be true or false, got 1',
     )
   })
 
-  it('ends the wait when the engine refuses for good, also through outages', async () => {
+  it('rejects on a permanent engine error, even with throughOutages', async () => {
     const { clock, process } = rig()
     await process().holdfast.mutex('m').acquire()
     const { engine, holdfast } = process()
@@ -286,16 +293,16 @@ describe('acquire', () => {
     expect(waiter.error).toMatchObject({ message: expect.stringContaining('wrong password') })
   })
 
-  it('knows that the lock is taken before the engine can tell it of a grant', async () => {
+  it('times out naming the holder if it is queued but not yet subscribed', async () => {
     const { clock, process } = rig()
     await process().holdfast.mutex('m').acquire()
     const { engine, holdfast } = process()
     const acquire = engine.acquire.bind(engine)
     engine.acquire = async (claim) => {
-      const standing = await acquire(claim)
-      if (standing.state === 'waiting') claim.queued?.(standing)
+      const status = await acquire(claim)
+      if (status.state === 'waiting') claim.queued?.(status)
       await sleep(clock, 1000)
-      return standing
+      return status
     }
     const waiter = watch(holdfast.mutex('m').acquire({ timeoutMs: 500 }))
     await clock.advance(600)
@@ -303,35 +310,35 @@ describe('acquire', () => {
     expect((waiter.error as AcquireTimeoutError).occupant?.ours).toBe(true)
   })
 
-  it('looks once more for news that came while a look was under way', async () => {
+  it('polls again if a notification arrives while a poll is in flight', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire()
     const { engine, holdfast } = process()
-    let hint = () => {}
+    let notify = () => {}
     engine.wait = async () => {
       await new Promise<void>((resolve) => {
-        hint = resolve
+        notify = resolve
       })
       return { state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 }
     }
     const renew = engine.renew.bind(engine)
-    engine.renew = async (places) => {
-      const standings = await renew(places)
+    engine.renew = async (entries) => {
+      const statuses = await renew(entries)
       await sleep(clock, 100)
-      return standings
+      return statuses
     }
     const waiter = watch(holdfast.mutex('m').acquire())
     await clock.advance(1)
-    hint()
+    notify()
     await clock.advance(50)
-    // The look has seen the lock taken, and its answer is on its way.
+    // The poll saw the lock held, and its reply is in flight.
     await lease.release()
-    hint()
+    notify()
     await clock.advance(200)
     expect(waiter.value?.held).toBe(true)
   })
 
-  it('comes back to its place when the line lost it', async () => {
+  it('restores its queue position after its entry expires', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire()
     const first = process({
@@ -343,14 +350,14 @@ describe('acquire', () => {
     void process()
       .holdfast.mutex('m')
       .run(() => order.push('second'))
-    // The place of the first ends after 10 s of silence; its next look brings it back in front.
+    // The first entry expires after 10 s without renewal; the next poll restores it at the front.
     await clock.advance(13_000)
     await lease.release()
     await clock.advance(20)
     expect(order).toEqual(['first', 'second'])
   })
 
-  it('does not accept a lease that its answer outlived', async () => {
+  it('rejects if every reply takes longer than the TTL', async () => {
     const { clock, process, store } = rig(5)
     const { holdfast } = process({
       requestTimeoutMs: 3000,
@@ -371,7 +378,7 @@ describe('acquire', () => {
     expect(waiter.value?.held).toBe(true)
   })
 
-  it('keeps a lease that was granted while a request to come back was under way', async () => {
+  it('keeps a lease granted while its request to rejoin the queue is in flight', async () => {
     for (let releaseMs = 20; releaseMs <= 800; releaseMs += 20) {
       const { clock, process } = rig(releaseMs)
       const plan = [{ fromMs: 100, operations: ['acquire'] as const, delayMs: 400 }]
@@ -380,7 +387,7 @@ describe('acquire', () => {
       const holder = await rival.holdfast.mutex('m').acquire()
       const lease = watch(waiting.holdfast.mutex('m').acquire({ ttlMs: 9000 }))
       await clock.advance(100)
-      // The line loses the place; the next look asks for it again, slowly.
+      // The queue loses the entry; the next poll rejoins with a slow request.
       const identity = (await rival.holdfast.inspect('m'))?.waiters[0]?.identity
       await rival.engine.release({ name: 'm', identity, ...MUTEX } as never)
       await clock.advance(releaseMs)
@@ -391,7 +398,7 @@ describe('acquire', () => {
     }
   })
 
-  it('grants a lease with a ttl of weeks at its push', async () => {
+  it('accepts a grant notification without polling if the TTL is weeks long', async () => {
     const { clock, process } = rig()
     const holder = await process().holdfast.mutex('m').acquire()
     const plan = [{ fromMs: 60_000, operations: ['renew'] as const, refuse: 1 }]
@@ -402,7 +409,7 @@ describe('acquire', () => {
     expect(lease.value?.held).toBe(true)
   })
 
-  it('looks again when the push of a grant came too late, however long it had waited', async () => {
+  it('polls again if a grant notification arrives after the lease has expired', async () => {
     const { clock, process } = rig()
     const holder = await process().holdfast.mutex('m').acquire()
     const plan = [
@@ -417,12 +424,12 @@ describe('acquire', () => {
   })
 })
 
-describe('a request that is still under way when its place is granted by a push', () => {
+describe('an acquire request still in flight when the grant notification arrives', () => {
   /**
-   * A waiter whose place the line loses once. It joins again by two requests, the second of which
-   * runs `secondMs` later, and is granted in between.
+   * A waiter whose queue entry is lost once. It rejoins with two requests, `secondMs` apart, and is
+   * granted the lock between them.
    */
-  async function overtaken(
+  async function grantDuringRequest(
     secondMs: number,
     second: 'runs' | 'stays unanswered' = 'runs',
     options: MutexOptions = {},
@@ -433,17 +440,17 @@ describe('a request that is still under way when its place is granted by a push'
     let lose = true
     Object.assign(engine, {
       async acquire(claim: Claim) {
-        const standing = await acquire(claim)
-        if (claim.ticket === undefined) return standing
+        const status = await acquire(claim)
+        if (claim.ticket === undefined) return status
         await sleep(clock, secondMs)
         if (second === 'runs') return await acquire(claim)
         const unknown = { engine: 'test', operation: 'acquire', outcome: 'unknown' } as const
         throw new EngineError({ ...unknown, transient: true, problem: 'no answer' })
       },
-      async renew(places: readonly QueueEntry[]) {
-        for (const place of lose ? places : []) await engine.release(place)
+      async renew(entries: readonly QueueEntry[]) {
+        for (const entry of lose ? entries : []) await engine.release(entry)
         lose = false
-        return await renew(places)
+        return await renew(entries)
       },
     })
     const holder = await process().holdfast.mutex('m').acquire()
@@ -458,22 +465,22 @@ describe('a request that is still under way when its place is granted by a push'
     return { clock, store, lease, waiter, process }
   }
 
-  it('keeps the lock for nobody after the lease was released', async () => {
-    const { clock, store, lease } = await overtaken(100)
+  it('leaves no orphaned lock after the lease is released', async () => {
+    const { clock, store, lease } = await grantDuringRequest(100)
     expect(await lease.release()).toBe(true)
     await clock.advance(100)
     expect(store.size.locks).toBe(0)
   })
 
-  it('keeps it for nobody after the end of a lease that could have been passed on', async () => {
-    const { clock, store, lease } = await overtaken(100, 'runs', { handover: true })
+  it('leaves no orphaned lock after a handover lease is released', async () => {
+    const { clock, store, lease } = await grantDuringRequest(100, 'runs', { handover: true })
     expect(await lease.release()).toBe(true)
     await clock.advance(100)
     expect(store.size.locks).toBe(0)
   })
 
-  it('keeps it for nobody after the lease was broken', async () => {
-    const { clock, store, lease, process } = await overtaken(2500)
+  it('leaves no orphaned lock after a forced release', async () => {
+    const { clock, store, lease, process } = await grantDuringRequest(2500)
     await process().holdfast.forceRelease('m')
     await clock.advance(1500)
     expect(lease.state).toBe('lost')
@@ -481,15 +488,15 @@ describe('a request that is still under way when its place is granted by a push'
     expect(store.size.locks).toBe(0)
   })
 
-  it('leaves a lock alone whose lease somebody else keeps', async () => {
-    const { clock, lease, process } = await overtaken(100, 'stays unanswered')
+  it('does not release a detached lease', async () => {
+    const { clock, lease, process } = await grantDuringRequest(100, 'stays unanswered')
     lease.detach()
     await clock.advance(1000)
     expect(await process().holdfast.mutex('m').tryAcquire()).toBeNull()
   })
 
-  it('leaves a lease alone that is held', async () => {
-    const { clock, lease, waiter, process } = await overtaken(100)
+  it('does not release a lease that is still held', async () => {
+    const { clock, lease, waiter, process } = await grantDuringRequest(100)
     await clock.advance(10_000)
     expect(lease.held).toBe(true)
     expect(waiter.told).not.toContain('lost: refused')
@@ -497,8 +504,8 @@ describe('a request that is still under way when its place is granted by a push'
     expect(await lease.release()).toBe(true)
   })
 
-  it('is waited for when the Holdfast closes', async () => {
-    const { clock, store, lease, waiter } = await overtaken(100)
+  it('is awaited by close()', async () => {
+    const { clock, store, lease, waiter } = await grantDuringRequest(100)
     await lease.release()
     const closed = watch(waiter.holdfast.close())
     await clock.advance(50)
@@ -509,11 +516,11 @@ describe('a request that is still under way when its place is granted by a push'
   })
 })
 
-it('leaves the line also when a claim was refused and the caller gives up meanwhile', async () => {
+it('leaves the queue if aborted while its requests to rejoin are failing', async () => {
   const { clock, process } = rig()
   const engine = process().engine
   const [acquire, release] = [engine.acquire.bind(engine), engine.release.bind(engine)]
-  const left: string[] = []
+  const released: string[] = []
   let refuses = false
   Object.assign(engine, {
     async acquire(claim: Claim) {
@@ -521,10 +528,10 @@ it('leaves the line also when a claim was refused and the caller gives up meanwh
       const none = { engine: 'test', operation: 'acquire', outcome: 'none' } as const
       throw new EngineError({ ...none, transient: true, problem: 'nobody is there' })
     },
-    renew: async (places: readonly QueueEntry[]) => places.map(() => ({ state: 'absent' })),
-    async release(place: QueueEntry) {
-      left.push(place.identity)
-      return await release(place)
+    renew: async (entries: readonly QueueEntry[]) => entries.map(() => ({ state: 'absent' })),
+    async release(entry: QueueEntry) {
+      released.push(entry.identity)
+      return await release(entry)
     },
   })
   await process().holdfast.mutex('m').acquire()
@@ -540,5 +547,5 @@ it('leaves the line also when a claim was refused and the caller gives up meanwh
   controller.abort()
   await clock.advance(1000)
   expect(waiting.settled).toBe(true)
-  expect(left).toEqual(identities)
+  expect(released).toEqual(identities)
 })

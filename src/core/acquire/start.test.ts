@@ -37,18 +37,18 @@ function setup() {
   }
 }
 
-const thirty = <T>(call: (name: string) => Promise<T>) =>
+const forThirtyLocks = <T>(call: (name: string) => Promise<T>) =>
   Promise.all(Array.from({ length: 30 }, (_, at) => call(`m${at}`)))
 
 describe('a batch of blocking callbacks', () => {
   it.each([{}, { renew: false }, { maxHoldMs: 1000 }, { timeoutMs: 0 }, { timeoutMs: 100 }])(
-    'runs with one grant each: %o',
+    'runs each callback without acquiring its lock again: %o',
     async (options) => {
       const { world, holdfast, loop } = setup()
       const granted = vi.fn()
       holdfast.on('granted', granted)
       await world.finish(
-        thirty((name) =>
+        forThirtyLocks((name) =>
           holdfast.mutex(name).run(async (lease) => {
             lease.assertHeld(900)
             loop.block(500)
@@ -64,7 +64,7 @@ describe('a batch of blocking callbacks', () => {
     const controller = new AbortController()
     const { signal } = new AbortController()
     const batch = watch(
-      thirty((name) => holdfast.mutex(name).run(() => loop.block(500), { signal })),
+      forThirtyLocks((name) => holdfast.mutex(name).run(() => loop.block(500), { signal })),
     )
     loop.setTimer(() => controller.abort('cancelled'), 1000)
     expect(await failure(mutex.acquire({ signal: controller.signal, minHoldMs: DAY_MS }))).toBe(
@@ -78,7 +78,7 @@ describe('a batch of blocking callbacks', () => {
   it('keeps a shorter lease of the same process alive', async () => {
     const { world, holdfast, loop, mutex } = setup()
     const lease = await world.finish(mutex.acquire({ ttlMs: 1500 }))
-    await world.finish(thirty((name) => holdfast.mutex(name).run(() => loop.block(500))))
+    await world.finish(forThirtyLocks((name) => holdfast.mutex(name).run(() => loop.block(500))))
     expect(lease.held).toBe(true)
   })
 
@@ -86,7 +86,7 @@ describe('a batch of blocking callbacks', () => {
     const { world, loop, mutex } = setup()
     const step = () => mutex.run(() => loop.block(500), { reentrant: true })
     const held = mutex.run(async (lease) => {
-      await thirty(step)
+      await forThirtyLocks(step)
       for (let count = 0; count < 30; count++) await step()
       return lease.held
     })
@@ -120,7 +120,7 @@ describe('a grant that is not used in time', () => {
     })
   })
 
-  it('times out with the blocked time', async () => {
+  it('times out and reports how long the event loop was blocked', async () => {
     const { mutex, blockAtGrant, failure } = setup()
     blockAtGrant(11_000)
     expect(await failure(mutex.acquire({ timeoutMs: 5000 }))).toMatchObject({
@@ -138,7 +138,7 @@ describe('a grant that is not used in time', () => {
     expect(world.clock.now()).toBeLessThan(15_100)
   })
 
-  it('does not blame the engine if too little of the timeout is left for a reply', async () => {
+  it('reports a timeout, not an engine error, if no time is left for a reply', async () => {
     const { mutex, blockAtGrant, failure, world } = setup()
     world.network.weather = { delayMs: [100, 100] }
     blockAtGrant(11_000)
@@ -187,7 +187,7 @@ describe('a grant that is not used in time', () => {
   })
 
   it.each([false, true])(
-    'does not keep its own waiter out (notification lost: %s)',
+    'does not block its own waiter with minHoldMs (notification lost: %s)',
     async (isLost) => {
       const { world, loop, wire, mutex, other } = setup()
       const first = await world.finish(other.mutex('m').acquire())
@@ -247,7 +247,7 @@ describe('a grant that is not used in time', () => {
   })
 })
 
-describe('a block during a call', () => {
+describe('an event loop that is blocked during a call', () => {
   it.each([false, true])(
     'reads a pending grant before timing out (handover: %s)',
     async (handover) => {
@@ -259,7 +259,7 @@ describe('a block during a call', () => {
     },
   )
 
-  it.each([false, true])('is named by the timeout (handover: %s)', async (handover) => {
+  it.each([false, true])('is reported in the timeout error (handover: %s)', async (handover) => {
     const { world, holdfast, loop, failure } = setup()
     const mutex = holdfast.mutex('m', { handover })
     await world.finish(mutex.acquire())
@@ -268,17 +268,20 @@ describe('a block during a call', () => {
     expect(await failure(call)).toMatchObject({ blockedMs: expect.closeTo(1975, -2) })
   })
 
-  it.each([false, true])('blames the engine only if it failed (down: %s)', async (isDown) => {
-    const { world, loop, wire, mutex, failure } = setup()
-    if (isDown) world.servers[0]!.stop()
-    else world.network.weather = { delayMs: [400, 400] }
-    const call = mutex.acquire({ timeoutMs: 500 })
-    await world.clock.advance(5)
-    wire.cut.requests = true
-    loop.block(600)
-    const code = isDown ? 'HOLDFAST_ENGINE_FAILED' : 'HOLDFAST_ACQUIRE_TIMEOUT'
-    expect(await failure(call)).toMatchObject({ code })
-  })
+  it.each([false, true])(
+    'causes an engine error only if the engine failed (down: %s)',
+    async (isDown) => {
+      const { world, loop, wire, mutex, failure } = setup()
+      if (isDown) world.servers[0]!.stop()
+      else world.network.weather = { delayMs: [400, 400] }
+      const call = mutex.acquire({ timeoutMs: 500 })
+      await world.clock.advance(5)
+      wire.cut.requests = true
+      loop.block(600)
+      const code = isDown ? 'HOLDFAST_ENGINE_FAILED' : 'HOLDFAST_ACQUIRE_TIMEOUT'
+      expect(await failure(call)).toMatchObject({ code })
+    },
+  )
 
   it('reports expiry, not a takeover, if it delays a renewal', async () => {
     const { world, loop, wire, mutex, failure } = setup()
@@ -328,22 +331,25 @@ describe('work that outlasts its lease', () => {
     throwIfAborted: (signal) => expect(() => signal.throwIfAborted()).toThrow(LeaseLostError),
   }
 
-  it.each(Object.keys(reads))('sees it through %s of a captured signal', async (read) => {
-    const { world, holdfast, loop, mutex } = setup()
-    const calls = [
-      mutex.acquire(),
-      holdfast.all([holdfast.mutex('a')]).acquire(),
-      holdfast.election('e').campaign(),
-    ]
-    const signals = (await world.finish(Promise.all(calls))).map(({ signal }) => signal)
-    const derived = AbortSignal.any(signals)
-    for (const signal of signals) signal.throwIfAborted()
-    loop.block(11_000)
-    for (const signal of signals) reads[read]!(signal)
-    expect(derived.aborted).toBe(true)
-  })
+  it.each(Object.keys(reads))(
+    'detects the loss through %s of a signal obtained earlier',
+    async (read) => {
+      const { world, holdfast, loop, mutex } = setup()
+      const calls = [
+        mutex.acquire(),
+        holdfast.all([holdfast.mutex('a')]).acquire(),
+        holdfast.election('e').campaign(),
+      ]
+      const signals = (await world.finish(Promise.all(calls))).map(({ signal }) => signal)
+      const derived = AbortSignal.any(signals)
+      for (const signal of signals) signal.throwIfAborted()
+      loop.block(11_000)
+      for (const signal of signals) reads[read]!(signal)
+      expect(derived.aborted).toBe(true)
+    },
+  )
 
-  it('reports its result and the block', async () => {
+  it('rejects with the result and how long the event loop was blocked', async () => {
     const { loop, mutex, failure } = setup()
     const error = await failure(
       mutex.run(() => {
@@ -359,7 +365,7 @@ describe('work that outlasts its lease', () => {
     expect(JSON.stringify(error)).not.toContain('secret')
   })
 
-  it('has not completed if it threw', async () => {
+  it('reports completed: false if it threw', async () => {
     const { loop, mutex, failure } = setup()
     const call = mutex.run(({ signal }) => {
       loop.block(11_000)
@@ -368,21 +374,24 @@ describe('work that outlasts its lease', () => {
     expect(await failure(call)).toMatchObject({ completed: false })
   })
 
-  it.each(['m', 'inner'])('has not completed just because a nested run of %s has', async (name) => {
-    const { holdfast, loop, mutex, failure } = setup()
-    const call = mutex.run(() =>
-      holdfast.mutex(name).run(() => loop.block(11_000), { reentrant: true }),
-    )
-    expect(await failure(call)).toMatchObject({
-      lock: name,
-      completed: false,
-      cause: { completed: true },
-    })
-  })
+  it.each(['m', 'inner'])(
+    'reports completed: false if only a nested run of %s completed',
+    async (name) => {
+      const { holdfast, loop, mutex, failure } = setup()
+      const call = mutex.run(() =>
+        holdfast.mutex(name).run(() => loop.block(11_000), { reentrant: true }),
+      )
+      expect(await failure(call)).toMatchObject({
+        lock: name,
+        completed: false,
+        cause: { completed: true },
+      })
+    },
+  )
 })
 
 describe('renew({ ttlMs })', () => {
-  it('survives ordinary renewals and a block, then returns to the TTL', async () => {
+  it('keeps the extension through renewals and a blocked event loop, then reverts', async () => {
     const { world, holdfast, loop, mutex, other } = setup()
     const lease = await world.finish(holdfast.all([mutex]).acquire())
     const rival = watch(other.mutex('m').acquire())
@@ -416,26 +425,29 @@ describe('renew({ ttlMs })', () => {
     [120_000, 500],
     [15_000, 1000],
     [30_000, 20_000],
-  ])('gives each of 30 callbacks %i ms before it blocks for %i', async (ttlMs, blockMs) => {
-    const { world, holdfast, loop, wire } = setup()
-    const renew = wire.renew.bind(wire)
-    let calls = 0
-    // As behind a connection pool, the replies arrive in groups.
-    vi.spyOn(wire, 'renew').mockImplementation(async (places) => {
-      await sleep(loop, calls++ % 30 < 20 ? 0 : 20)
-      return await renew(places)
-    })
-    const runs = Array.from({ length: 30 }, (_, at) =>
-      holdfast.mutex(`order ${at}`).run(async (lease) => {
-        await lease.renew({ ttlMs })
-        const { remainingMs } = lease
-        loop.block(blockMs)
-        return remainingMs
-      }),
-    )
-    const remaining = await world.finish(Promise.all(runs), 1_000_000)
-    expect(Math.min(...remaining)).toBeGreaterThan(0.95 * ttlMs)
-  })
+  ])(
+    'extends each of 30 leases to %i ms before its callback blocks for %i ms',
+    async (ttlMs, blockMs) => {
+      const { world, holdfast, loop, wire } = setup()
+      const renew = wire.renew.bind(wire)
+      let calls = 0
+      // As behind a connection pool, the replies arrive in groups.
+      vi.spyOn(wire, 'renew').mockImplementation(async (entries) => {
+        await sleep(loop, calls++ % 30 < 20 ? 0 : 20)
+        return await renew(entries)
+      })
+      const runs = Array.from({ length: 30 }, (_, at) =>
+        holdfast.mutex(`order ${at}`).run(async (lease) => {
+          await lease.renew({ ttlMs })
+          const { remainingMs } = lease
+          loop.block(blockMs)
+          return remainingMs
+        }),
+      )
+      const remaining = await world.finish(Promise.all(runs), 1_000_000)
+      expect(Math.min(...remaining)).toBeGreaterThan(0.95 * ttlMs)
+    },
+  )
 
   it.each([1, 2, 3])(
     'waits for extensions that start %i ms apart before a long block',
@@ -453,14 +465,17 @@ describe('renew({ ttlMs })', () => {
     },
   )
 
-  it.each([true, false])('ends on the server by maxHoldMs (renew: %s)', async (renew) => {
-    const { world, mutex, loop, other } = setup()
-    const lease = await world.finish(mutex.acquire({ maxHoldMs: 20_000, renew }))
-    await world.finish(lease.renew({ ttlMs: DAY_MS }))
-    loop.block(60_000)
-    await world.finish(other.mutex('m').acquire({ timeoutMs: 21_000 }))
-    expect(lease.signal.reason).toMatchObject({ reason: 'overdue' })
-  })
+  it.each([true, false])(
+    'does not extend the lease on the server beyond maxHoldMs (renew: %s)',
+    async (renew) => {
+      const { world, mutex, loop, other } = setup()
+      const lease = await world.finish(mutex.acquire({ maxHoldMs: 20_000, renew }))
+      await world.finish(lease.renew({ ttlMs: DAY_MS }))
+      loop.block(60_000)
+      await world.finish(other.mutex('m').acquire({ timeoutMs: 21_000 }))
+      expect(lease.signal.reason).toMatchObject({ reason: 'overdue' })
+    },
+  )
 
   it('renews and warns if it gets a number, and ignores the argument of a callback', async () => {
     const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
@@ -493,14 +508,14 @@ it.each([false, true])(
     const [acquire, release] = [wire.acquire.bind(wire), wire.release.bind(wire)]
     // The queue entry expires in the block. The grant overtakes the reply to the new claim.
     vi.spyOn(wire, 'acquire').mockImplementationOnce(async (claim) => {
-      const standing = await acquire(claim)
+      const status = await acquire(claim)
       await first.release()
       await sleep(loop, 50)
-      return standing
+      return status
     })
-    vi.spyOn(wire, 'release').mockImplementationOnce(async (place) => {
+    vi.spyOn(wire, 'release').mockImplementationOnce(async (entry) => {
       await sleep(loop, 100)
-      return await release(place)
+      return await release(entry)
     })
     loop.block(11_000)
     expect(await world.finish(call)).toBe(1)

@@ -3,8 +3,8 @@ import { memory } from 'holdfast/memory'
 import { expect, it } from 'vitest'
 import { type Rig, rig, watch } from '../../../test/support/rig.ts'
 
-/** An engine that says of grants what one with replicas says while too few of them answer. */
-function unconfirmed({ clock, store }: Rig, few: () => boolean): Engine {
+/** An engine that reports grants as unconfirmed while `tooFew()` returns true. */
+function unconfirmed({ clock, store }: Rig, tooFew: () => boolean): Engine {
   const inner = memory({ clock, store })
   const error = new ReplicaError({
     engine: 'memory',
@@ -16,14 +16,14 @@ function unconfirmed({ clock, store }: Rig, few: () => boolean): Engine {
     lock: 'm',
   })
   const members: Partial<Engine> = {
-    async wait(place, signal) {
-      const news = await inner.wait(place, signal)
-      return news.state === 'held' ? { state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 } : news
+    async wait(entry, signal) {
+      const status = await inner.wait(entry, signal)
+      return status.state === 'held' ? { state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 } : status
     },
-    async renew(places) {
-      const standings = await inner.renew(places)
-      return standings.map((each) =>
-        few() && each.state === 'held' ? ({ state: 'unknown', error } as const) : each,
+    async renew(entries) {
+      const statuses = await inner.renew(entries)
+      return statuses.map((each) =>
+        tooFew() && each.state === 'held' ? ({ state: 'unknown', error } as const) : each,
       )
     },
   }
@@ -36,12 +36,12 @@ function unconfirmed({ clock, store }: Rig, few: () => boolean): Engine {
   })
 }
 
-it('a waiter whose grant too few replicas have rejects and gives the lock back', async () => {
-  const one = rig()
-  const { clock, process, store } = one
+it('rejects a waiter and releases the lock if too few replicas confirm its grant', async () => {
+  const testRig = rig()
+  const { clock, process, store } = testRig
   const holder = await process().holdfast.mutex('m').acquire()
   const waiter = watch(
-    process({ engine: unconfirmed(one, () => true) })
+    process({ engine: unconfirmed(testRig, () => true) })
       .holdfast.mutex('m')
       .acquire(),
   )
@@ -58,19 +58,22 @@ it('a waiter whose grant too few replicas have rejects and gives the lock back',
   expect(store.size.locks).toBe(0)
 })
 
-it('a lease that too few replicas prolong is in jeopardy, until enough do', async () => {
-  const one = rig()
-  let few = false
-  const { holdfast, told } = one.process({ engine: unconfirmed(one, () => few), ttlMs: 3000 })
+it('keeps a lease in jeopardy until enough replicas confirm a renewal', async () => {
+  const testRig = rig()
+  let tooFew = false
+  const { holdfast, told } = testRig.process({
+    engine: unconfirmed(testRig, () => tooFew),
+    ttlMs: 3000,
+  })
   const lease = await holdfast.mutex('m').acquire()
-  few = true
-  await one.clock.advance(1500)
+  tooFew = true
+  await testRig.clock.advance(1500)
   expect([lease.state, lease.held]).toEqual(['jeopardy', true])
-  few = false
-  await one.clock.advance(1000)
+  tooFew = false
+  await testRig.clock.advance(1000)
   expect(lease.state).toBe('held')
-  few = true
-  await one.clock.advance(3000)
+  tooFew = true
+  await testRig.clock.advance(3000)
   expect(lease.signal.reason).toMatchObject({ reason: 'expired', cause: { name: 'ReplicaError' } })
   expect(told.filter((each) => each.startsWith('lost'))).toEqual(['lost: expired'])
 })

@@ -50,7 +50,7 @@ describe('once', () => {
     expect(await a.once('k', () => 2, { timeoutMs: 0 })).toBe(2)
   })
 
-  it('gives a failure only to its runner, and lets the next caller take over', async () => {
+  it('rejects only the caller whose work failed, and lets the next caller take over', async () => {
     const { a } = setUp()
     const [error, unused] = [failure(true), vi.fn()]
     const works = [() => Promise.reject(error), () => 2, unused]
@@ -161,7 +161,7 @@ describe('the result of once', () => {
     expect(work).toHaveBeenCalledOnce()
   })
 
-  it('is refused to other fingerprints, in flight or later', async () => {
+  it('is not returned for a different fingerprint, during or after the run', async () => {
     const { clock, a, b, slow } = setUp()
     await a.once('k', () => Promise.reject(new Error()), { fingerprint: 'y' }).catch(() => {})
     const work = slow(1)
@@ -180,7 +180,7 @@ describe('the result of once', () => {
 })
 
 describe('a waiting once', () => {
-  it('ends only its own wait at its timeout or signal, and names the holder', async () => {
+  it('times out or aborts without affecting other callers, and names the holder', async () => {
     const { clock, a, b, slow } = setUp()
     const controller = new AbortController()
     const { signal } = controller
@@ -200,20 +200,23 @@ describe('a waiting once', () => {
     expect([runner.value, work.mock.calls.length]).toEqual([1, 1])
   })
 
-  it.each(['inspect', 'acquire'] as const)('reports an outage of %s to all', async (operation) => {
-    const { clock, a } = setUp([{ untilMs: 60_000, refuse: 1, operations: [operation] }])
-    const call = (options = {}) => watch(a.once('k', () => 1, options))
-    const brief = [call({ timeoutMs: 100 }), call({ timeoutMs: 100, throughOutages: true })]
-    const calls = Array.from({ length: 100 }, () => call())
-    const patient = call({ throughOutages: true })
-    await clock.advance(100)
-    for (const { error } of brief) expect(error).toBeInstanceOf(EngineError)
-    expect(calls.filter(({ settled }) => settled)).toEqual([])
-    await clock.advance(30_000)
-    for (const { error } of calls) expect(error).toBeInstanceOf(EngineError)
-    await clock.advance(35_000)
-    expect(patient.value).toBe(1)
-  })
+  it.each(['inspect', 'acquire'] as const)(
+    'reports an outage of %s to every caller',
+    async (operation) => {
+      const { clock, a } = setUp([{ untilMs: 60_000, refuse: 1, operations: [operation] }])
+      const call = (options = {}) => watch(a.once('k', () => 1, options))
+      const brief = [call({ timeoutMs: 100 }), call({ timeoutMs: 100, throughOutages: true })]
+      const calls = Array.from({ length: 100 }, () => call())
+      const throughOutages = call({ throughOutages: true })
+      await clock.advance(100)
+      for (const { error } of brief) expect(error).toBeInstanceOf(EngineError)
+      expect(calls.filter(({ settled }) => settled)).toEqual([])
+      await clock.advance(30_000)
+      for (const { error } of calls) expect(error).toBeInstanceOf(EngineError)
+      await clock.advance(35_000)
+      expect(throughOutages.value).toBe(1)
+    },
+  )
 
   it('is reported to onWaiter in its own process', async () => {
     const { clock, a, slow } = setUp()
@@ -292,7 +295,7 @@ describe('storing the result of once', () => {
   })
 
   it.each([false, true])(
-    'reports a lease lost unnoticed only if taken over (%s)',
+    'reports an undetected lease loss only if another caller took over (%s)',
     async (isTaken) => {
       const { clock, a, b, slow } = setUp()
       const call = watch(a.once('k', slow('a')))
@@ -306,7 +309,7 @@ describe('storing the result of once', () => {
     },
   )
 
-  it('goes ahead of waiters that would run the work again', async () => {
+  it('takes priority over waiters that would run the work again', async () => {
     const { clock, a, b, slow } = setUp()
     const work = slow(1)
     const worker = watch(a.once('k', work))

@@ -34,17 +34,20 @@ it('reports a job as overdue after its grace period, until the history expires',
 it.each([
   [false, ['0/1 succeeded']],
   [true, ['0/1 succeeded', '1000/1 running']],
-])('does not take a run that ends during the check as killed (%#)', async (startsNext, runs) => {
-  const start = () => void oncePer(cluster.machine().mutex('job'), 1000, () => cluster.work(100))
-  start()
-  await cluster.clock.advance(0)
-  vi.spyOn(cluster.observer.engine, 'inspect').mockImplementationOnce(async () => {
-    await cluster.clock.advance(1000)
-    if (startsNext) start()
-    return await cluster.clock.advance(0).then(() => null)
-  })
-  expect(await cluster.runs()).toEqual(runs)
-})
+])(
+  'does not report a run that ends during the check as interrupted (%#)',
+  async (startsNext, runs) => {
+    const start = () => void oncePer(cluster.machine().mutex('job'), 1000, () => cluster.work(100))
+    start()
+    await cluster.clock.advance(0)
+    vi.spyOn(cluster.observer.engine, 'inspect').mockImplementationOnce(async () => {
+      await cluster.clock.advance(1000)
+      if (startsNext) start()
+      return await cluster.clock.advance(0).then(() => null)
+    })
+    expect(await cluster.runs()).toEqual(runs)
+  },
+)
 
 it.each(['{', '{}', 'null'])('ignores and replaces the damaged record %s', async (text) => {
   await cluster.overwrite('job', text)

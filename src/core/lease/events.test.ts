@@ -1,27 +1,27 @@
 import { describe, expect, it } from 'vitest'
 import { Events } from './events.ts'
 
-const told = (name: string) => ({ name, error: undefined })
+const errorEvent = (name: string) => ({ name, error: undefined })
 
-describe('events', () => {
-  it('reach every listener of that event, in order, until it is removed', () => {
+describe('Events', () => {
+  it('calls the listeners of an event in order, until they are removed', () => {
     const events = new Events()
-    const heard: string[] = []
-    const stop = events.on('error', ({ name }) => heard.push(`first ${name}`))
-    events.on('error', ({ name }) => heard.push(`second ${name}`))
-    events.on('waiting', () => heard.push('another event'))
-    events.emit('error', told('a'))
+    const received: string[] = []
+    const stop = events.on('error', ({ name }) => received.push(`first ${name}`))
+    events.on('error', ({ name }) => received.push(`second ${name}`))
+    events.on('waiting', () => received.push('another event'))
+    events.emit('error', errorEvent('a'))
     stop()
     stop()
-    events.emit('error', told('b'))
-    expect(heard).toEqual(['first a', 'second a', 'second b'])
+    events.emit('error', errorEvent('b'))
+    expect(received).toEqual(['first a', 'second a', 'second b'])
   })
 
-  it('that nobody listens to are no trouble', () => {
-    expect(() => new Events().emit('error', told('a'))).not.toThrow()
+  it('does not throw on an error event without listeners', () => {
+    expect(() => new Events().emit('error', errorEvent('a'))).not.toThrow()
   })
 
-  it('call a listener as often as it was added', () => {
+  it('calls a listener once for each time it was added', () => {
     const events = new Events()
     let calls = 0
     const listener = () => {
@@ -29,33 +29,33 @@ describe('events', () => {
     }
     const stop = events.on('error', listener)
     events.on('error', listener)
-    events.emit('error', told('a'))
+    events.emit('error', errorEvent('a'))
     stop()
-    events.emit('error', told('b'))
+    events.emit('error', errorEvent('b'))
     expect(calls).toBe(3)
   })
 
-  it('tell of a listener that threw, and go on', () => {
+  it('emits an error if a listener throws, and calls the remaining listeners', () => {
     const events = new Events()
-    const heard: unknown[] = []
-    const mine = new Error('mine')
+    const received: unknown[] = []
+    const thrown = new Error('mine')
     events.on('secured', () => {
-      throw mine
+      throw thrown
     })
-    events.on('secured', () => heard.push('after'))
-    events.on('error', ({ error, name }) => heard.push(error, name))
+    events.on('secured', () => received.push('after'))
+    events.on('error', ({ error, name }) => received.push(error, name))
     events.emit('secured', { lease: undefined as never })
-    expect(heard).toEqual([mine, undefined, 'after'])
+    expect(received).toEqual([thrown, undefined, 'after'])
   })
 
-  it('do not go in circles when a listener of errors throws', () => {
+  it('does not recurse if an error listener throws', () => {
     const events = new Events()
     let calls = 0
     events.on('error', () => {
       calls += 1
       throw new Error('again')
     })
-    events.emit('error', told('a'))
+    events.emit('error', errorEvent('a'))
     expect(calls).toBe(1)
   })
 })

@@ -2,10 +2,10 @@ import { LeaseLostError } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 
-const SILENT = { loseRequest: 1, patienceMs: 100 }
+const UNRESPONSIVE = { loseRequest: 1, patienceMs: 100 }
 
 describe('a lease', () => {
-  it('carries a fence that grows, an identity of its own and the time left', async () => {
+  it('has an increasing fencing token, a unique identity and a remaining time', async () => {
     const { process } = rig()
     const mutex = process().holdfast.mutex('m')
     const first = await mutex.acquire({ ttlMs: 1000 })
@@ -29,7 +29,7 @@ describe('a lease', () => {
     expect(told).toEqual(['granted: m'])
   })
 
-  it('is told lost where its release finds that somebody broke it', async () => {
+  it('is reported lost if release() discovers a forced release', async () => {
     const { process } = rig()
     const { holdfast, told } = process()
     const rival = process().holdfast
@@ -42,7 +42,7 @@ describe('a lease', () => {
     expect(told.slice(2)).toEqual(['granted: m', 'lost: refused'])
   })
 
-  it('does not renew when told not to', async () => {
+  it('expires after its TTL with renew: false', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process()
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
@@ -61,7 +61,7 @@ describe('a lease', () => {
     expect(told).toEqual(['granted: m', 'lost: expired'])
   })
 
-  it('ends after maxHoldMs, however well it is renewed, and the next is granted', async () => {
+  it('ends after maxHoldMs despite renewals, and the next waiter gets the lock', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process()
     const rival = process()
@@ -78,7 +78,7 @@ describe('a lease', () => {
     expect(hangs.settled).toBe(false)
   })
 
-  it('is overdue for a caller that asks before the timer could tell', async () => {
+  it('detects that maxHoldMs has passed before the timer fires', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire({ maxHoldMs: 100, renew: false })
     expect(lease.remainingMs).toBe(100)
@@ -90,9 +90,9 @@ describe('a lease', () => {
     expect(await process().holdfast.mutex('m').tryAcquire()).not.toBeNull()
   })
 
-  it('is told lost before another can be granted it, when the engine falls silent', async () => {
+  it('is reported lost before the next grant if the engine stops responding', async () => {
     const { clock, process } = rig()
-    const holder = process({ plan: [{ fromMs: 10, ...SILENT }] })
+    const holder = process({ plan: [{ fromMs: 10, ...UNRESPONSIVE }] })
     const rival = process()
     const lease = await holder.holdfast.mutex('m').acquire({ ttlMs: 1000 })
     const granted = watch(rival.holdfast.mutex('m').acquire({ ttlMs: 1000 }))
@@ -107,7 +107,7 @@ describe('a lease', () => {
     expect(holder.told).toEqual(['granted: m', 'jeopardy: m', 'lost: expired'])
   })
 
-  it('survives failed renewals that are followed by a good one', async () => {
+  it('survives failed renewals if a later one succeeds', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process({
       plan: [{ fromMs: 300, untilMs: 700, operations: ['renew'], refuse: 1 }],
@@ -121,18 +121,18 @@ describe('a lease', () => {
     expect(told).toEqual(['granted: m', 'jeopardy: m', 'secured: m'])
   })
 
-  it('takes a refusal as final and tells at once', async () => {
+  it('is lost immediately if a renewal is refused', async () => {
     const { clock, process } = rig()
     const { holdfast, engine, told } = process()
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 9000 })
-    await stealFrom(engine, lease)
+    await releaseOnEngine(engine, lease)
     await clock.advance(3100)
     expect(lease.state).toBe('lost')
     expect(told).toEqual(['granted: m', 'lost: refused'])
     expect(await lease.release()).toBe(false)
   })
 
-  it('computes held at the moment it is asked, not when a timer fires', async () => {
+  it('computes held when it is read, not when a timer fires', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const lease = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
@@ -144,7 +144,7 @@ describe('a lease', () => {
     expect(() => lease.assertHeld()).toThrow(LeaseLostError)
   })
 
-  it('makes a signal that is already aborted once lost', async () => {
+  it('returns an aborted signal if first accessed after the loss', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
     await clock.advance(2000)
@@ -152,7 +152,7 @@ describe('a lease', () => {
     expect(lease.signal.reason).toBeInstanceOf(LeaseLostError)
   })
 
-  it('asserts that enough time is left', async () => {
+  it('throws from assertHeld(ms) if less time remains', async () => {
     const { clock, process } = rig()
     const lease = await process().holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
     expect(() => lease.assertHeld()).not.toThrow()
@@ -176,7 +176,7 @@ describe('a lease', () => {
     await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
   })
 
-  it('says when a renewal on demand is refused or cannot be confirmed', async () => {
+  it('rejects renew() if the renewal is refused or cannot be confirmed', async () => {
     const { clock, process } = rig()
     const { holdfast, engine } = process({
       plan: [{ fromMs: 100, operations: ['renew'], unknown: 1 }],
@@ -187,16 +187,16 @@ describe('a lease', () => {
     await clock.advance(6000)
     expect(renewed.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
     expect(lease.held).toBe(true)
-    await stealFrom(engine, lease)
+    await releaseOnEngine(engine, lease)
     const stolen = process().holdfast
     const other = await stolen.mutex('n').acquire()
-    await stealFrom(engine, other)
+    await releaseOnEngine(engine, other)
     await expect(other.renew()).rejects.toMatchObject({ reason: 'refused' })
   })
 })
 
 describe('a release', () => {
-  it('is repeatable and says whether the lease was still there', async () => {
+  it('is idempotent and returns whether the lease was still held', async () => {
     const { process } = rig()
     const { holdfast, told } = process()
     const lease = await holdfast.mutex('m').acquire()
@@ -209,7 +209,7 @@ describe('a release', () => {
     expect(told).toEqual(['granted: m', 'released: m'])
   })
 
-  it('counts as done when only its reply was lost', async () => {
+  it('succeeds if only its reply was lost', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({
       plan: [{ untilMs: 50, operations: ['release'], loseReply: 1, patienceMs: 60 }],
@@ -220,7 +220,7 @@ describe('a release', () => {
     expect(released.value).toBe(true)
   })
 
-  it('rejects when the engine is gone, and goes on until it is back', async () => {
+  it('rejects if the engine is unreachable, and retries in the background', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process({
       plan: [{ fromMs: 1, untilMs: 7000, operations: ['release'], refuse: 1 }],
@@ -235,7 +235,7 @@ describe('a release', () => {
     expect(told).toEqual(['granted: m'])
   })
 
-  it('tells an error when the background gives up too', async () => {
+  it('emits an error if the background retries also fail', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process({
       plan: [{ fromMs: 1, operations: ['release', 'renew'], refuse: 1 }],
@@ -249,7 +249,7 @@ describe('a release', () => {
     expect(told.filter((each) => each.startsWith('error'))).toHaveLength(2)
   })
 
-  it('cleans up what an unanswered renewal may have kept', async () => {
+  it('removes an entry that a renewal with a lost reply kept alive', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process({
       plan: [{ fromMs: 1, untilMs: 1200, operations: ['renew'], loseReply: 1, patienceMs: 900 }],
@@ -264,17 +264,17 @@ describe('a release', () => {
   })
 })
 
-/** Somebody releases the lease behind its back. */
-async function stealFrom(
-  engine: { release(place: never): Promise<boolean> },
+/** Releases the lease on the engine, without its holder knowing. */
+async function releaseOnEngine(
+  engine: { release(entry: never): Promise<boolean> },
   lease: { name: string; identity: string },
 ): Promise<void> {
-  const place = {
+  const entry = {
     name: lease.name,
     identity: lease.identity,
     shape: { kind: 'mutex', capacity: 1 },
     permits: 1,
     minHoldMs: 0,
   }
-  expect(await engine.release(place as never)).toBe(true)
+  expect(await engine.release(entry as never)).toBe(true)
 }

@@ -9,7 +9,7 @@ import { type Hold, Reentry } from './reentry.ts'
 const REENTRANT = { reentrant: true } as const
 
 describe('a reentrant run', () => {
-  it('inside the lock runs at once with the same lease, and does not release it', async () => {
+  it('reuses the enclosing lease immediately, and does not release it', async () => {
     const { process } = rig()
     const mutex = process().holdfast.mutex('m')
     await mutex.run(async (outer) => {
@@ -24,7 +24,7 @@ describe('a reentrant run', () => {
     expect(await mutex.tryAcquire()).not.toBeNull()
   })
 
-  it('outside the lock acquires it as any other', async () => {
+  it('acquires the lock normally if no enclosing run holds it', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     expect(await holdfast.mutex('m').run(({ held }) => held, REENTRANT)).toBe(true)
@@ -40,17 +40,17 @@ describe('a reentrant run', () => {
     })
   })
 
-  // The right belongs to the context, not to the process.
-  it('of another task of the process waits, also while the work is inside', async () => {
+  // Reentrancy belongs to the async context, not to the process.
+  it('waits if another async context of the same process holds the lock', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const mutex = holdfast.mutex('m')
-    let leave = () => {}
+    let finish = () => {}
     const inside = watch(
       mutex.run(
         () =>
           new Promise<void>((resolve) => {
-            leave = resolve
+            finish = resolve
           }),
       ),
     )
@@ -58,12 +58,12 @@ describe('a reentrant run', () => {
     const other = watch(mutex.run(() => 'other', REENTRANT))
     await clock.advance(1)
     expect(other.settled).toBe(false)
-    leave()
+    finish()
     await clock.advance(1)
     expect([inside.settled, other.value]).toEqual([true, 'other'])
   })
 
-  it('of another Holdfast waits', async () => {
+  it('waits if the enclosing run belongs to another Holdfast', async () => {
     const { clock, process } = rig()
     const [one, other] = [process().holdfast, process().holdfast]
     const outer = watch(
@@ -73,7 +73,7 @@ describe('a reentrant run', () => {
     expect(outer.error).toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
   })
 
-  it('without the option waits for itself until its time is over', async () => {
+  it('waits for itself until timeoutMs if reentrant is not set', async () => {
     const { clock, process } = rig()
     const mutex = process().holdfast.mutex('m')
     const outer = watch(mutex.run(() => mutex.run(() => 1, { timeoutMs: 50 })))
@@ -81,7 +81,7 @@ describe('a reentrant run', () => {
     expect(outer.error).toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
   })
 
-  it('in a nested semaphore without the option has leases of its own', async () => {
+  it('reuses the innermost semaphore lease that has enough permits', async () => {
     const { process } = rig()
     const pool = process().holdfast.semaphore('pool', { capacity: 3 })
     await pool.run(async (outer) => {
@@ -96,7 +96,7 @@ describe('a reentrant run', () => {
       expect(outer.held).toBe(true)
       await pool.run(
         async () => {
-          // The nearest that is enough, wherever it stands.
+          // The innermost lease with enough permits is reused.
           const lease = await pool.run((each) => each, REENTRANT)
           expect(lease.permits).toBe(1)
         },
@@ -105,7 +105,7 @@ describe('a reentrant run', () => {
     })
   })
 
-  it('that started inside and outlives the run has no right any more', async () => {
+  it('acquires the lock normally if it starts after the enclosing run has ended', async () => {
     const { clock, process } = rig()
     const mutex = process().holdfast.mutex('m')
     let detached: Promise<unknown> | undefined
@@ -125,7 +125,7 @@ describe('a reentrant run', () => {
     expect(later.value?.identity).not.toBe(holder.identity)
   })
 
-  it('that outlives the lease says so', async () => {
+  it('rejects if it outlives the enclosing lease', async () => {
     const { clock, process } = rig()
     const mutex = process().holdfast.mutex('m')
     let inner: Promise<unknown> | undefined
@@ -139,23 +139,23 @@ describe('a reentrant run', () => {
         REENTRANT,
       )
     })
-    const told = watch(inner as Promise<unknown>)
+    const outcome = watch(inner as Promise<unknown>)
     end()
     await clock.advance(1)
-    expect(told.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'released' })
+    expect(outcome.error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'released' })
   })
 
-  // Leases share one timer. The caller that set it must not lend its right to all whom it tells.
-  it('is not lent to whom a timer tells that the work around has set', async () => {
+  // Leases share one timer, whose callbacks must not inherit the context of the run that set it.
+  it('does not leak the lease to other listeners through the shared timer', async () => {
     const { clock, store } = rig()
-    // Like a timer of the platform, which carries along who set it.
+    // Like a native timer, it propagates the async context of its creator.
     const timers: Clock = {
       now: () => clock.now(),
       setTimer: (action, delayMs) => clock.setTimer(AsyncResource.bind(action), delayMs),
     }
     const holdfast = createHoldfast({ engine: memory({ clock, store }), clock: timers })
     const mutex = holdfast.mutex('m')
-    const told = new Promise<unknown>((resolve) => {
+    const outcome = new Promise<unknown>((resolve) => {
       void holdfast
         .mutex('other')
         .acquire({ ttlMs: 600, renew: false })
@@ -168,12 +168,12 @@ describe('a reentrant run', () => {
     await mutex.run(async () => {
       await holdfast.mutex('mine').acquire({ ttlMs: 20, renew: false })
       await clock.advance(700)
-      expect(await told).toMatch('AcquireTimeoutError')
+      expect(await outcome).toMatch('AcquireTimeoutError')
     })
     await holdfast.close()
   })
 
-  it('heeds its signal and checks its options as any other', async () => {
+  it('honors its signal and validates its options like a normal run', async () => {
     const { process } = rig()
     const mutex = process().holdfast.mutex('m')
     const never = () => expect.unreachable()
@@ -190,7 +190,7 @@ describe('a reentrant run', () => {
     })
   })
 
-  it('inside a lost lease does not start', async () => {
+  it('does not start if the enclosing lease is lost', async () => {
     const { clock, process } = rig()
     const mutex = process().holdfast.mutex('m')
     let started = false
@@ -210,13 +210,13 @@ describe('a reentrant run', () => {
     expect(started).toBe(false)
   })
 
-  it('tells its error to its caller, and that the Holdfast was closed under it', async () => {
+  it('propagates errors of its callback, and rejects if the Holdfast is closed', async () => {
     const { process } = rig()
     const { holdfast } = process()
     const mutex = holdfast.mutex('m')
-    const mine = new Error('mine')
+    const thrown = new Error('mine')
     await mutex.run(async () => {
-      await expect(mutex.run(() => Promise.reject(mine), REENTRANT)).rejects.toBe(mine)
+      await expect(mutex.run(() => Promise.reject(thrown), REENTRANT)).rejects.toBe(thrown)
     })
     const closed = mutex.run(() => mutex.run(() => holdfast.close(), REENTRANT))
     await expect(closed).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED', lock: 'm' })
@@ -229,8 +229,8 @@ describe('a reentrant run', () => {
   })
 })
 
-describe('a reentrant run that wants more than the work around holds', () => {
-  it('reads inside a write with the lease of the writer', async () => {
+describe('a reentrant run whose request differs from the enclosing lease', () => {
+  it('reuses the write lease for a nested read', async () => {
     const { process } = rig()
     const lock = process().holdfast.readWriteLock('config')
     await lock.write.run(async (writer) => {
@@ -239,7 +239,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
   })
 
   // An upgrade from read to write waits for itself.
-  it('is refused a write inside a read, by name and at once', async () => {
+  it('rejects a write inside a read immediately with DeadlockError', async () => {
     const { process } = rig()
     const { holdfast } = process()
     const lock = holdfast.readWriteLock('config')
@@ -257,7 +257,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     })
   })
 
-  it('is refused more permits than any lease around has', async () => {
+  it('rejects if it needs more permits than any enclosing lease has', async () => {
     const { process } = rig()
     const pool = process().holdfast.semaphore('pool', { capacity: 5 })
     const most = { ...REENTRANT, permits: 3 }
@@ -269,7 +269,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     await expect(pool.run(outer, { permits: 1 })).rejects.toThrow('holds only 2.')
   })
 
-  it('belongs to one Holdfast, also where work of another runs inside', async () => {
+  it('reuses only leases of its own Holdfast when runs of two are nested', async () => {
     const { clock, process } = rig()
     const [one, other] = [process().holdfast, process().holdfast]
     const outer = other.mutex('m').run(() =>
@@ -283,7 +283,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     expect(outcome.error).toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
   })
 
-  it('is not carried along by work that starts the next run inside the one before', async () => {
+  it('does not accumulate context if each run starts the next one', async () => {
     const storage = new AsyncLocalStorage<Hold | undefined>()
     const reentry = new Reentry(storage)
     let most = 0
@@ -307,7 +307,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     expect(most).toBeLessThan(4)
   })
 
-  it('is refused another lock of the same name', async () => {
+  it('rejects a lock of the same name but a different kind', async () => {
     const { process } = rig()
     const { holdfast } = process()
     const five = holdfast.semaphore('pool', { capacity: 5 })
@@ -320,7 +320,7 @@ describe('a reentrant run that wants more than the work around holds', () => {
     })
   })
 
-  it.each(['yes', 1, null])('refuses reentrant: %j', async (reentrant) => {
+  it.each(['yes', 1, null])('rejects reentrant: %j', async (reentrant) => {
     const mutex = rig().process().holdfast.mutex('m')
     const options = { reentrant: reentrant as never }
     await expect(mutex.run(() => 1, options)).rejects.toThrow('reentrant must be true or false')

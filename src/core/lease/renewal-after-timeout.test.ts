@@ -8,10 +8,10 @@ import { sleep } from '../contract/clock.ts'
 function delayed(delayMs: number): Process & Pick<Rig, 'clock'> {
   const { clock, store, process } = rig()
   const inner = memory({ clock, store })
-  const renew: Engine['renew'] = async (places, tell) => {
-    const standings = await inner.renew(places)
+  const renew: Engine['renew'] = async (entries, onStatus) => {
+    const statuses = await inner.renew(entries)
     clock.setTimer(() => {
-      for (const [index, standing] of standings.entries()) tell?.(index, standing)
+      for (const [index, status] of statuses.entries()) onStatus?.(index, status)
     }, delayMs)
     await sleep(clock, 1000)
     throw new Error('timed out')
@@ -20,15 +20,18 @@ function delayed(delayMs: number): Process & Pick<Rig, 'clock'> {
 }
 
 describe('a renewal reply that arrives after its timeout', () => {
-  it.each([1400, 6000])('keeps the lease, counted from the request: %i ms', async (delayMs) => {
-    const { clock, holdfast } = delayed(delayMs)
-    const lease = await holdfast.mutex('m').acquire()
-    await clock.advance(60_000)
-    expect(lease.held).toBe(true)
-    expect(lease.remainingMs).toBeLessThan(10_000 - delayMs)
-  })
+  it.each([1400, 6000])(
+    'extends the lease from the time of the request (delay: %i ms)',
+    async (delayMs) => {
+      const { clock, holdfast } = delayed(delayMs)
+      const lease = await holdfast.mutex('m').acquire()
+      await clock.advance(60_000)
+      expect(lease.held).toBe(true)
+      expect(lease.remainingMs).toBeLessThan(10_000 - delayMs)
+    },
+  )
 
-  it('is not needed if the confirmation came before the call failed', async () => {
+  it('causes no jeopardy if the status was reported before the call failed', async () => {
     const { clock, holdfast, told } = delayed(500)
     await holdfast.mutex('m').acquire()
     await clock.advance(30_000)

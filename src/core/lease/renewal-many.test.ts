@@ -3,22 +3,22 @@ import { rig } from '../../../test/support/rig.ts'
 
 const COUNT = 10_000
 
-describe('ten thousand locks of one process', () => {
-  it('cost one timer, and are renewed in batches of 250', async () => {
+describe('10,000 locks in one process', () => {
+  it('share one timer, and are renewed in batches of 250', async () => {
     const { clock, process, store } = rig()
     const { engine, holdfast } = process({ ttlMs: 9000 })
     const sizes: number[] = []
     const renew = engine.renew.bind(engine)
     Object.assign(engine, {
-      renew: (places: readonly never[]) => {
-        sizes.push(places.length)
-        return renew(places)
+      renew: (entries: readonly never[]) => {
+        sizes.push(entries.length)
+        return renew(entries)
       },
     })
     const leases = []
     for (let index = 0; index < COUNT; index++) {
       leases.push(await holdfast.mutex(`lock:${index}`).acquire())
-      // They are taken over a second, and fall into step.
+      // The locks are acquired over one second, and their renewals converge.
       if (index % 10 === 9) await clock.advance(1)
     }
     expect(clock.timers).toBe(1)
@@ -33,6 +33,6 @@ describe('ten thousand locks of one process', () => {
     await holdfast.close()
     expect(clock.timers).toBe(0)
     expect(store.size.locks).toBe(0)
-    // Ten thousand of anything take a while on a busy machine.
+    // 10,000 locks take a while on a busy machine.
   }, 60_000)
 })

@@ -47,14 +47,14 @@ function setup(renew: Engine['renew']) {
     scheduler.add(created)
     return created
   }
-  return { clock, calls, renewal: scheduler, log, tended: participant }
+  return { clock, calls, scheduler, log, participant }
 }
 
 const allHeld = async (entries: readonly QueueEntry[]) => entries.map(() => HELD)
 
 describe('renewals', () => {
-  it('go out when due, and take along what is nearly due', async () => {
-    const { clock, calls, renewal: scheduler, tended: participant } = setup(allHeld)
+  it('are sent when due, together with those that are almost due', async () => {
+    const { clock, calls, scheduler, participant } = setup(allHeld)
     scheduler.schedule(participant('a'), 100)
     scheduler.schedule(participant('b'), 150, 60)
     scheduler.schedule(participant('c'), 150, 40)
@@ -65,27 +65,22 @@ describe('renewals', () => {
     ])
   })
 
-  it('travel in bounded batches', async () => {
-    const { clock, calls, renewal: scheduler, tended: participant } = setup(allHeld)
+  it('are sent in batches of at most 250', async () => {
+    const { clock, calls, scheduler, participant } = setup(allHeld)
     for (let at = 0; at < 501; at++) scheduler.schedule(participant(`${at}`), 10)
     await clock.advance(20)
     expect(calls.map(({ names }) => names.length)).toEqual([250, 250, 1])
-    const { clock: next, calls: full, renewal: other, tended: more } = setup(allHeld)
+    const { clock: next, calls: full, scheduler: other, participant: more } = setup(allHeld)
     for (let at = 0; at < 250; at++) other.schedule(more(`${at}`), 10)
     await next.advance(20)
     expect(full.map(({ names }) => names.length)).toEqual([250])
   })
 
-  it('wait for the answer before they are sent again', async () => {
-    let answer: (() => void) | undefined
-    const {
-      clock,
-      calls,
-      renewal: scheduler,
-      tended: participant,
-    } = setup(async (entries) => {
+  it('are not sent again until the reply arrives', async () => {
+    let reply: (() => void) | undefined
+    const { clock, calls, scheduler, participant } = setup(async (entries) => {
       await new Promise<void>((resolve) => {
-        answer = resolve
+        reply = resolve
       })
       return await allHeld(entries)
     })
@@ -95,40 +90,35 @@ describe('renewals', () => {
     scheduler.schedule(a, 10)
     await clock.advance(100)
     expect(calls.length).toBe(1)
-    answer?.()
+    reply?.()
     await clock.advance(0)
     expect(calls.length).toBe(2)
   })
 
-  it('that something hurries go out at once, behind the one under way', async () => {
-    const answers: (() => void)[] = []
-    const {
-      clock,
-      calls,
-      renewal: scheduler,
-      tended: participant,
-    } = setup(async (entries) => {
-      await new Promise<void>((resolve) => answers.push(resolve))
+  it('are sent immediately on pollNow(), or after the request in flight', async () => {
+    const replies: (() => void)[] = []
+    const { clock, calls, scheduler, participant } = setup(async (entries) => {
+      await new Promise<void>((resolve) => replies.push(resolve))
       return await allHeld(entries)
     })
-    // Each answer plans the next look as it would without the news.
+    // Each reply schedules the next regular poll.
     const a: Participant = participant('a', undefined, () => scheduler.schedule(a, 1000, 500))
     scheduler.schedule(a, 10)
     await clock.advance(10)
     scheduler.pollNow(a)
     await clock.advance(20)
     expect(calls.length).toBe(1)
-    answers.shift()?.()
+    replies.shift()?.()
     await clock.advance(0)
     expect(calls.map(({ at }) => at)).toEqual([10, 30])
-    answers.shift()?.()
+    replies.shift()?.()
     await clock.advance(100)
-    // What is planned between the news and the look does not put it off either.
+    // Scheduling after pollNow() does not postpone the poll either.
     scheduler.pollNow(a)
     scheduler.schedule(a, 1000)
     await clock.advance(5)
     expect(calls.map(({ at }) => at)).toEqual([10, 30, 130])
-    answers.shift()?.()
+    replies.shift()?.()
     await clock.advance(900)
     expect(calls.length).toBe(3)
     scheduler.remove(a)
@@ -137,8 +127,8 @@ describe('renewals', () => {
     expect(calls.length).toBe(3)
   })
 
-  it('that nobody waits for any more are told to nobody', async () => {
-    const { clock, calls, log, renewal: scheduler, tended: participant } = setup(allHeld)
+  it('are not sent for a removed participant', async () => {
+    const { clock, calls, log, scheduler, participant } = setup(allHeld)
     const a = participant('a')
     scheduler.schedule(a, 10)
     scheduler.remove(a)
@@ -153,14 +143,10 @@ describe('renewals', () => {
     expect(log).toEqual(['b held at 30'])
   })
 
-  it('that fail leave everybody unknown, with the error', async () => {
+  it('report status unknown and the error to every participant on failure', async () => {
     const seen: Unknown[] = []
     const fail = (error: unknown) => {
-      const {
-        clock,
-        renewal: scheduler,
-        tended: participant,
-      } = setup(async () => {
+      const { clock, scheduler, participant } = setup(async () => {
         throw error as Error
       })
       const keep = (status: EntryStatus | Unknown) => seen.push(status as Unknown)
@@ -184,8 +170,8 @@ describe('renewals', () => {
     expect(seen[4]?.error.message).toContain('text')
   })
 
-  it('with fewer answers than places leave the rest as it was', async () => {
-    const { clock, log, renewal: scheduler, tended: participant } = setup(async () => [HELD])
+  it('skip the remaining participants if the reply has too few statuses', async () => {
+    const { clock, log, scheduler, participant } = setup(async () => [HELD])
     for (const name of ['a', 'b']) scheduler.schedule(participant(name), 1)
     await clock.advance(5)
     expect(log).toEqual(['a held at 1'])
@@ -193,8 +179,8 @@ describe('renewals', () => {
 })
 
 describe('deadlines', () => {
-  it('are told at their moment, before anything is sent', async () => {
-    const { clock, calls, log, renewal: scheduler, tended: participant } = setup(allHeld)
+  it('expire a participant on time, before its renewal is sent', async () => {
+    const { clock, calls, log, scheduler, participant } = setup(allHeld)
     scheduler.schedule(participant('a', 50), 50)
     participant('b', 70)
     await clock.advance(100)
@@ -203,8 +189,8 @@ describe('deadlines', () => {
     expect(scheduler.participants).toEqual([])
   })
 
-  it('move with the one who has them', async () => {
-    const { clock, log, renewal: scheduler, tended: participant } = setup(allHeld)
+  it('follow a participant that extends its deadline', async () => {
+    const { clock, log, scheduler, participant } = setup(allHeld)
     const created = participant('a', 50)
     scheduler.schedule(created, 10)
     await clock.advance(10)
@@ -217,8 +203,8 @@ describe('deadlines', () => {
     expect(scheduler.participants).toEqual([])
   })
 
-  it('are told to nobody once closed', async () => {
-    const { clock, log, renewal: scheduler, tended: participant } = setup(allHeld)
+  it('do not fire after close()', async () => {
+    const { clock, log, scheduler, participant } = setup(allHeld)
     participant('a', 50)
     scheduler.close()
     scheduler.close()
@@ -228,7 +214,7 @@ describe('deadlines', () => {
   })
 
   it('share one timer', async () => {
-    const { clock, renewal: scheduler, tended: participant } = setup(allHeld)
+    const { clock, scheduler, participant } = setup(allHeld)
     for (let at = 0; at < 100; at++) scheduler.schedule(participant(`${at}`, 1000 - at), 500 - at)
     expect(clock.timers).toBe(1)
     await clock.advance(450)
@@ -238,7 +224,7 @@ describe('deadlines', () => {
 
 describe('under load', () => {
   function loaded(renew: Engine['renew']) {
-    const { clock, calls, renewal: scheduler, tended: participant } = setup(renew)
+    const { clock, calls, scheduler, participant } = setup(renew)
     /** Adds leases that are due in 10 ms and retry a failure after 1 ms. */
     const hold = (name: string, count: number, deadline = 10_000) =>
       Array.from({ length: count }, () => {
@@ -298,7 +284,7 @@ describe('under load', () => {
     expect(sent().length - before).toBe(4000)
   })
 
-  it('keeps renewing beside a shard that does not respond', async () => {
+  it('keeps renewing on healthy shards while another does not respond', async () => {
     const { clock, scheduler, hold, sent } = loaded((entries, onStatus) => {
       entries.forEach(({ name }, index) => {
         if (name === 'healthy') onStatus?.(index, HELD)

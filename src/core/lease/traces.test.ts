@@ -5,9 +5,9 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { ChannelLog, type Traced } from '../../../test/support/channels.ts'
 import { type Process, rig, watch } from '../../../test/support/rig.ts'
 
-const WHOLE = ['start', 'end', 'asyncStart', 'asyncEnd']
+const SUCCEEDED = ['start', 'end', 'asyncStart', 'asyncEnd']
 const FAILED = ['start', 'end', 'error', 'asyncStart', 'asyncEnd']
-const SILENT = { loseRequest: 1, patienceMs: 100 }
+const UNRESPONSIVE = { loseRequest: 1, patienceMs: 100 }
 
 let log: ChannelLog
 const listen = (...kinds: (keyof Traced)[]): ChannelLog => {
@@ -17,11 +17,11 @@ const listen = (...kinds: (keyof Traced)[]): ChannelLog => {
 afterEach(() => log.stop())
 
 describe('the acquire channel', () => {
-  it('tells a call from its start to its lease, by one object', async () => {
+  it('publishes one context object from the start of a call to its lease', async () => {
     const { process } = rig()
     const { acquire } = listen().messages
     const pending = process().holdfast.semaphore('s', { capacity: 3 }).acquire({ permits: 2 })
-    // At once, in the caller's own context.
+    // Published synchronously, in the caller's context.
     expect(log.take('acquire')).toEqual(['start', 'end'])
     expect(acquire[0]).toEqual({
       engine: 'faulty memory',
@@ -40,7 +40,7 @@ describe('the acquire channel', () => {
     expect(acquire[0]).not.toHaveProperty('ahead')
   })
 
-  it('tells how long a call waited, where it joined the line and how it moved up', async () => {
+  it('reports the wait time and the initial queue position', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const first = await holdfast.mutex('m').acquire()
@@ -59,7 +59,7 @@ describe('the acquire channel', () => {
     expect(log.told.indexOf('waiting')).toBeLessThan(log.told.indexOf('acquire asyncEnd'))
   })
 
-  it('tells moving up', async () => {
+  it('updates the queue position when an earlier waiter leaves', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('m').acquire({ ttlMs: 60_000 })
@@ -79,17 +79,17 @@ describe('the acquire channel', () => {
     expect(acquire[0]).toMatchObject({ joinedAhead: 1, ahead: 0 })
   })
 
-  it('ends without an error where tryAcquire finds the lock taken', async () => {
+  it('ends without an error if tryAcquire finds the lock held', async () => {
     const { process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('m').acquire()
     const { acquire } = listen().messages
     expect(await holdfast.mutex('m').tryAcquire()).toBe(null)
-    expect(log.take('acquire')).toEqual(WHOLE)
+    expect(log.take('acquire')).toEqual(SUCCEEDED)
     expect(acquire[0]).toMatchObject({ timeoutMs: 0, result: null })
   })
 
-  it('ends with what the call rejects with', async () => {
+  it('ends with the error that the call rejects with', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('m').acquire()
@@ -113,7 +113,7 @@ describe('the acquire channel', () => {
     expect(acquire[2]?.error).toBe(closed.error)
   })
 
-  it('tells each lock of all(), and the campaign of an election', async () => {
+  it('traces each lock of all(), and the campaign of an election', async () => {
     const { process } = rig()
     const { holdfast } = process()
     const { acquire } = listen().messages
@@ -127,7 +127,7 @@ describe('the acquire channel', () => {
     expect(acquire.every(({ result }) => result)).toBe(true)
   })
 
-  it('lets watchers bind their context to the call', async () => {
+  it('lets subscribers bind an AsyncLocalStorage to the call', async () => {
     const { process } = rig()
     listen()
     const store = new AsyncLocalStorage<string>()
@@ -135,10 +135,10 @@ describe('the acquire channel', () => {
     start.bindStore(store, () => 'bound')
     const { engine, holdfast } = process()
     const seen: unknown[] = []
-    const ask = engine.acquire.bind(engine)
+    const engineAcquire = engine.acquire.bind(engine)
     engine.acquire = async (claim) => {
       seen.push(store.getStore())
-      return await ask(claim)
+      return await engineAcquire(claim)
     }
     await holdfast.mutex('m').acquire()
     start.unbindStore(store)
@@ -148,7 +148,7 @@ describe('the acquire channel', () => {
 })
 
 describe('the hold channel', () => {
-  it('tells a lease from its grant, after its call has ended, to its release', async () => {
+  it('traces a lease from the end of its acquire call to its release', async () => {
     const { clock, process } = rig()
     const { acquire, hold } = listen('acquire', 'hold').messages
     const lease = await process().holdfast.mutex('m').acquire()
@@ -165,7 +165,7 @@ describe('the hold channel', () => {
     expect(hold[0]).not.toHaveProperty('error')
   })
 
-  it('ends with the loss of a lease that nobody releases', async () => {
+  it('ends with LeaseLostError if the lease expires', async () => {
     const { clock, process } = rig()
     const { hold } = listen('hold').messages
     await process().holdfast.mutex('m').acquire({ ttlMs: 1000, renew: false })
@@ -177,7 +177,7 @@ describe('the hold channel', () => {
     expect(hold[0]?.acquire).toBe(undefined)
   })
 
-  it('ends once, where the loss is noticed first by a caller that asks', async () => {
+  it('ends only once if a lost lease is then released', async () => {
     const { clock, process } = rig()
     const { hold } = listen('hold').messages
     const { holdfast } = process()
@@ -189,7 +189,7 @@ describe('the hold channel', () => {
     expect(hold[0]?.error).toMatchObject({ reason: 'refused' })
   })
 
-  it('ends with a loss where the release finds the lock gone', async () => {
+  it('ends with LeaseLostError if release() discovers a forced release', async () => {
     const { process } = rig()
     const { hold } = listen('hold').messages
     const { holdfast } = process()
@@ -203,7 +203,7 @@ describe('the hold channel', () => {
   it('ends with the error of a release that was not confirmed', async () => {
     const { clock, process } = rig()
     const { hold } = listen('hold').messages
-    const { holdfast } = process({ plan: [{ fromMs: 10, ...SILENT }], requestTimeoutMs: 300 })
+    const { holdfast } = process({ plan: [{ fromMs: 10, ...UNRESPONSIVE }], requestTimeoutMs: 300 })
     const lease = await holdfast.mutex('m').acquire()
     await clock.advance(20)
     const released = watch(lease.release())
@@ -219,13 +219,13 @@ describe('the hold channel', () => {
     const { holdfast } = process()
     await holdfast.mutex('m').acquire()
     await holdfast.close()
-    expect(log.take('hold')).toEqual(WHOLE)
+    expect(log.take('hold')).toEqual(SUCCEEDED)
     expect(hold[0]).not.toHaveProperty('error')
   })
 })
 
 describe('the renew channel', () => {
-  it('tells each renewal with what it carried and where that stands', async () => {
+  it('traces each renewal with its entries and their statuses', async () => {
     const { clock, process } = rig()
     const { renew } = listen('renew').messages
     const { holdfast } = process()
@@ -235,7 +235,7 @@ describe('the renew channel', () => {
       .acquire({ ttlMs: 1000 })
       .catch(() => {})
     await clock.advance(400)
-    expect(log.take('renew')).toEqual(WHOLE)
+    expect(log.take('renew')).toEqual(SUCCEEDED)
     expect(renew[0]).toMatchObject({ engine: 'faulty memory', tookMs: 0 })
     const seen = renew[0]?.places.map(
       ({ place, leased, standing }) => `${place.name} ${leased} ${standing?.state}`,
@@ -244,19 +244,19 @@ describe('the renew channel', () => {
     await holdfast.close()
   })
 
-  it('tells a renewal that a caller asked for', async () => {
+  it('traces a manual renewal', async () => {
     const { process } = rig()
     const { renew } = listen('renew').messages
     const lease = await process().holdfast.mutex('m').acquire()
     await lease.renew()
-    expect(log.take('renew')).toEqual(WHOLE)
+    expect(log.take('renew')).toEqual(SUCCEEDED)
     expect(renew[0]?.places[0]).toMatchObject({ leased: true, standing: { state: 'held' } })
   })
 
-  it('ends with the error where there was no answer', async () => {
+  it('ends with the error if the engine does not reply', async () => {
     const { clock, process } = rig()
     const { renew } = listen('renew').messages
-    const { holdfast } = process({ plan: [{ fromMs: 10, ...SILENT }] })
+    const { holdfast } = process({ plan: [{ fromMs: 10, ...UNRESPONSIVE }] })
     await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     await clock.advance(500)
     expect(log.take('renew').slice(0, 5)).toEqual(FAILED)
@@ -265,9 +265,9 @@ describe('the renew channel', () => {
   })
 })
 
-describe('watchers', () => {
-  /** What the user of a Holdfast sees, watched or not. */
-  async function story({ holdfast, told }: Process, clock: ReturnType<typeof rig>['clock']) {
+describe('subscribers', () => {
+  /** Runs a fixed scenario and returns what the application observes. */
+  async function runScenario({ holdfast, told }: Process, clock: ReturnType<typeof rig>['clock']) {
     const first = await holdfast.mutex('m').acquire({ ttlMs: 1000 })
     const next = watch(holdfast.mutex('m').acquire({ timeoutMs: 3000 }))
     const late = watch(holdfast.mutex('m').acquire({ timeoutMs: 200 }))
@@ -279,14 +279,14 @@ describe('watchers', () => {
     return { fences, told, late: String(late.error) }
   }
 
-  it('change nothing for those who use the locks', async () => {
+  it('do not change the behavior of locks', async () => {
     const [quiet, watched] = [rig(7), rig(7)]
-    const alone = await story(quiet.process(), quiet.clock)
+    const alone = await runScenario(quiet.process(), quiet.clock)
     listen()
-    expect(await story(watched.process(), watched.clock)).toEqual(alone)
+    expect(await runScenario(watched.process(), watched.clock)).toEqual(alone)
   })
 
-  it('that come or go in the middle hear only what began while they were there', async () => {
+  it('receive nothing from before they subscribe or after they unsubscribe', async () => {
     const { process } = rig()
     const { holdfast } = process()
     const early = await holdfast.mutex('a').acquire()

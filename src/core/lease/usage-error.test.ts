@@ -5,7 +5,7 @@ import { UnsupportedError } from '../contract/errors.ts'
 const usageError = vi.hoisted(() => vi.fn())
 vi.mock('../../system/workers.ts', () => ({ isWorkers: false, requestGuard: () => usageError }))
 
-it('refuses a caller that the platform cannot serve, and leaves the lease to its owner', async () => {
+it('rejects calls from another Workers request, and leaves the lease intact', async () => {
   const { holdfast } = rig().process()
   const lease = await holdfast.mutex('a').acquire()
   const error = new UnsupportedError('This instance belongs to another request.')

@@ -40,7 +40,7 @@ describe.each(Object.entries(KINDS))('onWaiter of %s', (_, acquire) => {
 })
 
 describe('onWaiter', () => {
-  it('is called within a second without renewals, and by the end of a manual one', async () => {
+  it('is called within a second with renew: false, or by the end of renew()', async () => {
     const { clock, a, b, onWaiter } = setUp()
     const options = { onWaiter, renew: false, ttlMs: 3_600_000 }
     const lease = await a.mutex('k', options).acquire()
@@ -65,7 +65,7 @@ describe('onWaiter', () => {
     expect(notified).toEqual([0, 1])
   })
 
-  it('is called once for all, and only after every lock is held', async () => {
+  it('is called once for all(), and only after every lock is held', async () => {
     const { clock, a, b, onWaiter } = setUp()
     const last = await b.mutex('l').acquire()
     watch(a.all(['k', 'l']).acquire({ onWaiter }))
@@ -78,7 +78,7 @@ describe('onWaiter', () => {
     expect(onWaiter).toHaveBeenCalledOnce()
   })
 
-  it('lasts as long as a reentrant run', async () => {
+  it('of a reentrant run is active only until that run ends', async () => {
     const { clock, a, b, onWaiter } = setUp()
     const [ended, running] = [vi.fn(), vi.fn()]
     const mutex = a.mutex('k', { onWaiter })

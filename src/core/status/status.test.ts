@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 import { parseWaitInfo } from '../contract/deadlock.ts'
 
-function world() {
+function setUp() {
   const { clock, process } = rig()
   const { holdfast, engine } = process()
   const nest = async (outer: string, inner: string) => {
@@ -13,7 +13,7 @@ function world() {
 }
 
 it('follows chains of waits to their root blocker, longest wait first', async () => {
-  const { holdfast, nest } = world()
+  const { holdfast, nest } = setUp()
   await holdfast.mutex('hung').acquire({ label: 'export' })
   await nest('b', 'hung')
   await nest('a', 'b')
@@ -34,8 +34,8 @@ it('follows chains of waits to their root blocker, longest wait first', async ()
   expect(await holdfast.deadlocks({ prefix: 'hung' })).toEqual([])
 })
 
-it('blames the oldest holder, a recovery pause, or nothing during a handoff', async () => {
-  const { clock, holdfast, engine } = world()
+it('names the oldest holder or a recovery pause as root blocker, if any', async () => {
+  const { clock, holdfast, engine } = setUp()
   const locks = ['a', 'b', 'c'].map((name) => holdfast.semaphore(name, { capacity: 2 }))
   for (const label of ['old', 'new', 'waiter']) {
     for (const lock of locks) watch(lock.acquire({ label }))
@@ -54,8 +54,8 @@ it('blames the oldest holder, a recovery pause, or nothing during a handoff', as
   ])
 })
 
-it('says what it could not read', async () => {
-  const { clock, holdfast, engine } = world()
+it('reports jobs and locks that could not be read', async () => {
+  const { clock, holdfast, engine } = setUp()
   vi.spyOn(engine.records!, 'list').mockRejectedValue(new Error('denied'))
   expect(await holdfast.status()).toMatchObject({ jobs: [], jobsError: 'denied' })
   vi.spyOn(engine, 'list').mockRejectedValue(new Error('denied'))
@@ -65,7 +65,7 @@ it('says what it could not read', async () => {
 })
 
 it('rejects if it is cancelled or closed', async () => {
-  const { holdfast } = world()
+  const { holdfast } = setUp()
   await expect(holdfast.status({ signal: AbortSignal.abort('stop') })).rejects.toBe('stop')
   await holdfast.close()
   await expect(holdfast.deadlocks()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })

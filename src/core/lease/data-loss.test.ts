@@ -4,17 +4,17 @@ import { expect, it } from 'vitest'
 import { watch } from '../../../test/support/rig.ts'
 import { SimulatedClock, seededRandom } from '../../testing/time/simulated-clock.ts'
 
-/** A memory engine that forgets, and says so. */
-function forgetful(clock: SimulatedClock) {
+/** A memory engine that can lose its data, and reports that through `onLoss`. */
+function lossyEngine(clock: SimulatedClock) {
   const listeners = new Set<(cause: EngineError) => void>()
   let engine = memory({ clock })
   const facade: Engine = {
     name: 'forgetful',
     guarantees: engine.guarantees,
     acquire: (claim) => engine.acquire(claim),
-    wait: (place, signal) => engine.wait(place, signal),
-    renew: (places) => engine.renew(places),
-    release: (place, options) => engine.release(place, options),
+    wait: (entry, signal) => engine.wait(entry, signal),
+    renew: (entries) => engine.renew(entries),
+    release: (entry, options) => engine.release(entry, options),
     inspect: (name) => engine.inspect(name),
     list: (query) => engine.list(query),
     close: () => engine.close(),
@@ -23,7 +23,7 @@ function forgetful(clock: SimulatedClock) {
       return () => listeners.delete(listener)
     },
   }
-  const forget = () => {
+  const loseData = () => {
     engine = memory({ clock })
     const cause = new EngineError({
       engine: 'forgetful',
@@ -35,20 +35,20 @@ function forgetful(clock: SimulatedClock) {
     for (const listener of listeners) listener(cause)
     return cause
   }
-  return { facade, forget, listeners }
+  return { facade, loseData, listeners }
 }
 
-it('tells every lease at once when its engine lost what it granted, and no waiter', async () => {
+it('aborts every lease immediately if the engine loses its data, but keeps waiters', async () => {
   const clock = new SimulatedClock()
-  const { facade, forget, listeners } = forgetful(clock)
+  const { facade, loseData, listeners } = lossyEngine(clock)
   const holdfast = createHoldfast({ engine: facade, clock, random: seededRandom(1) })
   const lease = await holdfast.mutex('m').acquire()
-  const still = await holdfast.mutex('still', { renew: false }).acquire()
+  const unrenewed = await holdfast.mutex('still', { renew: false }).acquire()
   const both = await holdfast.all([holdfast.mutex('a'), holdfast.mutex('b')]).acquire()
   const waiter = watch(holdfast.mutex('m').acquire())
   await clock.advance(1)
-  const cause = forget()
-  for (const { signal, held } of [lease, still, both]) {
+  const cause = loseData()
+  for (const { signal, held } of [lease, unrenewed, both]) {
     expect(held).toBe(false)
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused', cause })
     expect(String(signal.reason)).toContain('look failed on forgetful: all was forgotten)')
