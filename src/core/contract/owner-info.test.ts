@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { splitCapacity, withCapacity } from './owner-info.ts'
+import { describeProcess, splitCapacity, withCapacity } from './owner-info.ts'
 
 it.each(['{"pid":1}', '{}', '', 'of a program', '{"of":3}'])(
   'carries a capacity in front of %j, and gives the text back',
@@ -12,4 +12,10 @@ it.each(['{"pid":1}', '{}', '', 'of a program', '{"of":3}'])(
 
 it('finds no capacity in the text of an earlier version', () => {
   expect(splitCapacity('{"pid":1}')).toEqual({ about: '{"pid":1}', capacity: undefined })
+})
+
+it('escapes control characters in the description of a process', () => {
+  expect(describeProcess({ pid: 1, host: 'a\n', label: '\u001b[2J导出' })).toBe(
+    'process 1 on a\\u{a} (\\u{1b}[2J导出)',
+  )
 })

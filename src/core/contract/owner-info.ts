@@ -78,5 +78,7 @@ export function describeProcess(
   const holder = owner === undefined ? unknown : `owner ${JSON.stringify(owner)}`
   const process = pid === undefined ? holder : `process ${pid}`
   const where = host === undefined ? '' : ` on ${host}`
-  return `${process}${where}${label === undefined ? '' : ` (${label})`}`
+  const text = `${process}${where}${label === undefined ? '' : ` (${label})`}`
+  // Another process wrote this text, and its escape codes would reach terminals and logs.
+  return text.replace(/[\p{Cc}\p{Cf}]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
 }
