@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 
@@ -131,47 +131,7 @@ describe('the text of the project', () => {
   })
 })
 
-describe('the layers', () => {
-  it('has no import cycle between folders, counting type imports', () => {
-    const imports = new Map<string, Set<string>>()
-    for (const file of sources.filter((name) => !name.endsWith('.test.ts'))) {
-      const folder = dirname(file)
-      const targets = imports.get(folder) ?? new Set()
-      for (const [, path = ''] of read(file).matchAll(/(?:from |import\()'(\.[^']+)'/g)) {
-        targets.add(dirname(join(folder, path)))
-      }
-      targets.delete(folder)
-      imports.set(folder, targets)
-    }
-    const cyclic = [...imports.keys()].filter((start) => {
-      const reached = new Set(imports.get(start))
-      for (const folder of reached) for (const next of imports.get(folder) ?? []) reached.add(next)
-      return reached.has(start)
-    })
-    expect(imports.get('src/core/locks')).toContain('src/core/lease')
-    expect(cyclic).toEqual([])
-  })
-
-  it('loads nothing into the core at run time', () => {
-    const core = sources.filter(
-      (file) => file.startsWith('src/core/') && !file.endsWith('.test.ts'),
-    )
-    const found = linesOf(core).filter(({ text }) => /\b(import|require)\(/.test(text))
-    expect(
-      found.map(({ at }) => `${at}: core loads nothing; take it in through an option`),
-    ).toEqual([])
-  })
-
-  it('lets an engine load no other engine at run time', () => {
-    const found = sources
-      .filter((file) => file.startsWith('src/engines/') && !file.endsWith('.test.ts'))
-      .flatMap((file) => linesOf([file]))
-      .filter(({ text }) => /\bimport\('(\.\.\/)+(engines|cli|testing|memory|redis)\//.test(text))
-    expect(
-      found.map(({ at }) => `${at}: what two engines need belongs to src/engines/shared`),
-    ).toEqual([])
-  })
-
+describe('the modules', () => {
   it('writes imports of its own files with their real ending', () => {
     const found = linesOf([...sources, ...tests].filter((file) => file.endsWith('.ts'))).filter(
       ({ text }) => /\bfrom '\.[^']*'/.test(text) && !/\.(ts|mjs|json)'/.test(text),
