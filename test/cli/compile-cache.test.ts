@@ -27,7 +27,7 @@ afterEach(() => desk.clear())
 
 const folder = (): string => desk.file('cache/holdfast/compiled')
 
-async function runs(env: NodeJS.ProcessEnv = {}): Promise<string> {
+async function runCommand(env: NodeJS.ProcessEnv = {}): Promise<string> {
   const args = [program, 'run', 'x', '--', 'echo', 'done']
   const own = { XDG_CACHE_HOME: desk.file('cache'), ...env }
   const { code, out, err } = await desk.run(process.execPath, args, own).end()
@@ -39,41 +39,41 @@ const contents = (): Record<string, string> =>
     readdirSync(folder()).map((name) => [name, readFileSync(join(folder(), name), 'latin1')]),
   )
 
-describe('the compiled command line', () => {
-  it('is kept for the next command, and used as it is', async () => {
-    expect(await runs()).toBe('0 done\n')
-    const kept = contents()
-    expect(Object.keys(kept).map((name) => name.split('-')[0])).toContain('run')
-    expect(await runs()).toBe('0 done\n')
-    expect(contents()).toEqual(kept)
+describe('the compile cache of the CLI', () => {
+  it('is written by one run and reused unchanged by the next', async () => {
+    expect(await runCommand()).toBe('0 done\n')
+    const cached = contents()
+    expect(Object.keys(cached).map((name) => name.split('-')[0])).toContain('run')
+    expect(await runCommand()).toBe('0 done\n')
+    expect(contents()).toEqual(cached)
   })
 
-  it('is compiled anew where its file has changed, or what was kept is damaged', async () => {
-    await runs()
+  it('is rebuilt if the source file changed or the cache is corrupt', async () => {
+    await runCommand()
     const before = contents()
     for (const name of Object.keys(before)) writeFileSync(join(folder(), name), 'damaged')
-    expect(await runs()).toBe('0 done\n')
+    expect(await runCommand()).toBe('0 done\n')
     expect(Object.values(contents())).not.toContain('damaged')
     appendFileSync(desk.file('package/dist/cli/run/run.js'), '\nprocess.stderr.write("new ")')
-    expect(await runs()).toBe('0 done\nnew ')
-    expect(await runs()).toBe('0 done\nnew ')
+    expect(await runCommand()).toBe('0 done\nnew ')
+    expect(await runCommand()).toBe('0 done\nnew ')
   })
 
-  // Root with the home of another user, as after some `sudo`: that one could lay code there.
-  it('is not taken from a folder of somebody else', { tags: ['root'] }, async () => {
-    await runs()
+  // Root can have another user's HOME after `sudo`, and that user could plant code there.
+  it('is ignored if another user owns its directory', { tags: ['root'] }, async () => {
+    await runCommand()
     for (const name of readdirSync(folder())) writeFileSync(join(folder(), name), 'laid')
     chownSync(folder(), 12_345, 12_345)
-    expect(await runs()).toBe('0 done\n')
+    expect(await runCommand()).toBe('0 done\n')
     expect(new Set(Object.values(contents()))).toEqual(new Set(['laid']))
   })
 
-  it('is not kept where nothing can be written, or where that is not wanted', async () => {
-    expect(await runs({ NODE_DISABLE_COMPILE_CACHE: '1' })).toBe('0 done\n')
+  it('is not written if it is disabled or its directory is not writable', async () => {
+    expect(await runCommand({ NODE_DISABLE_COMPILE_CACHE: '1' })).toBe('0 done\n')
     expect(desk.has('cache')).toBe(false)
     mkdirSync(desk.file('cache'))
     writeFileSync(desk.file('cache/holdfast'), 'a file')
-    expect(await runs()).toBe('0 done\n')
+    expect(await runCommand()).toBe('0 done\n')
     expect(desk.read('cache/holdfast')).toBe('a file')
   })
 })

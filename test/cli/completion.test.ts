@@ -11,7 +11,7 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-/** The words that start a shell, which need not be installed. */
+/** The command line that starts a shell, which need not be installed. */
 function start(shell: 'zsh' | 'fish'): string {
   return isInstalled(shell) ? shell : `${within(unpacked(shell))} ${shell}`
 }
@@ -19,7 +19,7 @@ function start(shell: 'zsh' | 'fish'): string {
 /** Names that shells have to quote. */
 const NAMES = ['report daily', 'report:c d', "it's $5", 'say "hi"', 'solo']
 
-/** Every one of them is held for as long as the test lasts. */
+/** Holds every lock in NAMES for the rest of the test. */
 async function holdAll(): Promise<void> {
   const once = async (name: string): Promise<void> => {
     const run = desk.holdfast(['run', '--min-hold', '1h', name, '--', 'true'])
@@ -29,17 +29,17 @@ async function holdAll(): Promise<void> {
   await Promise.all(NAMES.map(once))
 }
 
-/** In a shell: asks the real one for names, and shows what any other call was given. */
-const SHOWS = `holdfast() {
+/** A shell function that lists names with the real CLI, and prints the arguments of other calls. */
+const PRINT_ARGUMENTS = `holdfast() {
   case $1 in
     list | completion) "${process.execPath}" "${main}" "$@" ;;
     *) printf 'got '; printf '<%s>' "$@"; echo ;;
   esac
 }`
 
-/** Types a line with tabs in it at a prompt, and gives what the shell made of it. */
+/** Types a line with tabs at the prompt, and returns the arguments that the shell completed. */
 async function typed(shell: Run, keys: string): Promise<string> {
-  // Before that the terminal, and not the shell, would read it.
+  // Until the prompt appears, the terminal would handle the keys instead of the shell.
   await until(() => strip(shell.out).endsWith('> '), { what: 'the prompt' })
   const before = shell.out.length
   shell.type(`${keys}\n`)
@@ -49,17 +49,17 @@ async function typed(shell: Run, keys: string): Promise<string> {
   })
 }
 
-/** Without what moves the cursor and colours the line. */
+/** Removes cursor movement and colour sequences. */
 function strip(text: string): string {
   return text.replace(/(?:\p{Cc}(?<![\r\n]))(?:\[[?>]?[\d;]*[a-zA-Z]|[=>])?/gu, '')
 }
 
 describe('completion for bash', () => {
-  it('completes commands, options, locks and the command that is run', async () => {
+  it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
     const { out } = await desk.ask(['completion', 'bash'])
     const script = `${out}
-      ${SHOWS}
+      ${PRINT_ARGUMENTS}
       try() { COMP_WORDS=(holdfast "$@"); COMP_CWORD=$#; _holdfast; echo "\${COMPREPLY[*]}"; }
       try el; try run --non; try show 'report\\ '; try completion f; try run x -- ech
       try run --wait ''
@@ -86,9 +86,9 @@ describe('completion for bash', () => {
     ])
   })
 
-  it('starts no process for each of many names', { tags: ['linux'] }, async () => {
+  it('does not spawn a process per lock name', { tags: ['linux'] }, async () => {
     const { out } = await desk.ask(['completion', 'bash'])
-    // The last number there is that of the newest process of the machine.
+    // The last field of /proc/loadavg is the most recently assigned PID.
     const script = `${out}
       holdfast() { seq -f 'job %.0f' 5000; }
       read -r _ _ _ _ before </proc/loadavg
@@ -99,12 +99,12 @@ describe('completion for bash', () => {
     expect(tried).toMatchObject({ err: '', out: '5000\n5000\n1\n' })
   })
 
-  it('types what the shell reads as the name', { tags: ['linux'] }, async () => {
+  it('quotes completed lock names for the shell', { tags: ['linux'] }, async () => {
     await holdAll()
     writeFileSync(
       desk.file('rc'),
       `PS1='> '; bind 'set enable-bracketed-paste off'; bind 'set bell-style none'
-      ${SHOWS}
+      ${PRINT_ARGUMENTS}
       source <(holdfast completion bash); echo ready`,
     )
     const shell = desk.terminal(`bash --rcfile "${desk.file('rc')}" -i`)
@@ -128,13 +128,13 @@ describe('completion for bash', () => {
 })
 
 describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
-  it('types what the shell reads as the name, and completes behind it', async () => {
+  it('quotes completed lock names, and completes the arguments after them', async () => {
     await holdAll()
     writeFileSync(
       desk.file('.zshrc'),
       `PS1='> '; unsetopt beep zle_bracketed_paste; unset zle_bracketed_paste
       autoload -Uz compinit; compinit -u -D
-      ${SHOWS}
+      ${PRINT_ARGUMENTS}
       source <(holdfast completion zsh); echo ready`,
     )
     const shell = desk.terminal(`${start('zsh')} -d -i`, { ZDOTDIR: desk.folder })
@@ -157,7 +157,7 @@ describe('completion for zsh', { tags: ['zsh', 'linux'] }, () => {
 })
 
 describe('completion for fish', { tags: ['fish'] }, () => {
-  it('completes commands, options, locks and the command that is run', async () => {
+  it('completes subcommands, options, lock names and the wrapped command', async () => {
     await holdAll()
     const asked = [
       'el',
@@ -195,7 +195,7 @@ describe('completion for fish', { tags: ['fish'] }, () => {
 
 describe('completion', () => {
   it.each(['zsh', 'fish'] as const)(
-    'for %s speaks of every command and option',
+    'for %s is a valid script that covers every command and option',
     { tags: ['zsh', 'fish'] },
     async (shell) => {
       const { code, out } = await desk.ask(['completion', shell])
@@ -210,7 +210,7 @@ describe('completion', () => {
     },
   )
 
-  it('wants a shell that it knows', async () => {
+  it('rejects an unsupported shell', async () => {
     const { code, err } = await desk.ask(['completion', 'tcsh'])
     expect({ code, err }).toEqual({
       code: 64,

@@ -2,10 +2,10 @@ import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { obtainNode } from '../../scripts/nodes.mjs'
 import { Desk, main, type Run, read, until } from './support.ts'
 
-/** Node before 22.15 cannot give its process to another program. */
+/** Node before 22.15 has no `process.execve`. */
 const MAJOR = 24
 
-describe('as the first process of a container', { tags: ['root', 'runtimes'] }, () => {
+describe('as PID 1 of a container', { tags: ['root', 'runtimes'] }, () => {
   let node = ''
   let desk: Desk
   beforeAll(async () => {
@@ -16,28 +16,28 @@ describe('as the first process of a container', { tags: ['root', 'runtimes'] }, 
   })
   afterEach(() => desk.clear())
 
-  function contained(args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
-    const apart = ['--pid', '--fork', '--kill-child', '--mount-proc']
-    return desk.run('unshare', [...apart, node, main, 'run', 'x', ...args], env)
+  function runInContainer(args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
+    const unshareFlags = ['--pid', '--fork', '--kill-child', '--mount-proc']
+    return desk.run('unshare', [...unshareFlags, node, main, 'run', 'x', ...args], env)
   }
 
-  it('takes notice of orphans that end, and is else as anywhere', async () => {
-    // The first ends at once; its child is then a child of the first process, and ends too.
+  it('reaps orphans, and preserves stdin, the exit code and the environment', async () => {
+    // The inner shell exits at once, so its child is reparented to PID 1 before it exits too.
     const line = `sh -c 'sleep 0.01 & echo $! >orphan'
       while [ -e /proc/$(cat orphan) ]; do sleep 0.01; done; cat; exit 7`
-    const run = contained(['-c', line])
+    const run = runInContainer(['-c', line])
     run.child.stdin?.end('from outside\n')
     expect(await run.end()).toMatchObject({ code: 7, out: 'from outside\n', err: '' })
-    // No shell may drop what it could not have as a variable, or add some of its own.
+    // A shell in between would drop names that are not valid variables, and add its own.
     const odd = { 'odd.name': 'kept', SHLVL: '5', _: 'mine' }
-    const { out } = await contained(['--', 'env'], odd).end()
+    const { out } = await runInContainer(['--', 'env'], odd).end()
     expect(out.split('\n')).toEqual(expect.arrayContaining(['odd.name=kept', 'SHLVL=5', '_=mine']))
     expect(out).not.toContain('HOLDFAST_INIT')
   })
 
-  it('hands signals on', async () => {
+  it('forwards signals to the command', async () => {
     const trap = `trap 'echo got; exit 3' TERM; echo up; while :; do sleep 0.02; done`
-    const run = contained(['-c', trap])
+    const run = runInContainer(['-c', trap])
     await until(() => run.out.includes('up'), { what: 'the command to run' })
     const first = run
       .processes()

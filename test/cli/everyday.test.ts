@@ -9,8 +9,8 @@ beforeAll(async () => {
   server = await startServer({
     args: ['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru'],
   })
-  const rights = ['on', '>secret', '~*', '&*', '+@all', '-info', '-config']
-  await server.call('acl', 'setuser', 'blind', ...rights)
+  const permissions = ['on', '>secret', '~*', '&*', '+@all', '-info', '-config']
+  await server.call('acl', 'setuser', 'blind', ...permissions)
   await server.call('config', 'set', 'requirepass', 'geheim')
 })
 afterAll(async () => {
@@ -21,7 +21,7 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-describe('a wrong URL', () => {
+describe('an invalid URL', () => {
   it.each([
     ['localhost:6379', 64, 'has no scheme, such as redis://, rediss:// or sqlite:. Did you mean '],
     ['redis', 64, 'Did you mean redis://redis?'],
@@ -37,23 +37,23 @@ describe('a wrong URL', () => {
     ],
     ['@', 69, 'the server requires a password, but none was given'],
     ['user:wrong@', 69, 'the server rejected the username or password'],
-  ])('is told with what to do: %s', async (url, exit, words) => {
+  ])('gets a one-line error that explains the problem: %s', async (url, exit, message) => {
     const given = url.endsWith('@')
       ? `redis://${url}127.0.0.1:${server.port}`.replace('//@', '//')
       : url
     const { code, err } = await desk.ask(['list', '--url', given])
-    expect({ code, err }).toEqual({ code: exit, err: expect.stringContaining(words) })
+    expect({ code, err }).toEqual({ code: exit, err: expect.stringContaining(message) })
     expect(err.trimEnd()).not.toContain('\n')
   })
 
-  it('is told in the help, with the socket of a server', async () => {
+  it('can be corrected from the help, which shows the Unix socket syntax', async () => {
     for (const name of ['run', 'list']) {
       expect((await desk.ask([name, '--help'])).out).toContain('unix://<socket>')
     }
   })
 })
 
-it('a home that cannot be written is told with what to do', async () => {
+it('explains what to do if the state directory is not writable', async () => {
   const { code, err } = await desk.holdfast(['list'], { XDG_STATE_HOME: main }).end()
   expect({ code, err }).toEqual({
     code: 69,
@@ -63,12 +63,12 @@ it('a home that cannot be written is told with what to do', async () => {
   })
 })
 
-describe('a lock that nobody works under any more', () => {
-  it('is shown as kept, without a process', async () => {
+describe('a lock that only a minimum hold reserves', () => {
+  it('is shown as ended, without a PID', async () => {
     const kept = ['run', '--min-hold', '1h', 'x', '--', 'true']
     expect((await desk.holdfast(kept).end()).code).toBe(0)
-    for (const look of [['list'], ['show', 'x']]) {
-      const { out } = await desk.ask(look)
+    for (const args of [['list'], ['show', 'x']]) {
+      const { out } = await desk.ask(args)
       expect(out).toMatch(/(^| )\(ended\) /m)
       expect(out).toContain('(ended): the lock has no holder, but is reserved by a minimum hold,')
       expect(out).not.toContain('PID')
@@ -78,11 +78,11 @@ describe('a lock that nobody works under any more', () => {
   })
 })
 
-describe('a warning about the settings of a server', () => {
-  it('comes once a day, and not with -q', async () => {
+describe('a warning about server settings', () => {
+  it('is printed once a day, and not with -q', async () => {
     desk.url = server.url.replace('redis://', 'redis://:geheim@')
     const run = async (...flags: string[]): Promise<string> => {
-      // Long enough for the answer to come.
+      // Long enough for the server's reply to arrive.
       return (await desk.holdfast(['run', ...flags, 'x', '--', 'sleep', '1']).end()).err
     }
     expect(await run('-q')).toBe('')
@@ -96,7 +96,7 @@ describe('a warning about the settings of a server', () => {
 })
 
 describe('doctor', () => {
-  it('clears nothing that it could not see', async () => {
+  it('does not report success for checks that it could not run', async () => {
     desk.url = server.url.replace('redis://', 'redis://blind:secret@')
     const { code, out } = await desk.ask(['doctor'])
     expect({ code, out }).toEqual({ code: 0, out: expect.stringContaining('not-checked') })
@@ -106,7 +106,7 @@ describe('doctor', () => {
 })
 
 describe('the processes of a run', () => {
-  it('are short lines in ps', { tags: ['linux'] }, async () => {
+  it('have short command lines in ps', { tags: ['linux'] }, async () => {
     const run = desk.holdfast(['run', 'x', '-c', 'echo ready; read _'])
     await until(() => run.out !== '', { what: 'the command to run' })
     const { out } = await desk.run('ps', ['-ww', '-o', 'args=', '--ppid', `${run.pid}`]).end()

@@ -10,7 +10,7 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-/** Each line as the object that it must be. */
+/** Parses each line, which must be a JSON object. */
 function objects(text: string): Record<string, unknown>[] {
   if (text === '') return []
   expect(text.endsWith('\n')).toBe(true)
@@ -24,7 +24,7 @@ function objects(text: string): Record<string, unknown>[] {
     })
 }
 
-/** Nothing but objects on both streams; the one of stderr is the error. */
+/** Expects an empty stdout, and one error object on stderr. */
 function expectError({ code, out, err }: Result, exitCode: number, type = 'error'): void {
   expect({ code, out }).toEqual({ code: exitCode, out: '' })
   expect(objects(err)).toEqual([
@@ -38,7 +38,7 @@ async function holder(...args: string[]): Promise<Run> {
   return run
 }
 
-/** What each command is called with to do its work. */
+/** A valid invocation of each command. */
 const CALLS: Readonly<Record<string, readonly string[]>> = {
   run: ['run', 'x', '-v', '--json', '--', 'true'],
   elect: ['elect', 'boss', '-v', '--json', '--', 'true'],
@@ -57,14 +57,14 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
 const names = Object.keys(CALLS)
 
 describe('--json', () => {
-  it('is known to every command but those that print scripts', () => {
+  it('is accepted by every command except those that print scripts', () => {
     const known = COMMAND_SPECS.filter(({ options }) => options.some(({ name }) => name === 'json'))
     expect(known.map(({ name }) => name)).toEqual(names)
     expect(COMMAND_SPECS.length - known.length).toBe(2)
   })
 
-  it('makes every line of every command an object', async () => {
-    // The guardian of a lock that was taken away is not asked here.
+  it('makes every command print one JSON object per line', async () => {
+    // The long TTL keeps the watchdog from reacting to the force release.
     const held = await holder('held', '--ttl', '600')
     for (const name of names.filter((one) => !['watch', 'ui', 'release'].includes(one))) {
       const { code, out, err } = await desk.holdfast(CALLS[name] ?? []).end()
@@ -74,7 +74,7 @@ describe('--json', () => {
       )
     }
     const watch = desk.holdfast([...(CALLS['watch'] ?? [])])
-    await until(() => watch.out.includes('held'), { what: 'the lock to be told' })
+    await until(() => watch.out.includes('held'), { what: 'the lock to be reported' })
     watch.kill('SIGINT')
     expect(objects((await watch.end()).out)).toMatchObject([{ name: 'held', held: true }])
     const { out, err } = await desk.holdfast([...(CALLS['release'] ?? [])]).end()
@@ -84,32 +84,33 @@ describe('--json', () => {
     expect(objects(version.out)).toEqual([{ version: expect.stringMatching(/^\d+\.\d+\.\d+/) }])
   })
 
-  it('has the fields that docs/reference/cli.md tells, and no others', async () => {
+  it('prints only fields that docs/reference/cli.md documents', async () => {
     const page = readFileSync(new URL('../../docs/reference/cli.md', import.meta.url), 'utf8')
     const row = (name: string): string =>
       page.split('\n').find((line) => line.startsWith('| ') && line.includes(`\`${name}\``)) ?? ''
-    const tells = (text: string, fields: object) => {
-      const told = new Set([...text.matchAll(/`(\w+)`/g)].map(([, word]) => word))
-      expect(Object.keys(fields).filter((field) => !told.has(field))).toEqual([])
+    const expectDocumented = (text: string, fields: object) => {
+      const documented = new Set([...text.matchAll(/`(\w+)`/g)].map(([, word]) => word))
+      expect(Object.keys(fields).filter((field) => !documented.has(field))).toEqual([])
     }
     const holders = /^A holder has .*$/m.exec(page)?.[0] ?? ''
     const held = await holder('held', '--label', 'nightly')
     const waits = desk.holdfast(['run', '-v', 'held', '--', 'true'])
-    await until(() => waits.err.includes('waiting'), { what: 'one to wait' })
+    await until(() => waits.err.includes('waiting'), { what: 'a waiter' })
     for (const [name = '', ...args] of [['list'], ['show', 'held']]) {
       const [lock = {}] = objects((await desk.ask([name, ...args, '--json'])).out)
       expect(lock).toMatchObject({ name: 'held', held: true, waiting: 1 })
-      tells(row(name), lock)
-      for (const place of [lock['holders'], lock['waiters']].flat()) tells(holders, place as object)
+      expectDocumented(row(name), lock)
+      for (const entry of [lock['holders'], lock['waiters']].flat())
+        expectDocumented(holders, entry as object)
     }
     const [measured = {}] = objects((await desk.holdfast(CALLS['bench'] ?? []).end()).out)
-    tells(row('bench'), measured)
-    for (const each of measured['rows'] as object[]) tells(row('bench'), each)
+    expectDocumented(row('bench'), measured)
+    for (const each of measured['rows'] as object[]) expectDocumented(row('bench'), each)
     held.type('\n')
     await Promise.all([held.end(), waits.end()])
   })
 
-  it('tells wrong usage as an object, however wrong it is', async () => {
+  it('reports every usage error as an object', async () => {
     for (const name of [...names, 'completion']) {
       const result = await desk.ask([name, '--json', '--bogus'])
       expectError(result, 64)
@@ -128,25 +129,25 @@ describe('--json', () => {
     ]) {
       expectError(await desk.ask(args), 64)
     }
-    // Behind -- it is the command's own.
+    // After --, the flag belongs to the wrapped command.
     const { err } = await desk.holdfast(['run', '--bogus', 'x', '--', 'echo', '--json']).end()
     expect(err).toMatch(/^holdfast run: /)
   })
 
-  it('tells an engine that cannot be reached as an object', async () => {
+  it('reports an unreachable engine as an object', async () => {
     desk.url = `redis://127.0.0.1:${await freePort()}`
     // ui keeps serving, and shows the outage on its page.
     for (const name of names.filter((one) => one !== 'ui')) {
       const call = CALLS[name] ?? []
-      // These write to the very descriptors of their process.
-      const isOwn = name === 'run' || name === 'elect'
-      const result = await (isOwn ? desk.holdfast(call).end() : desk.ask(call))
+      // These write directly to the file descriptors of their process.
+      const needsProcess = name === 'run' || name === 'elect'
+      const result = await (needsProcess ? desk.holdfast(call).end() : desk.ask(call))
       expectError(result, 69)
       expect(objects(result.err)).toMatchObject([{ command: name }])
     }
   })
 
-  it('tells a lock that is not granted as an object', async () => {
+  it('reports a refused lock as an object', async () => {
     const held = await holder('x')
     const json = ['x', '--json', '--', 'true']
     expectError(await desk.holdfast(['run', '-n', ...json]).end(), 1, 'refused')
@@ -163,12 +164,12 @@ describe('--json', () => {
     await leader.end()
   })
 
-  it('tells a command that cannot be started as an object', async () => {
+  it('reports a command that cannot start as an object', async () => {
     expectError(await desk.holdfast(['run', 'x', '--json', '--', './missing']).end(), 127)
     expectError(await desk.holdfast(['run', 'x', '--json', '--', '.']).end(), 126)
   })
 
-  it('tells a loss as objects', async () => {
+  it('reports a lost lease as objects', async () => {
     const line = 'echo ready; while :; do sleep 0.02; done 2>/dev/null'
     const lost = desk.holdfast(['run', 'x', '--ttl', '2', '--json', '-v', '-c', line])
     await until(() => lost.out.includes('ready'), { what: 'the lock to be held' })
@@ -186,7 +187,7 @@ describe('--json', () => {
     expect(objects(well.err)).toMatchObject([{ lock: 'y' }])
   })
 
-  it('holds for the guardian too', { tags: ['linux'] }, async () => {
+  it('applies to the watchdog too', { tags: ['linux'] }, async () => {
     const line = 'echo ready; while :; do sleep 0.02; done 2>/dev/null'
     const run = desk.holdfast(['run', 'x "y"', '--grace', '0.3', '--json', '-c', line])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
@@ -198,7 +199,7 @@ describe('--json', () => {
     ])
   })
 
-  it('tells an output that cannot be written as an object', async () => {
+  it('reports an unwritable stdout as an object', async () => {
     const held = await holder('x')
     for (const what of ['list --json', 'watch --json', 'demo --json', '--help --json']) {
       const line = `"${process.execPath}" "${main}" ${what} >/dev/full`

@@ -19,7 +19,7 @@ async function holder(...args: string[]): Promise<Run> {
 
 async function waiter(...args: string[]): Promise<Run> {
   const run = desk.holdfast(['run', '-v', ...args, '-c', 'true'])
-  await until(() => run.err.includes('waiting'), { what: 'one to wait' })
+  await until(() => run.err.includes('waiting'), { what: 'a waiter' })
   return run
 }
 
@@ -31,7 +31,7 @@ async function end(...runs: Run[]): Promise<void> {
 }
 
 describe('list', () => {
-  it('tells each held lock in a line, and nothing in a sentence', async () => {
+  it('prints one row per held lock, or a message if there is none', async () => {
     expect(await desk.ask(['list'])).toMatchObject({
       code: 0,
       out: 'No lock is held.\n',
@@ -56,7 +56,7 @@ describe('list', () => {
     await end(...runs)
   })
 
-  it('and run write nothing of others raw', async () => {
+  it('escapes control characters in labels and prefixes, as run and show do', async () => {
     const label = `${ESC}]0;mine\u0007\u009b31m\u202e`
     const run = await holder('x', '--label', label)
     const seen = [
@@ -75,7 +75,7 @@ describe('list', () => {
     await end(run)
   })
 
-  it('writes names of others without their control characters', async () => {
+  it('escapes control characters in lock names', async () => {
     const run = await holder(`${ESC}[31mred\nline`)
     const { out } = await desk.ask(['list'])
     expect(out).toContain('\\u{1b}[31mred\\nline')
@@ -85,7 +85,7 @@ describe('list', () => {
 })
 
 describe('show', () => {
-  it('tells holder, fence, life and line', async () => {
+  it('shows the holder, fencing token, TTL and queue', async () => {
     const first = await holder('x')
     const second = await waiter('x', '--label', 'patient')
     const { code, out } = await desk.ask(['show', 'x'])
@@ -105,7 +105,7 @@ describe('show', () => {
     expect((await second.end()).code).toBe(0)
   })
 
-  it('exits with 1 where nobody is', async () => {
+  it('exits with 1 if the lock has no holders or waiters', async () => {
     const free = await desk.ask(['show', 'x'])
     expect(free).toMatchObject({ code: 1, out: 'x: no holders or waiters.\n' })
     const { code, out } = await desk.ask(['show', 'x', '--json'])
@@ -121,9 +121,9 @@ describe('show', () => {
 })
 
 describe('watch', () => {
-  it('writes a line per change where there is no terminal, and ends cleanly', async () => {
+  it('prints one line per change if stdout is not a terminal, and exits with 0 on SIGINT', async () => {
     const watch = desk.holdfast(['watch', 'x', '--interval', '0.05'])
-    await until(() => watch.out.includes('x: free'), { what: 'the first look' })
+    await until(() => watch.out.includes('x: free'), { what: 'the first poll' })
     const first = await holder('x')
     await until(() => watch.out.includes('; 0 waiters'), { what: 'the holder to be seen' })
     const second = await waiter('x')
@@ -146,37 +146,39 @@ describe('watch', () => {
     await until(() => watch.out.includes('"held":false'), { what: 'the end to be seen' })
     watch.kill('SIGTERM')
     expect((await watch.end()).code).toBe(0)
-    const told = watch.out
+    const printed = watch.out
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line) as object)
-    expect(told).toMatchObject([
+    expect(printed).toMatchObject([
       { name: 'x', held: true, holders: [{ pid: run.pid }] },
       { name: 'x', held: false },
     ])
   })
 
-  it('tells a failure once, and what there is when it is over', async () => {
+  it('reports an outage once, and resumes when it ends', async () => {
     const server = await startServer()
     try {
       desk.url = server.url
       const run = await holder('x')
       const watch = desk.holdfast(['watch', '--json', '--interval', '0.05'])
-      const told = (): object[] =>
+      const printed = (): object[] =>
         watch.out
           .split('\n')
           .slice(0, -1)
           .map((line) => JSON.parse(line) as object)
-      await until(() => told().length === 1, { what: 'the holder to be told' })
+      await until(() => printed().length === 1, { what: 'the holder to be reported' })
       await server.kill()
-      await until(() => told().length >= 2, { what: 'the failure to be told' })
+      await until(() => printed().length >= 2, { what: 'the failure to be reported' })
       await server.start()
-      await until(() => !('error' in (told().at(-1) ?? {})), { what: 'the end of the failure' })
+      await until(() => !('error' in (printed().at(-1) ?? {})), { what: 'the end of the failure' })
       watch.kill('SIGINT')
       expect((await watch.end()).code).toBe(0)
-      const messages = told().map((one) => ('error' in one ? one.error : 'name' in one && one.name))
+      const messages = printed().map((one) =>
+        'error' in one ? one.error : 'name' in one && one.name,
+      )
       expect(messages[0]).toBe('x')
-      // Each look may fail in another way, but no two in a row are told for the same.
+      // Polls may fail with different errors, but the same error is never printed twice in a row.
       for (const [at, message] of messages.entries()) expect(message).not.toBe(messages[at + 1])
       run.kill('SIGKILL')
     } finally {
@@ -184,7 +186,7 @@ describe('watch', () => {
     }
   })
 
-  it('redraws a terminal and gives it back', { tags: ['linux'] }, async () => {
+  it('redraws a terminal and restores it on exit', { tags: ['linux'] }, async () => {
     const run = await holder('x')
     const watch = desk.terminal(`"${process.execPath}" "${main}" watch`)
     await until(() => watch.out.includes('mutex'), { what: 'the lock to be drawn' })
@@ -198,7 +200,7 @@ describe('watch', () => {
 })
 
 describe('release', () => {
-  it('wants --force, and somebody to ask', async () => {
+  it('requires --force, and --yes if there is no terminal', async () => {
     const plain = await desk.ask(['release', 'x'])
     expect(plain).toMatchObject({
       code: 64,
@@ -208,7 +210,7 @@ describe('release', () => {
     expect(forced).toMatchObject({ code: 64, err: expect.stringContaining('Add --yes') })
   })
 
-  it('says what it broke', async () => {
+  it('reports the holders that it removed', async () => {
     const run = await holder('x', '--ttl', '3')
     const { out } = await desk.ask(['release', 'x', '--force', '--yes', '--json'])
     expect(JSON.parse(out)).toMatchObject({ name: 'x', broken: [{ pid: run.pid }] })
@@ -221,19 +223,23 @@ describe('release', () => {
     ['n\r', 1, 'Nothing was changed.'],
     ['\u0003', 1, 'Nothing was changed.'],
     ['y\r', 0, 'force-released from'],
-  ])('asks on a terminal: %j', { tags: ['linux'] }, async (answer, code, told) => {
-    const run = await holder('x', '--ttl', '3')
-    const release = desk.terminal(`"${process.execPath}" "${main}" release x --force`)
-    await until(() => release.out.includes('[y/N]'), { what: 'the question' })
-    expect(release.out).toContain(`process ${run.pid} on `)
-    release.type(answer)
-    expect(await release.end()).toMatchObject({ code, out: expect.stringContaining(told) })
-    await end(run)
-  })
+  ])(
+    'asks for confirmation on a terminal: %j',
+    { tags: ['linux'] },
+    async (answer, code, printed) => {
+      const run = await holder('x', '--ttl', '3')
+      const release = desk.terminal(`"${process.execPath}" "${main}" release x --force`)
+      await until(() => release.out.includes('[y/N]'), { what: 'the question' })
+      expect(release.out).toContain(`process ${run.pid} on `)
+      release.type(answer)
+      expect(await release.end()).toMatchObject({ code, out: expect.stringContaining(printed) })
+      await end(run)
+    },
+  )
 })
 
 describe('elect', () => {
-  it('runs the command of one candidate at a time, with its note for all to see', async () => {
+  it('runs the command of one candidate at a time, and publishes its note', async () => {
     const lead = 'echo leads; read _; exit 4'
     const first = desk.holdfast(['elect', 'boss', '--note', 'here:80', '-c', lead])
     await until(() => first.out.includes('leads'), { what: 'the first to lead' })
@@ -250,7 +256,7 @@ describe('elect', () => {
     expect((await desk.holdfast(['elect', 'boss', '-w', '0', '--', 'true']).end()).code).toBe(0)
   })
 
-  it('--again campaigns anew after a loss', async () => {
+  it('--again campaigns again after losing the lease', async () => {
     const run = desk.holdfast([
       'elect',
       'boss',
@@ -271,7 +277,7 @@ describe('elect', () => {
 describe('elect --again', () => {
   const again = ['elect', 'boss', '--again', '--ttl', '4', '--grace', '2']
 
-  it('ends when it is told to while a loss is dealt with', async () => {
+  it('exits on a signal that arrives while it stops the command after a loss', async () => {
     const line = 'trap "echo term" TERM; echo leads; while :; do sleep 0.02; done'
     const run = desk.holdfast([...again, '-c', line])
     await until(() => run.out === 'leads\n', { what: 'it to lead' })
@@ -284,7 +290,7 @@ describe('elect --again', () => {
     })
   })
 
-  it("takes the command's own 79 for what it is", async () => {
+  it("does not mistake the command's own exit code 79 for a lost lease", async () => {
     const line = 'echo leads; exit 79'
     expect(await desk.holdfast([...again, '-c', line]).end()).toMatchObject({
       code: 79,
@@ -295,7 +301,7 @@ describe('elect --again', () => {
 })
 
 describe('doctor', () => {
-  it('finds nothing that endangers a promise in a file of this user', async () => {
+  it('finds no problems with the default SQLite file', async () => {
     const { code, out } = await desk.holdfast(['doctor']).end()
     expect(code).toBe(0)
     expect(out).toMatch(/^sqlite: default database file\n/)

@@ -25,8 +25,8 @@ afterEach(() => desk.clear())
 
 const SHORT = ['--ttl', '3', '--grace', '0.3']
 
-/** Does not end at SIGTERM, and neither does what it started, in whatever session. */
-const STUBBORN = `trap '' TERM
+/** Ignores SIGTERM, as do its children, one of which has its own session. */
+const IGNORES_SIGTERM = `trap '' TERM
   setsid sh -c 'trap "" TERM; echo $$ > far; while :; do sleep 0.02; done' &
   sh -c 'trap "" TERM; echo $$ > near; while :; do sleep 0.02; done' &
   echo $$ > pid; while :; do sleep 0.02; done`
@@ -42,10 +42,10 @@ async function allGone(pids: readonly number[]): Promise<void> {
   await until(() => !pids.some(lives), { what: 'the command and all of its to be gone' })
 }
 
-describe('a lease that is taken away', () => {
-  it('ends the command, and leaves the lock to who has it now', async () => {
+describe('a lease that is lost', () => {
+  it('stops the command and leaves the new holder untouched', async () => {
     const trap = `trap 'echo TERM > term; exit 3' TERM; echo $$ > pid; while :; do sleep 0.02; done`
-    // Its trap runs within the grace, also where the machine has much to do.
+    // The grace period is long enough for the trap to run even on a busy machine.
     const run = desk.holdfast(['run', 'x', '--ttl', '8', '--grace', '4', '-c', trap])
     const pids = await holding(run, 'pid')
     await server.call('set', 'holdfast:x', 'mine', 'px', 60_000)
@@ -59,8 +59,8 @@ describe('a lease that is taken away', () => {
     expect(await server.cli('get', 'holdfast:x')).toBe('mine')
   })
 
-  it('kills what does not end at SIGTERM, in whatever session it is', async () => {
-    const run = desk.holdfast(['run', 'x', ...SHORT, '-c', STUBBORN])
+  it('kills processes that ignore SIGTERM, even in another session', async () => {
+    const run = desk.holdfast(['run', 'x', ...SHORT, '-c', IGNORES_SIGTERM])
     const pids = await holding(run, 'pid', 'near', 'far')
     await server.call('del', 'holdfast:x')
     expect((await run.end()).code).toBe(79)
@@ -68,7 +68,7 @@ describe('a lease that is taken away', () => {
     expect(run.processes()).toEqual([])
   })
 
-  it('is dealt with once: by holdfast, and by the guardian only if that dies', async () => {
+  it('sends SIGTERM once, even if holdfast dies and the watchdog takes over', async () => {
     const line = `trap 'echo TERM >> terms' TERM; echo $$ > pid; while :; do sleep 0.02; done`
     const args = ['run', 'x', '--ttl', '5', '--grace', '1.4', '-c', line]
     const run = desk.holdfast(args)
@@ -77,7 +77,7 @@ describe('a lease that is taken away', () => {
     expect((await run.end()).code).toBe(79)
     await allGone(pids)
     expect(desk.read('terms')).toBe('TERM\n')
-    // The shell tells the end of each of its sleeps.
+    // Count only holdfast's lines: the shell also reports each terminated sleep.
     expect(run.err.match(/^holdfast: /gm)).toHaveLength(1)
 
     const other = desk.holdfast([
@@ -96,7 +96,7 @@ describe('a lease that is taken away', () => {
     expect(other.err).toContain('was killed; stopping the command.')
   })
 
-  it('is told by the exit code also when the command ended well meanwhile', async () => {
+  it('causes exit code 79 even if the command succeeded', async () => {
     const run = desk.holdfast(['run', 'x', '-c', 'echo ready; read _'])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
     await server.call('del', 'holdfast:x')
@@ -108,7 +108,7 @@ describe('a lease that is taken away', () => {
     })
   })
 
-  it('goes to the next in line with release --force', async () => {
+  it('through release --force goes to the next waiter', async () => {
     const run = desk.holdfast(['run', 'x', ...SHORT, '-c', 'echo $$ > pid; sleep 1000'])
     await holding(run, 'pid')
     const next = desk.holdfast(['run', 'x', '-v', '-c', 'echo $HOLDFAST_FENCE'])
@@ -125,8 +125,8 @@ describe('a lease that is taken away', () => {
   })
 })
 
-describe('a server that goes away', () => {
-  it('and comes back in time costs two lines on stderr and nothing else', async () => {
+describe('a server that becomes unreachable', () => {
+  it('and recovers in time causes only two lines on stderr', async () => {
     const run = desk.holdfast(['run', 'x', '--ttl', '9', '--json', '-c', 'echo ready; read _'])
     await until(() => run.out.includes('ready'), { what: 'the lock to be held' })
     server.pause()
@@ -139,11 +139,11 @@ describe('a server that goes away', () => {
     run.type('\n')
     const { code, err } = await run.end()
     expect(code).toBe(0)
-    const told = err
+    const events = err
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line) as object)
-    expect(told).toMatchObject([
+    expect(events).toMatchObject([
       {
         type: 'jeopardy',
         lock: 'x',
@@ -156,51 +156,63 @@ describe('a server that goes away', () => {
   it.each([
     ['frozen', async () => server.pause(), async () => server.resume()],
     ['killed', async () => await server.kill(), async () => await server.start()],
-  ])('and stays %s has all of the command gone before the lease ends', async (_how, away, back) => {
-    await withStallWindows(async ({ openWindow }) => {
-      for (const name of ['pid', 'near', 'far']) writeFileSync(desk.file(name), '')
-      await server.call('flushall')
-      const run = desk.holdfast(['run', 'x', '--ttl', '5', '--grace', '0.3', '-c', STUBBORN])
-      const pids = await holding(run, 'pid', 'near', 'far')
-      const endsAt = Number(await server.call('pexpiretime', 'holdfast:x'))
-      // The guardian steps in if holdfast is a quarter of a second late.
-      const beforeGuardian = openWindow(100)
-      await away()
-      try {
-        // The time at which this process notices the end would include its own stalls.
-        let seenAliveAt = 0
-        const isGone = (): boolean => {
-          const now = Date.now()
-          if (!pids.some(lives)) return true
-          seenAliveAt = now
-          return false
+  ])(
+    'and stays %s gets the whole process tree stopped before the lease expires',
+    async (_how, disrupt, restore) => {
+      await withStallWindows(async ({ openWindow }) => {
+        for (const name of ['pid', 'near', 'far']) writeFileSync(desk.file(name), '')
+        await server.call('flushall')
+        const run = desk.holdfast([
+          'run',
+          'x',
+          '--ttl',
+          '5',
+          '--grace',
+          '0.3',
+          '-c',
+          IGNORES_SIGTERM,
+        ])
+        const pids = await holding(run, 'pid', 'near', 'far')
+        const endsAt = Number(await server.call('pexpiretime', 'holdfast:x'))
+        // The watchdog takes over if holdfast is a quarter of a second late.
+        const beforeWatchdog = openWindow(100)
+        await disrupt()
+        try {
+          // The time at which this process notices the end would include its own stalls.
+          let seenAliveAt = 0
+          const isGone = (): boolean => {
+            const now = Date.now()
+            if (!pids.some(lives)) return true
+            seenAliveAt = now
+            return false
+          }
+          await until(isGone, { what: 'the command and its children to exit' })
+          // The stop begins early so that it is complete before the lock can be granted again.
+          expect(seenAliveAt).toBeLessThan(endsAt)
+          expect((await run.end()).code).toBe(79)
+          expect(run.err).toContain('the lease is at risk')
+          await beforeWatchdog(() => {
+            // Holdfast stops the command itself, so the watchdog stays silent.
+            expect(run.err).not.toContain('no longer renewing')
+            expect(run.err).toMatch(
+              /could not be renewed and expires in \S+ m?s; stopping the command/,
+            )
+          })
+        } finally {
+          await restore()
         }
-        await until(isGone, { what: 'the command and its children to exit' })
-        // Nobody else could have had the lock yet: that is what the stop begins early for.
-        expect(seenAliveAt).toBeLessThan(endsAt)
-        expect((await run.end()).code).toBe(79)
-        expect(run.err).toContain('the lease is at risk')
-        await beforeGuardian(() => {
-          // Holdfast does it, and its guardian has nothing to say.
-          expect(run.err).not.toContain('no longer renewing')
-          expect(run.err).toMatch(
-            /could not be renewed and expires in \S+ m?s; stopping the command/,
-          )
-        })
-      } finally {
-        await back()
-      }
-    })
-  })
+      })
+    },
+  )
 })
 
-describe('processes of two hosts', () => {
-  it('work one at a time, and every turn counts', async () => {
+describe('processes on two hosts', () => {
+  it('run one at a time and lose no update', async () => {
     writeFileSync(desk.file('count'), '0\n')
     const turn = 'read n < count; sleep 0.02; echo $((n + 1)) > count'
     const turns = Array.from({ length: 4 }, (_, host) =>
       Array.from({ length: 2 }, async () => {
-        // Each host knows the server by an address of its own.
+        // Each host reaches the server through a different address.
         const url = server.url.replace('127.0.0.1', host % 2 === 0 ? '127.0.0.1' : 'localhost')
         return await desk.holdfast(['run', 'count', '-c', turn], { HOLDFAST_URL: url }).end()
       }),
@@ -213,7 +225,7 @@ describe('processes of two hosts', () => {
 })
 
 describe('doctor', () => {
-  it('exits with 1 and says what to do when locks can be evicted', async () => {
+  it('exits with 1 and suggests a fix if locks can be evicted', async () => {
     await server.call('config', 'set', 'maxmemory', 100_000_000)
     await server.call('config', 'set', 'maxmemory-policy', 'allkeys-lru')
     try {
@@ -227,7 +239,7 @@ describe('doctor', () => {
         .split('\n')
         .map((line) => JSON.parse(line) as object)
       expect(found[0]).toMatchObject({ severity: 'danger', code: expect.any(String) })
-      // Others are warned in a line.
+      // Other commands print a one-line warning.
       const list = await desk.holdfast(['list']).end()
       // The note about the empty result may come before or after the warning.
       const warning = list.err.replace(/^Looked in .*\n/m, '')

@@ -10,7 +10,7 @@ afterEach(() => desk.clear())
 
 const holdfast = `"${process.execPath}" "${main}" run`
 
-/** Two jobs that end only when both are under way; alone, each gives up after a while. */
+/** Two jobs that succeed only if they run concurrently. Alone, each times out. */
 const PAIR = `all: one two
 one: OTHER = two
 two: OTHER = one
@@ -18,19 +18,19 @@ one two:
 	@touch $@; for i in $$(seq 400); do [ -e $(OTHER) ] && exit; sleep 0.05; done; exit 9
 `
 
-describe('the job server of make', { tags: ['make'] }, () => {
-  it.each(['pair', 'x'])('serves a make behind holdfast: %s', async (inner) => {
+describe('the make jobserver', { tags: ['make'] }, () => {
+  it.each(['pair', 'x'])('is available to a make that holdfast runs: %s', async (inner) => {
     writeFileSync(desk.file('pair.mk'), PAIR)
-    // One in another hands it on as well.
+    // A nested holdfast passes it on as well.
     const within = inner === 'x' ? '' : `-- ${holdfast} y `
     writeFileSync(desk.file('Makefile'), `all:\n\t+@${holdfast} x ${within}-- $(MAKE) -f pair.mk\n`)
-    // Without it the inner make warns and does one job at a time.
+    // Without the jobserver, the inner make warns and runs one job at a time.
     const { code, err } = await desk.run('make', ['-j2'], { LC_ALL: 'C', MAKEFLAGS: '' }).end()
     expect({ code, err }).toEqual({ code: 0, err: '' })
   })
 
-  it('has what each style of it needs behind holdfast', async () => {
-    // A token is taken and given back, as a make does it.
+  it('works through holdfast with inherited descriptors and with a FIFO', async () => {
+    // Takes a token and returns it, as make does.
     const take = (from: string, to: string): string =>
       `echo "$MAKEFLAGS"; head -c 1 <${from} && printf + >${to} && echo " back"`
     const pipe = `mkfifo p; exec 5<>p; printf + >&5; exec 3<p 4>p 5>&-

@@ -24,7 +24,7 @@ async function ended(run: Run): Promise<void> {
 }
 
 describe('release --force', { tags: ['linux'] }, () => {
-  it('breaks only the holders that it showed, and asks again when they changed', async () => {
+  it('removes only the holders that it showed, and asks again if they changed', async () => {
     const first = await holder('x', 'stuck')
     const next = desk.holdfast(['run', 'x', '--label', 'innocent', '-c', 'echo ready; read _'])
     const release = desk.terminal(`${holdfast} release x --force`)
@@ -42,7 +42,7 @@ describe('release --force', { tags: ['linux'] }, () => {
     await ended(next)
   })
 
-  it('leaves a minimum hold alone that began later', async () => {
+  it('does not remove a minimum hold that began during the prompt', async () => {
     const hold = ['run', '--min-hold', '1h', 'x', '--', 'true']
     expect((await desk.holdfast(hold).end()).code).toBe(0)
     const release = desk.terminal(`${holdfast} release x --force`)
@@ -59,7 +59,7 @@ describe('release --force', { tags: ['linux'] }, () => {
     expect((await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(1)
   })
 
-  it('breaks a lock that another program keeps by an empty text', async () => {
+  it("removes another program's lock whose value is an empty string", async () => {
     await using server = await startServer()
     await server.call('set', 'holdfast:x', '', 'px', '60000')
     const release = desk.terminal(`${holdfast} release x --force --url ${server.url}`)
@@ -69,7 +69,7 @@ describe('release --force', { tags: ['linux'] }, () => {
     expect(await server.call('exists', 'holdfast:x')).toBe(0)
   })
 
-  it('writes whole lines in a terminal that has no size', async () => {
+  it('does not wrap lines in a terminal of size zero', async () => {
     const first = await holder('x', 'a')
     const release = desk.terminal(`stty cols 0 rows 0; ${holdfast} release x --force`)
     await until(() => release.out.includes('[y/N]'), { what: 'the question' })
@@ -80,11 +80,11 @@ describe('release --force', { tags: ['linux'] }, () => {
   })
 })
 
-describe('a terminal that is closed', { tags: ['linux'] }, () => {
+describe('closing the terminal', { tags: ['linux'] }, () => {
   it.each([
     ['nohup', (line: string) => `nohup ${line} &`],
     ['a script under nohup', (line: string) => `nohup ./job.sh </dev/null >log 2>&1 & : ${line}`],
-  ])('does not end what %s started', async (_what, wrap) => {
+  ])('does not stop a run that %s started', async (_what, wrap) => {
     const command = `sh -c 'echo $$ > started; while [ ! -e go ]; do sleep 0.05; done; echo > done'`
     const line = `${holdfast} run x -- ${command}`
     writeFileSync(desk.file('job.sh'), `#!/bin/sh\n${line}\n:\n`)
@@ -96,7 +96,7 @@ describe('a terminal that is closed', { tags: ['linux'] }, () => {
     })
     shell.kill('SIGKILL')
     await shell.end()
-    // The shell hangs up its jobs when it has noticed.
+    // The shell sends SIGHUP to its jobs before it exits.
     await until(() => !shell.processes().some(isShell), {
       what: 'the shell to end',
     })
@@ -104,7 +104,7 @@ describe('a terminal that is closed', { tags: ['linux'] }, () => {
     await until(() => desk.has('done'), { what: 'the command to end well' })
   })
 
-  it('ends what was started without', async () => {
+  it('stops a run that was started without nohup', async () => {
     const shell = desk.terminal('bash --norc -i')
     shell.type(`${holdfast} run x -- sh -c 'echo > started; exec sleep 60' &\n`)
     await until(() => desk.has('started'), { what: 'the command to run' })
@@ -119,17 +119,17 @@ function isShell(pid: number): boolean {
   return read(`/proc/${pid}/cmdline`).includes('--norc')
 }
 
-describe('who waits', () => {
-  it('is told why on a terminal, after a second', { tags: ['linux'] }, async () => {
+describe('a waiting run', () => {
+  it('reports the holder on a terminal after a second', { tags: ['linux'] }, async () => {
     const first = await holder('x', 'a')
     const waiter = desk.terminal(`${holdfast} run x -- echo mine`)
-    await until(() => waiter.out.includes('waiting.'), { what: 'a word' })
+    await until(() => waiter.out.includes('waiting.'), { what: 'the waiting message' })
     expect(waiter.out).toMatch(/^holdfast: lock "x": held by process \d+ on \S+, 0 ahead in the/m)
     await ended(first)
     expect((await waiter.end()).out.trimEnd().split('\r\n')).toHaveLength(2)
   })
 
-  it('is told that it waits for itself', async () => {
+  it('reports a deadlock if an outer run holds the lock', async () => {
     const run = desk.holdfast(['run', 'x', '-c', `${holdfast} run -w 2 x -- true`])
     expect(await run.end()).toMatchObject({
       code: 75,
@@ -140,14 +140,14 @@ describe('who waits', () => {
   })
 })
 
-describe('habits of flock', () => {
+describe('flock-style arguments', () => {
   it.each([
     [['-w', '.007', 'x', '-c', 'echo ran']],
     [['-e', 'x', '--', 'echo', 'ran']],
     [['--nb', 'x', '--', 'echo', 'ran']],
     [['--nonblocking', '-o', 'x', '--', 'echo', 'ran']],
     [['--timeout', '1.', '--close', 'x', '--', 'echo', 'ran']],
-  ])('work: %j', async (args) => {
+  ])('are accepted: %j', async (args) => {
     expect(await desk.holdfast(['run', ...args]).end()).toMatchObject({ code: 0, out: 'ran\n' })
   })
 
@@ -158,14 +158,14 @@ describe('habits of flock', () => {
     [['-http-addr=127.0.0.1:8500', 'x', '--', 'echo'], "Unknown option '-http-addr"],
     [['x', 'ls', '-la'], 'put -- before the command: holdfast run x -- ls -la'],
     [['x', 'mysql', '-h', 'db'], 'put -- before the command: holdfast run x -- mysql -h db'],
-  ])('that do not, end with 64 and a reason: %j', async (args, reason) => {
+  ])('that are unsupported exit with 64 and a reason: %j', async (args, reason) => {
     const { code, err, out } = await desk.ask(['run', ...args])
     expect({ code, err, out }).toEqual({ code: 64, err: expect.stringContaining(reason), out: '' })
   })
 })
 
 describe('--once-per', () => {
-  it('runs a job on one machine, says nothing on the others, and frees the next tick', async () => {
+  it('runs a job once, skips it silently elsewhere, and frees the lock before the next tick', async () => {
     const job = (...more: string[]): Run => {
       return desk.holdfast(['run', '--once-per', '1h', ...more, 'x', '--', 'echo', 'ran'])
     }
@@ -175,12 +175,12 @@ describe('--once-per', () => {
     const { out } = await desk.ask(['show', 'x', '--json'])
     const { holders } = JSON.parse(out) as { holders: { ttlMs: number; heldMs: number }[] }
     const { ttlMs = 0, heldMs = 0 } = holders[0] ?? {}
-    // Half of the time: the clocks of the machines may differ by as much.
+    // Half the period, which is how far the clocks of the hosts may differ.
     expect((ttlMs + heldMs) / 60_000).toBeCloseTo(30, 1)
   })
 })
 
-it('a command that cannot be started leaves its turn to the next machine', async () => {
+it('a command that cannot start leaves its tick to the next host', async () => {
   const job = (command: string): Run => {
     return desk.holdfast(['run', '--once-per', '1h', 'x', '--', command])
   }
@@ -192,13 +192,13 @@ it('a command that cannot be started leaves its turn to the next machine', async
 it.each([
   ['"localhost"', 'Did you mean redis://localhost?'],
   ["'nobody:x'", 'nobody: URLs are not supported'],
-])('HOLDFAST_URL=%s is read without its quotes', async (HOLDFAST_URL, told) => {
+])('HOLDFAST_URL=%s is read without its quotes', async (HOLDFAST_URL, message) => {
   const { code, err } = await desk.holdfast(['list'], { HOLDFAST_URL }).end()
-  expect({ code, err }).toEqual({ code: 64, err: expect.stringContaining(told) })
+  expect({ code, err }).toEqual({ code: 64, err: expect.stringContaining(message) })
 })
 
 describe('the environment of a command', () => {
-  it('has what HOLDFAST_URL had, a password included', async () => {
+  it('contains HOLDFAST_URL unchanged, even in a nested run', async () => {
     const HOLDFAST_URL = `sqlite:${desk.file('own.db')}`
     const within = `${holdfast} run -n y -- printenv HOLDFAST_URL`
     const { out } = await desk.holdfast(['run', 'x', '-c', within], { HOLDFAST_URL }).end()

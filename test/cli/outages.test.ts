@@ -20,13 +20,13 @@ beforeEach(() => {
 afterEach(() => desk.clear())
 
 /**
- * Longer than a waiter of the library has patience for: the life of its place, here three seconds,
- * and the five of a request.
+ * Longer than a library waiter tolerates an outage: the TTL of its queue entry (three seconds here)
+ * plus the request timeout (five).
  */
-const AWAY_MS = 10_000
+const OUTAGE_MS = 10_000
 
-describe('a server that is away for a while', () => {
-  it('ends neither a wait with --wait nor a candidate with --again', async () => {
+describe('a temporary server outage', () => {
+  it('does not end run --wait or elect --again', async () => {
     await server.call('set', 'holdfast:x', 'mine', 'px', 3_600_000)
     const line = 'echo $$ >> led; exec sleep 60'
     const elect = ['elect', '--again', '--ttl', '3', 'primary', '-c', line]
@@ -34,18 +34,18 @@ describe('a server that is away for a while', () => {
     const waiter = desk.holdfast(['run', '-w', '5m', '--ttl', '3', 'x', '--', 'echo', 'ran'])
     await until(() => desk.read('led') !== '', { what: 'the first leader' })
     await until(async () => (await server.cli('zcard', '{holdfast:x}~line')) === '1', {
-      what: 'the waiter to stand in line',
+      what: 'the waiter to join the queue',
     })
     await server.kill()
     const started = performance.now()
     const late = desk.holdfast(['run', '-w', '5m', 'y', '--', 'echo', 'late'])
     const third = desk.holdfast(elect)
-    // Without a time to wait, an address where nobody answers is taken for a mistake.
-    const hasty = desk.holdfast(['run', 'y', '--', 'echo', 'hasty'])
-    expect(await hasty.end()).toMatchObject({ code: 69, out: '' })
-    await wait(AWAY_MS - (performance.now() - started))
-    const patient = [...candidates, waiter, late, third]
-    expect(patient.map(({ child }) => child.exitCode)).toEqual(patient.map(() => null))
+    // Without --wait, an unreachable address is treated as a mistake.
+    const withoutWait = desk.holdfast(['run', 'y', '--', 'echo', 'hasty'])
+    expect(await withoutWait.end()).toMatchObject({ code: 69, out: '' })
+    await wait(OUTAGE_MS - (performance.now() - started))
+    const waiting = [...candidates, waiter, late, third]
+    expect(waiting.map(({ child }) => child.exitCode)).toEqual(waiting.map(() => null))
     await server.start()
 
     expect(await late.end()).toMatchObject({ code: 0, out: 'late\n' })
@@ -56,9 +56,9 @@ describe('a server that is away for a while', () => {
     expect(waiter.out).toBe('')
     await server.call('del', 'holdfast:x')
     expect(await waiter.end()).toMatchObject({ code: 0, out: 'ran\n' })
-    // Its next try may be five seconds away.
+    // Its next retry may be up to five seconds later.
     await until(() => third.err.includes('is available again'), {
-      what: 'the last candidate to be answered',
+      what: 'the last candidate to get a reply',
       timeoutMs: 15_000,
     })
     for (const { err } of [waiter, late, third]) {
@@ -70,7 +70,7 @@ describe('a server that is away for a while', () => {
     for (const run of [...candidates, third]) await ended(run)
   })
 
-  it('ends a wait with its time, and at a signal', async () => {
+  it('does not keep a wait from ending on a timeout or a signal', async () => {
     await server.kill()
     const run = ['run', 'x', '-w', '1', '-q', '--', 'true']
     const stopped = desk.holdfast(['run', 'x', '-w', '1h', '--', 'true'])

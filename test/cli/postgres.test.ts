@@ -42,19 +42,19 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(await desk.holdfast(['postgres']).end()).toMatchObject({ code: 64, out: '' })
   })
 
-  it('tells of everything that the URL asks for in vain', async () => {
+  it('warns about every unsupported URL parameter', async () => {
     const parameters = `replicas=1&afterFailover=wait`
     desk.url = `${server.url}${server.url.includes('?') ? '&' : '?'}${parameters}`
     for (const args of [['run', 'x', '--', 'true'], ['doctor']]) {
       const { code, err } = await desk.holdfast(args).end()
-      const told = [...err.matchAll(/ does not support the URL parameter "(\w+)"/g)].map(
+      const unsupported = [...err.matchAll(/ does not support the URL parameter "(\w+)"/g)].map(
         ([, name]) => name,
       )
-      expect({ code, told }).toEqual({ code: 0, told: ['replicas', 'afterFailover'] })
+      expect({ code, unsupported }).toEqual({ code: 0, unsupported: ['replicas', 'afterFailover'] })
     }
   })
 
-  it('runs, shows, lists, releases and measures', async () => {
+  it('supports run, list, show, release, doctor and bench', async () => {
     const holder = desk.holdfast(['run', 'job', '-c', 'echo "$HOLDFAST_ENGINE"; read _'])
     await until(() => holder.out.includes('postgres'), { what: 'the lock to be held' })
     expect((await desk.holdfast(['list', '--names']).end()).out).toBe('job\n')
@@ -66,7 +66,7 @@ describe('with locks in PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(await desk.holdfast(['show', 'job']).end()).toMatchObject({ code: 1 })
     expect((await desk.holdfast(['doctor']).end()).out).toContain('No problems found.')
     const measured = await desk.holdfast(['bench', '--seconds', '1', '--json']).end()
-    // One statement takes a lock, and one releases it.
+    // One statement acquires a lock, and one releases it.
     expect(JSON.parse(measured.out).rows.slice(0, 2)).toMatchObject([
       { commands: 1 },
       { commands: 1 },

@@ -16,15 +16,15 @@ async function holder(...args: string[]): Promise<Run> {
   return run
 }
 
-/** What stands in front of a reader in bash, and the exit code of that at the end. */
+/** Pipes a holdfast command into `reader`, and returns the exit code and stderr of holdfast. */
 async function piped(what: string, reader: string): Promise<{ code: string; err: string }> {
   const line = `${holdfast} ${what} | ${reader}; echo "\n\${PIPESTATUS[0]}"`
   const { out, err } = await desk.run('bash', ['-c', line]).end()
   return { code: String(out.trimEnd().split('\n').at(-1)), err }
 }
 
-describe('a reader that leaves early', () => {
-  it('is no mistake', async () => {
+describe('a pipe reader that exits early', () => {
+  it('is not an error', async () => {
     const runs = [await holder('a'), await holder('b')]
     // The reader is gone before anything is written.
     for (const what of [
@@ -48,7 +48,7 @@ describe('a reader that leaves early', () => {
     }
   })
 
-  // Each of these has something to say in a minute or an hour only, or never.
+  // None of these would write again for at least a minute.
   it.each([
     ['watch x', 'head -1', '0'],
     ['watch x --json', 'head -1', '0'],
@@ -57,38 +57,41 @@ describe('a reader that leaves early', () => {
     ['bench --seconds 60 --json', ':', '141'],
     ['demo --task-ms 3600000', 'head -1', '141'],
     ['demo --task-ms 3600000 --json', 'head -1', '141'],
-  ])('ends %s, where there is nothing to write', async (what, reader, code) => {
+  ])('stops %s even if it has nothing to write', async (what, reader, code) => {
     expect(await piped(what, reader)).toEqual({ code, err: '' })
   })
 
-  it.each(['list', 'show x', 'doctor --json'])('ends %s that waits for an engine', async (what) => {
-    // It takes connections, and never answers.
-    const port = await freePort()
-    const silent = desk.run('node', [
-      '-e',
-      `require('node:net').createServer(() => {}).listen(${port}, '127.0.0.1', () => console.log('ready'))`,
-    ])
-    await until(() => silent.out !== '', { what: 'the silent server' })
-    const url = `--url redis://127.0.0.1:${port}`
-    expect(await piped(`${what} ${url}`, ':')).toEqual({ code: '141', err: '' })
-    silent.kill('SIGKILL')
-  })
+  it.each(['list', 'show x', 'doctor --json'])(
+    'stops %s while it waits for the engine',
+    async (what) => {
+      // A server that accepts connections and never replies.
+      const port = await freePort()
+      const silent = desk.run('node', [
+        '-e',
+        `require('node:net').createServer(() => {}).listen(${port}, '127.0.0.1', () => console.log('ready'))`,
+      ])
+      await until(() => silent.out !== '', { what: 'the silent server' })
+      const url = `--url redis://127.0.0.1:${port}`
+      expect(await piped(`${what} ${url}`, ':')).toEqual({ code: '141', err: '' })
+      silent.kill('SIGKILL')
+    },
+  )
 
-  it('is noticed on a socket too', async () => {
+  it('is also detected on a socket', async () => {
     const watch = desk.holdfast(['watch', 'x'])
-    await until(() => watch.out.includes('free'), { what: 'the first look' })
+    await until(() => watch.out.includes('free'), { what: 'the first poll' })
     watch.child.stdout?.destroy()
     expect(await watch.end()).toMatchObject({ code: 0, err: '' })
   })
 
-  it('is told from one that is slow, and from a file', { tags: ['linux'] }, async () => {
+  it('is not confused with a slow reader or a file', { tags: ['linux'] }, async () => {
     const slow = desk.run('bash', [
       '-c',
       `${holdfast} watch x | { read -r line; sleep 2; echo "$line"; cat; }`,
     ])
     await until(() => slow.out.includes('free'), { what: 'the slow reader' })
     const file = desk.run('bash', ['-c', `exec ${holdfast} watch x > seen`])
-    await until(() => desk.read('seen').includes('free'), { what: 'the first look' })
+    await until(() => desk.read('seen').includes('free'), { what: 'the first poll' })
     const run = await holder('x')
     await until(() => slow.out.includes('held by'), { what: 'the change in the pipe' })
     await until(() => desk.read('seen').includes('held by'), { what: 'the change in the file' })

@@ -21,7 +21,7 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-it('a missing replica ends no candidate with --again, and a run with 69', async () => {
+it('a missing replica makes run exit with 69, while elect --again keeps retrying', async () => {
   const elect = ['elect', '--again', '--ttl', '3', 'primary', '-c', 'echo $$ >> led; exec sleep 60']
   const leaders = (): number => desk.read('led').split('\n').length - 1
   const candidates = [desk.holdfast(elect), desk.holdfast(elect)]
@@ -29,27 +29,28 @@ it('a missing replica ends no candidate with --again, and a run with 69', async 
   await replica.kill()
 
   const oneLine = /^holdfast: [^\n]+ 0 of 1 replicas confirmed it [^\n]+\n$/
-  const hasty = await desk.holdfast(['run', '-q', 'x', '--', 'echo', 'ran']).end()
-  expect(hasty).toMatchObject({ code: 69, out: '', err: expect.stringMatching(oneLine) })
+  const withoutWait = await desk.holdfast(['run', '-q', 'x', '--', 'echo', 'ran']).end()
+  expect(withoutWait).toMatchObject({ code: 69, out: '', err: expect.stringMatching(oneLine) })
   const limited = ['elect', '--again', '-q', '-w', '2', 'other', '--', 'echo', 'led']
   const short = await desk.holdfast(limited).end()
   expect(short).toMatchObject({ code: 69, out: '', err: expect.stringMatching(oneLine) })
 
-  // One that comes meanwhile never led, nor waited for anybody.
-  const everybody = [...candidates, desk.holdfast(elect)]
-  for (const run of everybody) {
+  // Add a candidate that starts during the outage, and so has never led or been queued.
+  const all = [...candidates, desk.holdfast(elect)]
+  for (const run of all) {
     await until(() => run.child.exitCode !== null || /too few replicas; retrying/.test(run.err), {
-      what: 'a candidate to tell that the replica is missing',
+      what: 'a candidate to report that the replica is missing',
     })
   }
-  expect(everybody.map(({ child }) => child.exitCode)).toEqual([null, null, null])
+  expect(all.map(({ child }) => child.exitCode)).toEqual([null, null, null])
   await replica.start()
   await until(() => leaders() === 2, { what: 'the next leader' })
-  const isLed = ({ err }: Run): boolean => err.includes('enough replicas are available again')
-  await until(() => everybody.some(isLed), { what: 'it to tell that the replica is back' })
-  // Once, however often it was tried.
-  expect(everybody.find(isLed)?.err.match(/too few replicas/g)).toHaveLength(1)
-  for (const run of everybody) {
+  const hasRecovered = ({ err }: Run): boolean =>
+    err.includes('enough replicas are available again')
+  await until(() => all.some(hasRecovered), { what: 'it to report that the replica is back' })
+  // Logged once, regardless of the number of retries.
+  expect(all.find(hasRecovered)?.err.match(/too few replicas/g)).toHaveLength(1)
+  for (const run of all) {
     run.kill('SIGTERM')
     expect((await run.end()).code).toBe(128 + 15)
   }

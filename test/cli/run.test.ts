@@ -32,12 +32,12 @@ describe('exit codes of run', () => {
     expect(await desk.holdfast(['run', 'x', '-c', line]).end()).toMatchObject({ code, err: '' })
   })
 
-  it('are told by a shell where Node has no name for a signal', async () => {
+  it('come from the shell for a signal that Node cannot name', async () => {
     const { code } = await desk.holdfast(['run', 'x', '-c', "sh -c 'kill -34 $$'; exit $?"]).end()
     expect(code).toBe(128 + 34)
   })
 
-  it('tell that a command is not there or cannot be executed', async () => {
+  it('are 127 for a missing command and 126 for one that cannot be executed', async () => {
     const missing = await desk.holdfast(['run', 'x', '--', './no such']).end()
     expect(missing).toMatchObject({
       code: 127,
@@ -46,12 +46,12 @@ describe('exit codes of run', () => {
     writeFileSync(desk.file('text'), 'no program')
     const text = await desk.holdfast(['run', 'x', '--', './text']).end()
     expect(text).toMatchObject({ code: 126, err: expect.stringContaining('cannot be executed') })
-    // Node throws some of them and tells others by an event.
-    const unwilling = {
+    // Node throws some spawn errors and emits others as events.
+    const notExecutable = {
       './text/program': 'a component of its path is not a directory',
       '.': 'it is a directory',
     }
-    for (const [command, why] of Object.entries(unwilling)) {
+    for (const [command, why] of Object.entries(notExecutable)) {
       const { code, err } = await desk.holdfast(['run', 'x', '--', command]).end()
       const shown = JSON.stringify(command)
       expect({ code, err }).toEqual({
@@ -63,9 +63,9 @@ describe('exit codes of run', () => {
     expect((await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(0)
   })
 
-  it('tell arguments that are too long', { tags: ['linux'] }, async () => {
+  it('are 126 if the arguments and environment are too long', { tags: ['linux'] }, async () => {
     const first = await holder('x')
-    // What the system takes is a quarter of the stack's limit, which shrinks while holdfast waits.
+    // The maximum size is a quarter of the stack limit, which is lowered while holdfast waits.
     const env = Object.fromEntries(
       Array.from({ length: 8 }, (_, at) => [`PADDING_${at}`, 'x'.repeat(100_000)]),
     )
@@ -85,7 +85,7 @@ describe('exit codes of run', () => {
     expect((await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(0)
   })
 
-  it('tell a conflict from a timeout, and both from the command', async () => {
+  it('are 1 for a conflict and 75 for a timeout, unless -E overrides them', async () => {
     const first = await holder('x')
     const busy = await desk.holdfast(['run', '-n', 'x', '--', 'touch', 'ran']).end()
     expect(busy.code).toBe(1)
@@ -103,16 +103,16 @@ describe('exit codes of run', () => {
     expect((await first.end()).code).toBe(0)
   })
 
-  it('tell that the engine cannot be reached or used', async () => {
-    const away = ['run', 'x', '--url', 'redis://127.0.0.1:9', '--', 'touch', 'ran']
-    expect(await desk.holdfast(away).end()).toMatchObject({ code: 69 })
+  it('are 69 if the engine is unreachable or unusable', async () => {
+    const unreachable = ['run', 'x', '--url', 'redis://127.0.0.1:9', '--', 'touch', 'ran']
+    expect(await desk.holdfast(unreachable).end()).toMatchObject({ code: 69 })
     mkdirSync(desk.file('folder'))
     const folder = ['run', 'x', '--url', `sqlite:${desk.file('folder')}`, '--', 'touch', 'ran']
     expect(await desk.holdfast(folder).end()).toMatchObject({ code: 69 })
     expect(desk.has('ran')).toBe(false)
   })
 
-  it('tell a lock of another kind', async () => {
+  it('are 65 if the lock is held as a different kind', async () => {
     const first = await holder('--capacity', '2', 'x')
     const other = await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()
     expect(other).toMatchObject({
@@ -123,7 +123,7 @@ describe('exit codes of run', () => {
     await first.end()
   })
 
-  it('tell wrong usage in one line', async () => {
+  it('are 64 for a usage error, with a one-line message', async () => {
     const { code, err, out } = await desk.holdfast(['run', 'x', 'echo', 'hi']).end()
     expect({ code, err, out }).toEqual({
       code: 64,
@@ -132,7 +132,7 @@ describe('exit codes of run', () => {
     })
   })
 
-  it('tell a name that is too long', async () => {
+  it('are 64 for a lock name that is too long', async () => {
     const { code, err } = await desk.holdfast(['run', 'x'.repeat(1025), '--', 'true']).end()
     expect({ code, err }).toMatchObject({
       code: 64,
@@ -150,9 +150,9 @@ describe('the streams of the command', () => {
     expect(run.bytes.equals(data)).toBe(true)
   })
 
-  it('stay blocking when holdfast writes beside the command', async () => {
-    // Each write is more than a pipe holds: on a non-blocking one it would fail. The command goes
-    // on in spite of SIGTERM, until it has written once more.
+  it('stay in blocking mode when holdfast writes to them too', async () => {
+    // Each write exceeds the pipe buffer, so it would fail on a non-blocking pipe. The command
+    // ignores SIGTERM until it has written once more.
     const write = 'dd if=/dev/zero bs=1M count=1 2>/dev/null && echo >>writes || touch failed'
     const line = `"${process.execPath}" "${main}" run x --ttl 12 --grace 6 -c '
       trap "" TERM; until [ -e enough ]; do ${write}; sleep 0.05; done' 2>&1 | stdbuf -oL tr -d "\\0"
@@ -170,9 +170,9 @@ describe('the streams of the command', () => {
     expect(desk.has('failed')).toBe(false)
   })
 
-  it('may be full without holding holdfast up', async () => {
+  it('do not block holdfast when they are full', async () => {
     const first = await holder('x')
-    // A pipe holds this much, and nobody reads it: the word that it waits has to wait itself.
+    // This fills the unread pipe, so the "waiting" message cannot be written yet.
     const line = `{ head -c 65536 /dev/zero; "${process.execPath}" "${main}" run -v x -- touch ran
       echo $? >code; } 2>&1 | { until [ -e enough ]; do sleep 0.05; done; tr -d '\\0'; }`
     const second = desk.run('bash', ['-c', line])
@@ -193,7 +193,7 @@ describe('the streams of the command', () => {
     expect(desk.read('code')).toBe('0\n')
   })
 
-  it('keep standard error apart, and a closed input closed', async () => {
+  it('keep stderr separate from stdout, and a closed stdin closed', async () => {
     const apart = await desk.holdfast(['run', 'x', '-c', 'echo out; echo err >&2']).end()
     expect(apart).toMatchObject({ out: 'out\n', err: 'err\n' })
     const empty = openSync('/dev/null', 'r')
@@ -202,14 +202,14 @@ describe('the streams of the command', () => {
     expect(await desk.run('bash', ['-c', line]).end()).toMatchObject({ code: 0, out: '' })
   })
 
-  it('above standard error are passed on too', { tags: ['linux'] }, async () => {
-    // As with a lock file of flock, a log, and the two ends of the job server of a make.
+  it('include file descriptors above 2', { tags: ['linux'] }, async () => {
+    // Such as a flock lock file, a log, or both ends of the make jobserver.
     const holdfast = `"${process.execPath}" "${main}" run x`
     writeFileSync(desk.file('in'), 'from nine\n')
     const command = `-c 'cat <&9; echo to three >&3; echo to eight >&8; echo to seven >&7
       ls /proc/$$/fd'`
     const files = '3>three 9<in 8>eight 7>/dev/null'
-    // The shell that runs the tests may hand on some of its own.
+    // The shell that runs the tests may pass on descriptors of its own.
     const bare = await desk.run('bash', ['-c', `/bin/sh ${command} ${files}`]).end()
     const line = `${holdfast} ${command} ${files}`
     const { code, err, out } = await desk.run('bash', ['-c', line]).end()
@@ -222,14 +222,14 @@ describe('the streams of the command', () => {
     expect(await desk.run('bash', ['-c', pipes]).end()).toMatchObject({ out: 'through\n' })
   })
 
-  it('are left to the command by --json', async () => {
+  it('keep stdout for the command with --json', async () => {
     const { out, err } = await desk.holdfast(['run', 'x', '-v', '--json', '--', 'echo', 'hi']).end()
     expect(out).toBe('hi\n')
-    const told = err
+    const events = err
       .trimEnd()
       .split('\n')
       .map((line) => JSON.parse(line) as object)
-    expect(told).toMatchObject([
+    expect(events).toMatchObject([
       { type: 'granted', lock: 'x' },
       { type: 'ended', lock: 'x', code: 0 },
     ])
@@ -237,7 +237,7 @@ describe('the streams of the command', () => {
 })
 
 describe('the command', () => {
-  it('is told of its lock in the environment', async () => {
+  it('receives the lock name, holder, fencing token and engine in its environment', async () => {
     const line = 'echo "$HOLDFAST_LOCK $HOLDFAST_HOLDER $HOLDFAST_FENCE $HOLDFAST_ENGINE"'
     const fences: number[] = []
     for (let turn = 0; turn < 2; turn++) {
@@ -264,7 +264,7 @@ describe('the command', () => {
     },
   )
 
-  it('gets its arguments as they are', async () => {
+  it('receives its arguments unchanged', async () => {
     const args = ['a b', '', '$HOME', '*', '--', '-n', "it's", '"']
     const script = 'console.log(JSON.stringify(process.argv.slice(1)))'
     const { out } = await desk
@@ -273,7 +273,7 @@ describe('the command', () => {
     expect(JSON.parse(out)).toEqual(args)
   })
 
-  it('shares a lock for reading, and has it alone for writing', async () => {
+  it('shares the lock with -s and holds it exclusively with -x', async () => {
     const readers = [await holder('-s', 'x'), await holder('-s', 'x')]
     expect((await desk.holdfast(['run', '-n', '-x', 'x', '--', 'true']).end()).code).toBe(1)
     for (const reader of readers) {
@@ -286,7 +286,7 @@ describe('the command', () => {
     await writer.end()
   })
 
-  it('takes permits of a semaphore', async () => {
+  it('acquires permits of a semaphore', async () => {
     const two = await holder('--capacity', '3', '--permits', '2', 'x')
     const shape = ['run', '-n', '--capacity', '3']
     expect((await desk.holdfast([...shape, '--permits', '2', 'x', '--', 'true']).end()).code).toBe(
@@ -304,7 +304,7 @@ describe('the command', () => {
   })
 })
 
-it('HOLDFAST_URL and --url lead to the socket of a server', async () => {
+it('HOLDFAST_URL and --url accept a Unix socket', async () => {
   await using server = await startServer({ args: ['--unixsocket', 'redis.sock'] })
   desk.url = `unix://${join(server.dir, 'redis.sock')}`
   const run = await holder('x')

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { freePort, type RunningServer, startServer } from '../support/servers.ts'
 import { Desk, type Result, read, until } from './support.ts'
 
-/** With a sign that stands encoded in a URL. */
+/** Contains characters that must be percent-encoded in a URL. */
 const PASSWORD = 'p@ss/wörd'
 const ENCODED = encodeURIComponent(PASSWORD)
 
@@ -31,7 +31,7 @@ function expectNoSecret({ out, err }: Pick<Result, 'out' | 'err'>): void {
 }
 
 describe('the password of a URL', () => {
-  it('is not in the environment of the command, nor in the list of processes', {
+  it("given with --url is hidden from the command's environment and the process list", {
     tags: ['linux'],
   }, async () => {
     const line = 'echo "$HOLDFAST_URL"; env; read _'
@@ -47,7 +47,7 @@ describe('the password of a URL', () => {
     expectNoSecret(result)
   })
 
-  it('stays in the environment that it came from, for a holdfast or a program within', async () => {
+  it('given in HOLDFAST_URL remains available to nested commands', async () => {
     const { main } = await import('./support.ts')
     const within = `"$NODE" "$MAIN" run y -- sh -c '[ "$HOLDFAST_URL" = "$SAME" ] && echo same'`
     const env = { HOLDFAST_URL: url, SAME: url, NODE: process.execPath, MAIN: main }
@@ -72,8 +72,8 @@ describe('the password of a URL', () => {
     expect(await run.end()).toMatchObject({ code: 0, out: url })
   })
 
-  it('of a sentinel is masked too, and the rest of the URL is handed on', async () => {
-    // Two holdfasts, one in the other; the first has a URL that any server serves.
+  it('is masked for a sentinel too, and the rest of the URL is passed on', async () => {
+    // The outer and inner holdfast run separately, so that the outer needs no sentinel.
     const { main } = await import('./support.ts')
     const query = `${server.url.replace('redis://', `redis://app:${ENCODED}@`)}?db=0`
     const shown = await desk
@@ -87,14 +87,14 @@ describe('the password of a URL', () => {
 
   it.each([
     [
-      'a server that is away',
+      'an unreachable server',
       async () => `redis://app:${ENCODED}@127.0.0.1:${await freePort()}`,
       69,
     ],
     ['a wrong password', async () => url.replace(ENCODED, `${ENCODED}x`), 69],
-    ['a port that is no number', async () => `redis://app:${ENCODED}@host:none`, 64],
-    ['a scheme nobody serves', async () => `gopher://app:${ENCODED}@host`, 64],
-  ])('is not told with %s', async (_what, make, code) => {
+    ['a port that is not a number', async () => `redis://app:${ENCODED}@host:none`, 64],
+    ['an unsupported scheme', async () => `gopher://app:${ENCODED}@host`, 64],
+  ])('is not printed with %s', async (_what, make, code) => {
     const HOLDFAST_URL = await make()
     for (const args of [
       ['run', 'x', '--json', '-v', '--', 'true'],
@@ -122,7 +122,7 @@ describe('the password of a URL', () => {
     [['demo', '@']],
     [['bench', '--url=@', '--seconds', '0']],
     [['completion', '@']],
-  ])('is not told where the URL stands in a wrong place: %j', async (words) => {
+  ])('is not printed if the URL is passed as the wrong argument: %j', async (words) => {
     for (const password of [ENCODED, 'w%C3%B6rd"\\x', "it's"]) {
       const wrong = url.replace(ENCODED, password)
       const args = words.map((word) => word.replace('@', wrong))
@@ -135,7 +135,7 @@ describe('the password of a URL', () => {
     }
   })
 
-  it('is not told by bench and doctor', async () => {
+  it('is not printed by bench or doctor', async () => {
     for (const args of [['bench', '--seconds', '1'], ['doctor'], ['doctor', '--json']]) {
       const result = await desk.holdfast([...args], { HOLDFAST_URL: url }).end()
       expect([0, 1]).toContain(result.code)

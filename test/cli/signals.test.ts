@@ -10,8 +10,8 @@ beforeEach(() => {
 })
 afterEach(() => desk.clear())
 
-/** A command that writes its process id, then stays; `before` comes first. */
-const stays = (before = ''): string => `${before} echo $$ > pid; while :; do sleep 0.05; done`
+/** A command that runs `before`, writes its PID and then loops forever. */
+const loopForever = (before = ''): string => `${before} echo $$ > pid; while :; do sleep 0.05; done`
 
 async function started(run: Run, name = 'pid'): Promise<number> {
   await until(() => desk.read(name).endsWith('\n'), { what: `${name} to be written` })
@@ -19,7 +19,7 @@ async function started(run: Run, name = 'pid'): Promise<number> {
   return run.pid
 }
 
-/** All processes of the run have gone, its guardian included. */
+/** Waits until every process of the run has exited, including the watchdog. */
 async function nothingLeft(run: Run): Promise<void> {
   await until(() => run.processes().length === 0, { what: 'every process to be gone' })
   await until(() => !lives(Number(desk.read('pid'))), { what: 'the command to be gone' })
@@ -31,17 +31,17 @@ async function isFree(name: string): Promise<boolean> {
 
 describe('signals to holdfast', () => {
   it.each(['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const)(
-    '%s goes on to the command, which may handle it',
+    '%s is forwarded to the command, which may handle it',
     async (signal) => {
       const trap = `trap 'echo ${signal}; exit 7' ${signal.slice(3)};`
-      const run = desk.holdfast(['run', 'x', '-c', stays(trap)])
+      const run = desk.holdfast(['run', 'x', '-c', loopForever(trap)])
       await started(run)
       run.kill(signal)
       expect(await run.end()).toMatchObject({ code: 7, out: `${signal}\n` })
     },
   )
 
-  it('end the command that does not handle them, and what it started', async () => {
+  it('terminate a command that does not handle them, and its children', async () => {
     const run = desk.holdfast(['run', 'x', '-c', 'sleep 1000 & echo $$ > pid; wait'])
     await started(run)
     run.kill('SIGTERM')
@@ -50,9 +50,9 @@ describe('signals to holdfast', () => {
     expect(await isFree('x')).toBe(true)
   })
 
-  it('reach the command of a holdfast within once', async () => {
+  it('reach the command of a nested holdfast once', async () => {
     const count = `trap 'echo got >> got' TERM; trap 'exit 9' HUP;`
-    const inner = [process.execPath, main, 'run', 'x', '-c', stays(count)]
+    const inner = [process.execPath, main, 'run', 'x', '-c', loopForever(count)]
     const run = desk.holdfast(['run', 'a', '--', ...inner])
     await started(run)
     run.kill('SIGTERM')
@@ -62,8 +62,8 @@ describe('signals to holdfast', () => {
     expect(desk.read('got')).toBe('got\n')
   })
 
-  it('leave a command alone that ignores them', async () => {
-    const run = desk.holdfast(['run', 'x', '-c', stays("trap '' TERM;")])
+  it('do not stop a command that ignores them, or release its lock', async () => {
+    const run = desk.holdfast(['run', 'x', '-c', loopForever("trap '' TERM;")])
     await started(run)
     run.kill('SIGTERM')
     expect((await desk.holdfast(['run', '-n', 'x', '--', 'true']).end()).code).toBe(1)
@@ -72,8 +72,8 @@ describe('signals to holdfast', () => {
     expect((await run.end()).code).toBe(137)
   })
 
-  it('end a wait, and leave no place in the line', async () => {
-    const first = desk.holdfast(['run', 'x', '-c', stays()])
+  it('cancel a wait and remove its queue entry', async () => {
+    const first = desk.holdfast(['run', 'x', '-c', loopForever()])
     await started(first)
     const second = desk.holdfast(['run', '-v', 'x', '--', 'touch', 'ran'])
     await until(() => second.err.includes('waiting'), { what: 'the second to wait' })
@@ -88,8 +88,8 @@ describe('signals to holdfast', () => {
 describe('in a service', { tags: ['linux'] }, () => {
   const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 
-  /** Without a terminal. The command notes each signal, and ends by none of them. */
-  const startNoting = async (): Promise<Run> => {
+  /** Starts a run without a terminal. Its command logs each signal and keeps running. */
+  const startSignalLogger = async (): Promise<Run> => {
     writeFileSync(
       desk.file('notes.mjs'),
       `import { appendFileSync, writeFileSync } from 'node:fs'
@@ -102,53 +102,53 @@ describe('in a service', { tags: ['linux'] }, () => {
     const command = ['--grace', '0.2', '--', process.execPath, 'notes.mjs']
     const run = desk.run('setsid', [process.execPath, main, 'run', 'x', ...command])
     await started(run)
-    // It starts more than the command, and rests when that is done.
+    // Holdfast also spawns helpers, and sleeps once they are all started.
     await until(() => /^State:\s+S/m.test(stateOf(run.pid)), { what: 'holdfast to rest' })
     return run
   }
 
   /**
-   * As systemd does it: the main process first, then the others, one after another. By a process of
-   * its own: this one has used much of its time, and others may come in between.
+   * Signals like systemd: the main process first, then the others in turn. A new process sends
+   * them, because this one has used much CPU time and could be preempted between signals.
    */
-  const strikeAll = ({ pid: holdfast }: Run, signal: NodeJS.Signals): void => {
+  const signalAll = ({ pid: holdfast }: Run, signal: NodeJS.Signals): void => {
     const all = [holdfast, ...childrenOf(holdfast)].join(' ')
     execFileSync('/bin/sh', ['-c', `kill -s ${signal.slice(3)} ${all}`])
   }
 
-  const gets = async (expected: readonly string[]): Promise<void> => {
+  const expectSignals = async (expected: readonly string[]): Promise<void> => {
     const text = expected.map((signal) => `${signal}\n`).join('')
     await until(() => desk.read('got').length >= text.length, { what: expected.join() })
     expect(desk.read('got')).toBe(text)
   }
 
-  it('a signal to every process reaches the command once, as one to holdfast does', async () => {
-    const run = await startNoting()
-    const told: string[] = []
+  it('a signal reaches the command once, whether sent to every process or only to holdfast', async () => {
+    const run = await startSignalLogger()
+    const sent: string[] = []
     for (const [at, signal] of SIGNALS.entries()) {
-      strikeAll(run, signal)
-      await gets([...told, signal])
-      // Another by way of holdfast, behind one that it might forward.
+      signalAll(run, signal)
+      await expectSignals([...sent, signal])
+      // A second signal through holdfast would arrive after any forwarded duplicate.
       const next = SIGNALS[(at + 1) % SIGNALS.length] ?? 'SIGTERM'
       run.kill(next)
-      told.push(signal, next)
-      await gets(told)
+      sent.push(signal, next)
+      await expectSignals(sent)
     }
-    // Its guardian outlived all of them.
+    // The watchdog survived all of those signals.
     run.kill('SIGKILL')
     await nothingLeft(run)
   })
 
   it('a signal to the process group of holdfast reaches the command once', async () => {
-    const run = await startNoting()
+    const run = await startSignalLogger()
     process.kill(-run.pid, 'SIGTERM')
-    await gets(['SIGTERM'])
+    await expectSignals(['SIGTERM'])
     run.kill('SIGHUP')
-    await gets(['SIGTERM', 'SIGHUP'])
+    await expectSignals(['SIGTERM', 'SIGHUP'])
   })
 
   it('a SIGKILL of holdfast leaves none of its processes', async () => {
-    const run = await startNoting()
+    const run = await startSignalLogger()
     const all = childrenOf(run.pid)
     expect(all).toContain(Number(desk.read('pid')))
     run.kill('SIGKILL')
@@ -157,14 +157,14 @@ describe('in a service', { tags: ['linux'] }, () => {
 })
 
 describe('a holdfast that is killed', () => {
-  it('takes its command along, and what that started', async () => {
-    // One of them in a session of its own, one without a parent, one without the environment.
+  it('has its command and all descendants terminated', async () => {
+    // The descendants include a session leader, an orphan and one with an empty environment.
     const line = `setsid sh -c 'trap "" TERM; while :; do sleep 0.05; done' & (sleep 1000 &); (setsid sleep 1000 &)
-      env -i sleep 1000 & ${stays()}`
+      env -i sleep 1000 & ${loopForever()}`
     const run = desk.holdfast(['run', 'x', '--grace', '0.3', '-c', line])
     await started(run)
     await until(() => run.processes().length >= 6, { what: 'all of them to run' })
-    const family = [...run.processes(), ...sleepers(desk)]
+    const family = [...run.processes(), ...processesIn(desk)]
     run.kill('SIGKILL')
     expect(await run.end()).toMatchObject({ signal: 'SIGKILL' })
     await nothingLeft(run)
@@ -172,10 +172,10 @@ describe('a holdfast that is killed', () => {
     expect(run.err).toContain(`holdfast (process ${run.pid}) was killed; stopping the command.`)
   })
 
-  it('keeps the next out until its command is gone', async () => {
-    // What a command starts to clean up is let be for the grace.
+  it('keeps the lock from the next waiter until its command has exited', async () => {
+    // Cleanup processes that the command starts may run during the grace period.
     const trap = `trap 'sh -c "sleep 2; true" && echo gone > gone; exit' TERM;`
-    const run = desk.holdfast(['run', 'x', '--grace', '4', '-c', stays(trap)])
+    const run = desk.holdfast(['run', 'x', '--grace', '4', '-c', loopForever(trap)])
     await started(run)
     const next = desk.holdfast(['run', 'x', '--verbose', '--', 'cat', 'gone'])
     await until(() => next.err.includes('waiting'), { what: 'the next to wait' })
@@ -183,22 +183,22 @@ describe('a holdfast that is killed', () => {
     expect(await next.end()).toMatchObject({ code: 0, out: 'gone\n' })
   })
 
-  it('lets its command end by itself within the grace', async () => {
-    const run = desk.holdfast(['run', 'x', '-c', stays("trap 'echo bye > bye; exit' TERM;")])
+  it('lets its command exit cleanly within the grace period', async () => {
+    const run = desk.holdfast(['run', 'x', '-c', loopForever("trap 'echo bye > bye; exit' TERM;")])
     await started(run)
     run.kill('SIGKILL')
     await nothingLeft(run)
     expect(desk.read('bye')).toBe('bye\n')
   })
 
-  it('gives the whole grace, and no more', async () => {
-    // One needs most of it, the other much more; each tells how far it came.
+  it('allows the whole grace period, and no more', async () => {
+    // One script needs much of the grace period, the other far more. Both record their progress.
     const trap = (turns: number, name: string): string => `trap 'echo term > ${name}.term
       for i in $(seq ${turns}); do sleep 0.1; done; echo done > ${name}.done; exit' TERM
       echo up > ${name}.up; while :; do sleep 0.05; done`
     writeFileSync(desk.file('slow.sh'), trap(12, 'slow'))
     writeFileSync(desk.file('slower.sh'), trap(200, 'slower'))
-    const line = `bash slow.sh & bash slower.sh & ${stays("trap '' TERM;")}`
+    const line = `bash slow.sh & bash slower.sh & ${loopForever("trap '' TERM;")}`
     const run = desk.holdfast(['run', 'x', '--grace', '4', '-c', line])
     await started(run)
     await until(() => desk.has('slow.up') && desk.has('slower.up'), { what: 'both to be up' })
@@ -209,16 +209,23 @@ describe('a holdfast that is killed', () => {
   })
 
   it('kills a command that ignores SIGTERM', async () => {
-    const run = desk.holdfast(['run', 'x', '--grace', '0.2', '-c', stays("trap '' TERM INT HUP;")])
+    const run = desk.holdfast([
+      'run',
+      'x',
+      '--grace',
+      '0.2',
+      '-c',
+      loopForever("trap '' TERM INT HUP;"),
+    ])
     await started(run)
     run.kill('SIGKILL')
     await nothingLeft(run)
   })
 })
 
-describe('a holdfast that is stopped', () => {
-  it('has its command stopped before the lease ends, and says so when it goes on', async () => {
-    const run = desk.holdfast(['run', 'x', '--ttl', '2', '--grace', '0.2', '-c', stays()])
+describe('a holdfast that is suspended', () => {
+  it('has its command stopped before the lease expires, and exits with 79 when resumed', async () => {
+    const run = desk.holdfast(['run', 'x', '--ttl', '2', '--grace', '0.2', '-c', loopForever()])
     await started(run)
     run.kill('SIGSTOP')
     await until(() => !lives(Number(desk.read('pid'))), { what: 'the command to be stopped' })
@@ -250,14 +257,14 @@ describe('in a terminal', { tags: ['linux'] }, () => {
     await started(run)
     run.type('\u0003')
     await until(() => desk.read('ints') !== '', { what: 'the command to be interrupted' })
-    // By way of holdfast, behind an interrupt that it might forward.
+    // A second signal through holdfast would arrive after any forwarded duplicate.
     const [holdfast] = run.processes().filter((pid) => titleOf(pid).includes('run\0x'))
     process.kill(Number(holdfast), 'SIGUSR1')
     expect((await run.end()).code).toBe(9)
     expect(desk.read('ints')).toBe('INT\n')
   })
 
-  it('a signal by kill soon after a Ctrl-C is another one', async () => {
+  it('a SIGINT from kill shortly after Ctrl-C is delivered separately', async () => {
     writeCounter()
     const run = desk.terminal(`${program} run x -- "${process.execPath}" counts.mjs`)
     await started(run)
@@ -270,7 +277,7 @@ describe('in a terminal', { tags: ['linux'] }, () => {
       await until(() => ![undefined, decoy].includes(decoyOf(Number(holdfast))), {
         what: 'the next decoy',
       })
-      // A signal within hundredths of a second would be taken for a part of the same one.
+      // A signal within a few hundredths of a second would count as the same one.
       const afterMs = performance.now() + 60
       await until(() => performance.now() > afterMs, { what: 'a moment' })
       process.kill(Number(holdfast), 'SIGINT')
@@ -292,31 +299,31 @@ describe('in a terminal', { tags: ['linux'] }, () => {
       writeFileSync('pid', process.pid + '\\n')
       setInterval(() => {}, 1000)`,
     )
-    // One in another: what one hands on the other must not.
+    // Nested runs must not both forward the same signal.
     const run = desk.terminal(
       `${program} run a -- ${program} run x -- "${process.execPath}" counts.mjs`,
     )
     await started(run)
     const [outer] = run.processes().filter((pid) => titleOf(pid).includes('run\0a'))
-    const told: string[] = []
+    const sent: string[] = []
     for (const signal of ['SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGTERM', 'SIGUSR2'] as const) {
       process.kill(Number(outer), signal)
-      told.push(`${signal}\n`)
-      await until(() => desk.read('got').length >= told.join('').length, { what: signal })
+      sent.push(`${signal}\n`)
+      await until(() => desk.read('got').length >= sent.join('').length, { what: signal })
     }
     // To the whole group, as from a shell that ends a job.
     const group = Number(read(`/proc/${outer}/stat`).split(') ')[1]?.split(' ')[2])
     process.kill(-group, 'SIGTERM')
-    await until(() => desk.read('got').length > told.join('').length, { what: 'the group' })
-    told.push('SIGTERM\n')
+    await until(() => desk.read('got').length > sent.join('').length, { what: 'the group' })
+    sent.push('SIGTERM\n')
     process.kill(Number(outer), 'SIGUSR1')
     expect((await run.end()).code).toBe(9)
-    expect(desk.read('got')).toBe(told.join(''))
+    expect(desk.read('got')).toBe(sent.join(''))
   })
 
-  it('Ctrl-C ends the command, holdfast and the script around them', async () => {
+  it('Ctrl-C stops the command, holdfast and the enclosing script', async () => {
     const script = `bash -c '${program} run x -- sh ./stays; echo on > on'`
-    writeFileSync(desk.file('stays'), stays())
+    writeFileSync(desk.file('stays'), loopForever())
     const run = desk.terminal(script)
     await started(run)
     run.type('\u0003')
@@ -342,8 +349,8 @@ describe('in a terminal', { tags: ['linux'] }, () => {
     await held.end()
   })
 
-  it('Ctrl-C ends the script also where holdfast hears of it after the end of the command', async () => {
-    writeFileSync(desk.file('stays'), stays())
+  it('Ctrl-C stops the script even if holdfast handles it after the command has exited', async () => {
+    writeFileSync(desk.file('stays'), loopForever())
     const run = desk.terminal(`bash -c '${program} run x -- sh ./stays; echo on > on'`)
     await started(run)
     const holdfast = Number(run.processes().find((pid) => titleOf(pid).includes('run\0x')))
@@ -355,18 +362,18 @@ describe('in a terminal', { tags: ['linux'] }, () => {
     expect(desk.has('on')).toBe(false)
   })
 
-  it('SIGTERM to holdfast reaches all of the command and nobody else', async () => {
+  it('SIGTERM to holdfast reaches the command and its children, but not the rest of the pipeline', async () => {
     const line = `${program} run x -c 'sleep 1000 & echo $! > near; echo $$ > pid; wait' | cat`
     const run = desk.terminal(line)
     await started(run)
     const [holdfast] = run.processes().filter((pid) => titleOf(pid).includes('run\0x'))
     process.kill(Number(holdfast), 'SIGTERM')
-    // The reader at the end of the pipeline sees its end, and is not killed.
+    // The last process of the pipeline sees EOF and is not killed.
     expect((await run.end()).code).toBe(0)
     expect([desk.read('pid'), desk.read('near')].map(Number).filter(lives)).toEqual([])
   })
 
-  it('the command reads from it and knows it as a terminal', async () => {
+  it('the command has the terminal as stdin and stdout', async () => {
     const line = 'test -t 0 && test -t 1 && read answer && echo "got $answer" && cat > /dev/tty'
     const run = desk.terminal(`${program} run x -c '${line}'`)
     run.type('forty-two\n')
@@ -375,10 +382,10 @@ describe('in a terminal', { tags: ['linux'] }, () => {
     expect((await run.end()).code).toBe(0)
   })
 
-  it('Ctrl-Z stops the job, and fg goes on with it', async () => {
+  it('Ctrl-Z suspends the job, and fg resumes it', async () => {
     const run = desk.terminal("PS1='ready> ' bash --norc -i")
     await until(() => run.out.includes('ready> '), { what: 'the shell' })
-    run.type(`${program} run x -c '${stays('trap "echo here; exit 5" USR1;')}'\n`)
+    run.type(`${program} run x -c '${loopForever('trap "echo here; exit 5" USR1;')}'\n`)
     await started(run)
     run.type('\u001a')
     await until(() => /Stopped/.test(run.out), { what: 'the job to be stopped' })
@@ -392,8 +399,8 @@ describe('in a terminal', { tags: ['linux'] }, () => {
     expect(run.out).toContain('code 5')
   })
 
-  it('SIGKILL of holdfast takes the command along and leaves the rest of the pipeline', async () => {
-    const line = `${program} run x -c '${stays()}' | (cat; echo $BASHPID > rest; exec sleep 1000)`
+  it('SIGKILL to holdfast stops the command, but not the rest of the pipeline', async () => {
+    const line = `${program} run x -c '${loopForever()}' | (cat; echo $BASHPID > rest; exec sleep 1000)`
     const run = desk.terminal(`bash -c "${line.replaceAll('"', '\\"').replaceAll('$', '\\$')}"`)
     await started(run)
     const [holdfast] = run.processes().filter((pid) => titleOf(pid).includes('run\0x'))
@@ -408,7 +415,7 @@ function stateOf(pid: number): string {
   return read(`/proc/${pid}/status`)
 }
 
-/** The process that tells holdfast whether the command got a signal too. */
+/** The process through which holdfast detects whether the command also received a signal. */
 function decoyOf(holdfast: number): number | undefined {
   return childrenOf(holdfast).find((pid) => titleOf(pid).includes('holdfast-decoy'))
 }
@@ -424,8 +431,8 @@ function titleOf(pid: number): string {
   return read(`/proc/${pid}/cmdline`)
 }
 
-/** Processes that work in the folder of a desk, whatever their environment says. */
-function sleepers({ folder }: Desk): number[] {
+/** PIDs of the processes whose working directory is the test's, regardless of environment. */
+function processesIn({ folder }: Desk): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .filter((pid) => {

@@ -103,7 +103,7 @@ describe.each(['redis', 'postgres', 'sqlite'] as const)('on %s', (engine) => {
     expect((await holdfast.diagnose()).filter(({ code }) => code === 'deadlock')).toHaveLength(4)
   })
 
-  it('measures waits on the engine, with nothing but the released owner info', async () => {
+  it('measures waiting times on the engine, without new fields in the owner info', async () => {
     await open(engine)
     await holdfast.mutex('a').acquire()
     await queue('a', 1)
@@ -146,7 +146,9 @@ it('lists 100 waiters without times on a released PostgreSQL schema', async () =
   ])
 })
 
-it('shows the culprits among 300 locks', { tags: ['linux'] }, async () => {
+it('shows the deadlock, root blocker and failed job among 300 locks', {
+  tags: ['linux'],
+}, async () => {
   await open('redis')
   await holdfast.mutex('hung').acquire({ label: 'export\u001b' })
   await queue('hung', 120)
@@ -193,14 +195,14 @@ it('shows the culprits among 300 locks', { tags: ['linux'] }, async () => {
 })
 
 it.each(['status', 'list', 'list --waiting', 'show a', 'release a --force --yes', 'recovery'])(
-  'says where an empty "%s" looked',
+  'names the database when "%s" finds nothing',
   async (command) => {
     const { out, err } = await desk.ask(command.split(' '))
     expect(out + err).toContain('holdfast/locks.db')
   },
 )
 
-it('says that watch samples', async () => {
+it('states in the help that watch samples', async () => {
   const { out } = await desk.ask(['watch', '--help'])
   expect(out).toMatch(/It\s+samples/)
   expect(out).not.toMatch(/each\s+change/)

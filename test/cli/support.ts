@@ -23,12 +23,12 @@ export interface Result {
   readonly err: string
 }
 
-/** Waits for a condition. Programs start and end late where the machine has much to do. */
+/** Waits for a condition, with a long timeout because processes are slow on a busy machine. */
 export const until: typeof untilSoon = async (condition, options: UntilOptions) => {
   return await untilSoon(condition, { timeoutMs: 60_000, ...options })
 }
 
-/** A program under way, in a folder of its own. Every process that comes from it has its mark. */
+/** A running program. An environment variable marks it and all of its descendants. */
 export class Run {
   readonly child: ChildProcess
   readonly #mark = `HOLDFAST_TEST_MARK=${randomUUID()}`
@@ -52,7 +52,7 @@ export class Run {
     ]) {
       delete inherited[name]
     }
-    // It would name nohup where the tests run behind it.
+    // `_` would name nohup if the tests run under it.
     delete inherited['_']
     const [name = '', value] = this.#mark.split('=')
     this.child = spawn(program, args, { cwd, env: { ...inherited, [name]: value, ...env } })
@@ -91,7 +91,7 @@ export class Run {
     return { code, signal, out: this.out, err: this.err }
   }
 
-  /** Ids of the processes that this run started, directly or not, and that still live. */
+  /** PIDs of the live processes that this run started, directly or indirectly. */
   processes(): number[] {
     return readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))
@@ -101,7 +101,7 @@ export class Run {
   }
 }
 
-/** A file's text; empty where there is none, or none any more. */
+/** Reads a file, or returns an empty string if it does not exist. */
 export function read(file: string): string {
   try {
     return readFileSync(file, 'utf8')
@@ -120,16 +120,16 @@ class Text extends Writable {
   }
 }
 
-/** A folder of its own for the files and the embedded locks of one test. */
+/** Temporary directories for the files and the SQLite database of one test. */
 export class Desk {
   readonly folder: string = mkdtempSync(join(tmpdir(), 'holdfast-cli-'))
   /**
-   * Where the embedded locks are: on a mount, so that no file is said to be a container's own where
-   * the tests run in one. The path is short, since terminals of 40 columns show it.
+   * The directory of the SQLite database. It is on a mount, which avoids the warning about
+   * container-local files. The path is short because 40-column terminals display it.
    */
   readonly state: string = existsSync('/dev/shm') ? mkdtempSync('/dev/shm/h-') : this.folder
   readonly #runs: Run[] = []
-  /** Where the locks are; the embedded file of this desk without one. */
+  /** The engine URL. Defaults to the SQLite database in `state`. */
   url: string | undefined
 
   constructor() {
@@ -138,14 +138,14 @@ export class Desk {
   }
 
   /**
-   * Runs the command line within this process, for a hundredth of the cost of the built one: for
-   * calls that only read, answer and end, while others see to it that the built one does the same.
+   * Runs the CLI in this process, at a hundredth of the cost of spawning it. Use it for commands
+   * that print a result and exit; other tests cover the built CLI.
    */
   async ask(args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Result> {
     const [out, err] = [new Text(), new Text()]
     const url = this.url ?? `sqlite:${join(this.state, 'holdfast/locks.db')}`
-    const world = { stdout: out as unknown as NodeJS.WriteStream, stderr: err }
-    const code = await runCli(args, { ...world, env: { HOLDFAST_URL: url, ...env } })
+    const streams = { stdout: out as unknown as NodeJS.WriteStream, stderr: err }
+    const code = await runCli(args, { ...streams, env: { HOLDFAST_URL: url, ...env } })
     return { code, signal: null, out: out.text, err: err.text }
   }
 
@@ -163,7 +163,7 @@ export class Desk {
     return run
   }
 
-  /** A shell line in a terminal of 80 columns; what is typed into it comes from `type`. */
+  /** Runs a shell command in an 80-column terminal. Send input with `type`. */
   terminal(line: string, env: NodeJS.ProcessEnv = {}): Run {
     const command = `stty cols 80 rows 24; ${line}`
     const args = ['--quiet', '--return', '--command', command, '/dev/null']
@@ -182,7 +182,7 @@ export class Desk {
     return existsSync(this.file(name))
   }
 
-  /** Ends what still runs. */
+  /** Kills the remaining processes and removes the directories. */
   clear(): void {
     for (const run of this.#runs) {
       run.child.kill('SIGKILL')
@@ -191,7 +191,7 @@ export class Desk {
         try {
           process.kill(pid, 'SIGKILL')
         } catch {
-          // It ended by itself.
+          // The process has already exited.
         }
       }
     }
@@ -201,7 +201,7 @@ export class Desk {
   }
 }
 
-/** Whether a process lives and is not only waiting to be taken notice of. */
+/** Whether a process is running and is not a zombie. */
 export function lives(pid: number): boolean {
   const state = /^State:\s+(\w)/m.exec(read(`/proc/${pid}/status`))?.[1]
   return state !== undefined && state !== 'Z' && state !== 'X'

@@ -22,7 +22,7 @@ it.each([
   { by: 'REPLICAOF', lateMs: 300 },
   { by: 'FAILOVER', old: 'gone' },
 ] as const)(
-  'a job goes on over a planned switch, and the next one gets its turn: %o',
+  'a job survives a planned switchover, and the next waiter gets the lock: %o',
   async (how) => {
     // A short grace period leaves the switch more than three seconds after a renewal is due.
     const ttl = ['--ttl', '6', '--grace', '0.1']

@@ -25,8 +25,8 @@ async function end(...runs: Run[]): Promise<void> {
   }
 }
 
-/** What fits a terminal of each width, and has colours there unless NO_COLOR says no. */
-const LOOKS = [
+/** Commands whose output must fit a terminal of any width. */
+const COMMANDS = [
   'list',
   `show '${LONG}'`,
   'show b',
@@ -38,16 +38,16 @@ const LOOKS = [
 ]
 
 describe('on a terminal', { tags: ['linux'] }, () => {
-  it.each([80, 40])('of %d columns nothing is wider', async (columns) => {
+  it.each([80, 40])('output fits %d columns', async (columns) => {
     const runs = [
       await holder(LONG, '--label', 'nightly ünï 锁 of the office'),
       await holder('b', '--capacity', '3'),
     ]
-    const looks = LOOKS.map(async (look) => {
-      const run = desk.terminal(`stty cols ${columns}; ${holdfast} ${look}`, { NO_COLOR: '1' })
+    const checks = COMMANDS.map(async (command) => {
+      const run = desk.terminal(`stty cols ${columns}; ${holdfast} ${command}`, { NO_COLOR: '1' })
       const { code, out } = await run.end()
-      expect({ look, code }).toEqual({ look, code: 0 })
-      // What is redrawn in its line stands behind the last return.
+      expect({ command, code }).toEqual({ command, code: 0 })
+      // For a line that is redrawn, only the text after the last carriage return is visible.
       const lines = out
         .replaceAll('\r\n', '\n')
         .replaceAll(/.*\r/g, '')
@@ -56,24 +56,24 @@ describe('on a terminal', { tags: ['linux'] }, () => {
       expect(lines.length).toBeGreaterThan(1)
       const examples = lines.indexOf('Examples:')
       for (const [at, line] of lines.entries()) {
-        // A command line can be copied only in one piece.
+        // Command lines are not wrapped, so that they can be copied.
         const isUsage = /^(Usage:| {6}) holdfast /.test(line)
         const isCommand = isUsage || (at > examples && / holdfast /.test(line))
         if (!isCommand) expect(displayWidth(line), line).toBeLessThanOrEqual(columns)
       }
     })
-    await Promise.all(looks)
+    await Promise.all(checks)
     await end(...runs)
   })
 
-  it('there are colours, unless NO_COLOR or TERM says no', async () => {
+  it('output is coloured, unless NO_COLOR, TERM=dumb or a pipe disables it', async () => {
     const run = await holder('x')
     const coloured = await desk.terminal(`${holdfast} list`).end()
     expect(coloured.out).toContain(`${ESC}[2mLOCK`)
     for (const env of [{ NO_COLOR: '1' }, { TERM: 'dumb' }]) {
-      for (const look of ['list', 'demo --processes 2 --task-ms 60']) {
-        const plain = await desk.terminal(`${holdfast} ${look}`, env).end()
-        expect({ look, env, code: plain.code }).toEqual({ look, env, code: 0 })
+      for (const command of ['list', 'demo --processes 2 --task-ms 60']) {
+        const plain = await desk.terminal(`${holdfast} ${command}`, env).end()
+        expect({ command, env, code: plain.code }).toEqual({ command, env, code: 0 })
         expect(plain.out).not.toContain(ESC)
       }
     }
@@ -82,31 +82,33 @@ describe('on a terminal', { tags: ['linux'] }, () => {
     await end(run)
   })
 
-  it('watch is stopped by Ctrl-Z and goes on with fg', async () => {
+  it('watch is suspended by Ctrl-Z and resumed by fg', async () => {
     const shell = desk.terminal("PS1='ready> ' bash --norc -i")
     await until(() => shell.out.includes('ready> '), { what: 'the shell' })
     shell.type(`${holdfast} watch x\n`)
-    await until(() => shell.out.includes('no holders or waiters'), { what: 'the first look' })
-    const away = shell.out.length
+    await until(() => shell.out.includes('no holders or waiters'), { what: 'the first poll' })
+    const suspendedAt = shell.out.length
     shell.type('\u001a')
-    await until(() => shell.out.slice(away).includes('Stopped'), { what: 'the job to be stopped' })
-    expect(shell.out.slice(away)).toContain(`${ESC}[?1049l`)
-    const back = shell.out.length
+    await until(() => shell.out.slice(suspendedAt).includes('Stopped'), {
+      what: 'the job to be stopped',
+    })
+    expect(shell.out.slice(suspendedAt)).toContain(`${ESC}[?1049l`)
+    const resumedAt = shell.out.length
     shell.type('fg\n')
-    await until(() => shell.out.slice(back).includes('no holders or waiters'), {
+    await until(() => shell.out.slice(resumedAt).includes('no holders or waiters'), {
       what: 'it to go on',
     })
-    expect(shell.out.slice(back)).toContain(`${ESC}[?1049h`)
+    expect(shell.out.slice(resumedAt)).toContain(`${ESC}[?1049h`)
     shell.type('q')
-    await until(() => shell.out.slice(back).includes(`${ESC}[?1049l`), { what: 'its end' })
+    await until(() => shell.out.slice(resumedAt).includes(`${ESC}[?1049l`), { what: 'its end' })
     shell.type('echo "code $?"; exit\n')
     await shell.end()
     expect(shell.out).toContain('code 0')
   })
 
-  it('watch ends with its terminal', async () => {
+  it('watch exits when its terminal closes', async () => {
     const watch = desk.terminal(`${holdfast} watch x`)
-    await until(() => watch.out.includes('no holders or waiters'), { what: 'the first look' })
+    await until(() => watch.out.includes('no holders or waiters'), { what: 'the first poll' })
     const pids = watch.processes()
     watch.kill('SIGKILL')
     await until(() => !pids.some(lives), { what: 'all of it to be gone' })

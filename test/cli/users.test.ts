@@ -5,15 +5,15 @@ import { reaper } from '../support/reaper.ts'
 import { until } from '../support/until.ts'
 import { Desk, type Run, root } from './support.ts'
 
-/*
- * Real users of one machine, who exist in a mount namespace of this test only, as do their homes
- * and the machine's folder.
+/**
+ * Real user accounts. They, their homes and the machine-wide directory exist only in this test's
+ * mount namespace.
  */
 
 const MACHINE = '/var/lib/holdfast'
 const URL = { HOLDFAST_URL: 'sqlite://machine' }
 
-const SETTING = `
+const SETUP_SCRIPT = `
 set -e
 mount -t tmpfs -o mode=755 tmpfs /home
 mkdir /home/etc /home/holdfast /home/ada /home/bob
@@ -37,21 +37,21 @@ exec sleep infinity
 
 let desk: Desk
 let inside: readonly string[] = []
-let setting: ReturnType<typeof spawn> | undefined
+let namespace: ReturnType<typeof spawn> | undefined
 
 beforeAll(async () => {
-  const options = ['--mount', '--propagation', 'private', '/bin/sh', '-c', SETTING, 'sh']
-  setting = spawn('unshare', [...options, root, process.execPath], {
+  const options = ['--mount', '--propagation', 'private', '/bin/sh', '-c', SETUP_SCRIPT, 'sh']
+  namespace = spawn('unshare', [...options, root, process.execPath], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  reaper.watchProcess(setting)
-  const [said] = await once(setting.stdout ?? setting, 'data')
+  reaper.watchProcess(namespace)
+  const [said] = await once(namespace.stdout ?? namespace, 'data')
   expect(String(said)).toBe('ready\n')
-  inside = [`--mount=/proc/${setting.pid}/ns/mnt`, '--']
+  inside = [`--mount=/proc/${namespace.pid}/ns/mnt`, '--']
 })
 
 afterAll(() => {
-  setting?.kill('SIGKILL')
+  namespace?.kill('SIGKILL')
 })
 
 beforeEach(() => {
@@ -67,7 +67,7 @@ const asRoot = (...command: readonly string[]): string => {
   return stdout.trim()
 }
 
-/** The command line as this user runs it after a login. */
+/** Runs the CLI as `user`, with the environment of a login. */
 function holdfast(user: string, args: readonly string[], env: Record<string, string> = {}): Run {
   const home = user === 'root' ? '/home' : `/home/${user}`
   const settings = { PATH: '/usr/bin:/bin', HOME: home, USER: user, ...env }
@@ -85,7 +85,7 @@ function holdfast(user: string, args: readonly string[], env: Record<string, str
   ])
 }
 
-/** Lets a user hold the lock until its input ends. */
+/** Holds the lock as `user` until stdin closes. */
 async function hold(user: string, env?: Record<string, string>): Promise<Run> {
   const holder = holdfast(user, ['run', 'backup', '-c', 'echo works; cat'], env)
   await until(() => holder.out === 'works\n' || holder.child.exitCode !== null, {
@@ -97,7 +97,7 @@ async function hold(user: string, env?: Record<string, string>): Promise<Run> {
 }
 
 describe('two users of one machine', { tags: ['root'] }, () => {
-  it('have a file each, and are told so with the way out', async () => {
+  it('have separate files by default, and doctor explains how to share one', async () => {
     const holder = await hold('ada')
     const other = await holdfast('bob', ['run', '-n', 'backup', '--', 'true']).end()
     expect(other).toMatchObject({ code: 0, err: '' })
@@ -111,7 +111,7 @@ describe('two users of one machine', { tags: ['root'] }, () => {
     expect((await holder.end()).code).toBe(0)
   })
 
-  it('are told what root has to do before they share one', async () => {
+  it('get instructions for root if the shared directory is missing', async () => {
     const refused = await holdfast('ada', ['run', '-n', 'backup', '--', 'true'], URL).end()
     expect(refused.code).toBe(69)
     expect(refused.err).toContain(`install -d -m 2770 -g GROUP ${MACHINE}`)
@@ -122,10 +122,10 @@ describe('two users of one machine', { tags: ['root'] }, () => {
     ['bob', 'ada'],
     ['root', 'ada'],
     ['ada', 'root'],
-  ])('keep each other out of the file of the machine: first %s, then %s', async (one, two) => {
+  ])('exclude each other through sqlite://machine: first %s, then %s', async (one, two) => {
     asRoot('rm', '-rf', MACHINE)
     asRoot('install', '-d', '-m', '2770', '-g', 'jobs', MACHINE)
-    // The second time the file is there, and was made by the other.
+    // In the second round, the file exists and the other user owns it.
     for (const [first, second] of [
       [one, two],
       [two, one],
@@ -141,9 +141,9 @@ describe('two users of one machine', { tags: ['root'] }, () => {
         },
         { what: 'the other to wait', timeoutMs: 30_000 },
       )
-      const rights = asRoot('sh', '-c', `stat -c '%a %G %n' ${MACHINE}/locks.db*`)
-      for (const line of rights.split('\n')) expect(line).toMatch(/^(660|2?770) jobs /)
-      expect(rights.split('\n')).toHaveLength(4)
+      const permissions = asRoot('sh', '-c', `stat -c '%a %G %n' ${MACHINE}/locks.db*`)
+      for (const line of permissions.split('\n')) expect(line).toMatch(/^(660|2?770) jobs /)
+      expect(permissions.split('\n')).toHaveLength(4)
       holder.child.stdin?.end()
       expect(await next.end()).toMatchObject({ code: 0, out: 'late\n' })
       expect((await holder.end()).code).toBe(0)

@@ -23,7 +23,7 @@ describe('help', () => {
     for (const [exit, meaning] of EXIT_TABLE) expect(words).toContain(`${exit} ${meaning}`)
   })
 
-  it('belongs to holdfast in front of -- only', async () => {
+  it('is shown only if --help comes before --', async () => {
     const { out } = await desk.holdfast(['run', 'x', '--', 'printf', '%s\\n', '--help']).end()
     expect(out).toBe('--help\n')
   })
@@ -43,7 +43,7 @@ describe('an option', () => {
 })
 
 describe('the man page', () => {
-  it('is built, named in the package, and tells everything', () => {
+  it('is built, listed in package.json, and covers every command, option and exit code', () => {
     const manifest = JSON.parse(readFileSync(`${root}package.json`, 'utf8')) as { man: string[] }
     const page = readFileSync(`${root}${manifest.man[0]}`, 'utf8').replaceAll('\\-', '-')
     for (const { name, options } of COMMAND_SPECS) {
@@ -51,8 +51,8 @@ describe('the man page', () => {
       for (const option of options) expect(page).toContain(`--${option.name}`)
     }
     for (const [code] of EXIT_TABLE) expect(page).toContain(`\\fB${code}\\fR`)
-    // A line that starts with a dot is an order; nothing else may look like one.
-    const orders = page.match(/^\.\S+/gm) ?? []
+    // A line that starts with a dot is a roff request, so no text may start with one.
+    const requests = page.match(/^\.\S+/gm) ?? []
     const known = [
       '.TH',
       '.SH',
@@ -67,14 +67,16 @@ describe('the man page', () => {
       '.RE',
       '.BR',
     ]
-    expect([...new Set(orders)].filter((order) => !known.includes(order))).toEqual([])
+    expect([...new Set(requests)].filter((request) => !known.includes(request))).toEqual([])
   })
 })
 
 describe('the exit codes', () => {
-  it('that the program knows are those of the table', () => {
-    const told = EXIT_TABLE.map(([code]) => Number.parseInt(code, 10)).filter((code) => code >= 0)
-    expect(Object.values(EXIT).sort((a, b) => a - b)).toEqual(told)
+  it('that the CLI defines match the documented table', () => {
+    const documented = EXIT_TABLE.map(([code]) => Number.parseInt(code, 10)).filter(
+      (code) => code >= 0,
+    )
+    expect(Object.values(EXIT).sort((a, b) => a - b)).toEqual(documented)
   })
 
   it('in the help of a command come from the table or from the command', async () => {
@@ -108,9 +110,9 @@ describe('docs/reference/cli.md', () => {
     expect(rows).toEqual(EXIT_TABLE)
   })
 
-  it('has every type of object that is told, and no other', () => {
+  it('documents exactly the event types that the CLI prints', () => {
     const [table = ''] = /(?<=\| `type`.*\n\|[ -|]+\n)(\|.*\n)+/.exec(page) ?? []
-    const told = [...table.matchAll(/^\| (`[^|]+`) +\|/gm)].flatMap(([, types = '']) =>
+    const documented = [...table.matchAll(/^\| (`[^|]+`) +\|/gm)].flatMap(([, types = '']) =>
       [...types.matchAll(/`(\w+)`/g)].map(([, type]) => type),
     )
     const folder = `${root}src/cli/`
@@ -123,16 +125,16 @@ describe('docs/reference/cli.md', () => {
     const types = [...source.matchAll(/\b(?:error|warn|info|verbose)\(\s*'(\w+)'/g)].map(
       ([, type]) => type,
     )
-    expect(new Set(told)).toEqual(new Set([...types, 'recovered', 'error', 'warning']))
+    expect(new Set(documented)).toEqual(new Set([...types, 'recovered', 'error', 'warning']))
   })
 
-  it('speaks of every command', () => {
+  it('mentions every command', () => {
     for (const name of names) expect(page).toContain(`holdfast ${name}`)
   })
 })
 
 describe('start-up', () => {
-  it('of run loads one file, and one for its engine', async () => {
+  it('of run loads only the entry point, the runtime, the run bundle and one engine', async () => {
     const spy = `process.on('exit', () => require('node:fs').writeFileSync(
       ${JSON.stringify(desk.file('loaded'))}, Object.keys(require.cache).join('\\n')))`
     writeFileSync(desk.file('spy.cjs'), spy)

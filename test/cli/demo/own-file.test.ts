@@ -20,35 +20,43 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
 const short = ['--processes', '2', '--task-ms', '20']
 
-/** A machine on which there is nothing but Node. */
-function stranger(args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
+/** Runs Node as on a machine that has nothing else installed. */
+function runOnCleanMachine(args: readonly string[], env: NodeJS.ProcessEnv = {}): Run {
   const own = { HOME: home, PATH: dirname(process.execPath), TMPDIR: temporary }
   const clean = { XDG_STATE_HOME: undefined, npm_lifecycle_event: undefined }
   return new Run(process.execPath, args, { ...clean, ...own, ...env })
 }
 
-describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () => {
-  it('needs no server, and touches nothing of the user', async () => {
-    const { code, out, err } = await stranger([main, 'demo', ...short]).end()
+describe.skipIf(process.platform === 'win32')('the demo with default options', () => {
+  it('needs no server and leaves no files behind', async () => {
+    const { code, out, err } = await runOnCleanMachine([main, 'demo', ...short]).end()
     expect({ code, err }).toEqual({ code: 0, err: '' })
     expect(out).toMatch(/^Using a temporary SQLite file \(no server needed\)\.\n/)
     expect(out).toMatch(/\n {4}Try it on Redis: holdfast demo --redis\n$/)
     expect(readdirSync(temporary)).toEqual([])
-    // What was compiled of it is kept.
+    // Only the compile cache remains.
     expect(readdirSync(home).filter((name) => name !== '.cache')).toEqual([])
   })
 
   it.each([
     ['npx', [], 'run the same command with --redis'],
     ['demo', ['--try'], 'npm run demo -- --try --redis'],
-  ])('called by %s says how it is called on Redis', async (caller, args, command) => {
+  ])('started by %s prints the matching command for Redis', async (caller, args, command) => {
     const env = { npm_lifecycle_event: caller }
-    const { out } = await stranger([fromClone, ...short, ...args], env).end()
+    const { out } = await runOnCleanMachine([fromClone, ...short, ...args], env).end()
     expect(out).toContain(`Try it on Redis: ${command}\n`)
   })
 
-  it('ends its processes and its file when it is killed', async () => {
-    const run = stranger([main, 'demo', '--json', '--processes', '3', '--task-ms', '60000'])
+  it('stops its workers and removes its database when it is killed', async () => {
+    const run = runOnCleanMachine([
+      main,
+      'demo',
+      '--json',
+      '--processes',
+      '3',
+      '--task-ms',
+      '60000',
+    ])
     await until(() => run.events.filter(({ type }) => type === 'waits').length === 2, {
       what: 'two processes to wait',
       timeoutMs: 60_000,
@@ -60,10 +68,18 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
     expect(readdirSync(temporary)).toEqual([])
   })
 
-  it('leaves nothing when it is interrupted', async () => {
-    const run = stranger([main, 'demo', '--json', '--processes', '2', '--task-ms', '60000'])
+  it('removes its database when it is interrupted', async () => {
+    const run = runOnCleanMachine([
+      main,
+      'demo',
+      '--json',
+      '--processes',
+      '2',
+      '--task-ms',
+      '60000',
+    ])
     await until(() => run.events.some(({ type }) => type === 'waits'), {
-      what: 'one to wait',
+      what: 'a waiter',
       timeoutMs: 60_000,
     })
     run.child.kill('SIGINT')
@@ -72,13 +88,13 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
   })
 
   it.skipIf(process.getBuiltinModule?.('node:sqlite') !== undefined)(
-    'says what to install where there is no SQLite',
+    'explains what to install if SQLite is unavailable',
     async () => {
       const bare = mkdtempSync(join(folder, 'bare-'))
       const root = dirname(dirname(dirname(main)))
       for (const name of ['dist', 'package.json']) symlinkSync(join(root, name), join(bare, name))
       const at = join(bare, 'dist/cli/main.js')
-      const run = stranger(['--preserve-symlinks', '--preserve-symlinks-main', at, 'demo'])
+      const run = runOnCleanMachine(['--preserve-symlinks', '--preserve-symlinks-main', at, 'demo'])
       const { code, out, err } = await run.end()
       expect({ code, out }).toEqual({ code: 69, out: '' })
       expect(err).toMatch(/^holdfast demo: This Node .*\n$/)
@@ -89,10 +105,16 @@ describe.skipIf(process.platform === 'win32')('a demo that is told nothing', () 
   )
 })
 
-describe('a given file', () => {
-  it('is shown as it was given, and kept', async () => {
+describe('a SQLite file given with --url', () => {
+  it('is displayed as given and is not deleted', async () => {
     const at = join(folder, 'given locks.db')
-    const { code, out } = await stranger([main, 'demo', ...short, '--url', `sqlite:${at}`]).end()
+    const { code, out } = await runOnCleanMachine([
+      main,
+      'demo',
+      ...short,
+      '--url',
+      `sqlite:${at}`,
+    ]).end()
     expect(code).toBe(0)
     expect(out).toContain(`Using the database at sqlite:${at}.\n`)
     expect(out).not.toContain('Try it on Redis')

@@ -1,6 +1,6 @@
-/** The built demo, looking for a running server elsewhere: play.mjs <port> [options] */
+/** Runs the built demo, probing another port for a server: play.mjs <port> [options] */
 
-// As the command line does: warnings of Node itself are not for users of a program.
+// Like the CLI, hide Node's own warnings from users.
 process.removeAllListeners('warning')
 const folder = new URL('../../../dist/cli/commands/demo/', import.meta.url)
 const { demo } = await import(new URL('index.js', folder).href)

@@ -34,7 +34,7 @@ export interface Event {
   readonly [field: string]: unknown
 }
 
-/** A program under way. Every process that comes from it carries its mark. */
+/** A running program. An environment variable marks it and all of its descendants. */
 export class Run {
   readonly child: ChildProcess
   readonly #mark = randomUUID()
@@ -72,7 +72,7 @@ export class Run {
     return { code: this.child.exitCode, out: this.out, err: this.err }
   }
 
-  /** Ids of the processes that this run started, directly or not, and that still live. */
+  /** PIDs of the live processes that this run started, directly or indirectly. */
   processes(): number[] {
     const mark = `HOLDFAST_TEST_MARK=${this.#mark}`
     return readdirSync('/proc')
@@ -86,7 +86,7 @@ function isMarked(pid: string, mark: string): boolean {
   try {
     return readFileSync(join('/proc', pid, 'environ'), 'utf8').includes(mark)
   } catch {
-    // It ended while we looked.
+    // The process exited during the scan.
     return false
   }
 }
@@ -96,7 +96,7 @@ export function holdfast(args: readonly string[], env?: NodeJS.ProcessEnv): Run 
   return new Run(process.execPath, [main, ...args], env)
 }
 
-/** Runs the built demo where a running server is looked for at `port` only. */
+/** Runs the built demo so that it probes only `port` for a running server. */
 export function demoAt(port: number, args: readonly string[], env?: NodeJS.ProcessEnv): Run {
   return new Run(process.execPath, [playAt, String(port), ...args], env)
 }

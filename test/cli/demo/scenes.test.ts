@@ -27,8 +27,8 @@ afterAll(() => rmSync(temporary, { recursive: true, force: true }))
 
 const demoFolders = (): string[] => readdirSync(temporary)
 
-/** Types of what each process did, in order. */
-function deedsOf(events: readonly Event[], name: string): string[] {
+/** The event types of one process, in order. */
+function eventTypesOf(events: readonly Event[], name: string): string[] {
   return events
     .filter(({ process, type }) => process === name && type !== 'waits')
     .map(({ type }) => type)
@@ -36,7 +36,7 @@ function deedsOf(events: readonly Event[], name: string): string[] {
 
 const turn = ['tries', 'acquires', 'executes', 'completes', 'releases', 'released']
 
-interface House {
+interface Backend {
   readonly engine: string
   readonly args: readonly string[]
   /** The minimum time from the start of the crash scene to the second grant. */
@@ -69,32 +69,32 @@ describeServers('the demo', (name) => {
   }))
 })
 
-describeOnce('the demo on a file of its own', () => {
+describeOnce('the demo on a temporary SQLite file', () => {
   scenes(() => ({
     engine: 'sqlite',
     args: [],
-    // It ends with its process.
+    // The lease ends as soon as its process dies.
     minTakeoverMs: 0,
     expectNothingLeft: async () => expect(demoFolders()).toEqual([]),
   }))
 })
 
-function scenes(house: () => House): void {
+function scenes(backend: () => Backend): void {
   async function play(...args: string[]): Promise<{ code: number | null; events: Event[] }> {
-    const run = holdfast(['demo', '--json', ...house().args, ...args], { TMPDIR: temporary })
+    const run = holdfast(['demo', '--json', ...backend().args, ...args], { TMPDIR: temporary })
     const { code, err } = await run.end()
     expect(err).toBe('')
     expect(run.processes()).toEqual([])
     return { code, events: run.events }
   }
 
-  it('gives everybody the lock, one at a time', async () => {
+  it('grants the lock to every process, one at a time', async () => {
     const { code, events } = await play('--processes', '4', '--task-ms', '150')
     const summary = events.at(-1)
     expect(summary).toMatchObject({
       type: 'summary',
       scene: 'line',
-      engine: house().engine,
+      engine: backend().engine,
       processes: 4,
       granted: 4,
       refused: 0,
@@ -106,15 +106,15 @@ function scenes(house: () => House): void {
     })
     expect(code).toBe(0)
     expect(events[0]).toMatchObject({ type: 'start', taskMs: 150 })
-    for (const name of ['P1', 'P2', 'P3', 'P4']) expect(deedsOf(events, name)).toEqual(turn)
+    for (const name of ['P1', 'P2', 'P3', 'P4']) expect(eventTypesOf(events, name)).toEqual(turn)
     const intervals = summary?.['intervals'] as Interval[]
     const fences = intervals.map(({ fence }) => fence)
     expect(fences).toEqual(fences.toSorted((a, b) => a - b))
     for (const { fromMs, toMs } of intervals) expect(toMs - fromMs).toBeGreaterThanOrEqual(150)
-    await house().expectNothingLeft()
+    await backend().expectNothingLeft()
   })
 
-  it('lets one of those who try once have it, and tells the others', async () => {
+  it('with --try grants the lock to one process and refuses the others', async () => {
     const { code, events } = await play('--try', '--processes', '6', '--task-ms', '50')
     expect(events.at(-1)).toMatchObject({ granted: 1, refused: 5, overlaps: 0, ok: true })
     expect(code).toBe(0)
@@ -122,14 +122,14 @@ function scenes(house: () => House): void {
     const refused = events.filter(({ type }) => type === 'refused')
     expect(refused).toHaveLength(5)
     for (const { process, holder } of refused) {
-      // The word of the winner may be the last to arrive on a busy machine.
+      // On a busy machine, the winner's event may arrive last.
       expect([winner, undefined]).toContain(holder)
-      expect(deedsOf(events, String(process))).toEqual(['tries', 'refused'])
+      expect(eventTypesOf(events, String(process))).toEqual(['tries', 'refused'])
     }
-    await house().expectNothingLeft()
+    await backend().expectNothingLeft()
   })
 
-  it('survives a holder that is killed, and refuses its late write', async () => {
+  it('with --crash survives a killed holder and rejects its late write', async () => {
     const { code, events } = await play('--crash', '--processes', '3', '--task-ms', '200')
     expect(events.at(-1)).toMatchObject({
       granted: 3,
@@ -145,7 +145,7 @@ function scenes(house: () => House): void {
     const successor = events.find(({ type }) => type === 'succeeds')
     expect(successor).toMatchObject({ dead: killed?.process })
     const takeoverMs = Number(successor?.atMs)
-    expect(takeoverMs).toBeGreaterThan(house().minTakeoverMs)
+    expect(takeoverMs).toBeGreaterThan(backend().minTakeoverMs)
     expect(successor?.['afterMs']).toBeCloseTo(takeoverMs - Number(killed?.atMs), 1)
     const [first, late] = events.filter(({ type }) => type === 'writes')
     expect(first).toMatchObject({ process: successor?.process, accepted: true, late: false })
@@ -154,7 +154,7 @@ function scenes(house: () => House): void {
     expect(Number(late?.['fence'])).toBeLessThan(Number(first?.['fence']))
     const intervals = events.at(-1)?.['intervals'] as Interval[]
     expect(intervals[0]).toMatchObject({ process: killed?.process, ending: 'killed' })
-    await house().expectNothingLeft()
+    await backend().expectNothingLeft()
   })
 }
 
@@ -168,7 +168,7 @@ describeOnce('the demo', () => {
     await server?.stop()
   })
 
-  it('plays with a single process and with very short tasks', async () => {
+  it('runs with a single process and with very short tasks', async () => {
     const url = ['--url', server.url]
     const one = holdfast(['demo', '--processes', '1', '--task-ms', '1', ...url])
     expect(await one.end()).toMatchObject({ code: 0, err: '' })
@@ -178,7 +178,7 @@ describeOnce('the demo', () => {
     expect(code).toBe(0)
   })
 
-  it('tells plain lines where nothing can be redrawn', async () => {
+  it('prints plain lines if stdout is not a terminal', async () => {
     const run = holdfast(['demo', '--processes', '2', '--task-ms', '3000'], {
       HOLDFAST_URL: server.url,
     })
@@ -192,7 +192,7 @@ describeOnce('the demo', () => {
     expect(out).toMatch(/overlaps +0\n/)
   })
 
-  it('tells of a process that dies, and ends', async () => {
+  it('reports a worker that dies, and exits with 1', async () => {
     const run = holdfast(['demo', '--json', '--processes', '3', '--task-ms', '3000'], {
       HOLDFAST_URL: server.url,
     })
@@ -209,16 +209,16 @@ describeOnce('the demo', () => {
     expect(run.events.at(-1)).toMatchObject({ granted: 2, failed: 1, overlaps: 0, ok: false })
   })
 
-  it('tells of a server that goes away, and ends', async () => {
-    await using mortal = await startServer()
+  it('reports a server that dies, and exits with 1', async () => {
+    await using doomed = await startServer()
     const run = holdfast(['demo', '--json', '--processes', '2', '--task-ms', '60000'], {
-      HOLDFAST_URL: mortal.url,
+      HOLDFAST_URL: doomed.url,
     })
     await until(() => run.events.find(({ type }) => type === 'waits'), {
-      what: 'one to wait',
+      what: 'a waiter',
       timeoutMs: 60_000,
     })
-    await mortal.kill()
+    await doomed.kill()
     expect(await run.end()).toMatchObject({ code: 1 })
     expect(run.events.at(-1)).toMatchObject({ type: 'summary', granted: 1, failed: 2, ok: false })
     expect(run.processes()).toEqual([])

@@ -27,13 +27,13 @@ let emptyFolder: string
 
 beforeAll(async () => {
   await build()
-  // One from Debian's package would write its title over the mark of the test.
+  // Debian's build would overwrite the test's environment marker with its process title.
   program = (await obtain('redis')).bin
   emptyFolder = mkdtempSync(join(tmpdir(), 'holdfast-empty-'))
 })
 afterAll(() => rmSync(emptyFolder, { recursive: true, force: true }))
 
-/** The demo within this process. */
+/** Runs the demo in this process. */
 async function play(
   args: readonly string[],
   { port, env = {} }: { port: number; env?: NodeJS.ProcessEnv },
@@ -48,15 +48,15 @@ async function play(
 const folders = (): string[] =>
   readdirSync(tmpdir()).filter((name) => name.startsWith('holdfast-demo-'))
 
-describe('a server that is to be found', () => {
-  it('is the one that answers', async () => {
+describe('server discovery with --redis', () => {
+  it('uses a running server', async () => {
     await using server = await startServer()
     const { code, out } = await play([], { port: server.port })
     expect(code).toBe(0)
     expect(out).toMatch(/^Using (Redis|Valkey) [\d.]+ at localhost:\d+\.\n/)
   })
 
-  it('is started and stopped where none answers', async () => {
+  it('starts and stops a temporary server if none is running', async () => {
     // Other tests run demos in the shared temporary folder.
     vi.stubEnv('TMPDIR', emptyFolder)
     onTestFinished(() => void vi.unstubAllEnvs())
@@ -68,11 +68,11 @@ describe('a server that is to be found', () => {
     expect(folders()).toEqual([])
   })
 
-  it('is not something that only listens there', async () => {
-    const heard: string[] = []
+  it('ignores a listener that is not Redis', async () => {
+    const received: string[] = []
     const web = createServer((socket) => {
       socket.on('data', (text) => {
-        heard.push(text.toString())
+        received.push(text.toString())
         socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')
       })
       socket.on('error', () => {})
@@ -82,18 +82,18 @@ describe('a server that is to be found', () => {
     const port = (web.address() as { port: number }).port
     const { out } = await play(['--try'], { port, env: { HOLDFAST_REDIS_SERVER: program } })
     expect(out).toContain('Using a temporary')
-    expect(heard).toEqual(['PING\r\n'])
+    expect(received).toEqual(['PING\r\n'])
     web.close()
   })
 
-  it('is said to be missing, with what to do', async () => {
+  it('explains how to get a server if none is found', async () => {
     const run = demoAt(await freePort(), ['--redis'], { PATH: emptyFolder })
     const { code, out, err } = await run.end()
     expect({ code, out }).toEqual({ code: 69, out: '' })
     expect(err).toMatch(/^no server found: .*Install one .*--url redis:\/\/.*\n$/)
   })
 
-  it('is said to want a password', async () => {
+  it('reports a server that requires a password', async () => {
     await using server = await startServer()
     await server.call('config', 'set', 'requirepass', 'secret')
     const { code, err } = await demoAt(server.port, ['--redis'], { PATH: emptyFolder }).end()
@@ -101,7 +101,7 @@ describe('a server that is to be found', () => {
     expect(err).toContain(`Redis at localhost:${server.port} requires a password`)
   })
 
-  it('is not looked for further when the chosen program does not work', async () => {
+  it('fails without a fallback if HOLDFAST_REDIS_SERVER does not work', async () => {
     const port = await freePort()
     const nowhere = { HOLDFAST_REDIS_SERVER: '/nowhere/redis' }
     const none = await demoAt(port, ['--redis'], nowhere).end()
@@ -115,7 +115,7 @@ describe('a server that is to be found', () => {
     rmSync(broken)
   })
 
-  it('is found on PATH, redis-server first', () => {
+  it('finds the binary on PATH, preferring redis-server', () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-path-'))
     const valkey = join(folder, 'valkey-server')
     const redis = join(folder, 'redis-server')
@@ -131,13 +131,13 @@ describe('a server that is to be found', () => {
   })
 })
 
-describe('a given server', () => {
+describe('invalid arguments and unreachable servers', () => {
   it.each([
     [['--url', 'redis://127.0.0.1:PORT'], 69],
     [['--url', 'http://127.0.0.1'], 64],
     [['--url', 'nonsense'], 64],
     [['--processes', 'many'], 64],
-  ])('with %j ends with one line and its code', async (args, expected) => {
+  ])('%j exits with a one-line error and the matching code', async (args, expected) => {
     const port = String(await freePort())
     const withPort = args.map((arg) => arg.replace('PORT', port))
     const { code, out, err } = await holdfast(['demo', ...withPort]).end()
@@ -145,14 +145,14 @@ describe('a given server', () => {
     expect(err).toMatch(/^holdfast demo: .+\n$/)
   })
 
-  it('passes from the clone to the demo, and its code back', async () => {
+  it('scripts/demo.mjs forwards the arguments and the exit code', async () => {
     const { code, err } = await new Run(process.execPath, [fromClone, '--processes', '0']).end()
     expect(code).toBe(64)
     expect(err).toContain('--processes must be')
   })
 })
 
-describe('the end of a demo', { tags: ['linux'] }, () => {
+describe('stopping the demo', { tags: ['linux'] }, () => {
   let server: RunningServer
   const long = ['--processes', '3', '--task-ms', '60000', '--json']
 
@@ -163,7 +163,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     await server?.stop()
   })
 
-  const somebodyWaits = async (run: Run): Promise<void> => {
+  const untilTwoWait = async (run: Run): Promise<void> => {
     await until(() => run.events.filter(({ type }) => type === 'waits').length === 2, {
       what: 'two processes to wait',
       timeoutMs: 60_000,
@@ -176,7 +176,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     ['SIGHUP', 129],
   ] as const)('by %s releases the lock and leaves no process', async (signal, expected) => {
     const run = holdfast(['demo', ...long, '--url', server.url])
-    await somebodyWaits(run)
+    await untilTwoWait(run)
     run.child.kill(signal)
     expect(await run.end()).toMatchObject({ code: expected, err: '' })
     expect(run.processes()).toEqual([])
@@ -186,13 +186,13 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     expect(keys.filter((key) => !/~(fence|clock)$/.test(key))).toEqual([])
   })
 
-  it.each(['SIGINT', 'SIGKILL'] as const)('by %s ends its own server', async (signal) => {
+  it.each(['SIGINT', 'SIGKILL'] as const)('by %s stops its temporary server', async (signal) => {
     const env = { HOLDFAST_REDIS_SERVER: program }
     const run = demoAt(await freePort(), ['--redis', ...long], env)
-    await somebodyWaits(run)
+    await untilTwoWait(run)
     // The demo, three workers, a supervisor and the server.
     expect(run.processes()).toHaveLength(6)
-    const folder = folders().find((name) => run.processes().some((pid) => livesIn(pid, name)))
+    const folder = folders().find((name) => run.processes().some((pid) => runsIn(pid, name)))
     expect(folder).toBeDefined()
     run.child.kill(signal)
     const { code } = await run.end()
@@ -201,7 +201,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     expect(existsSync(join(tmpdir(), String(folder)))).toBe(false)
   })
 
-  it('by Ctrl-C while it starts', async () => {
+  it('by Ctrl-C during startup leaves no process', async () => {
     const env = { HOLDFAST_REDIS_SERVER: program }
     const run = demoAt(await freePort(), ['--redis', '--processes', '20'], env)
     await until(() => run.processes().length >= 5, {
@@ -213,8 +213,8 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
     await until(() => run.processes().length === 0, { what: 'every process to end' })
   })
 
-  it('comes when nobody reads any more', async () => {
-    // Only a write can notice: every second another turn is told, for as long as it takes `head`.
+  it('by closing its stdout exits as for SIGPIPE', async () => {
+    // Only a write detects the closed pipe, so the demo prints every second until `head` exits.
     const demo = `"${process.execPath}" "${main}" demo --json --processes 8 --task-ms 1000`
     const run = new Run('/bin/sh', ['-c', `( ${demo}; echo $? >&2 ) | head -3`], {
       HOLDFAST_URL: server.url,
@@ -225,7 +225,7 @@ describe('the end of a demo', { tags: ['linux'] }, () => {
   })
 })
 
-function livesIn(pid: number, folder: string): boolean {
+function runsIn(pid: number, folder: string): boolean {
   try {
     return readlinkSync(`/proc/${pid}/cwd`) === join(realpathSync(tmpdir()), folder)
   } catch {

@@ -29,7 +29,7 @@ describe('the demo in a terminal', { tags: ['linux'] }, () => {
     return new Run('script', ['--quiet', '--return', '--command', command, '/dev/null'], terminal)
   }
 
-  it('redraws in place and in colours, and gives the cursor back', async () => {
+  it('redraws in place with colours, and restores the cursor', async () => {
     const { code, out } = await inTerminal('--processes 3 --task-ms 300').end()
     expect(code).toBe(0)
     expect(out).toContain(HIDE_CURSOR)
@@ -56,13 +56,13 @@ describe('the demo in a terminal', { tags: ['linux'] }, () => {
     const lines = out.replaceAll(ESCAPES, '').split(/[\r\n]+/)
     const longest = Math.max(...lines.map((line) => line.length))
     expect(longest).toBeLessThan(columns)
-    // The rule and the bars take all the room there is.
+    // The rule and the bars fill the available width.
     expect(longest).toBe(columns - 1)
   })
 
-  it('is left clean by Ctrl-C', async () => {
+  it('restores the cursor and leaves no process after Ctrl-C', async () => {
     const run = inTerminal('--processes 3 --task-ms 60000')
-    await until(() => run.out.includes('in the queue'), { what: 'one to wait', timeoutMs: 60_000 })
+    await until(() => run.out.includes('in the queue'), { what: 'a waiter', timeoutMs: 60_000 })
     await until(() => /running +█+░+ \d+%/.test(run.out), { what: 'progress', timeoutMs: 60_000 })
     const [demo] = run.processes().filter((pid) => pid !== run.child.pid)
     process.kill(Number(demo), 'SIGINT')
