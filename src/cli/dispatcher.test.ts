@@ -6,8 +6,8 @@ import { COMMAND_SPECS } from './specs/index.ts'
 async function cli(...args: string[]): Promise<{ code: number; out: string; err: string }> {
   const stdout = new PassThrough()
   const stderr = new PassThrough()
-  const world = { stdout: stdout as unknown as NodeJS.WriteStream, stderr, env: {} }
-  const code = await runCli(args, world)
+  const streams = { stdout: stdout as unknown as NodeJS.WriteStream, stderr, env: {} }
+  const code = await runCli(args, streams)
   return { code, out: String(stdout.read() ?? ''), err: String(stderr.read() ?? '') }
 }
 
@@ -20,7 +20,7 @@ describe('the command line', () => {
     }
   })
 
-  it('tells its version', async () => {
+  it('prints its version', async () => {
     expect(await cli('--version')).toEqual({
       code: 0,
       out: expect.stringMatching(/^\d+\.\d+\.\d+\S*\n$/),
@@ -28,7 +28,7 @@ describe('the command line', () => {
     })
   })
 
-  it('shows how it is used when it is not told what to do', async () => {
+  it('prints the usage and exits with 64 without a command', async () => {
     const { code, out, err } = await cli()
     expect({ code, out }).toEqual({ code: 64, out: '' })
     expect(err).toContain('Usage: holdfast <command>')
@@ -48,7 +48,7 @@ describe('the command line', () => {
     expect(await cli(...args)).toEqual({ code: 64, out: '', err: `${line}\n` })
   })
 
-  it('explains the demo', async () => {
+  it('prints the help of demo', async () => {
     const { code, out } = await cli('demo', '--help')
     expect(code).toBe(0)
     for (const word of ['--processes', '--try', '--crash', '--url', '--json', 'Exit codes']) {
@@ -89,7 +89,7 @@ describe('the command line', () => {
   })
 
   it.each(['list', 'show', 'watch', 'release', 'doctor', 'bench', 'demo', 'completion'])(
-    'refuses words that %s has no use for',
+    'rejects extra arguments to %s',
     async (name) => {
       const { code, err } = await cli(name, ...['a', 'b'].slice(name === 'demo' ? 1 : 0))
       expect(code).toBe(64)
@@ -97,12 +97,15 @@ describe('the command line', () => {
     },
   )
 
-  it.each(COMMAND_SPECS)('explains $name with its options and two examples', async (spec) => {
-    const { code, out, err } = await cli(spec.name, '--help')
-    expect({ code, err }).toEqual({ code: 0, err: '' })
-    for (const { name } of spec.options) expect(out).toContain(`--${name}`)
-    expect(Math.max(...out.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100)
-    expect(out.split('Examples:')[1]?.match(/^ {4}.*\bholdfast /gm)?.length).toBeGreaterThan(1)
-    expect((await cli('help', spec.name)).out).toBe(out)
-  })
+  it.each(COMMAND_SPECS)(
+    'prints the help of $name with its options and at least two examples',
+    async (spec) => {
+      const { code, out, err } = await cli(spec.name, '--help')
+      expect({ code, err }).toEqual({ code: 0, err: '' })
+      for (const { name } of spec.options) expect(out).toContain(`--${name}`)
+      expect(Math.max(...out.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100)
+      expect(out.split('Examples:')[1]?.match(/^ {4}.*\bholdfast /gm)?.length).toBeGreaterThan(1)
+      expect((await cli('help', spec.name)).out).toBe(out)
+    },
+  )
 })

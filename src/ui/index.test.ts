@@ -131,7 +131,7 @@ describe('views', () => {
     expect(await events()).toEqual(['started', 'recovering'])
   })
 
-  it('keeps the root blocker in a drawing that it has to shorten', async () => {
+  it('keeps the root blocker in a truncated graph', async () => {
     const { clock, holdfast, view } = setUp()
     await holdfast.mutex('z-root').acquire()
     void holdfast.mutex('middle').run(() => holdfast.mutex('z-root').acquire())

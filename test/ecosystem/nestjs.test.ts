@@ -80,17 +80,17 @@ it('fails instead of running without the intended lock', async () => {
 })
 
 const HOOKS = ['onModuleDestroy', 'beforeApplicationShutdown', 'onApplicationShutdown']
-const PLACES = ['root', 'before', 'after', 'global before', 'global after']
+const POSITIONS = ['root', 'before', 'after', 'global before', 'global after']
 
-it.each(HOOKS.flatMap((hook) => PLACES.map((place) => [hook, place])))(
+it.each(HOOKS.flatMap((hook) => POSITIONS.map((position) => [hook, position])))(
   'finishes running work before a database closes in %s (imported: %s)',
-  async (hook, place) => {
+  async (hook, position) => {
     const events: string[] = []
     const providers = [{ provide: 'db', useValue: { [hook]: () => void events.push('closed') } }]
-    const database = { module: class Database {}, global: place.startsWith('global'), providers }
+    const database = { module: class Database {}, global: position.startsWith('global'), providers }
     const imports = [HoldfastModule.forRoot({ engine: memory() })]
-    if (place !== 'root') imports.splice(place.endsWith('before') ? 0 : 1, 0, database)
-    const root = { module: class App {}, imports, providers: place === 'root' ? providers : [] }
+    if (position !== 'root') imports.splice(position.endsWith('before') ? 0 : 1, 0, database)
+    const root = { module: class App {}, imports, providers: position === 'root' ? providers : [] }
     const app = await NestFactory.createApplicationContext(root, { logger: false })
     const holdfast = app.get<Holdfast>(HOLDFAST)
     const shutdown = new AbortController()

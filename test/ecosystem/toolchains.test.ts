@@ -20,7 +20,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it('has the right types for every kind of resolution', () => {
+it('has correct types under every module resolution mode', () => {
   const report = run(join(ecosystemModules, '.bin/attw'), [tarball, '--no-emoji'], root)
   expect(report).toContain('No problems found')
   expect(report).toContain('"holdfast/testing"')
@@ -44,7 +44,7 @@ it.each([
 })
 
 describe('jest', () => {
-  it('loads the package with its defaults, and finds no handle that was left open', () => {
+  it('loads the package with the default config, and detects no open handles', () => {
     const test = `
       const { connect, HoldfastError } = require('holdfast')
       const { memory } = require('holdfast/memory')
@@ -54,7 +54,7 @@ describe('jest', () => {
         await holdfast.close()
         await expect(connect('nobody:')).rejects.toBeInstanceOf(HoldfastError)
         expect(memory().name).toBe('memory')
-        // Another part of the package, loaded when it is asked for.
+        // This loads another chunk of the package on demand.
         await expect(connect('redis://localhost:none')).rejects.toThrow(TypeError)
       })
     `

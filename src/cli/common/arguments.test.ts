@@ -12,14 +12,14 @@ describe('parse', () => {
     expect(parseArguments(RUN, ['x', '-c', 'true']).rest).toBeUndefined()
   })
 
-  it('names the wrong argument in one sentence', () => {
+  it('names the invalid argument in one sentence', () => {
     const wrong = (...args: string[]) => expect(() => parseArguments(RUN, args))
     wrong('x', '--loud').toThrow(/^Unknown option '--loud'\. See holdfast run --help\.$/)
     wrong('x', '--ttl').toThrow(/--ttl.*argument missing\. See holdfast run --help\.$/)
     wrong('x', '-n=3').toThrow(/See holdfast run --help\.$/)
   })
 
-  it('counts the words beside the options', () => {
+  it('limits the number of positional arguments', () => {
     const args = parseArguments(RUN, ['a', '--', 'b'])
     expect(readPositionals(RUN, args, 2)).toEqual(['a', 'b'])
     expect(() => readPositionals(RUN, args, 1)).toThrow(

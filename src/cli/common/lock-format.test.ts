@@ -23,7 +23,7 @@ const report = {
 const lines = (width: number) => formatLockTable([report], { width, styleHeader: (text) => text })
 
 describe('a table that is wider than its terminal', () => {
-  it('gives way in other columns than the name of the lock', () => {
+  it('shrinks other columns before the lock name', () => {
     for (const width of [120, 100, 80, 60, 50]) {
       const [titles = '', row = ''] = lines(width)
       expect(row, `${width} columns`).toContain(name.slice(0, 23))
@@ -31,7 +31,7 @@ describe('a table that is wider than its terminal', () => {
     }
   })
 
-  it('leaves out what is least looked for first', () => {
+  it('drops the least important columns first', () => {
     expect(lines(120)[0]).toMatch(/^LOCK +KIND +HOST +PID +LABEL +HELD +LEFT +WAIT$/)
     const narrow = lines(60)[0] ?? ''
     expect(narrow).not.toContain('HELD')

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { displayUrl, hasSecret, isMasked, maskPasswords, redactSecrets } from './secret.ts'
 
 describe('secrets', () => {
-  it('are not in a URL that is shown', () => {
+  it('are hidden in a displayed URL', () => {
     expect(displayUrl('redis://me:s3cret@host:1234/2?password=s3cret#s3cret')).toBe(
       'redis://me:***@host:1234/2',
     )
@@ -12,7 +12,7 @@ describe('secrets', () => {
     expect(displayUrl('redis//me:s3cret@host:port')).not.toContain('s3cret')
   })
 
-  it('are taken out of messages, as written and as meant', () => {
+  it('are redacted from messages, both encoded and decoded', () => {
     const url = 'redis://me:p%40ss@host'
     expect(redactSecrets(`cannot use ${url}: p@ss, p%40ss`, url)).toBe(
       'cannot use redis://me:***@host: ***, ***',
@@ -33,7 +33,7 @@ describe('secrets', () => {
     )
   })
 
-  it('of one or two letters leave words as they are', () => {
+  it('of one or two letters are not redacted inside other words', () => {
     const url = 'redis://me:a@a.host/1'
     expect(displayUrl(url)).toBe('redis://me:***@a.host/1')
     expect(redactSecrets(`cannot reach ${url} at all: "a" and :a@b and password=a`, url)).toBe(
@@ -42,7 +42,7 @@ describe('secrets', () => {
     expect(displayUrl('redis://me:redis@host')).toBe('redis://me:***@host')
   })
 
-  it('are masked where they stand, and all else is handed on', () => {
+  it('are masked in place, leaving the rest of the URL intact', () => {
     const url = 'redis+sentinel://me:x@a:1,b:2/main?sentinelPassword=s3cret&db=2#f'
     const masked = 'redis+sentinel://me:***@a:1,b:2/main?sentinelPassword=***&db=2#f'
     expect(maskPasswords(url)).toBe(masked)
@@ -56,7 +56,7 @@ describe('secrets', () => {
     expect(maskPasswords('sqlite:./a:b@c?token=d')).toBe('sqlite:./a:b@c?token=d')
   })
 
-  it('are not seen where there are none', () => {
+  it('are not detected in URLs without one', () => {
     for (const url of ['redis://host', 'redis://me@host', 'redis://u:***@host', 'sqlite:./a:b@c']) {
       expect(hasSecret(url)).toBe(false)
     }

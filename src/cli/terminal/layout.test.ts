@@ -11,12 +11,12 @@ describe('text for a terminal', () => {
     expect(truncate('abc', 3)).toBe('abc')
   })
 
-  it('breaks at blanks', () => {
+  it('wraps at spaces', () => {
     expect(wrap('one two three', 7)).toEqual(['one two', 'three'])
     expect(wrap('alongword', 3)).toEqual(['alongword'])
   })
 
-  it('breaks longer words too where nothing may stand out', () => {
+  it('is split inside long words by hardWrap', () => {
     expect(hardWrap('one two three', 7)).toEqual(['one two', 'three'])
     expect(hardWrap('a abcdefghij b', 4)).toEqual(['a ab', 'cdef', 'ghij', 'b'])
     expect(hardWrap('锁锁锁 a', 5)).toEqual(['锁锁', '锁 a'])

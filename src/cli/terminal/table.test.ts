@@ -15,7 +15,7 @@ describe('table', () => {
   const at = (width: number): string[] =>
     formatTable(shape, rows, { width, styleHeader: (text) => text })
 
-  it('aligns, and leaves out what is empty', () => {
+  it('aligns columns and omits empty ones', () => {
     expect(at(80)).toEqual([
       'NAME         MORE   N',
       'a long name  more   1',
@@ -23,12 +23,12 @@ describe('table', () => {
     ])
   })
 
-  it('narrows what gives way first, then drops what is spare', () => {
+  it('shrinks flexible columns first, then drops optional ones', () => {
     expect(at(16)).toEqual(['NAME    MORE   N', 'a lon…  more   1', '锁      x     22'])
     expect(at(9)).toEqual(['NAME    N', 'a lo…   1', '锁     22'])
   })
 
-  it('goes over the edge rather than lose what matters', () => {
+  it('overflows the width rather than drop a required column', () => {
     expect(at(2)).toEqual(['NAME   N', 'a l…   1', '锁    22'])
   })
 })

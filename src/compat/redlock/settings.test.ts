@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { acquireTimeoutMs, readSettings } from './settings.ts'
 
-describe('how long redlock waits', () => {
+describe('the acquisition timeout of redlock', () => {
   it.each([
     [{}, 2000],
     [{ retryCount: 0 }, 0],
@@ -10,7 +10,7 @@ describe('how long redlock waits', () => {
     [{ retryCount: Number.POSITIVE_INFINITY }, Number.POSITIVE_INFINITY],
     [{ retryCount: Number.POSITIVE_INFINITY, retryDelay: 0 }, Number.POSITIVE_INFINITY],
     [{ retryCount: 0, retryDelay: Number.POSITIVE_INFINITY }, 0],
-  ])('is what its retries would take: %j', (settings, expected) => {
+  ])('equals the total time of its retries: %j', (settings, expected) => {
     expect(acquireTimeoutMs(readSettings(settings))).toBe(expected)
   })
 })

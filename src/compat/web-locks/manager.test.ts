@@ -8,7 +8,7 @@ import { webLocks } from './index.ts'
 const never = () => new Promise<never>(() => undefined)
 
 describe('webLocks', () => {
-  it('needs a Holdfast and right options', () => {
+  it('validates its arguments', () => {
     const { holdfast } = rig().process()
     expect(() => webLocks({} as Holdfast)).toThrow('holdfast must be a Holdfast')
     expect(() => webLocks(holdfast, { prefix: '' })).toThrow('prefix must not be empty')
@@ -18,7 +18,7 @@ describe('webLocks', () => {
     expect(() => webLocks(holdfast, null as never)).toThrow('options must be')
   })
 
-  it('is refused where the engine has no read-write locks', () => {
+  it('throws if the engine does not support read-write locks', () => {
     const { engine, holdfast } = rig().process()
     Object.assign(engine, { guarantees: { ...engine.guarantees, kinds: ['mutex'] } })
     expect(() => webLocks(holdfast)).toThrow(expect.objectContaining({ name: 'UnsupportedError' }))
@@ -46,7 +46,7 @@ describe('a lost lease', () => {
     expect(signals[0]?.aborted).toBe(true)
   })
 
-  it('rejects the request also when the callback ended well, or failed', async () => {
+  it('rejects the request whether the callback returned or threw', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const thrower = () => {
@@ -67,7 +67,7 @@ describe('a lost lease', () => {
 })
 
 describe('a request', () => {
-  it('rejects with the error of an engine that does not answer', async () => {
+  it('rejects with the error of an unreachable engine', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ refuse: 1 }] })
     const request = watch(webLocks(holdfast).request('a', never))
@@ -75,7 +75,7 @@ describe('a request', () => {
     expect(request.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })
 
-  it('gives the lock back when its signal aborts between grant and callback', async () => {
+  it('releases the lock if its signal aborts between the grant and the callback', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     const controller = new AbortController()
@@ -92,25 +92,25 @@ describe('a request', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('finds a lock available once the engine knows what was given up before', async () => {
+  it('with ifAvailable waits until earlier aborted requests have left the queue', async () => {
     const { clock, process } = rig()
     const other = process().holdfast
     await other.readWriteLock('web:a').read.acquire()
-    // The place of the one that gives up is slow to leave.
+    // Removing the aborted request's queue entry is slow.
     const { holdfast } = process({ plan: [{ operations: ['release'], delayMs: 1000 }] })
     const locks = webLocks(holdfast)
     const controller = new AbortController()
-    const given = watch(locks.request('a', { signal: controller.signal }, never))
+    const aborted = watch(locks.request('a', { signal: controller.signal }, never))
     await clock.advance(10)
     controller.abort()
     const options = { mode: 'shared', ifAvailable: true } as const
     const request = watch(locks.request('a', options, (lock) => lock?.mode ?? 'taken'))
     await clock.advance(3000)
-    expect(given.error).toMatchObject({ name: 'AbortError' })
+    expect(aborted.error).toMatchObject({ name: 'AbortError' })
     expect(request.value).toBe('shared')
   })
 
-  it('is granted after those before it, whichever answer comes first, but not for long', async () => {
+  it('waits up to a second for earlier requests, to preserve the grant order', async () => {
     const { clock, process } = rig()
     const { engine } = process()
     const slow = new Map([
@@ -144,9 +144,9 @@ describe('a request', () => {
     expect(order).toEqual(['a', 'b', 'd', 'c'])
   })
 
-  it('aborts before its turn has come, and keeps the order of those behind', async () => {
+  it('can be aborted before it is sent, and later requests keep their order', async () => {
     const { clock, process } = rig()
-    // Answers take their time, so that the first request still travels.
+    // Replies are delayed, so the first request is still in flight.
     const { holdfast } = process({ plan: [{ delayMs: 100 }] })
     const locks = webLocks(holdfast)
     const controller = new AbortController()
@@ -165,7 +165,7 @@ describe('a request', () => {
 })
 
 describe('query', () => {
-  it('leaves out what is no Web Lock, and what is held by nobody', async () => {
+  it('omits other kinds of lock, and locks without a holder', async () => {
     const { process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('web:m').acquire()

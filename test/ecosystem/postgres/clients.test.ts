@@ -20,18 +20,18 @@ import {
   startPostgres,
 } from '../../support/postgres.ts'
 
-/** A client as its users make it. */
+/** A client, created the way its users would. */
 interface Opened {
   readonly client: PostgresClient
-  /** Runs the work in a transaction, which can write by `write`. */
+  /** Runs `work` in a transaction. `write` executes a statement in it. */
   transaction(
     work: (transaction: PostgresClient, write: (text: string) => Promise<unknown>) => Promise<void>,
   ): Promise<unknown>
   close(): Promise<unknown>
 }
 
-/** As behind Pgpool-II and others: what looks like a read goes to a replica, which fails here. */
-class Sharing extends pg.Client {
+/** Mimics Pgpool-II and similar proxies, which send apparent reads to a replica. Here they fail. */
+class ReadSplittingClient extends pg.Client {
   override query(...args: unknown[]): never {
     const [first] = args
     const text = typeof first === 'string' ? first : String((first as { text?: string }).text)
@@ -65,11 +65,11 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
   async pg(url) {
     return throughPool(new pg.Pool({ connectionString: url }))
   },
-  async 'pg that shares reads'(url) {
-    return throughPool(new pg.Pool({ connectionString: url, Client: Sharing }))
+  async 'pg with read replicas'(url) {
+    return throughPool(new pg.Pool({ connectionString: url, Client: ReadSplittingClient }))
   },
   async 'postgres.js'(url) {
-    // As its documentation asks for behind PgBouncer.
+    // Its documentation requires this behind PgBouncer.
     const client = postgresJs(url, { prepare: false })
     return {
       client,
@@ -121,7 +121,7 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
     const client = new Sequelize({
       dialect: 'postgres',
       logging: false,
-      // Nobody answers at the replica: no statement of Holdfast may go there.
+      // The replica is unreachable, so any Holdfast statement that is routed there fails.
       replication: { write, read: [{ ...write, port: '1' }] },
     })
     return {
@@ -143,7 +143,7 @@ const libraries: Record<string, (url: string) => Promise<Opened>> = {
   },
 }
 
-describe('PostgreSQL through the client of a program', {
+describe("PostgreSQL through the application's client", {
   tags: ['postgresql', 'pgbouncer'],
 }, () => {
   let server: RunningPostgres
@@ -190,12 +190,12 @@ describe('PostgreSQL through the client of a program', {
 
     // PGlite is a database inside the process.
     for (const way of name === 'PGlite' ? ['within'] : ['directly', 'behind PgBouncer']) {
-      it(`serves every kind of lock and guards a transaction: ${name}, ${way}`, async () => {
+      it(`supports every kind of lock and guards a transaction: ${name}, ${way}`, async () => {
         const opened = await open(way === 'directly' ? server.url : pooler.url)
         const [a, b] = [1, 2].map(() => createHoldfast({ engine: postgres(opened.client) }))
         if (a === undefined || b === undefined) return
         try {
-          // Its locks would go with the work of the program.
+          // A rollback by the application would undo the locks.
           const within = opened.transaction(async (transaction) => void postgres(transaction))
           await expect(within).rejects.toThrow('single connection or a transaction')
           for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${way} ${kind}`)
@@ -205,7 +205,7 @@ describe('PostgreSQL through the client of a program', {
           await opened.transaction(async (transaction, write) => {
             await guard(lease, transaction)
             await write(`CREATE TABLE IF NOT EXISTS ${table} AS SELECT 1 AS one`)
-            // It has one connection, which the transaction keeps.
+            // PGlite has one connection, which the transaction occupies.
             if (name === 'PGlite') return
             await lease.release()
             expect(await mutex.tryAcquire()).toBeNull()

@@ -16,7 +16,9 @@ interface Opened {
   readonly close: () => Promise<unknown>
 }
 
-describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] }, () => {
+describe('PostgreSQL through older and separately installed clients', {
+  tags: ['postgresql'],
+}, () => {
   let server: RunningPostgres
   beforeAll(async () => {
     server = await startPostgres()
@@ -107,12 +109,12 @@ describe('PostgreSQL through a client installed for it', { tags: ['postgresql'] 
   })
 
   it.each(Object.entries(libraries))(
-    'serves every kind of lock and guards a transaction: %s',
+    'supports every kind of lock and guards a transaction: %s',
     async (name, open) => {
       const { client, transaction, close } = await open()
       const [a, b] = [1, 2].map(() => createHoldfast({ engine: postgres(client) }))
       if (a === undefined || b === undefined) return
-      // Its locks would go with the work of the program.
+      // A rollback by the application would undo the locks.
       const within = transaction(async (one) => void postgres(one))
       await expect(within).rejects.toThrow('single connection or a transaction')
       for (const [kind, exercise] of exercises) await exercise(a, b, `${name} ${kind}`)

@@ -11,18 +11,18 @@ import { freshName } from '../../../src/testing/contract/steps.ts'
 import { databases } from '../../engines/postgres/databases.ts'
 import { until } from '../../support/until.ts'
 
-describe('the pool of a program', { tags: ['postgresql'] }, () => {
+describe("the application's pool", { tags: ['postgresql'] }, () => {
   const here = databases()
   const { database } = here
 
-  it('takes no connection that is shared with the work of a program', async () => {
+  it('cannot be replaced by a single shared connection', async () => {
     const client = new pg.Client(here.server.url)
     for (const one of [client, drizzle(client)]) {
       expect(() => postgres(one)).toThrow(/single connection or a transaction/)
     }
   })
 
-  it('lets a program live whose pool loses a connection that nobody uses', async () => {
+  it('does not crash the process when an idle connection is terminated', async () => {
     const url = await database('broken')
     const pool = new pg.Pool({ connectionString: url() })
     const holdfast = createHoldfast({ engine: postgres(pool) })
@@ -36,7 +36,7 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     await pool.end()
   })
 
-  it('takes no lock within a transaction that the program left open in its pool', async () => {
+  it('is not used to acquire a lock inside a transaction that was left open', async () => {
     const url = await database('left_open')
     const other = await connect(url())
     const source = await new DataSource({ type: 'postgres', url: url() }).initialize()
@@ -63,7 +63,7 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     await Promise.all([other.close(), ours.end(), source.destroy()])
   })
 
-  it('tells where a pool has only connections that were left in a transaction', async () => {
+  it('causes a clear error if every connection has an open transaction', async () => {
     const url = await database('left_all')
     const pool = new pg.Pool({ connectionString: url(), max: 1 })
     const holdfast = createHoldfast({ engine: postgres(pool) })
@@ -89,25 +89,25 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     await pool.end()
   })
 
-  it('leaves the pool to the program when hundreds of calls come at once', async () => {
+  it('is not flooded by hundreds of concurrent calls', async () => {
     const url = await database('rush')
     const pool = new pg.Pool({ connectionString: url(), max: 2 })
-    let most = 0
+    let maxWaiting = 0
     const query = async (text: string, values: string[]) => {
-      const answer = pool.query(text, values)
-      most = Math.max(most, pool.waitingCount)
-      return await answer
+      const reply = pool.query(text, values)
+      maxWaiting = Math.max(maxWaiting, pool.waitingCount)
+      return await reply
     }
     const holdfast = createHoldfast({ engine: postgres({ query }) })
     const names = Array.from({ length: 300 }, (_, at) => `${at}`)
     const leases = await Promise.all(names.map((name) => holdfast.mutex(name).acquire()))
     expect(await Promise.all(leases.map((lease) => lease.release()))).not.toContain(false)
-    expect(most).toBeLessThanOrEqual(5)
+    expect(maxWaiting).toBeLessThanOrEqual(5)
     await holdfast.close()
     await pool.end()
   })
 
-  it('says so at once where the program closed its client first', async () => {
+  it('causes an immediate error if it is closed before Holdfast', async () => {
     const url = await database('ended')
     const pool = new pg.Pool({ connectionString: url() })
     const sql = postgresJs(url())
@@ -133,7 +133,7 @@ describe('the pool of a program', { tags: ['postgresql'] }, () => {
     }
   })
 
-  it('leaves the pool of a program open, and lets the process end', async () => {
+  it('stays open after Holdfast closes', async () => {
     const pool = new pg.Pool({ connectionString: here.server.url })
     const holdfast = createHoldfast({ engine: postgres(pool) })
     await holdfast.mutex('a').run(() => undefined)

@@ -55,7 +55,7 @@ it('leaves an open transaction untouched: Prisma', { tags: ['postgresql'] }, asy
   await prisma.$disconnect()
 })
 
-it('serves every kind of lock and guards a transaction: Prisma', {
+it('supports every kind of lock and guards a transaction: Prisma', {
   tags: ['postgresql'],
 }, async () => {
   await using server = await startPostgres()

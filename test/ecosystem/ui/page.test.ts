@@ -69,7 +69,7 @@ describe('an incident in three processes', () => {
     for (const run of Object.values(runs)) run.child.kill('SIGKILL')
   })
 
-  it('explains it on every page', async () => {
+  it('is explained on every page', async () => {
     const page = await open(link)
     await see(page, '4 problems')
     const deadlock = await page.locator('.card .notice').first().textContent()

@@ -13,7 +13,7 @@ describe('readOptions', () => {
     })
   })
 
-  it('keeps --ui away from the locks of the user', () => {
+  it("never connects --ui to the user's engine", () => {
     const options = readOptions(['--ui', '--port=4300'], { HOLDFAST_URL: 'redis://b' })
     expect(options).toMatchObject({ uiPort: 4300, url: undefined })
     expect(() => readOptions(['--ui', '--url=redis://b'], {})).toThrow('combined with --url')
@@ -33,12 +33,12 @@ describe('readOptions', () => {
     expect(readOptions(['--try'], {})).toMatchObject({ scene: 'try' })
   })
 
-  it('takes the URL from the environment, and no empty one', () => {
+  it('reads HOLDFAST_URL, and rejects an empty one', () => {
     expect(readOptions([], { HOLDFAST_URL: 'redis://b' })).toMatchObject({ url: 'redis://b' })
     expect(() => readOptions([], { HOLDFAST_URL: '' })).toThrow('HOLDFAST_URL) is empty')
   })
 
-  it('looks for a server when told to, whatever the environment says', () => {
+  it('ignores HOLDFAST_URL with --redis', () => {
     const options = readOptions(['--redis'], { HOLDFAST_URL: 'redis://b' })
     expect(options).toMatchObject({ redis: true, url: undefined })
   })

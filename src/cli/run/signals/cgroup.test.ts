@@ -10,6 +10,6 @@ it.each([
   ['/system.slice/run-r1.scope', '/system.slice/a.service', false],
   ['/system.slice/a.service-2', '/system.slice/a.service', false],
   ['/', '/system.slice/a.service', false],
-])('a command in %s gets what all of %s gets: %s', (inner, outer, expected) => {
+])('cgroup %s is within %s: %s', (inner, outer, expected) => {
   expect(isWithin(of(inner), of(outer))).toBe(expected)
 })

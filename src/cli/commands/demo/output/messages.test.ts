@@ -37,7 +37,7 @@ describe('describeEvent', () => {
     [{ type: 'killed', signal: 'exit code 1', planned: false }, 'exits unexpectedly (exit code 1)'],
     [{ type: 'loses', message: 'gone' }, 'loses the lock: gone'],
     [{ type: 'fails', message: 'broken' }, 'fails: broken'],
-  ])('tells %j', (what, text) => {
+  ])('formats %j', (what, text) => {
     expect(describeEvent({ ...what, process: 'P1', pid: 1, atMs: 0 }, true)[0]).toBe(text)
   })
 })

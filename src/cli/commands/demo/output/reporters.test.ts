@@ -69,7 +69,7 @@ function lines(streams = capture(), scene: Scene = 'line', interrupted = false):
 }
 
 describe('the JSON reporter', () => {
-  it('tells one object per line, and the summary last', () => {
+  it('prints one object per line, with the summary last', () => {
     const streams = capture()
     play(createJsonReporter(streams.stdout))
     const events = streams
@@ -85,7 +85,7 @@ describe('the JSON reporter', () => {
 })
 
 describe('TextReporter without colours', () => {
-  it('tells what each does, with a bar now and then', () => {
+  it('prints each event, with an occasional progress bar', () => {
     const text = lines()
     expect(text).toContain('Using a server.\n3 processes need the lock demo:test')
     expect(text).toContain(`0.010 s  P1  acquires the lock: value ${value}, fencing token 1\n`)
@@ -96,11 +96,11 @@ describe('TextReporter without colours', () => {
     expect(text).not.toMatch(ESCAPES)
   })
 
-  it('says where one waits once, not at each step', () => {
+  it("prints a waiter's position once, not on every change", () => {
     expect(lines().match(/P2 {2}waits/g)).toHaveLength(1)
   })
 
-  it('keeps to a narrow terminal and to plain characters', () => {
+  it('fits a narrow terminal and uses only ASCII with TERM=dumb', () => {
     const text = lines(capture({ isTTY: true, columns: 40 }, { TERM: 'dumb' }), 'crash')
     expect(Math.max(...text.split('\n').map((line) => line.length))).toBeLessThanOrEqual(39)
     expect(text).toContain('store')
@@ -113,7 +113,7 @@ describe('TextReporter on a colour terminal', () => {
     return lines(capture({ isTTY: true, columns, rows }), 'line', interrupted)
   }
 
-  it('redraws in place, in colours, and gives the cursor back', () => {
+  it('redraws in place with colours, and restores the cursor', () => {
     const text = screen(80, 24)
     expect(text).toContain('\u001b[?25l')
     expect(text.lastIndexOf('\u001b[?25h')).toBeGreaterThan(text.lastIndexOf('\u001b[?25l'))
@@ -123,7 +123,7 @@ describe('TextReporter on a colour terminal', () => {
     expect(text).toContain('P3  killed')
   })
 
-  it('writes no line that a terminal of this width would break', () => {
+  it('prints no line that is wider than the terminal', () => {
     for (const columns of [40, 80, 200]) {
       const shown = screen(columns, 24)
         .replaceAll(ESCAPES, '')
@@ -132,7 +132,7 @@ describe('TextReporter on a colour terminal', () => {
     }
   })
 
-  it('says of an interrupted demo only what is true of it', () => {
+  it('omits the results of an interrupted demo', () => {
     const text = screen(80, 24, true).replaceAll(ESCAPES, '')
     expect(text).toContain('✖ Interrupted')
     expect(text).not.toContain('Results')
@@ -140,7 +140,7 @@ describe('TextReporter on a colour terminal', () => {
 })
 
 describe('panel', () => {
-  it('shows the holder and who comes next where not everybody fits', () => {
+  it('shows the holder and the next waiters if not all workers fit', () => {
     const state = new SceneState(50)
     const record = (process: string, what: object): void =>
       state.record({ process, pid: 1, atMs: 1, ...what } as DemoEvent)
@@ -164,7 +164,7 @@ describe('panel', () => {
 })
 
 describe('summarize', () => {
-  it('is content only when everybody got what was due', () => {
+  it('reports ok only if the expected grants happened without overlap or interruption', () => {
     const turn = (state: SceneState, process: string, fromMs: number): void => {
       const base = { process, pid: 1 }
       state.record({ ...base, atMs: fromMs, type: 'acquires', value: process, fence: fromMs })

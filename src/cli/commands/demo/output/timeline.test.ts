@@ -6,7 +6,7 @@ import { renderTimeline } from './timeline.ts'
 
 const theme = createTheme({ stdout: process.stdout, stderr: process.stderr, env: { TERM: 'dumb' } })
 
-/** Rows of processes that did this, in order. */
+/** The worker rows that result from these events. */
 function rowsOf(names: string[], ...events: [string, number, object][]): SceneState['workers'] {
   const state = new SceneState(names.length)
   for (const [process, atMs, what] of events) {
@@ -20,7 +20,7 @@ const releases = { type: 'releases' }
 const acquires = { type: 'acquires', value: 'v', fence: 1 }
 
 describe('timeline', () => {
-  it('shows who held the lock when, in the order of their turns', () => {
+  it('shows when each process held the lock, in grant order', () => {
     const rows = rowsOf(
       ['P1', 'P2'],
       ['P1', 0, tries],
@@ -38,7 +38,7 @@ describe('timeline', () => {
     ])
   })
 
-  it('shows a death, and how long the dead one still kept the lock', () => {
+  it('shows a killed holder and how long its lease remained', () => {
     const rows = rowsOf(
       ['P1', 'P2'],
       ['P1', 0, tries],
@@ -54,7 +54,7 @@ describe('timeline', () => {
     ])
   })
 
-  it('marks who gave up', () => {
+  it('marks processes that were refused', () => {
     const rows = rowsOf(
       ['P1', 'P2', 'P3'],
       ['P1', 0, tries],
@@ -70,7 +70,7 @@ describe('timeline', () => {
     ])
   })
 
-  it('shows a hold that is too short to be drawn', () => {
+  it('draws at least one column for a very short hold', () => {
     const rows = rowsOf(
       ['P1', 'P2'],
       ['P1', 0, tries],
@@ -82,7 +82,7 @@ describe('timeline', () => {
     expect(renderTimeline(rows, 40, theme)[0]).toBe('  P1  #')
   })
 
-  it('never exceeds the width, whatever that is', () => {
+  it('never exceeds the given width', () => {
     const names = Array.from({ length: 50 }, (_, index) => `P${index + 1}`)
     const rows = rowsOf(
       names,
@@ -98,7 +98,7 @@ describe('timeline', () => {
     }
   })
 
-  it('never shows two holders in one column, where each has one', () => {
+  it('never draws two consecutive holders in the same column', () => {
     const names = Array.from({ length: 7 }, (_, index) => `P${index + 1}`)
     const rows = rowsOf(
       names,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { FencedStore } from './fenced-store.ts'
 
-it('the store refuses a smaller fence than the largest it saw, and nothing else', () => {
+it('rejects only fencing tokens that are smaller than the largest seen', () => {
   const store = new FencedStore()
   expect(store.write(7)).toEqual({ accepted: true, largest: 0 })
   expect(store.write(7)).toEqual({ accepted: true, largest: 7 })

@@ -9,7 +9,7 @@ function record(state: SceneState, process: string, atMs: number, what: object):
 const phases = (state: SceneState): string[] => state.workers.map(({ phase }) => phase)
 
 describe('SceneState', () => {
-  it('follows everybody from the start to the end', () => {
+  it('tracks the phase of every worker', () => {
     const state = new SceneState(2)
     expect(phases(state)).toEqual(['starting', 'starting'])
     record(state, 'P1', 1, { type: 'tries' })
@@ -35,7 +35,7 @@ describe('SceneState', () => {
     })
   })
 
-  it('moves up who stands behind the one that got the lock', () => {
+  it('advances the queue positions when a waiter acquires the lock', () => {
     const state = new SceneState(3)
     for (const [name, ahead] of [
       ['P1', 2],
@@ -48,7 +48,7 @@ describe('SceneState', () => {
     expect(state.workers.map(({ ahead }) => ahead)).toEqual([1, 0, 0])
   })
 
-  it('names a holder as long as it holds', () => {
+  it("resolves a holder's name until it releases the lock", () => {
     const state = new SceneState(2)
     expect(state.holderName('v1')).toBe(undefined)
     state.namesByIdentity.set('v1', 'P1')
@@ -73,7 +73,7 @@ describe('SceneState', () => {
     expect(state.counts.failed).toBe(failed)
   })
 
-  it('counts who was refused, what failed and which writes were', () => {
+  it('counts refusals, failures and rejected writes', () => {
     const state = new SceneState(2)
     record(state, 'P1', 1, { type: 'refused', holder: undefined })
     record(state, 'P2', 1, { type: 'fails', message: 'broken' })

@@ -5,23 +5,23 @@ import { countOverlaps } from './summary.ts'
 const interval = (fromMs: number, toMs: number) => ({ fromMs, toMs })
 
 describe('countOverlaps', () => {
-  it('finds nothing where nobody held the lock', () => {
+  it('finds no overlaps without intervals', () => {
     expect(countOverlaps([])).toEqual({ overlaps: 0, maxConcurrentHolders: 0 })
   })
 
-  it('lets one begin at the moment when another ends', () => {
+  it('does not count adjacent intervals as overlapping', () => {
     const turns = [interval(20, 30), interval(0, 10), interval(10, 20)]
     expect(countOverlaps(turns)).toEqual({ overlaps: 0, maxConcurrentHolders: 1 })
   })
 
-  it('counts pairs that overlap, and how many held it at a time', () => {
+  it('counts overlapping pairs and the maximum number of concurrent holders', () => {
     const three = [interval(0, 10), interval(5, 15), interval(9, 12), interval(20, 30)]
     expect(countOverlaps(three)).toEqual({ overlaps: 3, maxConcurrentHolders: 3 })
     const apart = [interval(0, 10), interval(9, 20), interval(19, 30)]
     expect(countOverlaps(apart)).toEqual({ overlaps: 2, maxConcurrentHolders: 2 })
   })
 
-  it('sees one interval within another', () => {
+  it('detects an interval nested in another', () => {
     expect(countOverlaps([interval(0, 100), interval(40, 41)])).toMatchObject({ overlaps: 1 })
   })
 

@@ -61,7 +61,7 @@ describe('runTask', () => {
     expect(steps.at(-1)).toBe(1)
   })
 
-  it('waits in line and tells its place', async () => {
+  it('waits in the queue and reports its position', async () => {
     const locks = await holdfast()
     const [first, second] = [new TestContext(), new TestContext()]
     await Promise.all([runTask(locks, config, first), runTask(locks, config, second)])
@@ -69,7 +69,7 @@ describe('runTask', () => {
     expect(second.types.filter((type) => type !== 'waits')).toEqual(turn)
   })
 
-  it('tries once where that is the scene, and names the holder', async () => {
+  it('tries once in the try scene, and reports the holder', async () => {
     const locks = await holdfast()
     const [first, second] = [new TestContext(), new TestContext()]
     const once: SceneConfig = { ...config, scene: 'try' }
@@ -89,13 +89,13 @@ describe('runTask', () => {
     expect(second.messages.at(-1)).toMatchObject({ holder: value })
   })
 
-  it('writes with its fence in the middle, and waits for the answer', async () => {
+  it('writes with its fencing token during the task in the crash scene', async () => {
     const context = new TestContext()
     await runTask(await holdfast(), { ...config, scene: 'crash' }, context)
     expect(context.types).toEqual(['tries', 'acquires', 'writes', ...turn.slice(2)])
   })
 
-  it('gives back the lock when it is stopped, in the middle of the task or of a wait', async () => {
+  it('releases the lock or leaves the queue when it is stopped', async () => {
     const locks = await holdfast()
     const [first, second] = [new TestContext(), new TestContext()]
     const long = { ...config, taskMs: 60_000 }
@@ -108,13 +108,13 @@ describe('runTask', () => {
       first.halt()
     }
     await runTask(locks, long, first)
-    // Both listen to one Holdfast, so that the first hears of the second's place too.
+    // Both share one Holdfast, so the first also receives the second's queue event.
     expect(first.types).toEqual(['tries', 'acquires', 'waits', 'releases', 'released'])
     expect(second.types).toEqual(['tries', 'waits'])
     expect(await locks.inspect(config.lock)).toBeNull()
   })
 
-  it('tells when it cannot have the lock in time', async () => {
+  it('reports an acquisition timeout', async () => {
     const locks = await holdfast()
     const lease = await locks.mutex(config.lock).acquire()
     const context = new TestContext()
@@ -126,7 +126,7 @@ describe('runTask', () => {
     await lease.release()
   })
 
-  it('tells when it loses the lock', async () => {
+  it('reports a lost lease', async () => {
     const locks = await holdfast()
     const context = new TestContext()
     context.onMessage = ({ type }) => {
