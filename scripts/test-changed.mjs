@@ -37,7 +37,7 @@ const JUDGES = [
     /^src\/(core|system|engines\/memory)\//,
     ['src/core', 'src/system', 'test/engines/contract/memory.test.ts'],
   ],
-  [/^src\/cli\//, ['src/cli', 'test/cli/words.test.ts']],
+  [/^src\/cli\//, ['src/cli', 'test/cli/help-and-startup.test.ts']],
   [/^src\/testing\//, ['src/testing', 'test/engines/contract/memory.test.ts']],
   [/^src\/compat\/([\w-]+)\//, ['src/compat', 'test/compat/web-locks/memory.test.ts']],
   [/^src\/(schedule)\//, ['src/schedule']],

@@ -23,8 +23,8 @@ const EXTENDED = [
   'test/engines/redis/clients-*',
   'test/package/!(pack).test.ts',
   'test/engines/postgres/web-locks.test.ts',
-  'test/cli/{compile-cache,completion,container,json,look,make,operator}.test.ts',
-  'test/cli/{readers,secrets,signals,status,terminal,users}.test.ts',
+  'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
+  'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',
   'test/engines/sqlite/{container,copies,permissions}.test.ts',
   // Models and simulations
   'test/engines/model/**',
@@ -36,10 +36,10 @@ const EXTENDED = [
   'test/engines/contract/{redis,postgres}-*',
   'test/{engines/redis/older-servers,engines/redis/retention,guarantees/polling-order}.test.ts',
   'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
-  'test/cli/{recovery,replicas,switch}.test.ts',
+  'test/cli/{recovery,replicas,switchover}.test.ts',
   // Fault injection
   'test/guarantees/chaos/**',
-  'test/cli/{jobs,loss,outages}.test.ts',
+  'test/cli/{jobs,lease-loss,outages}.test.ts',
   'test/schedule/**',
   'test/engines/postgres/{busy-pool,full-disk,late}.test.ts',
   'test/engines/postgres/recovery/**',
@@ -56,7 +56,7 @@ const EXTENDED = [
 /** Files that load or time many processes. They run last and one at a time. */
 const SERIAL = [
   'test/guarantees/chaos/chaos.test.ts',
-  'test/{bench/suite,cli/loss,cli/demo/scenes,package/runtimes}.test.ts',
+  'test/{bench/suite,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
   'test/engines/sqlite/storm.test.ts',
 ]
 
