@@ -41,7 +41,7 @@ const EXTENDED = [
   'test/guarantees/chaos/**',
   'test/cli/{jobs,lease-loss,outages}.test.ts',
   'test/schedule/**',
-  'test/engines/postgres/{busy-pool,full-disk,late}.test.ts',
+  'test/engines/postgres/{blocked-calls,busy-pool,full-disk}.test.ts',
   'test/engines/postgres/recovery/**',
   'test/engines/records/**',
   'test/engines/quorum/{busy-process,failures}.test.ts',

@@ -13,7 +13,7 @@ function reply(answer: string | number): { rows: object[] } {
   return { rows: [{ answer: `=${answer}`, usable: 'true' }] }
 }
 
-it('runs no statement in the transaction that a request carries along', async () => {
+it("runs no statement in the transaction of the caller's async context", async () => {
   const transaction = new AsyncLocalStorage<string>()
   const seen: unknown[] = []
   const client = {
@@ -29,24 +29,24 @@ it('runs no statement in the transaction that a request carries along', async ()
 })
 
 it('sets no timeout on a pool with its own query method, which could discard a transaction', async () => {
-  const asked: unknown[] = []
+  const sent: unknown[] = []
   const pool = {
     totalCount: 0,
     async query(config: unknown) {
-      asked.push(config)
+      sent.push(config)
       return reply('')
     },
   }
   const engine = postgres(pool, { commandTimeoutMs: 700 })
   await engine.inspect('job')
   const text = expect.stringContaining("inspect_1(E'job')")
-  expect(asked.at(-1)).toEqual({ text })
+  expect(sent.at(-1)).toEqual({ text })
   await engine.close()
 })
 
-it('bears the end of a connection that it took in place of one in a transaction', async () => {
+it('handles an error on a connection checked out to replace one that is in a transaction', async () => {
   const cut = new Error('cut')
-  const given: unknown[] = []
+  const releasedWith: unknown[] = []
   const pool = {
     totalCount: 2,
     idleCount: 0,
@@ -54,33 +54,33 @@ it('bears the end of a connection that it took in place of one in a transaction'
     query: async () => ({ rows: [{ answer: null, usable: 'true' }] }),
     connect(callback: (error: undefined, connection: object) => void) {
       const query = async () => reply('')
-      const release = (error: unknown) => given.push(error)
+      const release = (error: unknown) => releasedWith.push(error)
       const connection = Object.assign(new EventEmitter(), {
         query,
         release,
         getTransactionStatus: () => 'I',
       })
       callback(undefined, connection)
-      // What the server said last may have come together with what it said before.
+      // The server's error can arrive in the same packet as its previous message.
       connection.emit('error', cut)
     },
   }
   const engine = postgres(pool)
   expect(await engine.inspect('job')).toBeNull()
-  expect(given).toEqual([cut])
+  expect(releasedWith).toEqual([cut])
   await engine.close()
 })
 
-it('lets no request run after its caller gave up, whatever the answers before took', async () => {
+it('ends each request deadline when the caller times out, even after slow replies', async () => {
   const clock = new SimulatedClock()
   const serverUs = (): number => 1e15 + clock.now() * 1000
-  /** How long each request may take to the server. */
+  /** The time that each request has left to reach the server. */
   const limits: number[] = []
   const client = {
     async query(text: string) {
       if (text.includes('time_')) return reply(serverUs())
       limits.push((Number(/;(\d+)'\)/.exec(text)?.[1]) - serverUs()) / 1000)
-      // As while all connections of a pool are in use.
+      // Simulates a pool whose connections are all in use.
       await sleep(clock, 900)
       return reply(['held', serverUs(), 1, 1_000_000].join(FIELD_SEPARATOR))
     },
@@ -93,7 +93,7 @@ it('lets no request run after its caller gave up, whatever the answers before to
   await engine.close()
 })
 
-it('names no other lock where the schema cannot be made', async () => {
+it("reports a failed schema installation without naming another caller's lock", async () => {
   const client = {
     async query(text: string) {
       if (!text.startsWith('DO')) return { rows: [{ usable: null }] }
@@ -103,17 +103,17 @@ it('names no other lock where the schema cannot be made', async () => {
   const engine = postgres(client)
   const all = ['a', 'b', 'c'].map((name) => acquire(engine, queueEntry(name)))
   const refused = (await Promise.allSettled(all)).map((one) => 'reason' in one && one.reason)
-  const itself = { operation: 'install', lock: undefined, outcome: 'none' }
-  expect(refused).toMatchObject([itself, itself, itself])
+  const installError = { operation: 'install', lock: undefined, outcome: 'none' }
+  expect(refused).toMatchObject([installError, installError, installError])
   await engine.close()
 })
 
-it('takes no lock for those who gave up before their turn', async () => {
+it('sends no acquire for callers that time out while their call is queued', async () => {
   const clock = new SimulatedClock()
-  const asked: string[] = []
+  const sent: string[] = []
   const client = {
     async query(text: string) {
-      if (text.includes('acquire')) asked.push(text)
+      if (text.includes('acquire')) sent.push(text)
       await sleep(clock, 100)
       const now = 1e15 + clock.now() * 1000
       const answer = text.includes('time_') ? now : ['held', now, 1, 1e7].join(FIELD_SEPARATOR)
@@ -125,15 +125,15 @@ it('takes no lock for those who gave up before their turn', async () => {
   const all = names.map((name) => holdfast.mutex(name).acquire({ timeoutMs: 250 }))
   const settled = Promise.allSettled(all)
   await clock.advance(250)
-  const before = asked.length
+  const before = sent.length
   expect(before).toBeLessThan(100)
   await clock.advance(5000)
   expect((await settled).filter(({ status }) => status === 'rejected').length).toBeGreaterThan(100)
-  expect(asked).toHaveLength(before)
+  expect(sent).toHaveLength(before)
   await Promise.all([holdfast.close(), clock.advance(1000)])
 })
 
-it('takes a server that lacks something for no replica alone', async () => {
+it('reports an unsupported feature as either a replica or an incompatible server', async () => {
   const client = {
     async query() {
       throw Object.assign(new Error('unimplemented: SET in a function'), { code: '0A000' })

@@ -5,12 +5,12 @@ import { sleep } from '../../core/contract/clock.ts'
 import type { PgConnection } from './clients/pg-connections.ts'
 import { Listener, type Subscriber } from './listener.ts'
 
-/** Connections that answer until the network drops them, which tells nobody. */
+/** Fake connections that reply until the network drops them without an error. */
 function network(clock: SimulatedClock) {
-  const made: { isSilent: boolean; isEnded: boolean; isBroken?: boolean }[] = []
+  const connections: { isSilent: boolean; isEnded: boolean; isBroken?: boolean }[] = []
   const make = (): PgConnection => {
-    const state: (typeof made)[number] = { isSilent: false, isEnded: false }
-    made.push(state)
+    const state: (typeof connections)[number] = { isSilent: false, isEnded: false }
+    connections.push(state)
     return {
       processID: 7,
       on: () => undefined,
@@ -26,12 +26,12 @@ function network(clock: SimulatedClock) {
       },
     } as unknown as PgConnection
   }
-  return { made, make }
+  return { connections, make }
 }
 
-function listening({ hasWaiters }: { hasWaiters: () => boolean }) {
+function setUp({ hasWaiters }: { hasWaiters: () => boolean }) {
   const clock = new SimulatedClock()
-  const { made, make } = network(clock)
+  const { connections, make } = network(clock)
   const listener = new Listener(make, clock)
   const changes: number[] = []
   const subscriber: Subscriber = {
@@ -39,49 +39,49 @@ function listening({ hasWaiters }: { hasWaiters: () => boolean }) {
     onConnectionChange: () => changes.push(listener.pidFor(subscriber)),
     hasWaiters,
   }
-  return { clock, made, listener, subscriber, changes }
+  return { clock, connections, listener, subscriber, changes }
 }
 
-it('listens anew where the connection was dropped in silence', async () => {
-  const { clock, made, listener, subscriber, changes } = listening({ hasWaiters: () => true })
+it('reconnects if the connection is dropped without an error', async () => {
+  const { clock, connections, listener, subscriber, changes } = setUp({ hasWaiters: () => true })
   await Promise.all([listener.subscribe(subscriber), clock.advance(20)])
   await clock.advance(60_000)
-  expect(made).toHaveLength(1)
-  made[0]!.isSilent = true
+  expect(connections).toHaveLength(1)
+  connections[0]!.isSilent = true
   await clock.advance(10_200)
-  expect(made).toMatchObject([{ isEnded: true }, { isEnded: false }])
+  expect(connections).toMatchObject([{ isEnded: true }, { isEnded: false }])
   expect(changes).toEqual([7, 0, 7])
   await listener.unsubscribe(subscriber)
   expect(clock.timers).toBe(0)
 })
 
-it('asks and listens anew only when somebody waits', async () => {
+it('checks the connection and reconnects only while there are waiters', async () => {
   let hasWaiters = true
-  const { clock, made, listener, subscriber } = listening({ hasWaiters: () => hasWaiters })
+  const { clock, connections, listener, subscriber } = setUp({ hasWaiters: () => hasWaiters })
   await Promise.all([listener.subscribe(subscriber), clock.advance(20)])
   hasWaiters = false
-  made[0]!.isSilent = true
+  connections[0]!.isSilent = true
   await clock.advance(600_000)
-  expect(made).toHaveLength(1)
-  // The next who waits finds it out.
+  expect(connections).toHaveLength(1)
+  // The next subscriber detects the dead connection.
   void listener.subscribe(subscriber)
   await clock.advance(6000)
-  expect(made).toMatchObject([{ isEnded: true }])
+  expect(connections).toMatchObject([{ isEnded: true }])
   hasWaiters = true
   await Promise.all([listener.subscribe(subscriber), clock.advance(20)])
-  expect(made).toHaveLength(2)
+  expect(connections).toHaveLength(2)
   expect(listener.pidFor(subscriber)).toBe(7)
   await listener.unsubscribe(subscriber)
 })
 
-it('serves several engines with one connection, which ends with the last of them', async () => {
+it('shares one connection among engines, and closes it when the last one unsubscribes', async () => {
   const {
     clock,
-    made,
+    connections,
     listener,
     subscriber: first,
     changes,
-  } = listening({ hasWaiters: () => true })
+  } = setUp({ hasWaiters: () => true })
   const second: Subscriber = {
     ...first,
     onConnectionChange: () => changes.push(-listener.pidFor(second)),
@@ -93,42 +93,50 @@ it('serves several engines with one connection, which ends with the last of them
   await listener.unsubscribe(first)
   expect([listener.pidFor(first), listener.pidFor(second)]).toEqual([0, 7])
   await listener.unsubscribe(second)
-  expect(made).toEqual([{ isSilent: false, isEnded: true }])
+  expect(connections).toEqual([{ isSilent: false, isEnded: true }])
   expect(clock.timers).toBe(0)
   await Promise.all([listener.subscribe(first), clock.advance(20)])
-  expect([made.length, listener.pidFor(first)]).toEqual([2, 7])
+  expect([connections.length, listener.pidFor(first)]).toEqual([2, 7])
   await listener.unsubscribe(first)
 })
 
-it('leaves a connection that leads elsewhere, and tries again after a minute', async () => {
-  const { clock, made, listener, subscriber, changes } = listening({ hasWaiters: () => true })
+it('closes a connection to the wrong server, and retries after a minute', async () => {
+  const { clock, connections, listener, subscriber, changes } = setUp({ hasWaiters: () => true })
   await Promise.all([listener.subscribe(subscriber), clock.advance(20)])
   await Promise.all([listener.reportMissing(7), listener.reportMissing(7), clock.advance(20)])
-  expect([changes, listener.isMisdirected, made]).toMatchObject([[7, 0], true, [{ isEnded: true }]])
+  expect([changes, listener.isMisdirected, connections]).toMatchObject([
+    [7, 0],
+    true,
+    [{ isEnded: true }],
+  ])
   await clock.advance(59_000)
-  expect(made).toHaveLength(1)
+  expect(connections).toHaveLength(1)
   await clock.advance(2000)
-  expect([changes, listener.isMisdirected, made.length]).toEqual([[7, 0, 7], false, 2])
+  expect([changes, listener.isMisdirected, connections.length]).toEqual([[7, 0, 7], false, 2])
   await listener.unsubscribe(subscriber)
   expect(clock.timers).toBe(0)
 })
 
-it('listens anew at once where the server has ended the connection', async () => {
-  const { clock, made, listener, subscriber } = listening({ hasWaiters: () => true })
+it('reconnects immediately if the server has terminated the connection', async () => {
+  const { clock, connections, listener, subscriber } = setUp({ hasWaiters: () => true })
   await Promise.all([listener.subscribe(subscriber), clock.advance(20)])
-  made[0]!.isBroken = true
+  connections[0]!.isBroken = true
   await listener.reportMissing(7)
   await clock.advance(300)
-  expect([listener.isMisdirected, listener.pidFor(subscriber), made.length]).toEqual([false, 7, 2])
+  expect([listener.isMisdirected, listener.pidFor(subscriber), connections.length]).toEqual([
+    false,
+    7,
+    2,
+  ])
   await listener.unsubscribe(subscriber)
 })
 
-it('does not wait for a second connection that a pooler does not have', async () => {
+it('stops waiting for a second connection that the pooler cannot provide', async () => {
   const clock = new SimulatedClock()
-  const { made, make } = network(clock)
+  const { connections, make } = network(clock)
   const pooled = (): PgConnection => {
     const connection = { ...make(), processID: 1 }
-    made.at(-1)!.isSilent = made.length > 1
+    connections.at(-1)!.isSilent = connections.length > 1
     return connection
   }
   const listener = new Listener(pooled, clock)
@@ -139,13 +147,13 @@ it('does not wait for a second connection that a pooler does not have', async ()
   }
   void listener.subscribe(subscriber)
   await clock.advance(6000)
-  expect(made[1]).toMatchObject({ isSilent: true, isEnded: true })
+  expect(connections[1]).toMatchObject({ isSilent: true, isEnded: true })
   await listener.unsubscribe(subscriber)
 })
 
-it('asks a server that refuses it ever less', async () => {
+it('backs off while the server rejects its connections', async () => {
   const clock = new SimulatedClock()
-  const { made, make } = network(clock)
+  const { connections, make } = network(clock)
   let isRefused = true
   const refused = async (): Promise<void> => {
     if (isRefused) throw new Error('password authentication failed')
@@ -158,16 +166,16 @@ it('asks a server that refuses it ever less', async () => {
   }
   void listener.subscribe(subscriber)
   await clock.advance(60_000)
-  expect(made.length).toBeLessThan(20)
+  expect(connections.length).toBeLessThan(20)
   isRefused = false
   await clock.advance(6000)
   expect(listener.pidFor(subscriber)).toBe(7)
   await listener.unsubscribe(subscriber)
 })
 
-it('finds a pooler once for all requests of a minute', async () => {
+it('probes for a pooler once a minute, regardless of the number of subscribers', async () => {
   const clock = new SimulatedClock()
-  const { made, make } = network(clock)
+  const { connections, make } = network(clock)
   const listener = new Listener(() => ({ ...make(), processID: 1 }), clock)
   for (let request = 0; request < 10; request++) {
     const subscriber = {
@@ -178,30 +186,31 @@ it('finds a pooler once for all requests of a minute', async () => {
     await Promise.all([listener.subscribe(subscriber), clock.advance(1000)])
     await listener.unsubscribe(subscriber)
   }
-  expect([made.length, listener.isPooled]).toEqual([2, true])
+  expect([connections.length, listener.isPooled]).toEqual([2, true])
   const subscriber = {
     onNotification: () => undefined,
     onConnectionChange: () => undefined,
     hasWaiters: () => true,
   }
   await Promise.all([listener.subscribe(subscriber), clock.advance(60_000)])
-  expect(made).toHaveLength(4)
+  expect(connections).toHaveLength(4)
   await listener.unsubscribe(subscriber)
   expect(clock.timers).toBe(0)
 })
 
-it('hears through a pooler also while a connection of before takes long to end', async () => {
+it('listens through a pooler even while the previous connection is slow to close', async () => {
   const clock = new SimulatedClock()
-  const made: EventEmitter[] = []
-  const far = (): PgConnection => {
-    const pid = made.length
+  const connections: EventEmitter[] = []
+  const slowConnection = (): PgConnection => {
+    const pid = connections.length
     const connection = new EventEmitter()
-    made.push(connection)
+    connections.push(connection)
     const query = async (text: string) => {
       await sleep(clock, 250)
-      // What is told to the first connection gets lost.
+      // Notifications to the first connection are lost.
       const [, channel] = /pg_notify\('holdfast_(\d+)/.exec(text) ?? []
-      if (channel !== undefined && channel !== '0') made[Number(channel)]!.emit('notification', {})
+      if (channel !== undefined && channel !== '0')
+        connections[Number(channel)]!.emit('notification', {})
       return { rows: [{ pid }] }
     }
     const end = async () => {
@@ -215,7 +224,7 @@ it('hears through a pooler also while a connection of before takes long to end',
       end,
     }) as never
   }
-  const listener = new Listener(far, clock)
+  const listener = new Listener(slowConnection, clock)
   const subscriber = {
     onNotification: () => undefined,
     onConnectionChange: () => undefined,
@@ -223,10 +232,10 @@ it('hears through a pooler also while a connection of before takes long to end',
   }
   void listener.subscribe(subscriber)
   await clock.advance(1500)
-  const left = listener.unsubscribe(subscriber)
+  const unsubscribed = listener.unsubscribe(subscriber)
   void listener.subscribe(subscriber)
   await clock.advance(2000)
-  await left
+  await unsubscribed
   expect(listener.pidFor(subscriber)).toBe(2)
   await Promise.all([listener.unsubscribe(subscriber), clock.advance(1000)])
 })

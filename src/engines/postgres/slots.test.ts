@@ -19,7 +19,7 @@ function takeAll(slots: Slots, isRenewal: boolean): string[] {
 }
 
 describe('Slots', () => {
-  it('leaves the last slot to renewals, unless it is the only one', () => {
+  it('reserves the last slot for renewals, unless it is the only one', () => {
     const slots = new Slots(5, clock)
     expect(new Set(takeAll(slots, false)).size).toBe(4)
     expect(takeAll(slots, true)).toHaveLength(1)
@@ -74,7 +74,7 @@ describe('Slots', () => {
     expect(sent).toEqual([undefined])
   })
 
-  it('keeps one key from calls that overflow, whichever slot is released last', () => {
+  it('withholds one slot key from overflow calls, whichever slot is released last', () => {
     const slots = new Slots(5, clock)
     const all = takeAll(slots, true)
     expect(enqueue(slots, 1, 'renew')).toEqual([undefined])

@@ -10,7 +10,7 @@ import { databases, releasedSchema } from './databases.ts'
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index)
 
 describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
-  const here = databases()
+  const cluster = databases()
 
   interface Fixture {
     readonly engine: Engine
@@ -24,8 +24,8 @@ describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
 
   /** An engine without a listener, whose user cannot upgrade the schema. */
   async function setUp(schema = postgresSchema()): Promise<Fixture> {
-    const database = await here.database('batch')
-    const user = await here.user('app')
+    const database = await cluster.database('batch')
+    const user = await cluster.user('app')
     const admin = new pg.Client(database())
     await admin.connect()
     await admin.query(`${schema}; GRANT USAGE ON SCHEMA holdfast TO ${user};
@@ -86,7 +86,7 @@ describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all(blocked)
   })
 
-  it('fails only the call that the server refuses', async () => {
+  it('fails only the call that the server rejects', async () => {
     const { engine } = await setUp()
     // Too long for an index entry.
     const names = ['a', randomBytes(4000).toString('hex'), 'b']
@@ -233,7 +233,7 @@ describe('batches on PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(sent.filter((text) => text.includes('batch_1'))).toHaveLength(1)
   })
 
-  it('queues many claims for one lock in few statements, and polls only the first', async () => {
+  it('enqueues many waiters for one lock in few statements, and polls only the first', async () => {
     const { engine, sent } = await setUp()
     await acquire(engine, queueEntry('a'))
     const statuses = await Promise.all(range(640).map(() => enqueue(engine, queueEntry('a'))))

@@ -68,25 +68,28 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
     },
   )
 
-  it.each(['pool', 'custom'])('lets a burst wait in its queue together: %s', async (kind) => {
-    const pool = new pg.Pool({ connectionString: (await database('burst'))(), max: 1 })
-    const query = (text: string, values: string[]): Promise<unknown> => pool.query(text, values)
-    const engine = postgres(kind === 'pool' ? pool : { query }, { commandTimeoutMs: 60_000 })
-    const read = async () => (await engine.records?.read('result', 'a'))?.value
-    await read()
-    const connection = await pool.connect()
-    const reads = Promise.all(Array.from({ length: 20 }, read))
-    try {
-      await until(() => pool.waitingCount === 20, { what: 'every read to wait for a connection' })
-    } finally {
-      connection.release()
-    }
-    expect(await reads).toEqual(Array(20).fill(null))
-    await engine.close()
-    await pool.end()
-  })
+  it.each(['pool', 'custom'])(
+    "sends a whole burst of calls to the pool's queue: %s",
+    async (kind) => {
+      const pool = new pg.Pool({ connectionString: (await database('burst'))(), max: 1 })
+      const query = (text: string, values: string[]): Promise<unknown> => pool.query(text, values)
+      const engine = postgres(kind === 'pool' ? pool : { query }, { commandTimeoutMs: 60_000 })
+      const read = async () => (await engine.records?.read('result', 'a'))?.value
+      await read()
+      const connection = await pool.connect()
+      const reads = Promise.all(Array.from({ length: 20 }, read))
+      try {
+        await until(() => pool.waitingCount === 20, { what: 'every read to wait for a connection' })
+      } finally {
+        connection.release()
+      }
+      expect(await reads).toEqual(Array(20).fill(null))
+      await engine.close()
+      await pool.end()
+    },
+  )
 
-  it('sends an acquire before queued reads, with a deadline that counts from then', async () => {
+  it('sends an acquire before queued reads, and starts its deadline when it is sent', async () => {
     const url = (await database('queued'))()
     const { engine, sent, resume, advanceClock } = await openDelayed(url, 4)
     const startUs = await nowUs(url)
@@ -114,26 +117,29 @@ describe('a busy shared pool', { tags: ['postgresql'] }, () => {
     await Promise.all(waiting)
   })
 
-  it.each([2, 102])('reports the held lease among %i after a timeout', async (count) => {
-    const url = await database('late')
-    const pool = new pg.Pool({ connectionString: url(), max: 1 })
-    await pool.query(postgresSchema())
-    const engine = postgres(pool)
-    const held = queueEntry('held', { ttlMs: 60_000 })
-    await acquire(engine, held)
-    const absent = Array.from({ length: count - 1 }, (_, index) => queueEntry(`absent ${index}`))
-    const connection = await pool.connect()
-    const confirmed: number[] = []
-    await Promise.allSettled([
-      engine.renew([...absent, held], (index, { state }) => {
-        if (state === 'held') confirmed.push(index)
-      }),
-    ])
-    expect(confirmed).toEqual([])
-    connection.release()
-    await until(() => confirmed.length > 0, { what: 'the late reply' })
-    expect(confirmed).toEqual([count - 1])
-    await engine.close()
-    await pool.end()
-  })
+  it.each([2, 102])(
+    'reports the one held lease among %i when the reply arrives after the timeout',
+    async (count) => {
+      const url = await database('late')
+      const pool = new pg.Pool({ connectionString: url(), max: 1 })
+      await pool.query(postgresSchema())
+      const engine = postgres(pool)
+      const held = queueEntry('held', { ttlMs: 60_000 })
+      await acquire(engine, held)
+      const absent = Array.from({ length: count - 1 }, (_, index) => queueEntry(`absent ${index}`))
+      const connection = await pool.connect()
+      const confirmed: number[] = []
+      await Promise.allSettled([
+        engine.renew([...absent, held], (index, { state }) => {
+          if (state === 'held') confirmed.push(index)
+        }),
+      ])
+      expect(confirmed).toEqual([])
+      connection.release()
+      await until(() => confirmed.length > 0, { what: 'the late reply' })
+      expect(confirmed).toEqual([count - 1])
+      await engine.close()
+      await pool.end()
+    },
+  )
 })

@@ -6,30 +6,30 @@ import { ADVISORY_CLASS } from '../../../src/engines/postgres/protocol.ts'
 import { type RunningPostgres, startPostgres } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 
-/** An empty database: gives its URL for a user. */
+/** An empty database. Call it to get its URL for a user. */
 export interface Database {
   (user?: string): string
-  /** Its name in the server. */
+  /** The name of the database. */
   readonly called: string
 }
 
 /** A server for the tests of one file. */
 export interface Databases {
   readonly server: RunningPostgres
-  /** Connected as the one who may do everything. */
+  /** A superuser connection. */
   readonly owner: pg.Client
   readonly database: (name: string) => Promise<Database>
-  /** Makes a user who may log in and no more; resolves to its name in the server. */
+  /** Creates a role with only the LOGIN attribute, and resolves to its name. */
   readonly user: (name: string) => Promise<string>
   /** How many connections listen for grants in a database. */
   readonly listeners: (database: Database) => Promise<number>
 }
 
-/** Starts a server before the tests of a `describe`, and ends it after them. */
+/** Starts a server before the tests of a `describe`, and stops it after them. */
 export function databases(): Databases {
   let server: RunningPostgres
   let owner: pg.Client
-  let made = 0
+  let count = 0
   beforeAll(async () => {
     server = await startPostgres()
     owner = new pg.Client(server.url)
@@ -47,13 +47,13 @@ export function databases(): Databases {
       return owner
     },
     async database(name) {
-      const called = `${name}_${++made}`
+      const called = `${name}_${++count}`
       await owner.query(`CREATE DATABASE ${called}`)
       const url = (user = 'holdfast') => `postgres://${user}@127.0.0.1:${server.port}/${called}`
       return Object.assign(url, { called })
     },
     async user(name) {
-      const called = `${name}_${++made}`
+      const called = `${name}_${++count}`
       await owner.query(`CREATE ROLE ${called} LOGIN`)
       return called
     },
@@ -75,7 +75,7 @@ export function releasedSchema(version: number): string {
 export async function handOver(holdfast: Holdfast): Promise<void> {
   const lease = await holdfast.mutex('a').acquire()
   const next = holdfast.mutex('a').acquire()
-  await until(async () => (await holdfast.inspect('a'))?.waiting === 1, { what: 'a line' })
+  await until(async () => (await holdfast.inspect('a'))?.waiting === 1, { what: 'a waiter' })
   await lease.release()
   await (await next).release()
 }

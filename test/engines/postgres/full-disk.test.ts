@@ -8,29 +8,29 @@ import { startPostgres } from '../../support/postgres.ts'
 import { reaper } from '../../support/reaper.ts'
 import { mountSmall } from '../../support/small-disk.ts'
 
-it('a full disk costs no lease, refuses new locks with the reason, and leaves nothing broken', {
+it('on a full disk, keeps leases, rejects new locks with the cause, and recovers afterwards', {
   tags: ['root', 'postgresql'],
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-full-'))
   reaper.watchFolder(folder)
   // The server runs as another user.
   chmodSync(folder, 0o755)
-  const place = join(folder, 'tables')
-  using _small = mountSmall(place, 4096)
+  const tablespace = join(folder, 'tables')
+  using _small = mountSmall(tablespace, 4096)
   await using server = await startPostgres()
   const { uid, gid } = statSync(server.data)
-  chownSync(place, uid, gid)
-  // The log has its own disk: where that one is full, the server stops, which is a crash.
+  chownSync(tablespace, uid, gid)
+  // The WAL stays on another disk, because a full WAL disk crashes the server.
   const client = new pg.Client(server.url)
   await client.connect()
-  await client.query(`CREATE TABLESPACE small LOCATION '${place}'`)
+  await client.query(`CREATE TABLESPACE small LOCATION '${tablespace}'`)
   await client.query("ALTER ROLE holdfast SET default_tablespace = 'small'")
   await client.end()
 
   const holdfast = await connect(server.url, { ttlMs: 3000, requestTimeoutMs: 500 })
   const lease = await holdfast.mutex('held').acquire()
-  const filler = join(place, 'filler')
-  // Until it is full: what does not fit is left out.
+  const filler = join(tablespace, 'filler')
+  // Fill the disk with files of decreasing size.
   for (let kib = 4096; kib >= 4; kib /= 2) {
     try {
       writeFileSync(`${filler}${kib}`, new Uint8Array(kib * 1024))

@@ -22,7 +22,7 @@ describe('guard with other features', { tags: ['postgresql'] }, () => {
     await Promise.all([holdfast.close(), pool.end(), transaction.end()])
   })
 
-  it.each(['run', 'reentrant', 'all'])('makes a handover wait for COMMIT: %s', async (way) => {
+  it.each(['run', 'reentrant', 'all'])('makes a handover wait for COMMIT: %s', async (variant) => {
     await pool.query('CREATE TABLE counter AS SELECT 0 AS n')
     const mutex = holdfast.mutex('counter', { handover: { withinMs: 60_000 } })
     const gate = await mutex.acquire()
@@ -30,10 +30,10 @@ describe('guard with other features', { tags: ['postgresql'] }, () => {
       await guard(lease, transaction)
       await transaction.query('UPDATE counter SET n = 1')
     }
-    const inner = way === 'reentrant' ? () => mutex.run(write, { reentrant: true }) : write
-    const writing = way === 'all' ? holdfast.all([mutex]).run(write) : mutex.run(inner)
+    const inner = variant === 'reentrant' ? () => mutex.run(write, { reentrant: true }) : write
+    const writing = variant === 'all' ? holdfast.all([mutex]).run(write) : mutex.run(inner)
     // all() queues on the server, so a local waiter would overtake it.
-    if (way === 'all') await Promise.all([gate.release(), writing])
+    if (variant === 'all') await Promise.all([gate.release(), writing])
     let seen: unknown
     const reading = mutex.run(async () => {
       seen = (await pool.query('TABLE counter')).rows
@@ -47,14 +47,14 @@ describe('guard with other features', { tags: ['postgresql'] }, () => {
     expect(seen).toEqual([{ n: 1 }])
   })
 
-  it.each(['whole', 'members'])('guards every lock of all(): %s', async (way) => {
+  it.each(['whole', 'members'])('guards every lock of all(): %s', async (variant) => {
     const locks = [
       holdfast.mutex('a'),
       holdfast.semaphore('b', { capacity: 1 }),
       holdfast.readWriteLock('c').write,
     ]
     await holdfast.all(locks).run(async (lease) => {
-      for (const one of way === 'whole' ? [lease] : lease.leases) await guard(one, transaction)
+      for (const one of variant === 'whole' ? [lease] : lease.leases) await guard(one, transaction)
     })
     for (const lock of locks) expect(await lock.tryAcquire()).toBeNull()
     await transaction.query('COMMIT')

@@ -7,34 +7,34 @@ import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
 
 describe('guard', { tags: ['postgresql'] }, () => {
-  const here = databases()
+  const cluster = databases()
   let a: Holdfast
   let b: Holdfast
   let transaction: pg.Client
   const names = (function* () {
     for (let number = 1; ; number++) yield `stock:${number}`
   })()
-  const fresh = (): string => names.next().value as string
+  const uniqueName = (): string => names.next().value as string
 
   beforeAll(async () => {
-    ;[a, b] = await Promise.all([connect(here.server.url), connect(here.server.url)])
+    ;[a, b] = await Promise.all([connect(cluster.server.url), connect(cluster.server.url)])
   })
   afterAll(async () => {
     await Promise.all([a.close(), b.close()])
   })
   beforeEach(async () => {
-    transaction = new pg.Client(here.server.url)
+    transaction = new pg.Client(cluster.server.url)
     await transaction.connect()
   })
   afterEach(async () => {
     await transaction.end()
   })
 
-  it('keeps everybody out until the transaction has ended, beyond the lease', async () => {
+  it('blocks other callers until the transaction ends, even after the lease expires', async () => {
     const lease = await withTimeWindows(async ({ scale, openWindow }) => {
       await transaction.query('ROLLBACK; BEGIN')
       const beforeExpiry = openWindow(300 * scale)
-      const guarded = await a.mutex(fresh()).acquire({ ttlMs: 300 * scale, renew: false })
+      const guarded = await a.mutex(uniqueName()).acquire({ ttlMs: 300 * scale, renew: false })
       await beforeExpiry(() => guard(guarded, transaction))
       return guarded
     })
@@ -48,8 +48,8 @@ describe('guard', { tags: ['postgresql'] }, () => {
         return later
       })
     await until(() => !lease.held, { what: 'the lease to end' })
-    // The lock of a lease that is over and unguarded is granted within some hundredths of a second.
-    const free = await a.mutex(fresh()).acquire({ ttlMs: 300, renew: false })
+    // By comparison, an unguarded lock is granted within milliseconds of its lease's expiry.
+    const free = await a.mutex(uniqueName()).acquire({ ttlMs: 300, renew: false })
     await b.mutex(free.name).run(() => undefined)
     expect(granted).toBe(false)
     expect(await b.mutex(name).tryAcquire()).toBeNull()
@@ -59,20 +59,23 @@ describe('guard', { tags: ['postgresql'] }, () => {
     await later.release()
   })
 
-  it.each(['released', 'broken'])('keeps a lock that was %s meanwhile', async (how) => {
-    const name = fresh()
-    const lease = await a.mutex(name).acquire()
-    await transaction.query('BEGIN')
-    await guard(lease, transaction)
-    if (how === 'released') expect(await lease.release()).toBe(true)
-    else await b.forceRelease(name)
-    expect(await b.mutex(name).tryAcquire()).toBeNull()
-    await transaction.query('ROLLBACK')
-    await b.mutex(name).run(() => undefined, { timeoutMs: 5000 })
-  })
+  it.each(['released', 'broken'])(
+    'keeps a lock until the transaction ends if it was %s in the meantime',
+    async (how) => {
+      const name = uniqueName()
+      const lease = await a.mutex(name).acquire()
+      await transaction.query('BEGIN')
+      await guard(lease, transaction)
+      if (how === 'released') expect(await lease.release()).toBe(true)
+      else await b.forceRelease(name)
+      expect(await b.mutex(name).tryAcquire()).toBeNull()
+      await transaction.query('ROLLBACK')
+      await b.mutex(name).run(() => undefined, { timeoutMs: 5000 })
+    },
+  )
 
-  it('keeps the permits of one holder of a semaphore, and no others', async () => {
-    const name = fresh()
+  it("keeps only the guarded holder's permits of a semaphore", async () => {
+    const name = uniqueName()
     const options = { capacity: 3 }
     const lease = await a.semaphore(name, options).acquire({ permits: 2 })
     await transaction.query('BEGIN')
@@ -86,9 +89,9 @@ describe('guard', { tags: ['postgresql'] }, () => {
   })
 
   it.each(['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'])(
-    'refuses a lease that is over, in %s',
+    'rejects a lost lease under %s',
     async (level) => {
-      const name = fresh()
+      const name = uniqueName()
       const lease = await a.mutex(name).acquire()
       await transaction.query(`BEGIN ISOLATION LEVEL ${level}`)
       await transaction.query('SELECT 1 FROM holdfast.lock')
@@ -100,7 +103,7 @@ describe('guard', { tags: ['postgresql'] }, () => {
         expect(refusal).toBeInstanceOf(LeaseLostError)
         expect(refusal).toMatchObject({ reason: 'refused', fence: lease.fence, lock: name })
       } else {
-        // An old snapshot shows the lease; it must not be believed.
+        // The stale snapshot still shows the lease, so it must not be trusted.
         expect(refusal).toMatchObject({ code: '40001' })
       }
       await transaction.query('ROLLBACK')
@@ -108,9 +111,9 @@ describe('guard', { tags: ['postgresql'] }, () => {
     },
   )
 
-  it('delays neither renewals nor others in a long transaction', async () => {
+  it('does not delay renewals or other callers during a long transaction', async () => {
     for (const level of ['READ COMMITTED', 'REPEATABLE READ']) {
-      const name = fresh()
+      const name = uniqueName()
       const lease = await a.mutex(name).acquire()
       await transaction.query(`BEGIN ISOLATION LEVEL ${level}`)
       await guard(lease, transaction)
@@ -125,17 +128,17 @@ describe('guard', { tags: ['postgresql'] }, () => {
     }
   })
 
-  it('guards a transaction that may only read', async () => {
-    const lease = await a.mutex(fresh()).acquire()
+  it('guards a read-only transaction', async () => {
+    const lease = await a.mutex(uniqueName()).acquire()
     await transaction.query('BEGIN READ ONLY')
     await guard(lease, transaction)
     await transaction.query('COMMIT')
     expect(await lease.release()).toBe(true)
   })
 
-  it('refuses a transaction of another database', async () => {
-    const lease = await a.mutex(fresh()).acquire()
-    const elsewhere = await here.database('elsewhere')
+  it('rejects a transaction on another database', async () => {
+    const lease = await a.mutex(uniqueName()).acquire()
+    const elsewhere = await cluster.database('elsewhere')
     const other = new pg.Client(elsewhere())
     await other.connect()
     await other.query('BEGIN')
@@ -150,10 +153,10 @@ describe('guard', { tags: ['postgresql'] }, () => {
     expect(await lease.release()).toBe(true)
   })
 
-  it('refuses what is no transaction, and what is no lease', async () => {
-    const lease = await a.mutex(fresh()).acquire()
+  it('rejects arguments that are not a transaction or not a held lease', async () => {
+    const lease = await a.mutex(uniqueName()).acquire()
     await expect(guard(lease, transaction)).rejects.toThrow(/must be a transaction/)
-    const pool = new pg.Pool({ connectionString: here.server.url })
+    const pool = new pg.Pool({ connectionString: cluster.server.url })
     await expect(guard(lease, pool)).rejects.toThrow(/must be a transaction/)
     await pool.end()
     await expect(guard({} as never, transaction)).rejects.toThrow(/must be a lease/)

@@ -7,11 +7,11 @@ import { startPgBouncer } from '../../support/postgres.ts'
 import { until } from '../../support/until.ts'
 import { databases, handOver } from './databases.ts'
 
-describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
-  const here = databases()
-  const { database, listeners } = here
+describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
+  const cluster = databases()
+  const { database, listeners } = cluster
 
-  it('listens on one connection for all that are made with one pool', async () => {
+  it('shares one LISTEN connection among all engines that use the same pool', async () => {
     const url = await database('requests')
     const pool = new pg.Pool({ connectionString: url() })
     const request = async () => {
@@ -23,9 +23,9 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     const lease = await holdfast.mutex('a').acquire()
     const requests = Promise.all(Array.from({ length: 12 }, request))
     const listening = () => listeners(url)
-    const isLine = async () => (await holdfast.inspect('a'))?.waiting === 12
-    await until(isLine, { what: 'a line of 12' })
-    await until(async () => (await listening()) === 1, { what: 'a connection that listens' })
+    const areQueued = async () => (await holdfast.inspect('a'))?.waiting === 12
+    await until(areQueued, { what: '12 waiters' })
+    await until(async () => (await listening()) === 1, { what: 'a LISTEN connection' })
     await lease.release()
     await requests
     await until(async () => (await listening()) === 0, { what: 'the end of that connection' })
@@ -33,7 +33,7 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     await pool.end()
   })
 
-  it('tells a waiter of its grant that was refused meanwhile', async () => {
+  it('notifies a waiter of its grant even if its retry failed in the meantime', async () => {
     const url = await database('refused')
     const pool = new pg.Pool({ connectionString: url() })
     let refuses = false
@@ -45,55 +45,55 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     const name = freshName()
     const [holder, waiter] = [queueEntry(name), queueEntry(name)]
     await one.acquire({ ...holder, wait: false })
-    // The line learns the channel once the connection that listens is there.
+    // The queue entry gets its channel once the LISTEN connection is open.
     const { ticket } = await enqueue(other, waiter)
-    const news = other.wait(waiter, new AbortController().signal)
+    const notification = other.wait(waiter, new AbortController().signal)
     refuses = true
     await expect(other.acquire({ ...waiter, wait: true, ticket })).rejects.toThrow('read-only')
     refuses = false
     await one.release(holder)
-    expect(await news).toMatchObject({ state: expect.stringMatching(/held|waiting/) })
+    expect(await notification).toMatchObject({ state: expect.stringMatching(/held|waiting/) })
     await Promise.all([one.close(), other.close()])
     await pool.end()
   })
 
-  it('looks again for a place that was asked for before the process heard', async () => {
+  it('rechecks a waiter that was enqueued before the LISTEN connection was open', async () => {
     const url = await database('early')
     const pool = new pg.Pool({ connectionString: url() })
     const [first, late] = [queueEntry(freshName()), queueEntry(freshName())]
-    let hears = (): void => undefined
-    const heard = new Promise<void>((resolve) => {
-      hears = resolve
+    let resume = (): void => undefined
+    const resumed = new Promise<void>((resolve) => {
+      resume = resolve
     })
     const query = async (text: string, values: string[]) => {
-      const answer = await pool.query(text, values)
-      if (text.includes(late.identity)) await heard
-      return answer
+      const reply = await pool.query(text, values)
+      if (text.includes(late.identity)) await resumed
+      return reply
     }
     const engine = postgres({ query }, { direct: url() })
     for (const { name } of [first, late]) await engine.acquire({ ...queueEntry(name), wait: false })
-    const standing = enqueue(engine, late)
+    const lateStatus = enqueue(engine, late)
     // Otherwise the two would share a statement.
     await until(async () => (await engine.inspect(late.name))?.waiting === 1, { what: 'a waiter' })
     await enqueue(engine, first)
     const { signal } = new AbortController()
-    // It is told once the connection that listens is there.
+    // The waiter is woken once the LISTEN connection is open.
     expect(await engine.wait(first, signal)).toMatchObject({ state: 'waiting' })
-    hears()
-    expect(await standing).toMatchObject({ state: 'waiting' })
+    resume()
+    expect(await lateStatus).toMatchObject({ state: 'waiting' })
     expect(await engine.wait(late, signal)).toMatchObject({ state: 'waiting' })
     await engine.close()
     await pool.end()
   })
 
-  it('serves in its turn who listens at another database, and tells', async () => {
-    const [here, elsewhere] = [await database('here'), await database('elsewhere')]
-    const right = await connect(here())
-    const astray = await connect(here(), { direct: elsewhere() })
+  it('keeps the queue position of a waiter that listens on the wrong database, and reports it', async () => {
+    const [target, elsewhere] = [await database('here'), await database('elsewhere')]
+    const right = await connect(target())
+    const astray = await connect(target(), { direct: elsewhere() })
     const warm = await right.mutex('warm').acquire()
     const waiting = astray.mutex('warm').acquire()
     const isFound = async () => (await astray.diagnose())[0]?.seen.includes('a different server')
-    await until(async () => (await isFound()) === true, { what: 'a misled connection' })
+    await until(async () => (await isFound()) === true, { what: 'a misdirected connection' })
     await warm.release()
     await (await waiting).release()
 
@@ -103,8 +103,8 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     for (const [name, one] of Object.entries({ astray, right })) {
       waits.push(one.mutex('a').run(async () => served.push(name)))
       const length = waits.length
-      const isInLine = async () => (await right.inspect('a'))?.waiting === length
-      await until(isInLine, { what: `a line of ${length}` })
+      const isQueued = async () => (await right.inspect('a'))?.waiting === length
+      await until(isQueued, { what: `${length} waiters` })
     }
     await lease.release()
     await Promise.all(waits)
@@ -115,7 +115,7 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all([astray.close(), right.close()])
   })
 
-  it('tells why no connection listens', async () => {
+  it('reports why the LISTEN connection failed', async () => {
     const url = await database('deaf')
     const holdfast = await connect(url(), { direct: `${url()}_missing` })
     const isFound = async () =>
@@ -126,10 +126,12 @@ describe('who waits in PostgreSQL', { tags: ['postgresql'] }, () => {
     await holdfast.close()
   })
 
-  it('listens through a pooler that lets it', { tags: ['pgbouncer'] }, async () => {
+  it('listens through a pooler in session mode, and polls in transaction mode', {
+    tags: ['pgbouncer'],
+  }, async () => {
     const findings = { transaction: ['not-listening'], session: [] }
     for (const mode of ['transaction', 'session'] as const) {
-      await using pooler = await startPgBouncer(here.server, mode)
+      await using pooler = await startPgBouncer(cluster.server, mode)
       const holdfast = await connect(pooler.url)
       expect((await holdfast.diagnose()).map(({ code }) => code)).toEqual(findings[mode])
       await handOver(holdfast)

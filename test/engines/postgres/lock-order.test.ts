@@ -27,7 +27,7 @@ function untilBlocked(url: string, count: number): Promise<void> {
 
 // Disposing of a server fails if it has logged a deadlock.
 describe('the lock order', () => {
-  const here = databases()
+  const cluster = databases()
 
   it('fails a test whose server logs a deadlock', async () => {
     const server = await startPostgres({ settings: ['deadlock_timeout=10ms'] })
@@ -41,7 +41,7 @@ describe('the lock order', () => {
   })
 
   it('locks no lock row while waiting for verification', async () => {
-    const url = (await here.database('order'))()
+    const url = (await cluster.database('order'))()
     const engine = openEngine(url)
     const holders = ['release', 'renew', 'join', 'a', 'b', 'inspect'].map((name) =>
       queueEntry(name),
@@ -69,8 +69,8 @@ describe('the lock order', () => {
     await Promise.all(calls)
   })
 
-  it('keeps neither state nor meta if another call has verified them first', async () => {
-    const url = (await here.database('order'))()
+  it('does not keep state or meta locked if another call has verified them first', async () => {
+    const url = (await cluster.database('order'))()
     await acquire(openEngine(url), queueEntry('a'))
     await sql(url, RESTART)
     const [first, second] = [await openClient(url), await openClient(url)]
@@ -83,7 +83,7 @@ describe('the lock order', () => {
   })
 
   it('lets a recovery yield to a call that was already running', async () => {
-    const url = (await here.database('order'))()
+    const url = (await cluster.database('order'))()
     await acquire(openEngine(url), queueEntry('a'))
     const running = await openClient(url)
     await running.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'a' FOR UPDATE")
@@ -130,7 +130,7 @@ describe('the lock order', () => {
     await Promise.all(instances.map((one) => one.close()))
   }
 
-  it('holds through clean restarts under contention', async () => {
+  it('prevents deadlocks during clean restarts under contention', async () => {
     await using server = await startPostgres()
     await underTraffic(server.url, async () => {
       for (const _ of [1, 2]) {
@@ -142,9 +142,9 @@ describe('the lock order', () => {
   })
 
   it.each([2, 3, 4])(
-    'holds through an upgrade from version %i under contention',
+    'prevents deadlocks during an upgrade from version %i under contention',
     async (version) => {
-      const [url, app] = [await here.database('upgrade'), await here.user('app')]
+      const [url, app] = [await cluster.database('upgrade'), await cluster.user('app')]
       await sql(
         url(),
         `${releasedSchema(version)} GRANT USAGE ON SCHEMA holdfast TO ${app};

@@ -13,11 +13,11 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   })
 
   it.each(rows.filter(({ engine }) => engine === 'postgres').flatMap(combinationsOf))(
-    'hands a $primitive over and leaves nothing behind',
+    'hands off a $primitive and leaves no state behind',
     async ({ primitive }) => {
       const exercise = exercises.get(primitive)
       expect(exercise).toBeDefined()
-      // They make the schema at the same moment.
+      // Both install the schema concurrently.
       const [a, b] = await Promise.all([connect(server.url), connect(server.url)])
       try {
         await exercise?.(a, b, `the ${primitive}`)

@@ -29,10 +29,10 @@ function openEngine(client: PostgresClient): Engine {
 }
 
 describe("the application's transaction on a shared pool", () => {
-  const here = databases()
+  const cluster = databases()
 
   async function openPool(config: pg.PoolConfig = {}, Pool = pg.Pool) {
-    const url = (await here.database('shared'))()
+    const url = (await cluster.database('shared'))()
     const pool = new Pool({ connectionString: url, idleTimeoutMillis: 0, ...config })
     onTestFinished(() => pool.end())
     return { url, pool }
@@ -46,7 +46,7 @@ describe("the application's transaction on a shared pool", () => {
     await expectTransactionUntouched((await openPool({ max: 1, ...config }, Pool)).pool)
   })
 
-  it.each([pg.Pool, CustomPool])('survives the installation beside it: %#', async (Pool) => {
+  it.each([pg.Pool, CustomPool])('survives a concurrent schema installation: %#', async (Pool) => {
     const { pool } = await openPool({}, Pool)
     const engine = openEngine(pool)
     await pool.query('BEGIN; CREATE TABLE kept AS SELECT 1')
@@ -67,14 +67,14 @@ describe("the application's transaction on a shared pool", () => {
     expect((await pool.query('COMMIT')).command).toBe('COMMIT')
   })
 
-  it('survives once the engine has found that it may no longer use the schema', async () => {
+  it('survives after the engine has lost its privileges on the schema', async () => {
     const { url, pool } = await openPool({ max: 1 })
     const client = await pool.connect()
     onTestFinished(() => client.release())
     const engine = openEngine({ query: (text, values) => client.query(text, values) })
     await acquire(engine, queueEntry('a'))
     await sql(url, 'DROP SCHEMA holdfast CASCADE')
-    await client.query(`SET ROLE ${await here.user('app')}`)
+    await client.query(`SET ROLE ${await cluster.user('app')}`)
     await expect(engine.inspect('a')).rejects.toThrow(/lacks permission/)
     await client.query('BEGIN')
     await expect(engine.inspect('a')).rejects.toThrow(/open transaction/)
@@ -95,7 +95,7 @@ describe("the application's transaction on a shared pool", () => {
     await rival.query('COMMIT')
     rival.release()
     await conflicting
-    expect(here.server.log()).toContain('could not serialize')
+    expect(cluster.server.log()).toContain('could not serialize')
 
     await pool.query('CREATE TABLE account AS SELECT generate_series(1, 2) AS id, 100 AS balance')
     await pool.query('BEGIN')

@@ -28,27 +28,27 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     await forgetLocks(pool)
   })
 
-  /** Whether as many calls wait for others in the database. */
+  /** Whether exactly this many calls are blocked in the database. */
   async function isBlocked(calls: number): Promise<boolean> {
     const { rows } = await pool.query(`SELECT 1 FROM pg_stat_activity
       WHERE cardinality(pg_blocking_pids(pid)) > 0`)
     return rows.length === calls
   }
 
-  it('leaves a lock alone that came into being after it began', async () => {
-    const patient = postgres(pool, { commandTimeoutMs: 20_000 })
+  it('does not modify a lock that was created after the renewal began', async () => {
+    const longTimeoutEngine = postgres(pool, { commandTimeoutMs: 20_000 })
     const [first, second] = [await pool.connect(), await pool.connect()]
-    // The renewal has seen which names there are, and waits for one of them.
+    // The renewal has read which locks exist, and is blocked on one of them.
     const held = queueEntry('a')
     await acquire(a, held)
     await first.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'a' FOR UPDATE")
     let isRenewed = false
-    const renewal = patient.renew([held, queueEntry('b')]).finally(() => {
+    const renewal = longTimeoutEngine.renew([held, queueEntry('b')]).finally(() => {
       isRenewed = true
     })
     await until(() => isBlocked(1), { what: 'the renewal to wait' })
 
-    // Now comes the other name, and its lock is being taken while the renewal goes on.
+    // The other lock is created now, and is being acquired when the renewal resumes.
     const before = queueEntry('b')
     await acquire(b, before)
     await b.release(before)
@@ -57,16 +57,16 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     const claim = ['b', 'mutex', 1, 1, 'other', ...times, '', 0, 0, '', 0, Number.MAX_SAFE_INTEGER]
     await second.query('SELECT holdfast.acquire_1($1)', [joinFields(claim)])
     await first.query('COMMIT')
-    await until(async () => isRenewed || (await isBlocked(1)), { what: 'the renewal to go on' })
+    await until(async () => isRenewed || (await isBlocked(1)), { what: 'the renewal to resume' })
     await second.query('COMMIT')
 
     expect(await renewal).toMatchObject([{ state: 'held' }, { state: 'absent' }])
     expect(await tryAcquire(b, queueEntry('b'))).toMatchObject({ state: 'absent' })
     for (const client of [first, second]) client.release()
-    await patient.close()
+    await longTimeoutEngine.close()
   })
 
-  it('of a lease does not wait for the line of another lock', async () => {
+  it('of a lease is not blocked by a renewal of a waiter on another lock', async () => {
     const lease = queueEntry('lease')
     await acquire(a, lease)
     await acquire(b, queueEntry('busy'))
@@ -74,31 +74,31 @@ describe('a renewal', { tags: ['postgresql'] }, () => {
     await enqueue(a, waiting)
     const busy = await pool.connect()
     await busy.query("BEGIN; SELECT 1 FROM holdfast.lock WHERE name = 'busy' FOR UPDATE")
-    const told: unknown[] = []
-    const tell: StatusListener = (index, { state }) => told.push([index, state])
-    const standings = await a.renew([waiting, lease], tell).catch((error: unknown) => error)
+    const reported: unknown[] = []
+    const onStatus: StatusListener = (index, { state }) => reported.push([index, state])
+    const statuses = await a.renew([waiting, lease], onStatus).catch((error: unknown) => error)
     await busy.query('ROLLBACK')
     busy.release()
-    expect(standings).toMatchObject([{ state: 'unknown' }, { state: 'held' }])
-    expect(told).toEqual([
+    expect(statuses).toMatchObject([{ state: 'unknown' }, { state: 'held' }])
+    expect(reported).toEqual([
       [1, 'held'],
       [0, 'unknown'],
     ])
   })
 
   it.each(['mutex', 'semaphore'] as const)(
-    'of places in the line of a %s tells where they stand, and rewrites no more than them',
+    'of waiters on a %s reports their positions without rewriting the lock row',
     async (kind) => {
       const shape = { kind, capacity: 1 }
       await acquire(b, queueEntry('a', { shape }))
-      const line = Array.from({ length: 5 }, () => queueEntry('a', { shape }))
-      for (const one of line) await enqueue(a, one)
+      const waiters = Array.from({ length: 5 }, () => queueEntry('a', { shape }))
+      for (const one of waiters) await enqueue(a, one)
       const version = async () =>
         (await pool.query('SELECT ctid FROM holdfast.lock')).rows[0].ctid as string
       const before = await version()
       const order = [2, 0, 4, 3, 1]
-      const standings = await a.renew(order.map((index) => line[index]!))
-      expect(standings).toMatchObject(order.map((ahead) => ({ state: 'waiting', ahead })))
+      const statuses = await a.renew(order.map((index) => waiters[index]!))
+      expect(statuses).toMatchObject(order.map((ahead) => ({ state: 'waiting', ahead })))
       expect(await version()).toBe(before)
     },
   )

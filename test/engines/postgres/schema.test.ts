@@ -7,12 +7,12 @@ import { until } from '../../support/until.ts'
 import { databases, handOver, releasedSchema } from './databases.ts'
 
 describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
-  const here = databases()
-  const { database } = here
+  const cluster = databases()
+  const { database } = cluster
 
-  it('needs no more rights than the page says', async () => {
+  it('needs only the documented privileges', async () => {
     const url = await database('rights')
-    const app = await here.user('app')
+    const app = await cluster.user('app')
     const refused = await connect(url(app)).catch((error: EngineError) => error)
     expect(refused).toMatchObject({ outcome: 'none', transient: false })
     expect((refused as Error).message).toContain('holdfast postgres schema | psql')
@@ -34,27 +34,27 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await holdfast.close()
   })
 
-  it('goes on with the schema of the first version, and makes it newer where it may', async () => {
+  it('works with schema version 1, and upgrades it if the user has the privileges', async () => {
     const url = await database('older')
-    const least = await here.user('least')
+    const restrictedUser = await cluster.user('least')
     const admin = new pg.Client(url())
     await admin.connect()
     await admin.query(`${releasedSchema(1)}
       REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast FROM PUBLIC;
-      GRANT USAGE ON SCHEMA holdfast TO ${least};
-      GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${least};
-      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${least}`)
+      GRANT USAGE ON SCHEMA holdfast TO ${restrictedUser};
+      GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${restrictedUser};
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${restrictedUser}`)
     const version = async (): Promise<string | null> => {
       const { rows } = await admin.query(
         "SELECT obj_description('holdfast.release_1(text)'::regprocedure) AS version",
       )
       return rows[0].version
     }
-    const program = await connect(url(least))
+    const program = await connect(url(restrictedUser))
     const lease = await program.mutex('a').acquire()
     const next = program.mutex('a').acquire()
-    const isLine = async () => (await program.inspect('a'))?.waiting === 1
-    await until(isLine, { what: 'a line' })
+    const isQueued = async () => (await program.inspect('a'))?.waiting === 1
+    await until(isQueued, { what: 'a waiter' })
     expect(await version()).toBeNull()
 
     const owner = await connect(url())
@@ -64,7 +64,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
       waiting: 1,
     })
     const last = owner.mutex('a').acquire()
-    await until(async () => (await owner.inspect('a'))?.waiting === 2, { what: 'a line of two' })
+    await until(async () => (await owner.inspect('a'))?.waiting === 2, { what: 'two waiters' })
     await lease.release()
     const second = await next
     expect(second.fence).toBeGreaterThan(lease.fence)
@@ -74,9 +74,9 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all([program.close(), owner.close(), admin.end()])
   })
 
-  it('grants while a migration that makes an older schema newer goes on', async () => {
+  it('grants locks while a schema upgrade is uncommitted', async () => {
     const url = await database('migrating')
-    const worker = await here.user('worker')
+    const worker = await cluster.user('worker')
     const admin = new pg.Client(url())
     await admin.connect()
     await admin.query(`${releasedSchema(1)}
@@ -91,7 +91,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all([program.close(), admin.end()])
   })
 
-  it('waits for nobody who makes an older schema newer', async () => {
+  it('connects without waiting for another session that is upgrading the schema', async () => {
     const url = await database('renewing')
     const admin = new pg.Client(url())
     await admin.connect()
@@ -105,15 +105,15 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all([holdfast.close(), admin.end()])
   })
 
-  it('leaves an older schema to others where it may not make functions there', async () => {
+  it('does not attempt an upgrade without the privilege to create functions', async () => {
     const url = await database('unmade')
-    const maker = await here.user('maker')
+    const creator = await cluster.user('maker')
     const admin = new pg.Client(url())
     await admin.connect()
-    await admin.query(`GRANT CREATE ON DATABASE ${url.called} TO ${maker};
-      SET ROLE ${maker}; ${releasedSchema(1)} RESET ROLE;
-      ALTER SCHEMA holdfast OWNER TO holdfast; GRANT USAGE ON SCHEMA holdfast TO ${maker}`)
-    const pool = new pg.Pool({ connectionString: url(maker) })
+    await admin.query(`GRANT CREATE ON DATABASE ${url.called} TO ${creator};
+      SET ROLE ${creator}; ${releasedSchema(1)} RESET ROLE;
+      ALTER SCHEMA holdfast OWNER TO holdfast; GRANT USAGE ON SCHEMA holdfast TO ${creator}`)
+    const pool = new pg.Pool({ connectionString: url(creator) })
     const refused: string[] = []
     const query = (text: string, values: string[]) =>
       pool.query(text, values).catch((error: Error) => {
@@ -126,22 +126,22 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all([holdfast.close(), pool.end(), admin.end()])
   })
 
-  it('makes its schema once, when several come at the same time', async () => {
+  it('installs the schema once if several clients connect concurrently', async () => {
     const url = await database('many')
     const all = await Promise.all(Array.from({ length: 6 }, () => connect(url())))
     await Promise.all(all.map((one) => one.mutex('a').run(() => undefined)))
     await Promise.all(all.map((one) => one.close()))
   })
 
-  it('makes its schema where PL/pgSQL takes every doubt for an error', async () => {
+  it('installs the schema with plpgsql.extra_errors set to all', async () => {
     const url = await database('strict')
-    await here.owner.query(`ALTER DATABASE ${url.called} SET plpgsql.extra_errors = 'all'`)
+    await cluster.owner.query(`ALTER DATABASE ${url.called} SET plpgsql.extra_errors = 'all'`)
     const holdfast = await connect(url())
     await handOver(holdfast)
     await holdfast.close()
   })
 
-  it('goes on with a schema that was copied without its rows, and made again', async () => {
+  it('works with a schema that was copied without its rows, and after a reinstallation', async () => {
     const url = await database('copied')
     const holdfast = await connect(url())
     await holdfast.mutex('a').run(() => undefined)
@@ -158,7 +158,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await holdfast.close()
   })
 
-  it('makes an older schema newer that was copied without its rows', async () => {
+  it('upgrades an older schema that was copied without its rows', async () => {
     const url = await database('rowless')
     const client = new pg.Client(url())
     await client.connect()
@@ -171,13 +171,13 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await client.end()
   })
 
-  it('makes its tables again where a tool dropped them, and tells of a part', async () => {
+  it('recreates its tables if a tool dropped all of them, and reports a partial schema', async () => {
     const url = await database('dropped')
     const holdfast = await connect(url())
     const lease = await holdfast.mutex('a').acquire()
     const client = new pg.Client(url())
     await client.connect()
-    // What `schema.update()` of MikroORM does with tables that no entity names.
+    // MikroORM's `schema.update()` does this to tables that have no entity.
     await client.query(`DROP TABLE holdfast.epoch, holdfast.holder, holdfast.lock, holdfast.meta,
       holdfast.waiter CASCADE`)
     await expect(lease.renew()).rejects.toThrow(/lease on lock "a"/)
@@ -194,7 +194,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await Promise.all([client.end(), holdfast.close()])
   })
 
-  it('forgets names that nobody used for a day, and keeps the others', async () => {
+  it('prunes names that were unused for a day, and keeps the others', async () => {
     const url = await database('names')
     const holdfast = await connect(url())
     const old = await holdfast.mutex('old').acquire()

@@ -13,10 +13,10 @@ import { until } from '../../support/until.ts'
 import { databases, handOver } from './databases.ts'
 
 describe('PostgreSQL', { tags: ['postgresql'] }, () => {
-  const here = databases()
-  const { database, listeners } = here
+  const cluster = databases()
+  const { database, listeners } = cluster
 
-  it('is not slowed down by a planner that avoids loops', async () => {
+  it('avoids JIT compilation even if the planner has nested loops disabled', async () => {
     const url = await database('planned')
     const client = new pg.Client(url())
     const plans: string[] = []
@@ -29,12 +29,12 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     const holdfast = createHoldfast({ engine: postgres({ query }) })
     await handOver(holdfast)
     expect(plans.some((plan) => plan.includes('Nested Loop'))).toBe(true)
-    // To compile such a plan takes some hundred times as long as to run it.
+    // Compiling such a plan takes hundreds of times longer than running it.
     expect(plans.filter((plan) => plan.includes('JIT:'))).toEqual([])
     await Promise.all([holdfast.close(), client.end()])
   })
 
-  it('blames no schema for what the server lacks', async () => {
+  it('reports a missing PL/pgSQL extension without suggesting to drop the schema', async () => {
     const url = await database('wordless')
     const client = new pg.Client(url())
     await client.connect()
@@ -45,9 +45,9 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect((refused as Error).message).not.toContain('DROP SCHEMA')
   })
 
-  it('connects through the client it is handed, and to no file of this machine', async () => {
-    const pool = new pg.Pool({ connectionString: here.server.url })
-    const sql = postgresJs(here.server.url)
+  it('uses the PostgreSQL engine when connect() is given a pg pool or a postgres.js client', async () => {
+    const pool = new pg.Pool({ connectionString: cluster.server.url })
+    const sql = postgresJs(cluster.server.url)
     for (const client of [pool, sql]) {
       const holdfast = await connect(client, { ttlMs: 5000, commandTimeoutMs: 900 })
       expect(holdfast.engine.name).toBe('postgres')
@@ -56,10 +56,10 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     }
     await Promise.all([pool.end(), sql.end()])
     await expect(connect(pool)).rejects.toThrow(/after calling end/)
-    await expect(connect(new pg.Client(here.server.url))).rejects.toThrow(/single connection/)
+    await expect(connect(new pg.Client(cluster.server.url))).rejects.toThrow(/single connection/)
   })
 
-  it('takes every name and label for text', async () => {
+  it('treats special characters in names and labels as plain text', async () => {
     const url = await database('texts')
     const holdfast = await connect(url())
     const texts = [
@@ -80,14 +80,14 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await holdfast.close()
   })
 
-  it('serves programs whose transactions are serializable', async () => {
+  it('works if the default isolation level is serializable', async () => {
     const url = await database('levels')
-    await here.owner.query(
+    await cluster.owner.query(
       `ALTER DATABASE ${url.called} SET default_transaction_isolation = serializable`,
     )
     const program = new pg.Pool({ connectionString: url() })
     let refused = 0
-    // The same pool for a client that takes one statement only.
+    // The same pool, wrapped as a client that accepts only single statements.
     const single = {
       query: (text: string, values: string[]) =>
         program.query(text, values).catch((error: unknown) => {
@@ -104,12 +104,12 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
         await Promise.resolve()
         inside--
       })
-    // Whether calls meet is up to chance.
-    const isMet = async () => {
+    // Conflicts depend on timing, so repeat until one occurs.
+    const hasConflicted = async () => {
       await Promise.all([...all, ...all, ...all, ...all, ...all].map(turn))
       return refused > 0
     }
-    await until(isMet, { what: 'a call that the server refuses', timeoutMs: 30_000 })
+    await until(hasConflicted, { what: 'a call that the server refuses', timeoutMs: 30_000 })
     const found = await Promise.all(all.map((one) => one.diagnose()))
     const codes = found.map((findings) => findings.map(({ code }) => code))
     expect(codes).toEqual([[], [], [], ['isolation', 'not-listening']])
@@ -117,7 +117,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await program.end()
   })
 
-  it('says what is wrong with a URL, and nothing of its password', async () => {
+  it('explains an invalid URL or option without revealing the password', async () => {
     const unreadable = ['postgres://u:secret@:x/y', 'postgres://u:secret@a:b/c', 'postgresql:db']
     for (const url of [...unreadable, 'postgres://u:secret@a,b/c']) {
       const error = await connect(url).catch((reason: Error) => reason)
@@ -128,15 +128,17 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     // The password needs an escape; a socket needs no host.
     await expect(connect('postgres://u:a/b@c/d')).rejects.toThrow(/%2F/)
     await expect(connect('postgres://u@/d?host=/nowhere')).rejects.toThrow(/connection failed/)
-    await expect(connect(here.server.url, { direct: 'redis://a' })).rejects.toThrow(/option direct/)
-    const away = `postgres://127.0.0.1:${await freePort()}/a`
-    await expect(connect(away)).rejects.toMatchObject({
+    await expect(connect(cluster.server.url, { direct: 'redis://a' })).rejects.toThrow(
+      /option direct/,
+    )
+    const unreachable = `postgres://127.0.0.1:${await freePort()}/a`
+    await expect(connect(unreachable)).rejects.toMatchObject({
       outcome: 'none',
       transient: true,
       message: expect.stringMatching(/^connect failed on postgres: the connection failed/),
     })
-    await expect(connect(`${here.server.url}_missing`)).rejects.toThrow(/no such database/)
-    const checked = `${here.server.url}?sslmode=verify-full`
+    await expect(connect(`${cluster.server.url}_missing`)).rejects.toThrow(/no such database/)
+    const checked = `${cluster.server.url}?sslmode=verify-full`
     const once = { outcome: 'none', transient: false }
     for (const [url, message] of [
       [checked, /does not accept encrypted connections; .* remove sslmode/],
@@ -151,43 +153,43 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect(() => postgres(new pg.Pool(), { commandTimeoutMs: 0 })).toThrow(RangeError)
   })
 
-  it('says what to do where there is no password', async () => {
+  it('explains that the server requires a password if none was given', async () => {
     const url = await database('asking')
-    const rules = join(here.server.data, 'pg_hba.conf')
+    const rules = join(cluster.server.data, 'pg_hba.conf')
     const others = await readFile(rules, 'utf8')
     await writeFile(rules, `host ${url.called} all all scram-sha-256\n${others}`)
-    await here.owner.query('SELECT pg_reload_conf()')
-    const answer = () =>
+    await cluster.owner.query('SELECT pg_reload_conf()')
+    const tryConnect = () =>
       connect(url()).then(
         (holdfast) => holdfast.close(),
         (error: EngineError) => error,
       )
-    await until(async () => (await answer()) !== undefined, { what: 'the new rules' })
-    expect(await answer()).toMatchObject({
+    await until(async () => (await tryConnect()) !== undefined, { what: 'the new rules' })
+    expect(await tryConnect()).toMatchObject({
       outcome: 'none',
       transient: false,
       message: expect.stringMatching(/requires a password, but none was given/),
     })
   })
 
-  it('says what a server wants that takes encrypted connections only', async () => {
+  it('explains the TLS settings for a server that accepts only encrypted connections', async () => {
     const url = await database('encrypted')
     const certificates = await makeCertificates()
-    const { uid, gid } = await stat(here.server.data)
+    const { uid, gid } = await stat(cluster.server.data)
     for (const [from, to] of [
       [certificates.cert, 'server.crt'],
       [certificates.key, 'server.key'],
     ] as const) {
-      const copy = join(here.server.data, to)
+      const copy = join(cluster.server.data, to)
       await copyFile(from, copy)
       await chown(copy, uid, gid)
       await chmod(copy, 0o600)
     }
-    const rules = join(here.server.data, 'pg_hba.conf')
+    const rules = join(cluster.server.data, 'pg_hba.conf')
     const others = await readFile(rules, 'utf8')
     await writeFile(rules, `hostnossl ${url.called} all all reject\n${others}`)
-    await here.owner.query('ALTER SYSTEM SET ssl = on')
-    await here.owner.query('SELECT pg_reload_conf()')
+    await cluster.owner.query('ALTER SYSTEM SET ssl = on')
+    await cluster.owner.query('SELECT pg_reload_conf()')
     const isRefused = () =>
       connect(url()).then(
         (holdfast) => holdfast.close().then(() => false),
@@ -195,7 +197,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
       )
     await until(isRefused, { what: 'the new rules' })
 
-    // What it says is the same where encryption would not help.
+    // The server sends the same error if encryption would not help.
     await expect(connect(url())).rejects.toThrow(
       /unencrypted connections for this user; add \?sslmode=.*pg_hba.conf/,
     )
@@ -208,7 +210,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
       const holdfast = await connect(one)
       const lease = await holdfast.mutex('a').acquire()
       const next = holdfast.mutex('a').acquire()
-      await until(async () => (await listeners(url)) === 1, { what: 'who listens' })
+      await until(async () => (await listeners(url)) === 1, { what: 'a LISTEN connection' })
       await lease.release()
       await (await next).release()
       await holdfast.close()
@@ -217,9 +219,9 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
   })
 
   it.each(['camel', 'pascal'] as const)(
-    'reads the answers of a client that writes columns in %s case',
+    'reads replies from a client that converts column names to %s case',
     async (change) => {
-      const sql = postgresJs(here.server.url, { transform: postgresJs[change] })
+      const sql = postgresJs(cluster.server.url, { transform: postgresJs[change] })
       const holdfast = createHoldfast({ engine: postgres(sql) })
       const lease = await holdfast.mutex(freshName()).acquire()
       await sql.begin((transaction) => guard(lease, transaction))
@@ -230,19 +232,19 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     },
   )
 
-  it('lets the process end where the server lets nobody connect any more', async () => {
+  it('lets the process exit if the server stops accepting connections', async () => {
     const url = await database('silent')
-    const awaited = () =>
+    const activeHandles = () =>
       process.getActiveResourcesInfo().filter((one) => /Timeout|TCP/.test(one)).length
-    const before = awaited()
+    const before = activeHandles()
     const holdfast = await connect(url(), { commandTimeoutMs: 30_000, closeTimeoutMs: 500 })
-    process.kill(here.server.pid, 'SIGSTOP')
+    process.kill(cluster.server.pid, 'SIGSTOP')
     const names = Array.from({ length: 9 }, (_, at) => `${at}`)
     const all = Promise.allSettled(names.map((name) => holdfast.mutex(name).acquire()))
     await holdfast.close()
     await all
-    await until(() => awaited() <= before, { what: 'nothing to keep the process' }).finally(() =>
-      process.kill(here.server.pid, 'SIGCONT'),
+    await until(() => activeHandles() <= before, { what: 'timers and sockets to close' }).finally(
+      () => process.kill(cluster.server.pid, 'SIGCONT'),
     )
   })
 })

@@ -12,10 +12,10 @@ import { openEngine, sql, untilTrue } from './recovery/helpers.ts'
 const RECORD = { kind: 'result', sequence: 1, keepMs: 60_000, value: 'secret' } as const
 
 describe('Holdfast in the database of an application', () => {
-  const here = databases()
+  const cluster = databases()
 
   async function setUp() {
-    const database = await here.database('guest')
+    const database = await cluster.database('guest')
     const url = database()
     const held = queueEntry('held')
     await acquire(openEngine(url), held)
@@ -37,17 +37,17 @@ describe('Holdfast in the database of an application', () => {
     await cancelled
 
     const pool = new pg.Pool({ connectionString: url })
-    const impatient = postgres(pool, { commandTimeoutMs: 400 })
-    const failure = () => impatient.renew([held]).then(String, String)
+    const shortTimeoutEngine = postgres(pool, { commandTimeoutMs: 400 })
+    const failure = () => shortTimeoutEngine.renew([held]).then(String, String)
     expect(await failure()).toMatch(/no reply .* commandTimeoutMs/)
     await until(async () => (await failure()).includes('lock_timeout'), { what: 'a lock timeout' })
-    await impatient.close()
+    await shortTimeoutEngine.close()
     await pool.end()
   })
 
   it('recognizes row-level security', async () => {
     const { database, client } = await setUp()
-    const app = await here.user('app')
+    const app = await cluster.user('app')
     await client.query(`GRANT USAGE ON SCHEMA holdfast TO ${app};
       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app};
       ALTER TABLE holdfast.lock ENABLE ROW LEVEL SECURITY`)
@@ -70,7 +70,7 @@ describe('Holdfast in the database of an application', () => {
     await cancelled
     await client.query('ALTER TABLE holdfast.record ADD CHECK (false); COMMIT')
     await expect(engine.records?.write(held, RECORD)).rejects.toThrow(/check constraint/)
-    expect(here.server.log()).not.toContain('secret')
+    expect(cluster.server.log()).not.toContain('secret')
     await engine.close()
     await pool.end()
   })
@@ -86,11 +86,11 @@ describe('Holdfast in the database of an application', () => {
   })
 
   it('logs no error when it creates its schema', async () => {
-    const url = await here.database('first')
-    const before = here.server.log()
+    const url = await cluster.database('first')
+    const before = cluster.server.log()
     const pool = new pg.Pool({ connectionString: url() })
     const holdfast = await connect({ query: (text, values) => pool.query(text, values) })
-    expect(here.server.log().slice(before.length)).not.toContain('does not exist')
+    expect(cluster.server.log().slice(before.length)).not.toContain('does not exist')
     await holdfast.close()
     await pool.end()
   })

@@ -34,15 +34,15 @@ async function measure(url: string, name: string, request: string) {
   return { reply: rows[0].reply as string, ...(stats.rows[0] as { read: number; changed: number }) }
 }
 
-function claim(name: string): string {
+function acquireRequest(name: string): string {
   return encodeAcquire({ ...queueEntry(name), wait: false }, 0, Number.MAX_SAFE_INTEGER)
 }
 
 describe(`a statement in a database with ${NAMES} names`, () => {
-  const here = databases()
+  const cluster = databases()
 
   async function setUp(...statements: string[]) {
-    const url = (await here.database('many'))()
+    const url = (await cluster.database('many'))()
     const engine = openEngine(url)
     const held = queueEntry('held')
     await acquire(engine, held)
@@ -52,7 +52,7 @@ describe(`a statement in a database with ${NAMES} names`, () => {
 
   it('restores a minimum hold after a crash only when its lock is used', async () => {
     const { url, engine } = await setUp(ADD_HOLDS, CRASH)
-    expect((await measure(url, 'acquire', claim('other'))).read).toBeLessThan(100)
+    expect((await measure(url, 'acquire', acquireRequest('other'))).read).toBeLessThan(100)
     await skipServerPause(url)
     await acquire(engine, queueEntry('other'))
     expect(await tryAcquire(engine, queueEntry('hold:1'))).toMatchObject(COOLDOWN)
@@ -104,7 +104,7 @@ describe(`a statement in a database with ${NAMES} names`, () => {
       const { url, engine } = await setUp(ADD_LOCKS, event)
       let result: Awaited<ReturnType<typeof measure>>
       do {
-        result = await measure(url, 'acquire', claim('idle:9999'))
+        result = await measure(url, 'acquire', acquireRequest('idle:9999'))
         expect(result.read).toBeLessThan(NAMES / 4)
       } while (result.reply === 'again')
       for (const name of ['idle:1', 'idle:9998', 'idle:9999']) {
@@ -123,7 +123,7 @@ describe(`a statement in a database with ${NAMES} names`, () => {
     })
   })
 
-  it('never takes partly discarded locks for intact', async () => {
+  it('does not treat partly discarded locks as intact', async () => {
     const port = (value: string) => `UPDATE holdfast.origin SET port = ${value}`
     const { url, engine } = await setUp(
       ADD_LOCKS,
@@ -138,18 +138,20 @@ describe(`a statement in a database with ${NAMES} names`, () => {
   it('deletes expired records a page at a time, until none is left', async () => {
     const { url } = await setUp(ADD_HOLDS, 'UPDATE holdfast.long_lease SET hold_until_us = 1')
     await sql(url, 'UPDATE holdfast.state SET fresh_until_us = 0')
-    expect((await measure(url, 'acquire', claim('other'))).changed).toBeLessThan(NAMES / 10)
+    expect((await measure(url, 'acquire', acquireRequest('other'))).changed).toBeLessThan(
+      NAMES / 10,
+    )
     const soon = 'least(used_until_us, holdfast.now_1() + 250000)'
     expect(await sql(url, `SELECT fresh_until_us <= ${soon} FROM holdfast.state`)).toBe(true)
   })
 
   it('keeps covering the long leases of schema version 2 that it has not scanned', async () => {
-    const url = (await here.database('many'))()
+    const url = (await cluster.database('many'))()
     await sql(url, releasedSchema(2))
     const long = { ...queueEntry('long', { ttlMs: HOUR_MS }), wait: false }
     await measure(url, 'acquire', encodeAcquire(long, 0, Number.MAX_SAFE_INTEGER))
     await sql(url, `${ADD_LOCKS}; ${postgresSchema()}`)
-    expect((await measure(url, 'acquire', claim('other'))).read).toBeLessThan(NAMES)
+    expect((await measure(url, 'acquire', acquireRequest('other'))).read).toBeLessThan(NAMES)
     await sql(url, CRASH)
     expect((await openEngine(url).recovery?.())?.remainingMs).toBeGreaterThan(HOUR_MS / 2)
   })

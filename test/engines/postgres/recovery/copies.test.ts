@@ -51,20 +51,20 @@ async function expectRecognized(url: string, held: QueueEntry): Promise<void> {
 }
 
 describe('recovery on a copy of the database', () => {
-  const here = databases()
+  const cluster = databases()
 
   it('recognizes a TEMPLATE copy, even under the name of the original', async () => {
-    const url = await here.database('template')
+    const url = await cluster.database('template')
     const held = await useLocks(url())
-    await here.owner.query(`CREATE DATABASE copied TEMPLATE ${url.called}`)
-    await here.owner.query(`ALTER DATABASE ${url.called} RENAME TO original`)
-    await here.owner.query(`ALTER DATABASE copied RENAME TO ${url.called}`)
+    await cluster.owner.query(`CREATE DATABASE copied TEMPLATE ${url.called}`)
+    await cluster.owner.query(`ALTER DATABASE ${url.called} RENAME TO original`)
+    await cluster.owner.query(`ALTER DATABASE copied RENAME TO ${url.called}`)
     await expectRecognized(url(), held)
   })
 
   it('recognizes a dump, and writes nothing until its restore is complete', async () => {
-    const { programs } = here.server
-    const url = (await here.database('dump'))()
+    const { programs } = cluster.server
+    const url = (await cluster.database('dump'))()
     const held = await useLocks(url)
     const input = execFileSync(join(programs, 'pg_dump'), ['-d', url, '-Fc'])
     await sql(url, 'DROP SCHEMA holdfast CASCADE')
@@ -145,7 +145,7 @@ describe('recovery on a copy of the database', () => {
 
   it('recognizes a logical subscriber that has granted locks of its own', async () => {
     await using blue = await startPostgres({ settings: ['wal_level=logical'] })
-    const green = (await here.database('green'))()
+    const green = (await cluster.database('green'))()
     await sql(blue.url, `${postgresSchema()} CREATE PUBLICATION everything FOR ALL TABLES`)
     await sql(green, `${postgresSchema()} DELETE FROM holdfast.meta`)
     await sql(green, `CREATE SUBSCRIPTION follow CONNECTION '${blue.url}' PUBLICATION everything`)

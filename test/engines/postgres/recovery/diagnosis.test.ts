@@ -6,17 +6,17 @@ import { diagnoseServer } from '../../../../src/engines/postgres/diagnosis.ts'
 import { databases } from '../databases.ts'
 
 describe('diagnose on PostgreSQL', () => {
-  const here = databases()
+  const cluster = databases()
 
   it('warns of a disconnected replica, and of an idle transaction that has written', async () => {
-    await here.owner.query(postgresSchema())
-    await here.owner.query("SELECT pg_create_physical_replication_slot('standby', true)")
-    const idle = new pg.Client(here.server.url)
+    await cluster.owner.query(postgresSchema())
+    await cluster.owner.query("SELECT pg_create_physical_replication_slot('standby', true)")
+    const idle = new pg.Client(cluster.server.url)
     await idle.connect()
     await idle.query('BEGIN; SELECT txid_current()')
     const inTenMinutes = async (text: string): Promise<string> => {
       const later = text.replace('clock_timestamp()', "clock_timestamp() + interval '10 minutes'")
-      return (await here.owner.query(`SELECT ${later} AS state`)).rows[0].state
+      return (await cluster.owner.query(`SELECT ${later} AS state`)).rows[0].state
     }
     const findings = await diagnoseServer(inTenMinutes, {
       isListening: true,

@@ -11,10 +11,10 @@ import {
 import { databases } from '../databases.ts'
 import { everyKind, HOUR_MS, openEngine, pausedFor, rivalOf, sql } from './helpers.ts'
 
-describe('tables that were emptied by hand', () => {
+describe('tables that were emptied manually', () => {
   const { database } = databases()
 
-  it('waiter: holders keep their leases, and waiters can rejoin', async () => {
+  it('waiter table: holders keep their leases, and waiters can rejoin', async () => {
     const url = (await database('waiter'))()
     const engine = openEngine(url)
     for (const holder of everyKind('job')) {
@@ -34,7 +34,7 @@ describe('tables that were emptied by hand', () => {
     }
   })
 
-  it('holder: the permits become free, but not before the renewed lease ends', async () => {
+  it('holder table: the permits become free, but not before the renewed lease ends', async () => {
     const url = (await database('holder'))()
     const engine = openEngine(url)
     const holder = queueEntry('job', { shape: SEMAPHORE_3, permits: 3 })
@@ -70,7 +70,7 @@ describe('tables that were emptied by hand', () => {
     }
   })
 
-  it.each(['lock', 'state', 'meta'])('%s: a recovery pause begins', async (table) => {
+  it.each(['lock', 'state', 'meta'])('%s table: a recovery pause begins', async (table) => {
     const url = (await database(table))()
     const engine = openEngine(url)
     const holders = everyKind('job')

@@ -78,7 +78,7 @@ describe('a lost long lease on a semaphore', () => {
     expect(await tryAcquire(engine, permits(1))).toMatchObject(pausedFor('lock'))
   })
 
-  it('excludes other kinds of lock, before and after a grant beside it', async () => {
+  it('excludes other kinds of lock, before and after another permit is granted', async () => {
     const { engine } = await lose(permits(1))
     const reader = permits(1, { shape: { kind: 'read-write', capacity: 1000 } })
     expect(await tryAcquire(engine, reader)).toMatchObject(pausedFor('lock'))

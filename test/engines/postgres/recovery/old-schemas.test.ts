@@ -10,11 +10,11 @@ const LOSE_LOCKS = 'TRUNCATE holdfast.epoch, holdfast.lock, holdfast.holder, hol
 const OUTDATED = expect.objectContaining({ code: 'schema-outdated' })
 
 describe('recovery and older schemas', () => {
-  const here = databases()
+  const cluster = databases()
 
   /** Installs a released schema, and opens an engine that may use it but not upgrade it. */
   async function install(version: number) {
-    const [url, app] = [await here.database('old'), await here.user('app')]
+    const [url, app] = [await cluster.database('old'), await cluster.user('app')]
     await sql(
       url(),
       `ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; ${releasedSchema(version)}

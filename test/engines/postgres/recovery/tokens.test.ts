@@ -36,9 +36,9 @@ async function setClock(url: string, offsetS: number): Promise<void> {
 }
 
 describe('fencing tokens', () => {
-  const here = databases()
+  const cluster = databases()
 
-  it('rise if a replica that missed a crash is promoted', async () => {
+  it('increase if a replica that missed a crash is promoted', async () => {
     const expectRising = tokenChecker()
     await using primary = await startPostgres()
     await expectRising(primary.url)
@@ -52,9 +52,9 @@ describe('fencing tokens', () => {
     await expectRising(replica.url)
   })
 
-  it('never pass the clock, so they rise even after the schema is dropped', async () => {
+  it('never run ahead of the clock, so they increase even after the schema is dropped', async () => {
     const expectRising = tokenChecker()
-    const url = (await here.database('tokens'))()
+    const url = (await cluster.database('tokens'))()
     for (const _ of [1, 2, 3, 4, 5]) {
       expect(await expectRising(url)).toBeLessThan(await nowUs(url))
       await sql(url, CRASH)
@@ -64,11 +64,11 @@ describe('fencing tokens', () => {
   })
 
   it.each([0, 1, 5])(
-    'rise through random crashes and restores, after %i crashes under schema version 4',
+    'increase across random crashes and restores, after %i crashes under schema version 4',
     async (crashes) => {
       const random = randomFrom(seed(import.meta.url))
       const expectRising = tokenChecker()
-      const [database, app] = [await here.database('tokens'), await here.user('app')]
+      const [database, app] = [await cluster.database('tokens'), await cluster.user('app')]
       const url = database()
       await sql(
         url,
@@ -103,10 +103,10 @@ describe('fencing tokens', () => {
   )
 
   it.each([60, 86_400])(
-    'rise through crashes after the clock is set back by %i s',
+    'increase across crashes after the clock is set back by %i s',
     async (stepS) => {
       const expectRising = tokenChecker()
-      const url = (await here.database('tokens'))()
+      const url = (await cluster.database('tokens'))()
       await expectRising(url)
       await setClock(url, -stepS)
       for (const _ of [1, 2, 3]) {

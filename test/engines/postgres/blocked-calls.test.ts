@@ -9,11 +9,11 @@ import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
 import { databases } from './databases.ts'
 
-describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql'] }, () => {
-  const here = databases()
-  const { database } = here
+describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () => {
+  const cluster = databases()
+  const { database } = cluster
 
-  it('takes no lock for a first call that waited too long for a connection', async () => {
+  it('does not acquire the lock for a first call that timed out waiting for a connection', async () => {
     const url = await database('late')
     const pool = new pg.Pool({ connectionString: url() })
     const waiting: (() => Promise<unknown>)[] = []
@@ -36,15 +36,15 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     await pool.end()
   })
 
-  it('takes no new lock for a call that gave up while the server waited for a disk', async () => {
+  it('leaves a new lock free if the call timed out while the server waited for the disk', async () => {
     const url = await database('disk')
     const pool = new pg.Pool({ connectionString: url() })
     await pool.query(`${postgresSchema()} SELECT holdfast.verify_1()`)
     let releases = 0
     const query = async (text: string, values: string[]) => {
-      const answer = await pool.query(text, values)
+      const reply = await pool.query(text, values)
       if (text.includes('holdfast.release_1(E')) releases += 1
-      return answer
+      return reply
     }
     const holdfast = createHoldfast({ engine: postgres({ query }, { commandTimeoutMs: 1000 }) })
     const admin = new pg.Client(url())
@@ -58,49 +58,53 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
       CREATE TRIGGER flush BEFORE INSERT ON holdfast.long_lease FOR EACH ROW EXECUTE FUNCTION flush()`)
     const acquiring = holdfast.mutex('a').acquire({ ttlMs: 600_000, timeoutMs: 1100 })
     await expect(acquiring).rejects.toThrow(/no reply/)
-    // It finds nothing: the row of the lock is not there for others yet.
+    // The release finds nothing, because the lock's row is not committed yet.
     await until(() => releases > 0, { what: 'a release' })
     await admin.query('DELETE FROM slow_disk')
-    const isMade = async () =>
+    const rowExists = async () =>
       (await admin.query("SELECT 1 FROM holdfast.lock WHERE name = 'a'")).rows.length > 0
-    await until(isMade, { what: 'the end of the call' })
+    await until(rowExists, { what: 'the end of the call' })
     await until(async () => (await holdfast.inspect('a')) === null, { what: 'a free lock' })
     await holdfast.close()
     await Promise.all([pool.end(), admin.end()])
   })
 
   it.each(['free', 'taken'])(
-    'takes nothing for a call that came too late to a %s lock',
-    async (is) => {
-      const url = await database(is)
+    'changes nothing if a call reaches a %s lock after its deadline',
+    async (state) => {
+      const url = await database(state)
       const holdfast = await connect(url())
       const lease = await holdfast.mutex('a').acquire()
-      if (is === 'free') await lease.release()
+      if (state === 'free') await lease.release()
       const [admin, caller] = [new pg.Client(url()), new pg.Client(url())] as const
       await Promise.all([admin.connect(), caller.connect()])
       const now = async () => Number((await admin.query('SELECT holdfast.now_1()')).rows[0].now_1)
       await admin.query('BEGIN; SELECT 1 FROM holdfast.lock FOR UPDATE')
-      const [life, waits, latest] = [5_000_000, is === 'taken' ? 1 : 0, (await now()) + 1_000_000]
-      const times = [life, life, life, 0, 0]
-      const parts = ['a', 'mutex', 1, 1, 'late', ...times, '', 0, waits, '', 0, latest]
-      const answer = caller.query('SELECT holdfast.acquire_1($1) AS said', [joinFields(parts)])
+      const [ttlUs, waits, deadlineUs] = [
+        5_000_000,
+        state === 'taken' ? 1 : 0,
+        (await now()) + 1_000_000,
+      ]
+      const times = [ttlUs, ttlUs, ttlUs, 0, 0]
+      const parts = ['a', 'mutex', 1, 1, 'late', ...times, '', 0, waits, '', 0, deadlineUs]
+      const reply = caller.query('SELECT holdfast.acquire_1($1) AS said', [joinFields(parts)])
       const isBlocked = async () => {
-        const { rows } = await here.owner.query(`SELECT 1 FROM pg_stat_activity
+        const { rows } = await cluster.owner.query(`SELECT 1 FROM pg_stat_activity
         WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
         return rows.length > 0
       }
       await until(isBlocked, { what: 'the call to wait' })
-      await until(async () => (await now()) > latest, { what: 'the call to be late' })
+      await until(async () => (await now()) > deadlineUs, { what: 'the call to be late' })
       await admin.query('COMMIT')
-      expect((await answer).rows[0].said).toMatch(/^late/)
+      expect((await reply).rows[0].said).toMatch(/^late/)
       expect(await holdfast.inspect('a')).toEqual(
-        is === 'free' ? null : expect.objectContaining({ waiting: 0 }),
+        state === 'free' ? null : expect.objectContaining({ waiting: 0 }),
       )
       await Promise.all([holdfast.close(), admin.end(), caller.end()])
     },
   )
 
-  it('lists what is taken while another transaction keeps the rows', async () => {
+  it('lists the held locks while another transaction locks their rows', async () => {
     const url = await database('listed')
     const holdfast = await connect(url())
     const short = { ttlMs: 100, renew: false }
@@ -109,28 +113,29 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     await holdfast.mutex('kept').acquire(kept)
     await holdfast.semaphore('over together', { capacity: 2 }).acquire(short)
     const last = await holdfast.semaphore('kept together', { capacity: 2 }).acquire(kept)
-    await until(() => !last.held, { what: 'the leases to be over' })
+    await until(() => !last.held, { what: 'the leases to expire' })
     const admin = new pg.Client(url())
     await admin.connect()
     await admin.query('BEGIN; SELECT 1 FROM holdfast.lock FOR UPDATE')
-    const isOver = async () => (await holdfast.list()).names.length === 2
-    await until(isOver, { what: 'two names' })
+    const hasExpired = async () => (await holdfast.list()).names.length === 2
+    await until(hasExpired, { what: 'two names' })
     expect((await holdfast.list()).names).toEqual(['kept', 'kept together'])
     await admin.query('COMMIT')
     expect((await holdfast.list()).names).toEqual(['kept', 'kept together'])
     await Promise.all([holdfast.close(), admin.end()])
   })
 
-  it('leaves few connections on a server where its calls wait for somebody else', async () => {
+  it('leaves few blocked connections on the server while the tables are locked', async () => {
     const url = await database('locked')
     const admin = new pg.Client(url())
     await admin.connect()
     const waiting = async (): Promise<number> => {
-      const { rows } = await here.owner.query(`SELECT count(*)::int AS waiting FROM pg_stat_activity
+      const { rows } =
+        await cluster.owner.query(`SELECT count(*)::int AS waiting FROM pg_stat_activity
         WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
       return rows[0].waiting as number
     }
-    // As by a migration whose other steps take long.
+    // Simulates a migration whose other steps are slow.
     await admin.query(`BEGIN; ${postgresSchema()}`)
     // The server gives up after three quarters of the timeout.
     await inStallWindow(200, async (scale) => {
@@ -155,20 +160,20 @@ describe('calls that wait for somebody else in PostgreSQL', { tags: ['postgresql
     await Promise.all([holdfast.close(), admin.end()])
   })
 
-  it('connects where a migration ends before the last try', async () => {
+  it('connects if a migration commits before the last retry', async () => {
     const url = await database('moved')
     const admin = new pg.Client(url())
     await admin.connect()
-    const tries = new Set<string>()
+    const attempts = new Set<string>()
     const count = async (): Promise<number> => {
-      const { rows } = await here.owner.query(`SELECT query_start::text FROM pg_stat_activity
+      const { rows } = await cluster.owner.query(`SELECT query_start::text FROM pg_stat_activity
         WHERE datname = '${url.called}' AND wait_event_type = 'Lock'`)
-      for (const { query_start } of rows) tries.add(query_start)
-      return tries.size
+      for (const { query_start } of rows) attempts.add(query_start)
+      return attempts.size
     }
     await admin.query(`BEGIN; ${postgresSchema()}`)
     const connecting = connect(url())
-    await until(async () => (await count()) === 2, { what: 'the second try' })
+    await until(async () => (await count()) === 2, { what: 'the second attempt' })
     await admin.query('COMMIT')
     const holdfast = await connecting
     await Promise.all([holdfast.close(), admin.end()])

@@ -54,7 +54,7 @@ async function setStandby(url: string, name: string): Promise<void> {
   await sql(url, 'CHECKPOINT')
 }
 
-describe('the backends of one engine', () => {
+describe('the server processes (backends) used by one engine', () => {
   it.each([...Object.keys(clients), 'PgBouncer'])(
     'stay bounded while the synchronous standby is down: %s',
     async (name) => {

@@ -16,8 +16,8 @@ import { until } from '../../support/until.ts'
 
 const DAY_US = 86_400_000_000
 
-/** The tables whose rows hold moments, and these. */
-const MOMENTS = {
+/** The timestamp columns of each table. */
+const TIME_COLUMNS = {
   lock: ['used_us', 'quiet_us', 'ends_us', 'granted_us', 'ticket', 'front', 'fence'],
   holder: ['ends_us', 'granted_us', 'fence'],
   waiter: ['ends_us', 'ticket'],
@@ -25,7 +25,7 @@ const MOMENTS = {
   long_lease: ['ends_us', 'granted_us', 'hold_until_us'],
 } as const
 
-describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
+describe('unused lock names', { tags: ['postgresql'] }, () => {
   let server: RunningPostgres
   let pool: pg.Pool
   let a: Engine
@@ -46,9 +46,9 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
     await forgetLocks(pool)
   })
 
-  /** Lets days go by: all that is stored is so much older then. */
-  async function pass(days: number): Promise<void> {
-    for (const [table, columns] of Object.entries(MOMENTS)) {
+  /** Simulates the passage of days by moving every stored timestamp back. */
+  async function advanceDays(days: number): Promise<void> {
+    for (const [table, columns] of Object.entries(TIME_COLUMNS)) {
       const moved = columns.map(
         (name) => `${name} = CASE ${name} WHEN 9007199254740991 THEN ${name}
           ELSE greatest(0, ${name} - ${days * DAY_US}) END`,
@@ -57,8 +57,8 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
     }
   }
 
-  /** The names that are left after a look at all of them. */
-  async function left(): Promise<readonly string[]> {
+  /** Runs a full pruning pass, and returns the names that remain. */
+  async function remainingNames(): Promise<readonly string[]> {
     await pool.query("UPDATE holdfast.state SET fresh_until_us = 0, patrolled = ''")
     const one = queueEntry('new')
     await acquire(a, one)
@@ -99,7 +99,7 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
   })
 
   describe.each(EXCLUSIVE_LOCKS)('$title', (form) => {
-    it('is pruned after five minutes, and its tokens survive a clock step', async () => {
+    it('is pruned after five minutes, and its fencing tokens still increase after a clock step', async () => {
       const { shape, permits } = form
       const use = async (name: string, options: object = {}) => {
         const entry = queueEntry(name, { shape, permits, ...options })
@@ -110,9 +110,9 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       const plain = await use('plain')
       const ahead = await use('ahead', { fence: plain + DAY_US / 2 })
       await shiftClock(4)
-      expect(await left()).toEqual(['ahead', 'new', 'plain'])
+      expect(await remainingNames()).toEqual(['ahead', 'new', 'plain'])
       await shiftClock(6)
-      expect(await left()).toEqual(['ahead', 'new'])
+      expect(await remainingNames()).toEqual(['ahead', 'new'])
       // Opens another usage window, which rewrites the state row.
       await shiftClock(7)
       expect(await use('new')).toBeLessThan(ahead)
@@ -121,49 +121,49 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       expect(await use('ahead')).toBeGreaterThan(ahead)
     })
 
-    it('has one holder after a week without any', async () => {
-      const fresh = entryFactory(form)
-      const before = fresh()
+    it('admits only one holder after a week of disuse', async () => {
+      const newEntry = entryFactory(form)
+      const before = newEntry()
       await acquire(a, before)
       await a.release(before)
-      await pass(7)
-      const holder = fresh()
+      await advanceDays(7)
+      const holder = newEntry()
       await acquire(a, holder)
-      expect(await tryAcquire(b, fresh())).toMatchObject({ state: 'absent' })
+      expect(await tryAcquire(b, newEntry())).toMatchObject({ state: 'absent' })
       expect(await a.renew([holder])).toMatchObject([{ state: 'held' }])
       expect(await a.release(holder)).toBe(true)
     })
 
-    it('is passed on to one holder after a lease of more than a day', async () => {
-      const fresh = entryFactory(form)
-      const [first, next] = [fresh({ ttlMs: 7 * 86_400_000 }), fresh()]
+    it('is handed off to exactly one waiter after a lease of more than a day', async () => {
+      const newEntry = entryFactory(form)
+      const [first, next] = [newEntry({ ttlMs: 7 * 86_400_000 }), newEntry()]
       await acquire(a, first)
-      await pass(2)
+      await advanceDays(2)
       await enqueue(b, next)
       await pool.query("UPDATE holdfast.lock SET used_us = 1 WHERE name <> ''")
       await pool.query('UPDATE holdfast.state SET fresh_until_us = 0')
       await a.release(first)
-      expect(await tryAcquire(a, fresh())).toMatchObject({ state: 'absent' })
+      expect(await tryAcquire(a, newEntry())).toMatchObject({ state: 'absent' })
       expect(await b.renew([next])).toMatchObject([{ state: 'held' }])
     })
 
-    it('is forgotten with a minimum hold, a holder and a waiter that are over', async () => {
+    it('is pruned once its minimum hold, holder and waiter have expired', async () => {
       const { shape, permits } = form
-      const rested = queueEntry('rested', { shape, permits, minHoldMs: 1000 })
-      await acquire(a, rested)
-      await a.release(rested)
+      const expiredHold = queueEntry('rested', { shape, permits, minHoldMs: 1000 })
+      await acquire(a, expiredHold)
+      await a.release(expiredHold)
       await acquire(a, queueEntry('dead', { shape, permits }))
       await enqueue(a, queueEntry('dead', { shape, permits }))
-      await pass(2)
-      expect(await left()).toEqual(['new'])
+      await advanceDays(2)
+      expect(await remainingNames()).toEqual(['new'])
     })
 
-    it('stays while anything of it lasts', async () => {
+    it('is kept while a lease, minimum hold, lock delay or guard is active', async () => {
       const { shape, permits } = form
       const DAYS_MS = 5 * 86_400_000
-      const rests = queueEntry('rests', { shape, permits, minHoldMs: DAYS_MS })
-      await acquire(a, rests)
-      await a.release(rests)
+      const activeHold = queueEntry('rests', { shape, permits, minHoldMs: DAYS_MS })
+      await acquire(a, activeHold)
+      await a.release(activeHold)
       await acquire(a, queueEntry('held', { shape, permits, ttlMs: DAYS_MS }))
       await acquire(a, queueEntry('delayed', { shape, permits, lockDelayMs: DAYS_MS }))
       const guarded = queueEntry('guarded', { shape, permits })
@@ -175,15 +175,15 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
         guarded.identity,
         String(fence),
       ])
-      await pass(2)
-      expect(await left()).toEqual(['delayed', 'guarded', 'held', 'new', 'rests'])
+      await advanceDays(2)
+      expect(await remainingNames()).toEqual(['delayed', 'guarded', 'held', 'new', 'rests'])
       await transaction.query('ROLLBACK')
       transaction.release()
-      expect(await left()).toEqual(['delayed', 'held', 'new', 'rests'])
+      expect(await remainingNames()).toEqual(['delayed', 'held', 'new', 'rests'])
     })
   })
 
-  it('do not keep a list of the others waiting', async () => {
+  it('are scanned in bounded pages when the held locks are listed', async () => {
     await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
       SELECT 'idle:' || number, 'mutex', 1, holdfast.now_1() FROM generate_series(1, 25000) number`)
     for (const name of ['a', 'idle:held', 'z']) await acquire(a, queueEntry(name))
@@ -195,11 +195,11 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       cursor = page.cursor
     } while (cursor !== undefined)
     expect(pages).toEqual([['a'], [], ['idle:held', 'z']])
-    // What comes behind the prefix is not looked at.
+    // Names that sort after the prefix are not scanned.
     expect(await a.list({ prefix: 'a', limit: 10 })).toEqual({ names: ['a'] })
   })
 
-  it('are forgotten faster than new ones come', async () => {
+  it('are pruned faster than new names are added', async () => {
     await pool.query(`INSERT INTO holdfast.lock (name, kind, fence, used_us)
       SELECT 'old:' || number, 'mutex', 1, 1 FROM generate_series(1, 5000) number`)
     await pool.query('UPDATE holdfast.state SET fresh_until_us = 0')
@@ -210,6 +210,6 @@ describe('names that nobody used for long', { tags: ['postgresql'] }, () => {
       const { rows } = await pool.query('SELECT 1 FROM holdfast.lock WHERE used_us = 1 LIMIT 1')
       return rows.length === 0
     }
-    await until(isDone, { what: 'the old names to be forgotten' })
+    await until(isDone, { what: 'the old names to be pruned' })
   })
 })
