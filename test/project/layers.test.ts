@@ -9,7 +9,11 @@ import { LAYERS, WITHOUT_FILE_CYCLES } from './layers.ts'
 const fileCycles = (graph: ImportGraph, folder: string): string[] =>
   cycles(graph, (file) => (isWithin(file, folder) ? file : undefined))
 
-const folderCycles = (graph: ImportGraph): string[] => cycles(graph, (file) => posix.dirname(file))
+/** The embedded Lua and its type are next to the Redis entry point, but below all its folders. */
+const EMBEDDED_LUA = /^engines\/redis\/(script|scripts\.generated)\.ts$/
+
+const folderCycles = (graph: ImportGraph): string[] =>
+  cycles(graph, (file) => (EMBEDDED_LUA.test(file) ? 'engines/redis/lua' : posix.dirname(file)))
 
 describe('the imports of src', () => {
   const cwd = fileURLToPath(new URL('../../src/', import.meta.url))

@@ -10,8 +10,8 @@ import {
 import { type RedisOptions, redis } from 'holdfast/redis'
 import { Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { CONTENTION_BACKOFF } from '../../src/engines/redis/batching/dispatcher.ts'
 import { traffic } from '../../src/engines/redis/clients/protocol/resp-connection.ts'
-import { CONTENTION_BACKOFF } from '../../src/engines/redis/dispatcher.ts'
 import {
   acquire,
   batch,

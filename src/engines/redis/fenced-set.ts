@@ -5,7 +5,7 @@ import { checkInteger, checkObject, formatValue } from '../../core/options/valid
 import { warn } from '../../system/warnings.ts'
 import type { RedisClient } from './clients/detect.ts'
 import { evaluatorFor } from './clients/evaluate.ts'
-import { fenceMarkerKey } from './keys.ts'
+import { fenceMarkerKey } from './commands/keys.ts'
 import { fenceGuard as guard, fencedSet as script } from './scripts.generated.ts'
 
 const OPTION_NAMES = optionNames<FencedWrite>('fencedSet', { fence: true, expireMs: true })

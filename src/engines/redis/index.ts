@@ -8,10 +8,10 @@ import { addressOf, maskUrl, type ParsedRedisUrl, parseRedisUrl } from './client
 import type { RedisClient } from './clients/detect.ts'
 import { type TlsOptions, transportFromUrl } from './clients/from-url.ts'
 import { SharedTransport } from './clients/shared-transport.ts'
+import { ReplicaWrites } from './commands/replica-writes.ts'
 import { RedisEngine } from './engine.ts'
-import { type RedisOptions, resolveOptions } from './options.ts'
-import type { ReplicaOptions } from './replicas/options.ts'
-import { ReplicaWrites } from './replicas/writes.ts'
+import { type RedisOptions, resolveOptions } from './options/options.ts'
+import type { ReplicaOptions } from './options/replicas.ts'
 
 export { StaleFenceError } from '../../core/contract/errors.ts'
 export { type FencedWrite, fencedSet, fenceGuard } from './fenced-set.ts'

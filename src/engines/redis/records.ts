@@ -8,12 +8,12 @@ import type {
   Records,
   RecordWrite,
 } from '../../core/contract/engine.ts'
-import { escapeGlob, scanKeys } from './inspection.ts'
-import { lockKeys, recordKey } from './keys.ts'
-import type { LeaseProtection } from './lease-protection.ts'
-import type { ReplicaPolicy } from './replicas/policy.ts'
-import { asText } from './replies.ts'
-import type { Requests } from './requests.ts'
+import { escapeGlob, scanKeys } from './admin/inspection.ts'
+import { lockKeys, recordKey } from './commands/keys.ts'
+import { asText } from './commands/replies.ts'
+import type { Requests } from './commands/requests.ts'
+import type { LeaseProtection } from './protection/lease-protection.ts'
+import type { ReplicaPolicy } from './protection/replica-policy.ts'
 import { readRecord, writeRecord } from './scripts.generated.ts'
 
 const WRITE = 'write record'

@@ -2,7 +2,7 @@
 
 import { connect, type Holdfast } from 'holdfast'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { nodeListKeys } from '../../../src/engines/redis/keys.ts'
+import { nodeListKeys } from '../../../src/engines/redis/commands/keys.ts'
 import { timesRun } from '../../support/holdfasts.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'

@@ -3,7 +3,10 @@ import { type Engine, EngineError } from 'holdfast'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Claim, QueueEntry } from '../../../src/core/contract/engine.ts'
-import { CONTENTION_BACKOFF, MAX_BATCH_SIZE } from '../../../src/engines/redis/dispatcher.ts'
+import {
+  CONTENTION_BACKOFF,
+  MAX_BATCH_SIZE,
+} from '../../../src/engines/redis/batching/dispatcher.ts'
 import { connectRedis, redis } from '../../../src/engines/redis/index.ts'
 import {
   acquire as acquireScript,

@@ -3,7 +3,7 @@ import type { Redis as Ioredis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
 import { evaluatorFor } from '../../../src/engines/redis/clients/evaluate.ts'
-import { fenceMarkerKey } from '../../../src/engines/redis/keys.ts'
+import { fenceMarkerKey } from '../../../src/engines/redis/commands/keys.ts'
 import { randomFrom, seed } from '../../support/until.ts'
 import {
   combinations,

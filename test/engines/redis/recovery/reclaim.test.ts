@@ -1,7 +1,7 @@
 // @module-tag redis
 import { connect, oncePer } from 'holdfast'
 import { describe, expect, it, vi } from 'vitest'
-import { Dispatcher } from '../../../../src/engines/redis/dispatcher.ts'
+import { Dispatcher } from '../../../../src/engines/redis/batching/dispatcher.ts'
 import { queueEntry } from '../../../../src/testing/contract/steps.ts'
 import { timesRun } from '../../../support/holdfasts.ts'
 import { startProxy } from '../../../support/proxy.ts'

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { engineError } from '../../errors.ts'
+import { engineError } from '../../commands/errors.ts'
 import { type Command, request } from './connection.ts'
 import { toFailure } from './failure.ts'
 import { createDial } from './resp-connection.ts'

@@ -1,0 +1,213 @@
+import type { Finding } from '../../../../core/contract/finding.ts'
+import { SLOT_COUNT } from '../../clients/base/slots.ts'
+import { type Info, numberField } from './info.ts'
+
+/** Every Valkey is supported, and reports itself as Redis 7.2. */
+const MIN_REDIS_VERSION = 6
+
+/** Warn when this fraction of a limit is used. */
+const NEARLY_FULL = 0.9
+
+/** Matches a replica in INFO, such as `ip=10.0.0.2,port=6379,state=online,offset=14,lag=0`. */
+const ONLINE = /\bstate=online\b/
+
+/** Findings that need only one INFO reply. */
+export function serverFindings(
+  info: Info,
+  topology: string,
+  requiredReplicas = 0,
+  waitsAfterFailover = false,
+): Finding[] {
+  return [
+    checkVersion(info),
+    checkRole(info),
+    checkEviction(info),
+    checkMemory(info),
+    checkConnections(info),
+    checkSaving(info),
+    checkReplicas(info, requiredReplicas, waitsAfterFailover),
+    checkSplitBrain(info, topology, requiredReplicas),
+    checkClusterClient(info, topology),
+  ].filter((finding) => finding !== undefined)
+}
+
+function checkVersion(info: Info): Finding | undefined {
+  const version = info.get('redis_version')
+  if (version === undefined || Number.parseInt(version, 10) >= MIN_REDIS_VERSION) return undefined
+  return {
+    code: 'server-version',
+    severity: 'danger',
+    seen: `The server is Redis ${version}.`,
+    endangers: 'This version is untested: scripts may fail or behave differently.',
+    advice: `Use Redis ${MIN_REDIS_VERSION}.0 or newer, or Valkey.`,
+  }
+}
+
+function checkRole(info: Info): Finding | undefined {
+  const primary = `${info.get('master_host')}:${info.get('master_port')}`
+  if (info.get('role') !== 'slave') return undefined
+  return {
+    code: 'replica',
+    severity: 'danger',
+    seen: `The server is a replica of ${primary}.`,
+    endangers:
+      'A read-only replica cannot grant locks. A writable one can ' +
+      'grant locks that are held on the primary.',
+    advice: `Connect to the primary, or through Sentinel or a Cluster client that finds it.`,
+  }
+}
+
+function checkEviction(info: Info): Finding | undefined {
+  const policy = info.get('maxmemory_policy') ?? 'noeviction'
+  if (policy === 'noeviction') return undefined
+  const limit = numberField(info, 'maxmemory')
+  return {
+    code: 'eviction',
+    severity: limit > 0 ? 'danger' : 'note',
+    seen: `maxmemory-policy is ${policy}, maxmemory is ${limit}.`,
+    endangers:
+      'When memory is full, the server evicts held locks, which allows two holders at once.',
+    advice: 'Set maxmemory-policy to noeviction, or use a dedicated server for locks.',
+  }
+}
+
+function checkMemory(info: Info): Finding | undefined {
+  const limit = numberField(info, 'maxmemory')
+  const used = numberField(info, 'used_memory')
+  if (limit === 0 || used < limit * NEARLY_FULL) return undefined
+  return {
+    code: 'memory',
+    severity: 'warning',
+    seen: `${used} of ${limit} bytes (maxmemory) are used.`,
+    endangers: 'When memory is full, no lock can be acquired, or held locks are evicted.',
+    advice: 'Raise maxmemory, or remove data.',
+  }
+}
+
+function checkConnections(info: Info): Finding | undefined {
+  const limit = numberField(info, 'maxclients')
+  const open = numberField(info, 'connected_clients')
+  if (limit === 0 || open < limit * NEARLY_FULL) return undefined
+  return {
+    code: 'connections',
+    severity: 'warning',
+    seen: `${open} of ${limit} connections (maxclients) are open.`,
+    endangers: 'A process that has to reconnect may be rejected and lose its leases.',
+    advice: 'Raise maxclients, or close unused connections.',
+  }
+}
+
+/** By default, a server that cannot save refuses all writes. */
+function checkSaving(info: Info): Finding | undefined {
+  const isSaved = info.get('rdb_last_bgsave_status') !== 'err'
+  const isWritten = info.get('aof_last_write_status') !== 'err'
+  if (isSaved && isWritten) return undefined
+  return {
+    code: 'saving-fails',
+    severity: 'danger',
+    seen: `The last ${isSaved ? 'write of the append-only file' : 'background save'} failed.`,
+    endangers: 'The server may reject every write, and loses its locks if it restarts.',
+    advice: 'Check the server log. The usual cause is a full or read-only disk.',
+  }
+}
+
+/** Data loss cannot be detected without a replication ID. */
+export const NO_REPLICATION_ID: Finding = {
+  code: 'no-history',
+  severity: 'danger',
+  seen: "afterFailover is 'wait', but scripts cannot read the server's replication ID with INFO.",
+  endangers: 'The option has no effect: after a failover or restart, a lock can have two holders.',
+  advice:
+    'Add +info to the ACL. If the service disallows INFO in scripts, set replicas.min and check fencing tokens.',
+}
+
+function checkReplicas(
+  info: Info,
+  required: number,
+  waitsAfterFailover: boolean,
+): Finding | undefined {
+  if (info.get('role') !== 'master') return undefined
+  const connected = numberField(info, 'connected_slaves')
+  const online = onlineReplicas(info)
+  if (online < required) {
+    return {
+      code: 'replica-target',
+      severity: 'danger',
+      seen: `replicas.min is ${required}, and ${online} replicas are connected to the server.`,
+      endangers: 'Every lock is released as soon as it is granted, and every lease is lost.',
+      advice: 'Restore the replicas, or lower replicas.min.',
+    }
+  }
+  // If all replicas confirm each grant, any of them can be promoted safely.
+  if (connected <= required || waitsAfterFailover || enforcesMinReplicas(info)) return undefined
+  return {
+    code: 'asynchronous-replicas',
+    severity: 'note',
+    seen:
+      required > 0
+        ? `Holdfast waits for ${required} of the ${connected} replicas of the server.`
+        : `The server acknowledges writes before its replicas (${connected}) have received them.`,
+    endangers: 'A promoted replica may lack the newest locks, which allows two holders at once.',
+    advice: "Set afterFailover: 'wait', and check fencing tokens at the resource.",
+  }
+}
+
+/** Redis 6 lets scripts write regardless of `min-replicas-to-write`. */
+function enforcesMinReplicas(info: Info): boolean {
+  return info.has('min_slaves_good_slaves') && !info.get('redis_version')?.startsWith('6.')
+}
+
+/** Either setting stops an old primary from granting once its replicas have left. */
+function checkSplitBrain(info: Info, topology: string, required: number): Finding | undefined {
+  if (topology !== 'sentinel' || info.get('role') !== 'master') return undefined
+  if (required > 0 || enforcesMinReplicas(info)) return undefined
+  return {
+    code: 'second-primary',
+    severity: 'warning',
+    seen: info.has('min_slaves_good_slaves')
+      ? 'Redis 6 ignores min-replicas-to-write in scripts, and replicas.min is not set.'
+      : 'min-replicas-to-write is 0, and replicas.min is not set.',
+    endangers:
+      'An old primary that returns after a failover grants locks until the ' +
+      'Sentinels demote it, which allows two holders at once.',
+    advice:
+      'Set replicas.min, or min-replicas-to-write on every server (Redis ' +
+      '7 or newer), and check fencing tokens.',
+  }
+}
+
+/** Excludes replicas in their initial sync, which cannot acknowledge WAIT. */
+function onlineReplicas(info: Info): number {
+  return [...info].filter(([field, value]) => /^slave\d+$/.test(field) && ONLINE.test(value)).length
+}
+
+function checkClusterClient(info: Info, topology: string): Finding | undefined {
+  if (info.get('cluster_enabled') !== '1' || topology === 'cluster') return undefined
+  return {
+    code: 'cluster-node',
+    severity: 'danger',
+    seen: 'The server is a Cluster node, but the client is not a Cluster client.',
+    endangers: 'Locks whose slot is on another node cannot be acquired.',
+    advice: 'Use the Cluster client of your library.',
+  }
+}
+
+/** Findings from CLUSTER INFO. */
+export function clusterFindings(info: Info): Finding[] {
+  const state = info.get('cluster_state')
+  const served = numberField(info, 'cluster_slots_ok')
+  const isUp = state === 'ok'
+  // With `cluster-require-full-coverage no`, the state is ok even if some slots have no primary.
+  if (state === undefined || (isUp && served === SLOT_COUNT)) return []
+  return [
+    {
+      code: 'cluster-down',
+      severity: 'danger',
+      seen: `cluster_state is ${state}; ${served} of ${SLOT_COUNT} slots are served.`,
+      endangers:
+        `${isUp ? 'Some locks cannot' : 'No lock can'} be acquired, and ` +
+        'leases that cannot be renewed are lost.',
+      advice: 'Restore the missing nodes, or reassign their slots.',
+    },
+  ]
+}

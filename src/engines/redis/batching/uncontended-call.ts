@@ -1,0 +1,58 @@
+import type { Reply } from '../clients/base/transport.ts'
+import type { ScriptCall } from '../commands/script-calls.ts'
+import { acquire, release, uncontended } from '../scripts.generated.ts'
+import { differOnlyInIdentity } from './batch-call.ts'
+
+/** Further arguments describe a cooldown, a proposed token, force or failover protection. */
+const PLAIN_ACQUIRE_ARGS = 7
+const PLAIN_RELEASE_ARGS = 3
+
+/** Positions in the KEYS of the mutex scripts. */
+const LOCK = 0
+const FENCE = 1
+const QUEUE = 2
+
+const RELEASED: readonly Reply[] = [1]
+
+/**
+ * Combines calls for distinct locks for uncontended.lua. Returns `undefined` unless all are plain
+ * mutex calls, and the acquires have the same options.
+ */
+export function toUncontendedCall(
+  calls: readonly ScriptCall[],
+  mark: string | undefined,
+): ScriptCall | undefined {
+  const acquires: ScriptCall[] = []
+  const releases: ScriptCall[] = []
+  for (const call of calls) {
+    const { script, args } = call
+    const isPlainAcquire = script === acquire && args.length === PLAIN_ACQUIRE_ARGS
+    if (script === release && args.length <= PLAIN_RELEASE_ARGS) releases.push(call)
+    else if (isPlainAcquire && differOnlyInIdentity(acquires[0] ?? call, call)) acquires.push(call)
+    else return undefined
+  }
+  const keys: string[] = []
+  for (const call of releases) keys.push(call.keys[LOCK] as string)
+  for (const call of acquires) keys.push(call.keys[LOCK] as string)
+  for (const call of calls) keys.push(call.keys[QUEUE] as string)
+  for (const call of acquires) keys.push(call.keys[FENCE] as string)
+  if (mark !== undefined) keys.push(mark)
+  const [, notAfterMs = 0, , keyTtlMs = 0, fenceTtlMs = 0, owner = ''] = acquires[0]?.args ?? []
+  const args = [acquires.length, notAfterMs, releases.length, keyTtlMs, fenceTtlMs, owner]
+  for (const call of acquires) args.push(call.args[0] as string)
+  for (const call of releases) args.push(call.args[0] as string)
+  return { script: uncontended, keys, args }
+}
+
+/** The reply of each call's own script, or `undefined` for a call that uncontended.lua skipped. */
+export function splitUncontendedReply(
+  calls: readonly ScriptCall[],
+  reply: readonly Reply[],
+): (readonly Reply[] | undefined)[] {
+  const granted = reply.slice(0, 1)
+  let [, acquired, released] = reply as readonly [number, number, number]
+  return calls.map(({ script }) => {
+    if (script === acquire) return acquired-- > 0 ? granted : undefined
+    return released-- > 0 ? RELEASED : undefined
+  })
+}

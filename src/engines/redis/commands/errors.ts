@@ -1,0 +1,85 @@
+import { EngineError, type Outcome } from '../../../core/contract/errors.ts'
+import { type FailureKind, RedisFailure, type Reply } from '../clients/base/transport.ts'
+import { isUnrecognized } from '../clients/protocol/failure.ts'
+
+const engine = 'redis'
+
+const ADVICE: Record<FailureKind, string> = {
+  noscript: 'the server repeatedly lost its script cache',
+  timeout: 'the server did not reply in time',
+  connection: 'the connection failed; check that the server is running and reachable',
+  unavailable: 'the server cannot accept writes now',
+  memory: 'the server is out of memory; raise maxmemory or remove data',
+  permission: 'the user lacks a permission; check the ACL rules',
+  other: 'the server refused the command',
+}
+
+const TRANSIENT: readonly FailureKind[] = ['noscript', 'timeout', 'connection', 'unavailable']
+
+/** Advice for the errors with which a server rejects a new connection. */
+const CONNECT_ADVICE: readonly (readonly [RegExp, string])[] = [
+  [/^NOAUTH.*AUTH was refused/, 'the server requires a password, and rejected the one given'],
+  [
+    /^NOAUTH/,
+    'the server requires a password, but none was given; set it in the URL or the client options',
+  ],
+  [
+    /^(WRONGPASS|ERR invalid password)/i,
+    'the server rejected the username or password; check both, and the ACL rules',
+  ],
+  [
+    /^ERR wrong number of arguments for (…|'auth')/i,
+    'the server does not accept a username; if it is Redis 5 or older, upgrade to Redis 6.0 or newer',
+  ],
+  [/^DENIED/, 'the server does not accept remote connections; check its protected-mode setting'],
+  [/^ERR max number of clients/i, 'the server has too many connections; raise maxclients'],
+]
+
+/** Matches Node's certificate verification errors. */
+const CERTIFICATE_ERROR = /certificate|ERR_TLS_CERT|UNABLE_TO_(GET|VERIFY)/i
+
+function adviceFor(failure: RedisFailure): string {
+  const { code = '', advice } = (failure.cause ?? {}) as { code?: string; advice?: string }
+  if (advice !== undefined) return advice
+  const refusal = CONNECT_ADVICE.find(([pattern]) => pattern.test(failure.message))
+  if (refusal) return refusal[1]
+  if (failure.kind === 'connection' && CERTIFICATE_ERROR.test(`${code} ${failure.message}`)) {
+    return (
+      "the server's certificate was not accepted; check the CA " +
+      "(ca) and the certificate's host name"
+    )
+  }
+  if (isUnrecognized(failure)) return 'the server or a proxy replied with an unexpected error'
+  return ADVICE[failure.kind]
+}
+
+/** Converts a transport's failure to the error that the engine contract requires. */
+export function engineError(operation: string, cause: unknown, lock?: string): EngineError {
+  const details = { engine, operation, lock, cause }
+  if (!(cause instanceof RedisFailure)) {
+    const problem = cause instanceof Error ? cause.message : String(cause)
+    return new EngineError({ ...details, outcome: 'unknown', transient: false, problem })
+  }
+  return new EngineError({
+    ...details,
+    outcome: cause.mayHaveRun ? 'unknown' : 'none',
+    transient: TRANSIENT.includes(cause.kind) || isUnrecognized(cause),
+    problem: `${adviceFor(cause)} (${cause.message})`,
+  })
+}
+
+/** A retryable failure that the engine detected itself. */
+export function transientError(
+  operation: string,
+  lock: string | undefined,
+  outcome: Outcome,
+  problem: string,
+): EngineError {
+  return new EngineError({ engine, operation, outcome, transient: true, problem, lock })
+}
+
+export function unexpectedReplyError(operation: string, lock: string, reply: Reply): EngineError {
+  const problem = `unexpected reply ${JSON.stringify(reply)} from the server`
+  const outcome = 'unknown'
+  return new EngineError({ engine, operation, outcome, transient: false, problem, lock })
+}

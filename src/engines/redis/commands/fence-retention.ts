@@ -1,0 +1,70 @@
+import { EngineError } from '../../../core/contract/errors.ts'
+import { DEFAULT_FENCE_TTL_MS } from '../../shared/fence-ttl.ts'
+import { RedisFailure, type Transport } from '../clients/base/transport.ts'
+import { isCrossShard } from '../clients/protocol/failure.ts'
+import type { RedisSettings } from '../options/options.ts'
+import { isKeyDenied } from './acl-errors.ts'
+import { clockMarkKey, createKeyCache, type LockKeys } from './keys.ts'
+
+const DAY_MS = 86_400_000
+
+/**
+ * Decides how long fence keys outlive their locks, and which clock mark covers them afterwards. See
+ * lua/includes/clock-mark.lua.
+ */
+export class FenceRetention {
+  /** A lock's keys, with its clock mark if one is in use. */
+  keys: (name: string) => LockKeys
+  ttlMs: number
+  /** The TTL for a proposed token, which is ahead of the clock and so of the mark. */
+  readonly uncoveredTtlMs: number
+  readonly #transport: Transport
+  readonly #settings: RedisSettings
+  #usesMark: boolean
+  #permissionCheck: Promise<void> | undefined
+
+  constructor(transport: Transport, settings: RedisSettings) {
+    const { prefix, fenceTtlMs, waitsAfterFailover } = settings
+    const { keyPrefix, topology } = transport
+    this.#transport = transport
+    this.#settings = settings
+    this.uncoveredTtlMs = fenceTtlMs ?? DAY_MS
+    // Only a lock's own fence key shows that a lost lease was superseded and cannot be reclaimed.
+    this.ttlMs = fenceTtlMs ?? (waitsAfterFailover ? DAY_MS : DEFAULT_FENCE_TTL_MS)
+    // The mark stores tokens for a day, which a shorter explicit TTL rules out.
+    this.#usesMark = this.uncoveredTtlMs >= DAY_MS
+    const shared = clockMarkKey(prefix, keyPrefix)
+    const markOf = (lock: string) =>
+      topology === 'cluster' ? clockMarkKey(prefix, keyPrefix, lock) : shared
+    this.keys = createKeyCache(prefix, keyPrefix, this.#usesMark ? markOf : undefined)
+  }
+
+  /**
+   * Stops using the mark if the server refused a call with these keys because of it. The caller
+   * then retries. Rethrows any other error.
+   */
+  async fallBack(error: unknown, { mark }: LockKeys): Promise<void> {
+    const failure = error instanceof EngineError ? error.cause : undefined
+    if (mark === undefined || !(failure instanceof RedisFailure)) throw error
+    if (isCrossShard(failure)) this.#dropMark()
+    else if (isKeyDenied(failure)) await (this.#permissionCheck ??= this.#checkPermission(mark))
+    else throw error
+    if (this.#usesMark) throw error
+  }
+
+  /** The server does not always say which key it denied. */
+  async #checkPermission(key: string): Promise<void> {
+    const routing = { key, timeoutMs: this.#settings.commandTimeoutMs }
+    await this.#transport.command('eval', ['return 1', 1, key], routing).catch((error: unknown) => {
+      if (isKeyDenied(error)) this.#dropMark()
+    })
+    this.#permissionCheck = undefined
+  }
+
+  #dropMark(): void {
+    if (!this.#usesMark) return
+    this.#usesMark = false
+    this.ttlMs = this.uncoveredTtlMs
+    this.keys = createKeyCache(this.#settings.prefix, this.#transport.keyPrefix)
+  }
+}

@@ -1,0 +1,169 @@
+import type {
+  EntryStatus,
+  Kind,
+  LockState,
+  Occupant,
+  Recovery,
+  Shape,
+} from '../../../core/contract/engine.ts'
+import { splitCapacity } from '../../../core/contract/owner-info.ts'
+import { waiterDetails } from '../../shared/waiter-details.ts'
+import type { Reply } from '../clients/base/transport.ts'
+import { unexpectedReplyError } from './errors.ts'
+
+export function asText(reply: Reply | undefined): string {
+  return String(reply ?? '')
+}
+
+/** Converts a TIME reply to microseconds. */
+export function parseTime(reply: Reply): number {
+  const [seconds, micros] = reply as readonly Reply[]
+  return Number(seconds) * 1_000_000 + Number(micros)
+}
+
+/**
+ * Expands the fast-path reply of acquire.lua to the general form. That reply is a single number,
+ * both the fencing token and the server's time, which is cheapest to send and parse.
+ */
+export function expandAcquireReply(reply: readonly Reply[], ttlMs: number): readonly Reply[] {
+  const [fence = 0] = reply
+  // `history` is the only other single-element reply.
+  return reply.length === 1 && fence !== 'history' ? ['held', fence, ttlMs, fence] : reply
+}
+
+/** Strips the fields that script-calls.ts adds to the owner info. */
+function parseOwnerInfo(reply: Reply | undefined): string {
+  const { about } = splitCapacity(asText(reply))
+  if (!about.startsWith('{"ms":[')) return about
+  const rest = about.slice(about.indexOf(']') + 1)
+  return rest === '}' ? '' : `{${rest.slice(1)}`
+}
+
+/** Parses an expanded acquire reply. The deadline counts from `sentAt`. */
+export function parseAcquireReply(
+  lock: string,
+  reply: readonly Reply[],
+  sentAt: number,
+): EntryStatus {
+  switch (reply[0]) {
+    case 'held':
+      return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
+    case 'waiting': {
+      const [, ahead, pollMs, , ticket, holder, ours, about, pauseMs] = reply
+      return {
+        state: 'waiting',
+        ahead: Number(ahead),
+        ticket: Number(ticket),
+        lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
+        ...parseRecovery(pauseMs),
+        ...parseOccupant(holder, ours, about),
+      }
+    }
+    case 'absent':
+      return {
+        state: 'absent',
+        ...parseOccupant(reply[2], reply[3], reply[4]),
+        ...parseRecovery(reply[5]),
+      }
+    default:
+      throw unexpectedReplyError('acquire', lock, reply)
+  }
+}
+
+/** The server's time in an expanded acquire reply, in microseconds. */
+export function serverTimeOf(reply: readonly Reply[]): number {
+  return Number(reply[reply[0] === 'absent' ? 1 : 3])
+}
+
+/** Parses one entry's part of a renew reply. */
+export function parseRenewReply(
+  lock: string,
+  reply: readonly Reply[],
+  sentAt: number,
+): EntryStatus {
+  switch (reply[0]) {
+    case 'held':
+      return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
+    case 'waiting': {
+      const [, ahead, pollMs, ticket, pauseMs] = reply
+      return {
+        state: 'waiting',
+        ahead: Number(ahead),
+        ticket: Number(ticket),
+        lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
+        ...parseRecovery(pauseMs),
+      }
+    }
+    case 'absent':
+      return { state: 'absent' }
+    default:
+      throw unexpectedReplyError('renew', lock, reply)
+  }
+}
+
+function parseRecovery(pauseMs: Reply | undefined): { recovery?: Recovery } {
+  return pauseMs === undefined
+    ? {}
+    : { recovery: { remainingMs: Number(pauseMs), scope: 'server' } }
+}
+
+function parseOccupant(
+  holder: Reply | undefined,
+  ours: Reply | undefined,
+  about: Reply | undefined,
+): { occupant?: Occupant } {
+  if (holder === '' || holder === undefined) return {}
+  const identity = asText(holder)
+  // The prefix ~ marks a cooldown, which has no holder.
+  const isCooldown = ours === 1 && identity.startsWith('~')
+  return {
+    occupant: {
+      identity: isCooldown ? '' : identity,
+      ours: ours === 1,
+      about: parseOwnerInfo(about),
+    },
+  }
+}
+
+/** Parses "<kind> <capacity>". */
+export function parseShape(reply: Reply | undefined): Shape {
+  const [kind, capacity] = asText(reply).split(' ')
+  return { kind: kind as Kind, capacity: Number(capacity) }
+}
+
+/** Parses the `taken` reply of inspect.lua. */
+export function parseLockState(name: string, reply: readonly Reply[], detailed = false): LockState {
+  const [, shape, waiting, holders, waiters, nowUs] = reply
+  const { kind, capacity } = parseShape(shape)
+  // Prefer the holders' capacities: the one in the lock key may be from an entry that has left.
+  const largest = rows(holders).reduce(
+    (max, row) => Math.max(max, splitCapacity(asText(row[6])).capacity ?? capacity),
+    0,
+  )
+  return {
+    name,
+    kind,
+    capacity: largest || capacity,
+    holders: rows(holders).map(([identity, ours, permits, remainingMs, fence, heldMs, about]) => ({
+      identity: asText(identity),
+      ours: ours === 1,
+      permits: Number(permits),
+      about: parseOwnerInfo(about),
+      fence: Number(fence),
+      ttlMs: Number(remainingMs) < 0 ? Number.POSITIVE_INFINITY : Number(remainingMs),
+      heldMs: Math.max(0, Number(heldMs)),
+    })),
+    waiters: rows(waiters).map(([identity, permits, about, ticket, own]) => ({
+      identity: asText(identity),
+      permits: Number(permits),
+      about: parseOwnerInfo(about),
+      ...(detailed &&
+        waiterDetails(Number(ticket), Number(nowUs), Number(own), largest || capacity)),
+    })),
+    waiting: Number(waiting),
+  }
+}
+
+function rows(reply: Reply | undefined): readonly (readonly Reply[])[] {
+  return (reply ?? []) as readonly (readonly Reply[])[]
+}

@@ -1,0 +1,144 @@
+import type { Clock } from '../../../core/contract/clock.ts'
+import { MAX_MS, optionalDuration } from '../../../core/options/options.ts'
+import {
+  checkInteger,
+  checkObject,
+  checkOptionalBoolean,
+  checkString,
+  formatValue,
+} from '../../../core/options/validation.ts'
+import { systemClock } from '../../../system/clock.ts'
+import { systemRandom } from '../../../system/random.ts'
+import type { AccessOptions, TransportOptions } from '../clients/base/transport.ts'
+import { type ReplicaOptions, type ReplicaSettings, resolveReplicaOptions } from './replicas.ts'
+
+export const DEFAULT_CONNECT_TIMEOUT_MS = 5000
+
+/** Options for the Redis engine. */
+export interface RedisOptions extends AccessOptions {
+  /**
+   * Prefix that separates lock keys from other keys. Default: `holdfast:`. Use `''` to share locks
+   * with programs that run `SET name value NX PX`.
+   */
+  readonly prefix?: string | undefined
+  /** Timeout for one command: 1 to 2147483647. Default: 1000. */
+  readonly commandTimeoutMs?: number | undefined
+  /** Timeout for connecting: 1 to 2147483647. Default: 5000. */
+  readonly connectTimeoutMs?: number | undefined
+  /**
+   * How long a lock's last fencing token is stored after its last use: 1000 to 2147483647. Tokens
+   * still increase afterwards, unless the server's clock is set back by more than this. Default:
+   * one day, of which a key shared by all locks covers all but five minutes if possible.
+   */
+  readonly fenceTtlMs?: number | undefined
+  /**
+   * Requires replicas to confirm every grant and renewal. If too few confirm a grant, it is
+   * released and the call rejects with `ReplicaError`. Default: no confirmation.
+   */
+  readonly replicas?: ReplicaOptions | undefined
+  /**
+   * What to do when a failover or restart may have lost leases.
+   *
+   * - `grant` (default): grant locks immediately. A lock may then have two holders.
+   * - `wait`: grant nothing for 10 s from the first use of the server. Calls with a longer TTL can
+   *   wait up to 60 s. Existing holders keep their locks. A new server also pauses. Leases over
+   *   10 s and minimum holds over the TTL wait for the connected replicas, and reject with
+   *   `ReplicaError` if one does not confirm.
+   */
+  readonly afterFailover?: 'wait' | 'grant' | undefined
+  /**
+   * Declares that the address leads to one server, so that calls for different locks are batched
+   * even through a TCP proxy or NAT. Behind a sharding proxy, a lock could then have two holders.
+   * Ignored on a Cluster. Default: `false`, which batches them only on a direct connection.
+   */
+  readonly singleServer?: boolean | undefined
+  /** Replaces the system clock, for tests. */
+  readonly clock?: Clock | undefined
+}
+
+/** The engine's options, validated and with defaults applied. */
+export interface RedisSettings {
+  readonly clock: Clock
+  /** The server's URL without credentials, if known. */
+  readonly url?: string
+  readonly prefix: string
+  readonly commandTimeoutMs: number
+  /** Only if it was set explicitly. */
+  readonly connectTimeoutMs?: number | undefined
+  /** Only if it was set explicitly. */
+  readonly fenceTtlMs: number | undefined
+  /** `afterFailover: 'wait'`. */
+  readonly waitsAfterFailover: boolean
+  readonly singleServer: boolean
+  /** The lease TTL for which a recovery pause is reported, or 0 if unknown. */
+  readonly defaultTtlMs: number
+  /** The Pub/Sub channel for this engine's notifications. */
+  readonly channel: string
+}
+
+export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number | undefined }): {
+  transportOptions: TransportOptions
+  settings: RedisSettings
+  replicas: ReplicaSettings | undefined
+} {
+  checkObject('options', options)
+  const {
+    prefix = 'holdfast:',
+    singleServer = false,
+    replicas,
+    afterFailover = 'grant',
+    ttlMs: defaultTtlMs = 0,
+    clock = systemClock,
+  } = options
+  checkString('prefix', prefix)
+  checkOptionalBoolean('singleServer', singleServer)
+  const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
+  const connectTimeoutMs =
+    optionalDuration('connectTimeoutMs', options.connectTimeoutMs, 1) ?? DEFAULT_CONNECT_TIMEOUT_MS
+  const fenceTtlMs = optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000)
+  if (afterFailover !== 'wait' && afterFailover !== 'grant') {
+    throw new TypeError(
+      `afterFailover must be 'wait' or 'grant', got ${formatValue(afterFailover)}`,
+    )
+  }
+  const waitsAfterFailover = afterFailover === 'wait'
+  const channel = `holdfast:grants:${systemRandom.identity()}`
+  return {
+    transportOptions: { clock, connectTimeoutMs, access: resolveAccessOptions(options) },
+    settings: {
+      clock,
+      prefix,
+      commandTimeoutMs,
+      connectTimeoutMs: options.connectTimeoutMs && connectTimeoutMs,
+      fenceTtlMs,
+      waitsAfterFailover,
+      singleServer,
+      defaultTtlMs: Math.ceil(defaultTtlMs),
+      channel,
+    },
+    replicas:
+      replicas === undefined ? undefined : resolveReplicaOptions(replicas, commandTimeoutMs),
+  }
+}
+
+function resolveAccessOptions(options: RedisOptions): AccessOptions {
+  const { username, password, database, address } = options
+  if (username !== undefined) checkString('username', username)
+  if (password !== undefined && typeof password !== 'function') {
+    // Keep the value out of the message: it may contain the secret.
+    if (typeof password !== 'string') {
+      throw new TypeError(`password must be a string or a function, got a ${typeof password}`)
+    }
+    if (password === '') throw new RangeError('password must not be empty. Omit it instead.')
+  }
+  if (database !== undefined) checkInteger('database', database, 0, MAX_MS)
+  if (address !== undefined && typeof address !== 'function') {
+    throw new TypeError(`address must be a function, got ${formatValue(address)}`)
+  }
+  return {
+    ...(username === undefined ? {} : { username }),
+    ...(password === undefined ? {} : { password }),
+    ...(database === undefined ? {} : { database }),
+    ...(address === undefined ? {} : { address }),
+  }
+}

@@ -1,0 +1,315 @@
+import type { Clock } from '../../../core/contract/clock.ts'
+import type { Recovery } from '../../../core/contract/engine.ts'
+import { warn } from '../../../system/warnings.ts'
+import type { ServerClocks } from '../../shared/server-clock.ts'
+import { NO_REPLICATION_ID } from '../admin/findings/server.ts'
+import { RedisFailure, type Reply, type Transport } from '../clients/base/transport.ts'
+import { recoveryKey } from '../commands/keys.ts'
+import { asText } from '../commands/replies.ts'
+import type { Requests } from '../commands/requests.ts'
+import type { RedisSettings } from '../options/options.ts'
+import { handshake } from '../scripts.generated.ts'
+import type { HeldLease } from './held-leases.ts'
+import { lowestSlotOfShard } from './shards.ts'
+import { MAX_PAUSE_MS, PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS } from './spans.ts'
+
+/** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
+const REFRESH_MS = 200_000
+/** How long a handshake is reused by a paused request, and by others while any can be paused. */
+const PAUSED_REFRESH_MS = 25
+const RECOVERING_REFRESH_MS = 1000
+
+/** The result of a handshake. */
+export interface ServerState {
+  readonly server: string
+  /** The server's lowest slot in this client's slot map. */
+  readonly slot: number | undefined
+  /** Key of the recovery record. */
+  readonly key: string
+  /** Empty if the server does not report it. Data loss cannot be detected then. */
+  readonly replicationId: string
+  readonly runId: string
+  readonly completedAt: number
+  /** Start of the latest recovery pause on the server's clock, or 0. */
+  readonly pausedSinceMs: number
+  /** End of that pause, or 0 if it has passed. See also `pauseEndFor`. */
+  readonly pausedUntilMs: number
+  /** The server's time at the handshake. */
+  readonly nowMs: number
+  /** The replication offset that covers every earlier write. */
+  readonly offset: number
+  /** The number of online replicas. */
+  readonly replicas: number
+}
+
+interface HandshakeListener {
+  /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
+  connected(): void
+  /** Whether this engine has yet to reclaim leases that would outlast the pause. */
+  isReclaiming(): boolean
+}
+
+/** The final replication offset of a primary that has become a replica. */
+interface Demotion {
+  readonly replicationId: string
+  readonly offset: number
+}
+
+/**
+ * Implements `afterFailover: 'wait'`. A promoted or restarted server may lack recent writes, so a
+ * handshake checks each server before first use and after every disconnect. The first handshake
+ * under a new replication ID starts a recovery pause, during which nothing is granted.
+ */
+export class Handshakes {
+  readonly #transport: Transport
+  readonly #requests: Requests
+  readonly #clocks: ServerClocks
+  readonly #clock: Clock
+  readonly #settings: RedisSettings
+  readonly #listener: HandshakeListener
+  readonly #states = new Map<string, ServerState>()
+  readonly #pending = new Map<string, Promise<ServerState>>()
+  /** The last state of each disconnected server, and when it last replied. */
+  readonly #lastKnown = new Map<string, { state: ServerState; lastReplyAt: number }>()
+  #demotion: Demotion | undefined
+  /** By slot. Cached, because a key for a given slot is found by brute force. */
+  readonly #recordKeys = new Map<number | undefined, string>()
+
+  constructor(
+    transport: Transport,
+    requests: Requests,
+    clocks: ServerClocks,
+    settings: RedisSettings,
+    listener: HandshakeListener,
+  ) {
+    this.#transport = transport
+    this.#requests = requests
+    this.#clocks = clocks
+    this.#clock = settings.clock
+    this.#settings = settings
+    this.#listener = listener
+  }
+
+  stateOf(server: string): ServerState | undefined {
+    return this.#states.get(server)
+  }
+
+  /** Returns a promise only if a handshake must precede a request for a lease of `spanMs`. */
+  ensure(
+    server: string,
+    spanMs: number,
+    operation: string,
+    lock?: string,
+  ): Promise<unknown> | undefined {
+    const state = this.#states.get(server)
+    if (state === undefined) return this.perform(server, operation, lock)
+    const refreshMs = isRecovering(state) ? RECOVERING_REFRESH_MS : REFRESH_MS
+    const maxAgeMs = pauseEndFor(state, spanMs) > 0 ? PAUSED_REFRESH_MS : refreshMs
+    if (this.#clock.now() - state.completedAt < maxAgeMs) return undefined
+    return this.perform(server, operation, lock)
+  }
+
+  /** The argument for lua/includes/recovery.lua, or `undefined` if the server cannot check it. */
+  recoveryArgument(
+    state: ServerState | undefined,
+    spanMs: number,
+    lease?: HeldLease,
+  ): string | undefined {
+    if (state === undefined) return '-'
+    const { replicationId } = state
+    if (lease === undefined && !isRecovering(state)) return replicationId || undefined
+    const pause = `${pauseEndFor(state, spanMs)} ${isRecovering(state) ? 1 : 0}`
+    if (lease === undefined) return `${replicationId} ${pause}`
+    const heldMs = Math.floor(this.#clock.now() - lease.grantedAt)
+    const mayBeLost = lease.replicationId === replicationId ? 0 : 1
+    return `${replicationId || '*'} ${pause} ${lease.fence} ${heldMs} ${mayBeLost}`
+  }
+
+  /** Reads the server's pause, as it applies to leases with the default TTL. */
+  async recovery(server: string, operation: string, lock?: string): Promise<Recovery | undefined> {
+    const state = await this.performNext(server, operation, lock)
+    const remainingMs = pauseEndFor(state, this.#settings.defaultTtlMs) - state.nowMs
+    return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
+  }
+
+  /** Ends the server's pause, and resolves to whether there was one. */
+  async endRecovery(server: string): Promise<boolean> {
+    const before = await this.performNext(server, 'endRecovery')
+    await this.#requests.send('endRecovery', undefined, (_, timeoutMs) =>
+      this.#perform(before.server, undefined, timeoutMs, true),
+    )
+    return isRecovering(before)
+  }
+
+  /** Whether any process with `afterFailover: 'wait'` uses the server. */
+  async hasRecord(server: string, operation: string): Promise<boolean> {
+    const count = await this.#requests.send(operation, undefined, async (transport, timeoutMs) => {
+      const key = await this.#findRecordKey(server, timeoutMs)
+      return await transport.command('exists', [key], { timeoutMs, key })
+    })
+    return count === 1
+  }
+
+  /** Like `perform`, but never joins a handshake that started before this call. */
+  async performNext(server: string, operation: string, lock?: string): Promise<ServerState> {
+    await this.#pending.get(server)
+    return await this.perform(server, operation, lock)
+  }
+
+  /**
+   * Performs a handshake, or joins the one in flight. Rejects with `EngineError` if the server does
+   * not respond. `minTimeoutMs` extends the command timeout.
+   */
+  perform(
+    server: string,
+    operation: string,
+    lock?: string,
+    minTimeoutMs = 0,
+  ): Promise<ServerState> {
+    const existing = this.#pending.get(server)
+    if (existing !== undefined) return existing
+    const handshake = (_: Transport, timeoutMs: number) =>
+      this.#perform(server, lock, Math.max(timeoutMs, minTimeoutMs))
+    const pending = this.#requests.send(operation, lock, handshake).finally(() => {
+      if (this.#pending.get(server) === pending) this.#pending.delete(server)
+    })
+    this.#pending.set(server, pending)
+    return pending
+  }
+
+  /** Handles a disconnect, after which another server may take over. */
+  forget(server: string): void {
+    const state = this.#states.get(server)
+    this.#pending.delete(server)
+    if (state === undefined) return
+    this.#states.delete(server)
+    this.#lastKnown.set(server, { state, lastReplyAt: this.#lastReplyAt(state) })
+  }
+
+  /** A record is stored in its server's lowest slot, which may have changed. */
+  onSlotsMoved(): void {
+    for (const [server, { slot }] of this.#states) {
+      if (slot !== this.#transport.firstSlotOf(server)) this.forget(server)
+    }
+  }
+
+  /**
+   * Asks a Cluster node for its shard's slots. The client's own map will not do: after a failover
+   * it is corrected one slot at a time, and would lead to a record that no other process uses.
+   */
+  async #findRecordKey(server: string, timeoutMs: number): Promise<string> {
+    let slot = this.#transport.firstSlotOf(server)
+    if (slot !== undefined) {
+      const reply = await this.#transport.command('cluster', ['slots'], { server, timeoutMs })
+      slot = lowestSlotOfShard(reply, slot)
+    }
+    if (slot === undefined && this.#transport.topology === 'cluster') {
+      throw new RedisFailure('unavailable', false, 'the Cluster node no longer serves the slot')
+    }
+    const key =
+      this.#recordKeys.get(slot) ??
+      recoveryKey(this.#settings.prefix, this.#transport.keyPrefix, slot)
+    this.#recordKeys.set(slot, key)
+    return key
+  }
+
+  /** An empty `server` selects the lock's server, or any. */
+  async #perform(
+    server: string,
+    lock: string | undefined,
+    timeoutMs: number,
+    endsPause = false,
+  ): Promise<ServerState> {
+    const transport = this.#transport
+    if (server === '' && transport.topology === 'cluster') {
+      const [first = ''] = await transport.servers({ timeoutMs })
+      server = lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
+    }
+    const key = this.#states.get(server)?.key ?? (await this.#findRecordKey(server, timeoutMs))
+    let responder = server
+    const argsFor = (target: string) => this.#evalArguments(target, key, endsPause)
+    const onServer = (name: string) => {
+      responder = name
+    }
+    const routing = { timeoutMs, key, server, onServer, argsFor }
+    const sentAt = this.#clock.now()
+    const reply = await transport.command('eval', argsFor(server), routing)
+    const [nowUs, replicationId, runId, pausedSince, pausedUntil, offset, replicas] =
+      reply as readonly Reply[]
+    this.#clocks.of(responder).record(sentAt, Number(nowUs))
+    const previous = this.#states.get(responder)
+    const state = {
+      server: responder,
+      slot: transport.firstSlotOf(responder),
+      key,
+      replicationId: asText(replicationId),
+      runId: asText(runId),
+      completedAt: this.#clock.now(),
+      pausedSinceMs: Number(pausedSince),
+      pausedUntilMs: Number(pausedUntil),
+      nowMs: Math.floor(Number(nowUs) / 1000),
+      offset: Number(offset),
+      replicas: Number(replicas),
+    }
+    this.#states.set(responder, state)
+    if (responder !== server) this.forget(server)
+    this.#lastKnown.delete(responder)
+    if (state.replicationId === '' && this.#settings.waitsAfterFailover) warn(NO_REPLICATION_ID)
+    if (state.replicationId !== previous?.replicationId) this.#listener.connected()
+    return state
+  }
+
+  /** The EVAL arguments for lua/handshake.lua. */
+  #evalArguments(server: string, key: string, endsPause: boolean): readonly (string | number)[] {
+    const current = this.#states.get(server)
+    const { state, lastReplyAt = 0 } = current
+      ? { state: current, lastReplyAt: this.#lastReplyAt(current) }
+      : (this.#lastKnown.get(server) ?? {})
+    const { replicationId = '', runId = '', pausedSinceMs = 0, pausedUntilMs = 0 } = state ?? {}
+    const silenceMs = Math.floor(this.#clock.now() - lastReplyAt)
+    const known = [replicationId, runId, pausedSinceMs, pausedUntilMs, silenceMs]
+    const demoted = [this.#demotion?.replicationId ?? '', this.#demotion?.offset ?? 0]
+    const graceMs = this.#listener.isReclaiming() ? RECLAIM_GRACE_MS : 0
+    const settings = [PAUSE_MS, RECORD_TTL_MS, endsPause ? 1 : 0, graceMs, MAX_PAUSE_MS]
+    return [handshake.source, 1, key, ...known, ...demoted, ...settings]
+  }
+
+  #lastReplyAt({ server, completedAt }: ServerState): number {
+    return Math.max(this.#clocks.of(server).sampledAt, completedAt)
+  }
+
+  /**
+   * Records the final offset of a demoted primary. `info` arrived on the connection used for the
+   * handshake, so the server has not restarted and the offset covers every write.
+   */
+  onDemoted(server: string, info: string): void {
+    const replicationId = this.#states.get(server)?.replicationId
+    const field = (name: string) => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]
+    if (replicationId === undefined || replicationId === '' || field('role') !== 'slave') return
+    if (field('master_replid') === replicationId) {
+      this.#demotion = { replicationId, offset: Number(field('master_repl_offset')) }
+    } else if (field('master_replid2') === replicationId) {
+      // It already replicates from the new primary.
+      this.#demotion = { replicationId, offset: Number(field('second_repl_offset')) - 1 }
+    } else return
+    // On a Cluster, a redirected call may have started the successor's pause already.
+    for (const other of new Set([...this.#states.keys(), ...this.#pending.keys()])) {
+      if (other !== server) this.performNext(other, 'connect').catch(() => {})
+    }
+  }
+}
+
+/** Whether a request of any span is still paused. */
+function isRecovering(state: ServerState): boolean {
+  return pauseEndFor(state, MAX_PAUSE_MS) > 0
+}
+
+/**
+ * The end of the pause for a request of `spanMs`, or 0. The callers of a lock usually share their
+ * options, so waiting for its own span also protects a holder that cannot reclaim its lease.
+ */
+export function pauseEndFor(state: ServerState, spanMs: number): number {
+  const ownEndMs = state.pausedSinceMs + Math.min(spanMs, MAX_PAUSE_MS)
+  const untilMs = Math.max(state.pausedUntilMs, ownEndMs)
+  return untilMs > state.nowMs ? untilMs : 0
+}

@@ -1,0 +1,304 @@
+import type { Clock, Timer } from '../../../core/contract/clock.ts'
+import type { EntryStatus, Held, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
+import { EngineError, ReplicaError, ShapeError } from '../../../core/contract/errors.ts'
+import { isOwned } from '../../../core/contract/owner-info.ts'
+import { POLL } from '../../shared/mailboxes.ts'
+import { transientError } from '../commands/errors.ts'
+import type { Requests } from '../commands/requests.ts'
+import type { RedisSettings } from '../options/options.ts'
+import { type Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
+import { type HeldLease, HeldLeases } from './held-leases.ts'
+import { RecentReleases } from './recent-releases.ts'
+import { MIN_REPLICATION_TIMEOUT_MS, type Replication } from './replication.ts'
+import { isLong, mustSurvive, PAUSE_MS, pauseFor } from './spans.ts'
+
+/** A server that lost power closes no connection, so only a request reveals the failover. */
+const HEARTBEAT_MS = PAUSE_MS / 5
+
+/** A larger burst would time out, and delay the handshakes that keep the server paused. */
+const MAX_RESTORES_IN_FLIGHT = 1000
+
+/** The engine operations that reclaiming needs. */
+interface LeaseOperations {
+  serverOf(name: string): string
+  renew(entries: readonly QueueEntry[]): Promise<unknown>
+  reclaim(entry: QueueEntry, lease: HeldLease): Promise<EntryStatus>
+  release(entry: QueueEntry, force: boolean, lease?: HeldLease): Promise<boolean>
+}
+
+/** Makes this engine's leases outlast data loss: replicates them first, and reclaims them after. */
+export class LeaseProtection {
+  readonly #handshakes: Handshakes
+  readonly #requests: Requests
+  readonly #replication: Replication
+  readonly #clock: Clock
+  readonly #replicationTimeoutMs: number
+  readonly #engine: LeaseOperations
+  readonly #leases: HeldLeases
+  readonly #releases: RecentReleases
+  readonly #restoring = new Set<HeldLease>()
+  /** Leases that may need restoring, and wait for a turn. */
+  #backlog: HeldLease[] = []
+  #heartbeat: Timer | undefined
+  #closed = false
+
+  constructor(
+    handshakes: Handshakes,
+    requests: Requests,
+    replication: Replication,
+    { clock, commandTimeoutMs }: RedisSettings,
+    engine: LeaseOperations,
+  ) {
+    this.#handshakes = handshakes
+    this.#requests = requests
+    this.#replication = replication
+    this.#clock = clock
+    this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
+    this.#engine = engine
+    this.#leases = new HeldLeases(clock)
+    this.#releases = new RecentReleases((name) => engine.serverOf(name))
+  }
+
+  leaseOf(entry: QueueEntry): HeldLease | undefined {
+    return this.#leases.get(entry)
+  }
+
+  /**
+   * Registers a grant or renewal that a script made under the handshake `state`. If this returns a
+   * promise, the holder must not rely on the lease until it resolves.
+   */
+  protect(
+    operation: string,
+    entry: QueueEntry,
+    held: Held,
+    state: ServerState | undefined,
+  ): Promise<void> | undefined {
+    if (!state?.replicationId) return undefined
+    this.#leases.track(entry, held, state.replicationId)
+    if (!mustSurvive(entry)) return undefined
+    this.#scheduleHeartbeat()
+    return this.#replicateLease(operation, entry, state)
+  }
+
+  /** Protects a pushed grant. If that fails, the waiter's poll tries again and reports why. */
+  async acceptPushed(entry: QueueEntry, held: Held): Promise<EntryStatus> {
+    const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
+    if (state === undefined || state.pausedUntilMs > 0) return POLL
+    // A handoff usually grants less than the full TTL, and is then covered by the pause.
+    const granted = this.#asGranted({ ...entry, ttlMs: entry.grantTtlMs }, held)
+    try {
+      await this.protect('acquire', granted, held, state)
+      return held
+    } catch (error) {
+      if (error instanceof EngineError) return POLL
+      throw error
+    }
+  }
+
+  /** The entry, with the TTL that the server reported if that is longer. */
+  #asGranted(entry: QueueEntry, { deadline }: Held): QueueEntry {
+    return { ...entry, ttlMs: Math.max(entry.ttlMs, Math.floor(deadline - this.#clock.now())) }
+  }
+
+  /**
+   * Returns the status to report for a renewal. `lease` was read before the request.
+   *
+   * During the pause, the server may list a holder whose release it lost. A process knows whether
+   * it released its own lease, but not whether another released an owned or adopted one.
+   */
+  async afterRenewal(
+    entry: QueueEntry,
+    status: EntryStatus | Unknown,
+    lease: HeldLease | undefined,
+    state: ServerState | undefined,
+  ): Promise<EntryStatus | Unknown> {
+    const remainingMs = state ? pauseEndFor(state, pauseFor(entry)) - state.nowMs : 0
+    if (remainingMs <= 0 || (lease !== undefined && !isOwned(entry.about))) {
+      return await this.#keep(entry, status, lease, state)
+    }
+    const listed = lease === undefined ? status : await this.#keep(entry, status, lease, state)
+    if (listed.state === 'waiting' || listed.state === 'unknown') return listed
+    return { state: 'absent', recovery: { remainingMs, scope: 'server' } }
+  }
+
+  /** Protects a renewed lease, or reclaims a missing one. */
+  async #keep(
+    entry: QueueEntry,
+    status: EntryStatus | Unknown,
+    lease: HeldLease | undefined,
+    state: ServerState | undefined,
+  ): Promise<EntryStatus | Unknown> {
+    if (status.state === 'unknown' || (lease && lease.state !== 'held')) return status
+    try {
+      if (status.state === 'held') {
+        // An owner receives the whole time left, which an unconfirmed extension may have set.
+        const renewed = isOwned(entry.about) ? this.#asGranted(entry, status) : entry
+        await this.protect('renew', renewed, status, state)
+      } else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
+      return status
+    } catch (error) {
+      if (error instanceof EngineError) return { state: 'unknown', error }
+      throw error
+    }
+  }
+
+  /** Releases, and keeps protecting what remains of a minimum hold. */
+  async release(entry: QueueEntry, force: boolean): Promise<boolean> {
+    const lease = this.#leases.get(entry)
+    if (lease?.state === 'cooldown' && !force) return await this.#engine.release(entry, force)
+    if (lease !== undefined) lease.state = 'releasing'
+    if (lease?.reclaiming !== undefined) await lease.reclaiming
+    const found = await this.#engine.release(entry, force, lease)
+    if (lease !== undefined && found && !force && entry.minHoldMs > 0) {
+      lease.state = 'cooldown'
+      lease.deadline = lease.grantedAt + entry.minHoldMs
+      await this.#restore(lease)
+    } else this.#leases.delete(entry)
+    if (force && isOwned(entry.about)) this.#rememberRelease(entry)
+    return found
+  }
+
+  #rememberRelease(entry: QueueEntry): void {
+    const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
+    this.#releases.add(entry, state?.replicationId ?? '')
+    this.#scheduleHeartbeat()
+  }
+
+  /**
+   * Waits for the online replicas to receive a write made under `replicationId`. A slow replica
+   * only delays the call, since failing it would not undo the write.
+   */
+  async replicateWrite(
+    operation: string,
+    lock: string,
+    server: string,
+    replicationId: string,
+  ): Promise<void> {
+    await this.#replicate(operation, lock, { server, replicationId }, MIN_REPLICATION_TIMEOUT_MS)
+  }
+
+  /** Reclaims long leases and minimum holds whose server has a new replication ID. */
+  restoreAll(): void {
+    this.#backlog = this.#leases.watched()
+    this.#restoreBacklog()
+  }
+
+  get isRestoring(): boolean {
+    return this.#restoring.size > 0
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#heartbeat?.cancel()
+  }
+
+  async #replicateLease(operation: string, entry: QueueEntry, granted: ServerState): Promise<void> {
+    const { name: lock } = entry
+    const timeoutMs = isLong(entry) ? this.#replicationTimeoutMs : 0
+    const { min, confirmed } = await this.#replicate(operation, lock, granted, timeoutMs)
+    if (confirmed >= min || !isLong(entry)) return
+    const details = { engine: 'redis', operation, min, confirmed, timeoutMs, lock }
+    throw new ReplicaError({ ...details, outcome: 'unknown' })
+  }
+
+  /** Counts the online replicas (`min`), and those that receive a write within `withinMs`. */
+  async #replicate(
+    operation: string,
+    lock: string,
+    written: Pick<ServerState, 'server' | 'replicationId'>,
+    withinMs: number,
+  ): Promise<{ min: number; confirmed: number }> {
+    try {
+      const state = await this.#handshakes.performNext(written.server, operation, lock)
+      if (state.replicationId !== written.replicationId) {
+        throw transientError(operation, lock, 'unknown', 'the primary changed after the write')
+      }
+      const confirm = () => this.#replication.confirm(state, withinMs)
+      const confirmed = state.replicas && (await this.#requests.send(operation, lock, confirm))
+      return { min: state.replicas, confirmed }
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.outcome !== 'none') throw error
+      // The write was made even if this request had no effect.
+      throw transientError(operation, lock, 'unknown', error.message)
+    }
+  }
+
+  async #reclaim(entry: QueueEntry, lease: HeldLease): Promise<Held | undefined> {
+    if (this.#leases.get(entry) !== lease) return undefined
+    const reclaiming = this.#engine.reclaim(entry, lease)
+    lease.reclaiming = Promise.allSettled([lease.reclaiming, reclaiming])
+    try {
+      const status = await reclaiming
+      if (status.state === 'held') return status
+    } catch (error) {
+      if (!(error instanceof ShapeError)) throw error
+    }
+    this.#leases.delete(entry)
+    return undefined
+  }
+
+  #restoreBacklog(): void {
+    while (!this.#closed && this.#restoring.size < MAX_RESTORES_IN_FLIGHT) {
+      const lease = this.#backlog.pop()
+      if (lease === undefined) return
+      void this.#restore(lease)
+    }
+  }
+
+  /** Reclaims a lease for the time that it has left. */
+  async #restore(lease: HeldLease): Promise<void> {
+    const { entry, replicationId, state } = lease
+    const current = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))?.replicationId
+    if (!current || current === replicationId) return
+    if (state === 'releasing' || this.#restoring.has(lease)) return
+    this.#restoring.add(lease)
+    try {
+      // A lease that expires at once leaves only its minimum hold.
+      const rest =
+        state === 'cooldown'
+          ? { ttlMs: 1, lockDelayMs: 0 }
+          : { ttlMs: Math.max(1, Math.ceil(lease.deadline - this.#clock.now())) }
+      const held = await this.#reclaim({ ...entry, ...rest }, lease)
+      // The server may have kept the lease and lost only its release.
+      if (held !== undefined && state === 'cooldown') await this.#engine.release(entry, false)
+    } catch {
+      // The next heartbeat retries, and the holder's own renewals report a lasting failure.
+    } finally {
+      this.#restoring.delete(lease)
+      this.#restoreBacklog()
+    }
+  }
+
+  /**
+   * Other processes extend and release owned locks. A renewal for the time left changes nothing,
+   * but its reply updates what this engine would reclaim.
+   */
+  #checkOwnedLocks(): void {
+    const now = this.#clock.now()
+    const entries = this.#leases
+      .watched()
+      .filter(({ entry, state }) => state === 'held' && isOwned(entry.about))
+      .map(({ entry, deadline }) => ({ ...entry, ttlMs: Math.max(1, Math.floor(deadline - now)) }))
+    if (entries.length > 0) this.#engine.renew(entries).catch(() => {})
+  }
+
+  async #checkServer(server: string): Promise<void> {
+    const { replicationId } = await this.#handshakes.perform(server, 'renew')
+    const entries = this.#releases.onHeartbeat(server, replicationId)
+    await Promise.all(entries.map((entry) => this.#engine.release(entry, true)))
+  }
+
+  #scheduleHeartbeat(): void {
+    if (this.#closed) return
+    this.#heartbeat ??= this.#clock.setTimer(() => {
+      this.#heartbeat = undefined
+      const servers = new Set(this.#releases.servers())
+      for (const { entry } of this.#leases.watched()) servers.add(this.#engine.serverOf(entry.name))
+      // First, so that the handshakes report any unfinished reclaim.
+      this.restoreAll()
+      for (const server of servers) this.#checkServer(server).catch(() => {})
+      this.#checkOwnedLocks()
+      if (servers.size > 0) this.#scheduleHeartbeat()
+    }, HEARTBEAT_MS)
+  }
+}

@@ -1,0 +1,126 @@
+import type { Clock } from '../../../core/contract/clock.ts'
+import { startTimeout } from '../../../core/timing/timeout.ts'
+import type { Mailboxes } from '../../shared/mailboxes.ts'
+import type { Transport } from '../clients/base/transport.ts'
+
+/** Neither callback may throw. */
+export interface ChannelListener {
+  message(text: string): void
+  /** A subscription started or ended. Waiters must poll, which also updates their channel. */
+  changed(): void
+}
+
+interface ChannelState {
+  readonly subscription: { close(): Promise<void> }
+  readonly awaitingReady: Set<() => void>
+  isReady: boolean
+  hasTimedOut: boolean
+}
+
+/** How long a waiter waits for its subscription before it falls back to polling. */
+const SUBSCRIBE_TIMEOUT_MS = 250
+
+/** The subscriptions on which waiters receive grants: one, or one per primary on a Cluster. */
+export class GrantChannels {
+  readonly #transport: Transport
+  readonly #clock: Clock
+  readonly #listener: ChannelListener
+  readonly #channels = new Map<string, ChannelState>()
+  /** Saves a concatenation per acquire. */
+  #lastMarked = { channel: '', name: '?' }
+
+  constructor(transport: Transport, clock: Clock, listener: ChannelListener) {
+    this.#transport = transport
+    this.#clock = clock
+    this.#listener = listener
+  }
+
+  /**
+   * The channel to store in a queue entry. Without a subscription it is marked with `?`, so that
+   * scripts do not mistake a polling waiter for a dead one.
+   */
+  storedName(channel: string): string {
+    if (this.#channels.get(channel)?.isReady) return channel
+    if (this.#lastMarked.channel !== channel) this.#lastMarked = { channel, name: `${channel}?` }
+    return this.#lastMarked.name
+  }
+
+  /**
+   * Subscribes if necessary, and resolves to whether the subscription became ready in time. After
+   * one timeout it returns immediately, or a user whose ACL denies channels would be delayed on
+   * every lock.
+   */
+  async waitUntilSubscribed(channel: string): Promise<boolean> {
+    const state = this.subscribe(channel)
+    if (state.isReady || state.hasTimedOut) return state.isReady
+    await new Promise<void>((resolve) => {
+      const wake = () => {
+        timer.cancel()
+        state.awaitingReady.delete(wake)
+        resolve()
+      }
+      const onTimeout = () => {
+        state.hasTimedOut = true
+        wake()
+      }
+      const timer = startTimeout(this.#clock, onTimeout, SUBSCRIBE_TIMEOUT_MS)
+      state.awaitingReady.add(wake)
+    })
+    return state.isReady
+  }
+
+  async close(): Promise<void> {
+    for (const state of this.#channels.values()) wakeAll(state)
+    await Promise.all([...this.#channels.values()].map(({ subscription }) => subscription.close()))
+  }
+
+  /** Subscribes on first use. The subscription lasts until `close`. */
+  subscribe(channel: string): ChannelState {
+    const existing = this.#channels.get(channel)
+    if (existing !== undefined) return existing
+    const subscription = this.#transport.subscribe(channel, {
+      message: (text) => this.#listener.message(text),
+      ready: () => {
+        state.isReady = true
+        state.hasTimedOut = false
+        this.#listener.changed()
+        wakeAll(state)
+      },
+      broken: () => {
+        state.isReady = false
+        this.#listener.changed()
+      },
+    })
+    const state: ChannelState = {
+      subscription,
+      awaitingReady: new Set(),
+      isReady: false,
+      hasTimedOut: false,
+    }
+    this.#channels.set(channel, state)
+    return state
+  }
+}
+
+function wakeAll({ awaitingReady }: ChannelState): void {
+  for (const wake of awaitingReady) wake()
+}
+
+/**
+ * Delivers a Pub/Sub message to its waiters. Each line is a grant, "identity fence granted-at-us
+ * ttl-ms alive-until-ms", or a bare identity, which requests a poll. An empty message is a probe
+ * for subscribers.
+ *
+ * A grant only triggers a poll if `trustsGrants` is false or the last field is missing. Version
+ * 0.1.0 omits that field, and may revoke a grant after publishing it.
+ */
+export function deliver(mailboxes: Mailboxes, text: string, trustsGrants: boolean): void {
+  if (text === '') return
+  for (const line of text.split('\n')) {
+    const [identity = '', fence, , ttlMs, aliveUntil] = line.split(' ')
+    if (trustsGrants && aliveUntil !== undefined) {
+      const grant = { fence: Number(fence), ttlMs: Number(ttlMs), aliveUntil: Number(aliveUntil) }
+      mailboxes.notifyGrant(identity, grant)
+    } else mailboxes.notify({ name: '', identity })
+  }
+}
