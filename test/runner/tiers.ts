@@ -25,7 +25,7 @@ const EXTENDED = [
   'test/engines/postgres/web-locks.test.ts',
   'test/cli/{commands,compile-cache,completion,container,json,make,operator}.test.ts',
   'test/cli/{closed-pipe,multi-user,secrets,signals,status,terminal}.test.ts',
-  'test/engines/sqlite/{container,copies,permissions}.test.ts',
+  'test/engines/sqlite/{container,package-copies,permissions}.test.ts',
   // Models and simulations
   'test/engines/model/**',
   'test/guarantees/simulation/{mutants,protocol,simulation}.test.ts',
@@ -47,7 +47,7 @@ const EXTENDED = [
   'test/engines/quorum/{busy-process,failures}.test.ts',
   'test/engines/redis/{after-failover,connection-*,server-refusals,time-leases}.test.ts',
   'test/engines/redis/recovery/**',
-  'test/engines/sqlite/{disk-full,loss,storm}.test.ts',
+  'test/engines/sqlite/{disk-full,file-loss,stress}.test.ts',
   // Documentation and tooling
   'test/{bench,cli/demo,docs,examples,runner,support}/**',
   'test/project/embed-lua.test.ts',
@@ -57,7 +57,7 @@ const EXTENDED = [
 const SERIAL = [
   'test/guarantees/chaos/chaos.test.ts',
   'test/{bench/suite,cli/lease-loss,cli/demo/scenes,package/runtimes}.test.ts',
-  'test/engines/sqlite/storm.test.ts',
+  'test/engines/sqlite/stress.test.ts',
 ]
 
 /** Suites whose `describeServers` blocks run on every version, not only the oldest and newest. */

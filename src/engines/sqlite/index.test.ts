@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { connectSqlite, sqlite } from './index.ts'
 import { decode, encode } from './storage/schema.ts'
 
-describe('an option', () => {
+describe('option validation', () => {
   it.each([
     [
       { commandTimeoutMs: 0 },
@@ -11,20 +11,20 @@ describe('an option', () => {
     [{ commandTimeoutMs: Number.NaN }, 'commandTimeoutMs'],
     [{ fenceTtlMs: 999 }, 'fenceTtlMs must be a whole number from 1000 to 2147483647, got 999.'],
     [{ fenceTtlMs: 2 ** 31 }, 'fenceTtlMs'],
-  ])('out of its range is named: %j', async (options, message) => {
+  ])('throws a RangeError that names the option: %j', async (options, message) => {
     expect(() => sqlite(options)).toThrow(RangeError)
     expect(() => sqlite(options)).toThrow(message)
     await expect(connectSqlite('locks.db', options)).rejects.toThrow(message)
   })
 
-  it('of the wrong type is named', async () => {
+  it('throws a TypeError for a value of the wrong type', async () => {
     expect(() => sqlite({ commandTimeoutMs: '5' as unknown as number })).toThrow(TypeError)
     expect(() => sqlite(null as unknown as object)).toThrow('options must be an object, got null.')
     await expect(connectSqlite(7 as unknown as string)).rejects.toThrow('path must be a string')
   })
 })
 
-it('stores every text apart from every other, prefixes included', () => {
+it('encodes strings reversibly, without NUL characters, and preserves prefixes', () => {
   const texts = [
     '',
     'a',

@@ -17,12 +17,12 @@ describe('the default path', () => {
   })
 })
 
-describe('a home directory', () => {
+describe('the home directory', () => {
   const none = () => {
     throw new Error('no such user')
   }
 
-  it('is asked from the system where HOME is none', () => {
+  it('comes from the user database if HOME is unset or not absolute', () => {
     const path = '/home/ada/.local/state/holdfast/locks.db'
     for (const home of ['', '.', 'ada']) {
       expect(defaultPath('linux', {}, [() => home, () => '/home/ada'])).toBe(path)
@@ -30,7 +30,7 @@ describe('a home directory', () => {
     expect(defaultPath('linux', {}, [none, () => '/home/ada'])).toBe(path)
   })
 
-  it('is asked for where nobody knows one', () => {
+  it('causes a clear error if it is needed but unknown', () => {
     const problem = /this user has no home directory; use an explicit path.*or set HOME/
     for (const homes of [[none, none], [() => '']]) {
       expect(() => defaultPath('linux', {}, homes)).toThrow(problem)
@@ -48,7 +48,7 @@ describe('a path', () => {
     ['sqlite:./locks.db', resolve('locks.db')],
     ['sqlite:/var/locks 100%.db', '/var/locks 100%.db'],
     ['SQLITE:///var/locks.db', '/var/locks.db'],
-  ])('%j means %s', (given, path) => {
+  ])('%j resolves to %s', (given, path) => {
     expect(resolvePath(given)).toBe(path)
   })
 
@@ -60,21 +60,21 @@ describe('a path', () => {
     ['sqlite::memory:', RangeError, "use connect('memory:')"],
     ['file:locks.db', RangeError, 'path must be a file path'],
     ['sqlite://host/locks.db', RangeError, 'path must be a file path'],
-  ])('is not %j', (given, kind, message) => {
+  ])('is rejected if it is %j', (given, kind, message) => {
     expect(() => resolvePath(given)).toThrow(kind)
     expect(() => resolvePath(given)).toThrow(message)
   })
 })
 
-describe('the file of the whole machine', () => {
+describe('the machine-wide file', () => {
   it.each([
     ['linux', '/var/lib/holdfast/locks.db'],
     ['darwin', '/Library/Application Support/holdfast/locks.db'],
-  ])('lies on %s at %s', (platform, path) => {
+  ])('on %s is %s', (platform, path) => {
     expect(machinePath(platform)).toBe(path)
   })
 
-  it('is what sqlite://machine means', () => {
+  it('is selected by sqlite://machine', () => {
     expect(resolvePath('sqlite://machine')).toBe(machinePath())
     expect(resolvePath(' sqlite://machine\n')).toBe(machinePath())
   })

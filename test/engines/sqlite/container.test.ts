@@ -6,7 +6,7 @@ import { root } from '../../support/packed.ts'
 import { compiledLibrary } from '../../support/workers.ts'
 import { scratch } from './support.ts'
 
-/** Makes what a container engine makes of an image: layers, and namespaces around them. */
+/** Builds what a container engine would: an overlay file system in new namespaces. */
 const CONTAINER = `
 set -e
 layers=$1; shift
@@ -21,7 +21,7 @@ done
 exec chroot "$layers/root" /usr/bin/env XDG_STATE_HOME=/state "$NODE" --input-type=module -e "$PROGRAM"
 `
 
-it('knows a container from the machine around it', { tags: ['root'] }, async () => {
+it('distinguishes a container from its host', { tags: ['root'] }, async () => {
   using files = scratch()
   const library = await compiledLibrary()
   const PROGRAM = `
@@ -33,21 +33,21 @@ it('knows a container from the machine around it', { tags: ['root'] }, async () 
   `
   const { HOLDFAST_URL: _, ...inherited } = process.env
   const env = { ...inherited, PROGRAM, NODE: process.execPath, XDG_STATE_HOME: files.folder }
-  const told = (program: string, ...args: readonly string[]) => {
+  const outputOf = (program: string, ...args: readonly string[]) => {
     const { stdout, stderr } = spawnSync(program, args, { env, encoding: 'utf8' })
     return stdout === '' ? stderr : stdout.trim()
   }
   const layers = join(files.folder, 'layers')
   mkdirSync(layers)
   const shell = ['sh', '-c', CONTAINER, 'sh', layers, library, root, dirname(process.execPath)]
-  const apart = ['--mount', '--propagation', 'private', '--uts', '--ipc']
-  const contained = told('unshare', ...apart, '--pid', '--fork', ...shell)
+  const namespaces = ['--mount', '--propagation', 'private', '--uts', '--ipc']
+  const contained = outputOf('unshare', ...namespaces, '--pid', '--fork', ...shell)
   expect(contained).toBe("[ 'container-file' ]")
   // As with docker run --pid=host.
-  expect(told('unshare', ...apart, ...shell)).toBe("[ 'container-file' ]")
-  // Else the tests themselves run in a container.
+  expect(outputOf('unshare', ...namespaces, ...shell)).toBe("[ 'container-file' ]")
+  // Otherwise the tests themselves run in a container.
   if (readlinkSync('/proc/self/ns/pid') !== 'pid:[4026531836]') return
-  expect(told('unshare', '--mount', process.execPath, '--input-type=module', '-e', PROGRAM)).toBe(
-    "[ 'user-file' ]",
-  )
+  expect(
+    outputOf('unshare', '--mount', process.execPath, '--input-type=module', '-e', PROGRAM),
+  ).toBe("[ 'user-file' ]")
 })

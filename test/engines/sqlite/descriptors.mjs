@@ -1,10 +1,10 @@
-/** Uses a file by two engines, closes one, and tells what the system knows of the other. */
+/** Opens a file with two engines, closes one, and prints the OS file locks that remain. */
 import { readFileSync, statSync } from 'node:fs'
 
 const [library, path] = process.argv.slice(2)
 const { connect } = await import(`${library}/index.js`)
 const { sqlite } = await import(`${library}/engines/sqlite/index.js`)
-// SQLite's program is found by the real name of the system.
+// Load the native binding before faking the platform, which selects the binary.
 await sqlite({ path }).close()
 Object.defineProperty(process, 'platform', { value: 'darwin' })
 const [one, two] = [await connect(`sqlite:${path}`), await connect(`sqlite:${path}`)]

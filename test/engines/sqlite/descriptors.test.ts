@@ -5,19 +5,23 @@ import { expect, it } from 'vitest'
 import { compiledLibrary } from '../../support/workers.ts'
 import { scratch } from './support.ts'
 
-const near = (name: string): string => fileURLToPath(new URL(name, import.meta.url))
+const sibling = (name: string): string => fileURLToPath(new URL(name, import.meta.url))
 
 /**
- * To close any descriptor of a file drops the locks that SQLite has on it for the whole process.
+ * Closing any descriptor of a file drops SQLite's locks on it for the whole process.
  */
-it('never opens the database besides SQLite', { tags: ['linux'] }, async () => {
+it('never opens the database file except through SQLite', { tags: ['linux'] }, async () => {
   using files = scratch()
-  const program = [near('descriptors.mjs'), await compiledLibrary(), files.path]
-  const told = execFileSync(process.execPath, ['--import', near('preload-macos.mjs'), ...program])
-  const { opened, locks, released } = JSON.parse(String(told))
-  const beside = opened.filter((path: string) => path.startsWith(files.folder))
-  expect(beside.length).toBeGreaterThan(0)
-  expect(beside.map((path: string) => basename(path))).not.toContain('locks.db')
+  const program = [sibling('descriptors.mjs'), await compiledLibrary(), files.path]
+  const output = execFileSync(process.execPath, [
+    '--import',
+    sibling('preload-macos.mjs'),
+    ...program,
+  ])
+  const { opened, locks, released } = JSON.parse(String(output))
+  const inFolder = opened.filter((path: string) => path.startsWith(files.folder))
+  expect(inFolder.length).toBeGreaterThan(0)
+  expect(inFolder.map((path: string) => basename(path))).not.toContain('locks.db')
   expect(locks).toBeGreaterThan(0)
   expect(released).toBe(true)
 })

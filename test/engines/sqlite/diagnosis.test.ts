@@ -6,73 +6,79 @@ import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { until } from '../../support/until.ts'
 import { scratch } from './support.ts'
 
-/** Without what a loaded machine adds. */
-const told = (findings: readonly Finding[]): string[] =>
+/** Omits latency findings, which depend on the machine's load. */
+const summarize = (findings: readonly Finding[]): string[] =>
   findings
     .filter(({ code }) => !code.includes('latency'))
     .map(({ severity, code }) => `${severity} ${code}`)
 
-describe('a diagnosis of a file', () => {
+describe('diagnose on SQLite', () => {
   const warnings: Error[] = []
-  const note = (warning: Error): number => warnings.push(warning)
+  const onWarning = (warning: Error): number => warnings.push(warning)
 
   afterEach(() => {
-    process.off('warning', note)
+    process.off('warning', onWarning)
     warnings.length = 0
   })
 
-  it('finds nothing where all is well, and leaves nothing', async () => {
-    using at = scratch()
-    await using holdfast = await connect(`sqlite:${at.path}`)
-    expect(told(await holdfast.diagnose())).toEqual([])
+  it('reports nothing for a healthy file, and leaves no lock behind', async () => {
+    using files = scratch()
+    await using holdfast = await connect(`sqlite:${files.path}`)
+    expect(summarize(await holdfast.diagnose())).toEqual([])
     expect((await holdfast.list()).names).toEqual([])
   })
 
-  it.skipIf(process.platform === 'win32')('tells who else may write to it', async () => {
-    using at = scratch()
-    await using holdfast = await connect(`sqlite:${at.path}`)
-    chmodSync(at.path, 0o660)
-    expect(told(await holdfast.diagnose())).toEqual(['note file-rights'])
-    chmodSync(at.path, 0o666)
-    expect(told(await holdfast.diagnose())).toEqual(['danger file-rights'])
-    chmodSync(at.path, 0o600)
-    chmodSync(at.folder, 0o777)
-    expect(told(await holdfast.diagnose())).toEqual(['danger file-rights'])
-    // As in /tmp: others may add files, and not replace this one.
-    chmodSync(at.folder, 0o1777)
-    expect(told(await holdfast.diagnose())).toEqual([])
-  })
+  it.skipIf(process.platform === 'win32')(
+    'reports a file or folder that other users can write to',
+    async () => {
+      using files = scratch()
+      await using holdfast = await connect(`sqlite:${files.path}`)
+      chmodSync(files.path, 0o660)
+      expect(summarize(await holdfast.diagnose())).toEqual(['note file-rights'])
+      chmodSync(files.path, 0o666)
+      expect(summarize(await holdfast.diagnose())).toEqual(['danger file-rights'])
+      chmodSync(files.path, 0o600)
+      chmodSync(files.folder, 0o777)
+      expect(summarize(await holdfast.diagnose())).toEqual(['danger file-rights'])
+      // Like /tmp: other users can add files, but cannot replace this one.
+      chmodSync(files.folder, 0o1777)
+      expect(summarize(await holdfast.diagnose())).toEqual([])
+    },
+  )
 
-  it.skipIf(process.platform === 'win32')('warns of that when it is opened', async () => {
-    using at = scratch()
-    await (await connect(`sqlite:${at.path}`)).close()
-    chmodSync(at.path, 0o666)
-    process.on('warning', note)
-    await using holdfast = await connect(`sqlite:${at.path}`)
-    await until(() => warnings.length > 0, { what: 'the warning' })
-    expect(warnings).toMatchObject([{ name: 'HoldfastWarning', code: 'file-rights' }])
-    expect(holdfast.engine.name).toBe('sqlite')
-  })
+  it.skipIf(process.platform === 'win32')(
+    'emits a warning when it opens a world-writable file',
+    async () => {
+      using files = scratch()
+      await (await connect(`sqlite:${files.path}`)).close()
+      chmodSync(files.path, 0o666)
+      process.on('warning', onWarning)
+      await using holdfast = await connect(`sqlite:${files.path}`)
+      await until(() => warnings.length > 0, { what: 'the warning' })
+      expect(warnings).toMatchObject([{ name: 'HoldfastWarning', code: 'file-rights' }])
+      expect(holdfast.engine.name).toBe('sqlite')
+    },
+  )
 
-  it('tells of a file that cannot be opened', async () => {
-    using at = scratch()
-    await using holdfast = await connect(`sqlite:${at.path}`)
-    await using late = await connect(`sqlite:${at.path}`, { requestTimeoutMs: 300 })
+  it('reports a file that cannot be opened', async () => {
+    using files = scratch()
+    await using holdfast = await connect(`sqlite:${files.path}`)
+    await using late = await connect(`sqlite:${files.path}`, { requestTimeoutMs: 300 })
     await holdfast.close()
-    rmSync(at.folder, { recursive: true })
-    writeFileSync(at.folder, 'in the way')
-    expect(told(await late.diagnose())).toEqual(['danger unreachable'])
+    rmSync(files.folder, { recursive: true })
+    writeFileSync(files.folder, 'in the way')
+    expect(summarize(await late.diagnose())).toEqual(['danger unreachable'])
   })
 
-  it('judges what the file lies on and what reads it', async () => {
-    using at = scratch()
-    await using holdfast = await connect(`sqlite:${at.path}`)
+  it('checks the SQLite version, file system, free space and file watching', async () => {
+    using files = scratch()
+    await using holdfast = await connect(`sqlite:${files.path}`)
     expect(holdfast.engine.name).toBe('sqlite')
-    const sound = observe(loadBinding(), at.path, true)
-    expect(sound.freeBytes).toBeGreaterThan(0)
-    expect(sound.sqliteVersion).toMatch(/^3\.\d+\.\d+$/)
-    const codes = (change: Partial<typeof sound>): string[] =>
-      told(fileFindings({ ...sound, sqliteVersion: '3.51.3', ...change }))
+    const healthy = observe(loadBinding(), files.path, true)
+    expect(healthy.freeBytes).toBeGreaterThan(0)
+    expect(healthy.sqliteVersion).toMatch(/^3\.\d+\.\d+$/)
+    const codes = (change: Partial<typeof healthy>): string[] =>
+      summarize(fileFindings({ ...healthy, sqliteVersion: '3.51.3', ...change }))
     expect(codes({})).toEqual([])
     expect(codes({ sqliteVersion: '4.0.0' })).toEqual([])
     expect(codes({ sqliteVersion: '3.52.0' })).toEqual([])

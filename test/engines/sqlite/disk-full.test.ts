@@ -9,14 +9,14 @@ import { mountSmall } from '../../support/small-disk.ts'
 import { limitFiles, Machine, type Process, scratch, startProcess } from './support.ts'
 
 /*
- * A limit on the length of files is a full disk for one process: it needs no right to mount, and it
- * comes and goes at once. SQLite finds no room in the same places.
+ * A file size limit simulates a full disk for one process. It needs no mount privileges, takes
+ * effect immediately, and makes the same SQLite writes fail.
  */
 
 const names = Array.from({ length: 10 }, (_, index) => `job:${index}`)
 
-async function refusals(process: Process, command: string): Promise<string[]> {
-  const told = names.map(async (lock) => {
+async function failuresOf(process: Process, command: string): Promise<string[]> {
+  const results = names.map(async (lock) => {
     try {
       await process.call(command, { lock, ttlMs: 600_000, timeoutMs: 0 })
       return undefined
@@ -24,39 +24,39 @@ async function refusals(process: Process, command: string): Promise<string[]> {
       return `${(error as { code?: string }).code} ${(error as Error).message}`
     }
   })
-  return (await Promise.all(told)).filter((each) => each !== undefined)
+  return (await Promise.all(results)).filter((each) => each !== undefined)
 }
 
-describe('a disk without any room', () => {
-  it('grants nothing that is not in the file, and tells so', async () => {
+describe('a completely full disk', () => {
+  it('rejects an acquire that cannot be stored, and reports the cause', async () => {
     using files = scratch()
     await using one = await startProcess(files.path)
     await using other = await startProcess(files.path)
     for (const lock of names) await one.call('turns', { lock, times: 2 })
     limitFiles(one.child, 1)
-    const refused = await refusals(one, 'acquire')
+    const refused = await failuresOf(one, 'acquire')
     expect(refused).toHaveLength(names.length)
-    for (const told of refused) expect(told).toMatch(/^HOLDFAST_ENGINE_FAILED .*full/)
-    expect(await refusals(other, 'acquire')).toEqual([])
+    for (const message of refused) expect(message).toMatch(/^HOLDFAST_ENGINE_FAILED .*full/)
+    expect(await failuresOf(other, 'acquire')).toEqual([])
     for (const lock of names) await other.call('release', { lock })
     limitFiles(one.child)
-    expect(await refusals(one, 'acquire')).toEqual([])
+    expect(await failuresOf(one, 'acquire')).toEqual([])
   })
 
-  it('ends no lease by a release that it cannot keep', async () => {
+  it('rejects a release that cannot be stored', async () => {
     using files = scratch()
     await using one = await startProcess(files.path)
     for (const lock of names) await one.call('turns', { lock, times: 2 })
-    expect(await refusals(one, 'acquire')).toEqual([])
+    expect(await failuresOf(one, 'acquire')).toEqual([])
     limitFiles(one.child, 1)
-    const refused = await refusals(one, 'release')
+    const refused = await failuresOf(one, 'release')
     expect(refused).toHaveLength(names.length)
-    for (const told of refused) expect(told).toMatch(/full/)
+    for (const message of refused) expect(message).toMatch(/full/)
   })
 })
 
-describe('a disk that is full but for what the file has', () => {
-  it('keeps and hands over what is held, and refuses new locks in the end', async () => {
+describe('a disk with no space beyond what the database has allocated', () => {
+  it('keeps and hands off existing locks, and eventually rejects new ones', async () => {
     using files = scratch()
     await using one = await startProcess(files.path)
     await using other = await startProcess(files.path)
@@ -64,7 +64,7 @@ describe('a disk that is full but for what the file has', () => {
     await one.call('turns', { lock: 'known', times: 2 })
     for (const { child } of [one, other]) limitFiles(child, statSync(`${files.path}-wal`).size)
     const waiting = other.call<{ fence: number }>('acquire', { lock: 'held', timeoutMs: 120_000 })
-    // More than the log has room for, several times.
+    // Several times more than the WAL can hold.
     await one.call('turns', { lock: 'known', times: 400 })
     await expect(one.call('newLocks', { times: 3_000 })).rejects.toThrow(/the disk is full/)
     await one.call('turns', { lock: 'known', times: 400 })
@@ -74,7 +74,7 @@ describe('a disk that is full but for what the file has', () => {
   })
 })
 
-it('lets others in who come late, as long as somebody is in the file', {
+it('lets new processes connect to a full disk while another process has the file open', {
   tags: ['root'],
 }, async () => {
   using files = scratch()
@@ -87,8 +87,8 @@ it('lets others in who come late, as long as somebody is in the file', {
   for (const size of ['64k', '1k']) {
     spawnSync('dd', ['if=/dev/zero', `of=${join(folder, `filler-${size}`)}`, `bs=${size}`])
   }
-  // Each of them leaves something in the log.
-  for (let come = 0; come < 50; come++) await (await connectSqlite(path)).close()
+  // Each connection writes to the WAL.
+  for (let count = 0; count < 50; count++) await (await connectSqlite(path)).close()
   await using late = await startProcess(path)
   await late.call('turns', { lock: 'known', times: 20 })
   const waiting = late.call<{ fence: number }>('acquire', { lock: 'held', timeoutMs: 30_000 })
@@ -97,7 +97,7 @@ it('lets others in who come late, as long as somebody is in the file', {
   expect((await waiting).fence).toBeGreaterThan(0)
 })
 
-it('is not said while other processes keep this one from making room', async () => {
+it('does not report a full disk if a busy database delays reserving space', async () => {
   using files = scratch()
   const open = loadBinding()
   let times = 0
@@ -107,7 +107,7 @@ it('is not said while other processes keep this one from making room', async () 
       exec: (sql) => connection.exec(sql),
       close: () => connection.close(),
       prepare(sql) {
-        // What makes room, and nothing else, puts this in by itself.
+        // Only the statement that reserves space inserts this row.
         if (!sql.includes('VALUES (0, 0, 0, 0, 0, ?,') || times++ >= 5)
           return connection.prepare(sql)
         throw Object.assign(new Error('database is locked'), { errcode: 5 })
@@ -123,18 +123,18 @@ it('is not said while other processes keep this one from making room', async () 
   }
 })
 
-it('takes the answer of a change only together with its commit', () => {
-  const asked: string[] = []
+it('runs a RETURNING statement to completion, so that its result is committed', () => {
+  const calls: string[] = []
   const rows = [{ fence: 1 }]
   const statement = {
-    run: () => asked.push('run'),
-    get: () => void asked.push('get'),
+    run: () => calls.push('run'),
+    get: () => void calls.push('get'),
     all: () => {
-      asked.push('all')
+      calls.push('all')
       return rows
     },
   }
   const connection = { exec: () => undefined, prepare: () => statement, close: () => undefined }
   expect(prepare(connection, 'DELETE FROM lock RETURNING fence').get()).toBe(rows[0])
-  expect(asked).toEqual(['all'])
+  expect(calls).toEqual(['all'])
 })

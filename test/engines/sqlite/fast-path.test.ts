@@ -11,10 +11,10 @@ afterEach(async () => {
   for (const engine of engines.splice(0)) await engine.close()
 })
 
-/** Counts the answers of the two statements that are a transaction by themselves. */
-function counted(): { binding: Binding; taken: number; left: number } {
+/** Counts the successful runs of the two single-statement transactions. */
+function counted(): { binding: Binding; acquires: number; releases: number } {
   const open = loadBinding()
-  const counts = { taken: 0, left: 0 }
+  const counts = { acquires: 0, releases: 0 }
   const binding: Binding = (path) => {
     const connection = open(path)
     return {
@@ -24,9 +24,9 @@ function counted(): { binding: Binding; taken: number; left: number } {
         const statement = connection.prepare(sql)
         const key =
           sql === STATEMENTS.fastAcquire
-            ? 'taken'
+            ? 'acquires'
             : sql === STATEMENTS.fastRelease
-              ? 'left'
+              ? 'releases'
               : undefined
         if (key === undefined) return statement
         return {
@@ -44,7 +44,7 @@ function counted(): { binding: Binding; taken: number; left: number } {
   return Object.assign(counts, { binding })
 }
 
-function rig(path: string) {
+function setUp(path: string) {
   const machine = new Machine()
   const counts = counted()
   const one = machine.engine(path, { binding: counts.binding })
@@ -53,48 +53,51 @@ function rig(path: string) {
   return { machine, counts, one, other }
 }
 
-const take = async (engine: Engine, asked: QueueEntry): Promise<Held> =>
-  (await engine.acquire({ ...asked, wait: false })) as Held
+const tryAcquire = async (engine: Engine, request: QueueEntry): Promise<Held> =>
+  (await engine.acquire({ ...request, wait: false })) as Held
 
-/** Takes and leaves until it was done by one statement each, so that the next may be as well. */
-async function calm(engine: Engine, counts: { taken: number; left: number }): Promise<void> {
-  for (let tries = 0; tries < 100 && counts.taken * counts.left === 0; tries++) {
-    const asked = queueEntry('a')
-    await take(engine, asked)
-    expect(await engine.release(asked)).toBe(true)
+/** Acquires and releases until both have used the fast path, so that the next calls can too. */
+async function warmUp(
+  engine: Engine,
+  counts: { acquires: number; releases: number },
+): Promise<void> {
+  for (let attempts = 0; attempts < 100 && counts.acquires * counts.releases === 0; attempts++) {
+    const request = queueEntry('a')
+    await tryAcquire(engine, request)
+    expect(await engine.release(request)).toBe(true)
   }
-  expect(counts.taken * counts.left).toBeGreaterThan(0)
+  expect(counts.acquires * counts.releases).toBeGreaterThan(0)
 }
 
-describe('a lock that one process takes again and again', () => {
-  it('is taken and left by one statement, with fences that rise', async () => {
+describe('a lock that one process acquires repeatedly', () => {
+  it('is acquired and released with one statement each, with increasing fencing tokens', async () => {
     using files = scratch()
-    const { one, counts } = rig(files.path)
-    await calm(one, counts)
+    const { one, counts } = setUp(files.path)
+    await warmUp(one, counts)
     let last = 0
     for (let turn = 0; turn < 100; turn++) {
-      const asked = queueEntry('a', { ttlMs: 7_000 })
-      const held = await take(one, asked)
+      const request = queueEntry('a', { ttlMs: 7_000 })
+      const held = await tryAcquire(one, request)
       expect(held.state).toBe('held')
       expect(held.fence).toBeGreaterThan(last)
       last = held.fence
-      expect(await one.release(asked)).toBe(true)
+      expect(await one.release(request)).toBe(true)
     }
-    expect(counts.taken).toBeGreaterThan(10)
+    expect(counts.acquires).toBeGreaterThan(10)
     const repeated = queueEntry('a', { ttlMs: 7_000 })
-    const held = await take(one, repeated)
-    expect(await take(one, repeated)).toEqual(held)
+    const held = await tryAcquire(one, repeated)
+    expect(await tryAcquire(one, repeated)).toEqual(held)
     expect(await one.release(repeated)).toBe(true)
     expect(await one.release(repeated)).toBe(false)
   })
 
   it('never repeats a fencing token that another engine issued in the same instant', async () => {
     using files = scratch()
-    const { one, other } = rig(files.path)
+    const { one, other } = setUp(files.path)
     let last = 0
     for (const engine of [one, one, other, one, other, other, one, one]) {
       const entry = queueEntry('a')
-      const { fence } = await take(engine, entry)
+      const { fence } = await tryAcquire(engine, entry)
       expect(fence).toBeGreaterThan(last)
       last = fence
       await engine.release(entry)
@@ -103,69 +106,69 @@ describe('a lock that one process takes again and again', () => {
 
   it('uses the fast path within a batch, where each call keeps its own outcome', async () => {
     using files = scratch()
-    const { one, counts } = rig(files.path)
-    await calm(one, counts)
-    Object.assign(counts, { taken: 0, left: 0 })
+    const { one, counts } = setUp(files.path)
+    await warmUp(one, counts)
+    Object.assign(counts, { acquires: 0, releases: 0 })
     const first = queueEntry('a')
     const outcomes = await Promise.all([
-      take(one, first),
+      tryAcquire(one, first),
       one.release(first),
-      take(one, queueEntry('a')),
-      take(one, queueEntry('a')),
+      tryAcquire(one, queueEntry('a')),
+      tryAcquire(one, queueEntry('a')),
       one.release(first),
     ])
     const held = { state: 'held' }
     expect(outcomes).toMatchObject([held, true, held, { state: 'absent' }, false])
-    expect(counts).toMatchObject({ taken: 2, left: 1 })
+    expect(counts).toMatchObject({ acquires: 2, releases: 1 })
   })
 
-  it('is told of everything that others did with it', async () => {
+  it('respects the holders and waiters of other processes', async () => {
     using files = scratch()
-    const { one, other, counts } = rig(files.path)
-    await calm(one, counts)
+    const { one, other, counts } = setUp(files.path)
+    await warmUp(one, counts)
     const [rival, waiter] = [queueEntry('a'), queueEntry('a')]
-    await take(other, rival)
-    expect((await take(one, queueEntry('a'))).state).toBe('absent')
+    await tryAcquire(other, rival)
+    expect((await tryAcquire(one, queueEntry('a'))).state).toBe('absent')
     await other.release(rival)
-    await calm(one, Object.assign(counts, { taken: 0, left: 0 }))
+    await warmUp(one, Object.assign(counts, { acquires: 0, releases: 0 }))
     const holder = queueEntry('a')
-    await take(one, holder)
+    await tryAcquire(one, holder)
     await other.acquire({ ...waiter, wait: true })
     expect(await one.release(holder)).toBe(true)
-    const news = await other.wait(waiter, new AbortController().signal)
-    expect(news.state).toBe('held')
+    const status = await other.wait(waiter, new AbortController().signal)
+    expect(status.state).toBe('held')
   })
 
-  it('keeps minHoldMs, lockDelayMs and the end of its lease', async () => {
+  it('honors minHoldMs, lockDelayMs and lease expiry', async () => {
     using files = scratch()
-    const { one, other, counts, machine } = rig(files.path)
-    await calm(one, counts)
+    const { one, other, counts, machine } = setUp(files.path)
+    await warmUp(one, counts)
     const job = queueEntry('a', { minHoldMs: 5_000 })
-    await take(one, job)
+    await tryAcquire(one, job)
     expect(await one.release(job)).toBe(true)
-    expect((await take(other, queueEntry('a'))).state).toBe('absent')
+    expect((await tryAcquire(other, queueEntry('a'))).state).toBe('absent')
     await machine.clock.advance(5_000)
-    await calm(one, Object.assign(counts, { taken: 0, left: 0 }))
+    await warmUp(one, Object.assign(counts, { acquires: 0, releases: 0 }))
     const delayed = queueEntry('a', { ttlMs: 1_000, lockDelayMs: 2_000 })
-    await take(one, delayed)
+    await tryAcquire(one, delayed)
     await machine.clock.advance(1_000)
     expect(await one.release(delayed)).toBe(false)
-    expect((await take(other, queueEntry('a'))).state).toBe('absent')
+    expect((await tryAcquire(other, queueEntry('a'))).state).toBe('absent')
     await machine.clock.advance(2_000)
-    expect((await take(other, queueEntry('a'))).state).toBe('held')
+    expect((await tryAcquire(other, queueEntry('a'))).state).toBe('held')
   })
 
-  it('is one of another kind to a caller that asks for that, and ends in a suspend', async () => {
+  it('rejects a different lock kind, and expires during a system suspend', async () => {
     using files = scratch()
-    const { one, other, counts, machine } = rig(files.path)
-    await calm(one, counts)
-    const asked = queueEntry('a', { ttlMs: 10_000 })
-    await take(one, asked)
+    const { one, other, counts, machine } = setUp(files.path)
+    await warmUp(one, counts)
+    const request = queueEntry('a', { ttlMs: 10_000 })
+    await tryAcquire(one, request)
     const shape = { kind: 'election', capacity: 1 } as const
-    await expect(take(one, queueEntry('a', { shape }))).rejects.toThrow(/mutex/)
+    await expect(tryAcquire(one, queueEntry('a', { shape }))).rejects.toThrow(/mutex/)
     machine.suspendedMs += 11_000
-    // The other notices first, and this one has to learn it from the file.
-    expect((await take(other, queueEntry('b'))).state).toBe('held')
-    expect(await one.release(asked)).toBe(false)
+    // The other engine detects the suspend first, so this one must read it from the file.
+    expect((await tryAcquire(other, queueEntry('b'))).state).toBe('held')
+    expect(await one.release(request)).toBe(false)
   })
 })

@@ -28,7 +28,7 @@ const attempt = (engine: Engine, name: string) =>
 const never = () => new AbortController().signal
 
 describe('the file', () => {
-  it('is made for the user only, folder and bell included', async () => {
+  it('is created with owner-only permissions, as are its folder and the wake-up folder', async () => {
     using files = scratch()
     const path = join(files.folder, 'deep', 'er', 'locks.db')
     await attempt(await open(path), 'a')
@@ -37,7 +37,7 @@ describe('the file', () => {
     expect([dirname(path), `${path}-bells`].map(mode)).toEqual([0o700, 0o700])
   })
 
-  it('is opened at the first call by sqlite(), and found by a URL', async () => {
+  it('is opened lazily by sqlite(), and can be given as a URL', async () => {
     using files = scratch()
     const engine = sqlite({ path: `sqlite:${files.path}` })
     engines.push(engine)
@@ -46,7 +46,7 @@ describe('the file', () => {
     expect((await attempt(await open(`sqlite://${files.path}`), 'a')).state).toBe('absent')
   })
 
-  it('is refused when a newer Holdfast made it', async () => {
+  it('is rejected if a newer Holdfast created it', async () => {
     using files = scratch()
     const connection = loadBinding()(files.path)
     connection.exec(`PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = 99`)
@@ -54,7 +54,7 @@ describe('the file', () => {
     await expect(open(files.path)).rejects.toThrow(/newer Holdfast \(file version 99, .* upgrade/)
   })
 
-  it('is refused when it belongs to another program', async () => {
+  it('is rejected if it belongs to another application', async () => {
     using files = scratch()
     const connection = loadBinding()(files.path)
     connection.exec('CREATE TABLE mine (text)')
@@ -68,7 +68,7 @@ describe('the file', () => {
     await expect(open(files.folder)).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
   })
 
-  it('is upgraded with what it holds, and left by a process that knows only the old version', async () => {
+  it('keeps its locks in an upgrade, after which older processes refuse to use it', async () => {
     using files = scratch()
     const machine = new Machine()
     const newer = [...MIGRATIONS, 'CREATE TABLE later (id INTEGER)']
@@ -88,19 +88,19 @@ describe('the file', () => {
 })
 
 describe('a file that is deleted or replaced', () => {
-  it('loses its leases, and serves anew', async () => {
+  it('loses its leases, and is recreated', async () => {
     using files = scratch()
     const [one, other] = [await open(files.path), await open(files.path)]
     const [holder, waiter] = [queueEntry('a'), queueEntry('a')]
     const before = await one.acquire({ ...holder, wait: true })
     await other.acquire({ ...waiter, wait: true })
-    const news = other.wait(waiter, never())
+    const notification = other.wait(waiter, never())
     for (const ending of ['', '-wal', '-shm']) rmSync(files.path + ending)
     await until(async () => (await one.renew([holder]))[0]?.state === 'absent', {
       what: 'the loss',
     })
-    // A waiter of another process finds out by itself.
-    expect((await news).state).toBe('waiting')
+    // A waiter in another process detects the loss by itself.
+    expect((await notification).state).toBe('waiting')
     expect((await other.renew([waiter]))[0]?.state).toBe('absent')
     const after = await other.acquire({ ...waiter, wait: true })
     expect(after.state === 'held' && before.state === 'held' && after.fence > before.fence).toBe(
@@ -109,7 +109,7 @@ describe('a file that is deleted or replaced', () => {
     expect((await attempt(one, 'a')).state).toBe('absent')
   })
 
-  it('takes nothing over from a file that was deleted without its log', async () => {
+  it('does not reuse the WAL of a deleted file', async () => {
     using files = scratch()
     const one = await open(files.path)
     await attempt(one, 'a')
@@ -121,7 +121,7 @@ describe('a file that is deleted or replaced', () => {
     expect((await attempt(other, 'b')).state).toBe('absent')
   })
 
-  it('is told from one that was moved away', async () => {
+  it('loses its leases if it is renamed', async () => {
     using files = scratch()
     const one = await open(files.path)
     const holder = queueEntry('a')
@@ -132,15 +132,15 @@ describe('a file that is deleted or replaced', () => {
     })
   })
 
-  it('gets a new bell when the old one is gone', async () => {
+  it('recreates the wake-up folder if it is deleted', async () => {
     using files = scratch()
     const [one, other] = [await open(files.path), await open(files.path)]
     const [holder, waiter] = [queueEntry('a'), queueEntry('a')]
     await one.acquire({ ...holder, wait: true })
     await other.acquire({ ...waiter, wait: true })
-    const news = other.wait(waiter, never())
+    const notification = other.wait(waiter, never())
     rmSync(`${files.path}-bells`, { recursive: true })
-    expect((await news).state).toBe('waiting')
+    expect((await notification).state).toBe('waiting')
     expect((await other.renew([waiter]))[0]?.state).toBe('waiting')
     await one.release(holder)
     expect((await other.wait(waiter, never())).state).toBe('held')
@@ -148,7 +148,7 @@ describe('a file that is deleted or replaced', () => {
 })
 
 describe('a disk', () => {
-  it('that is full is told, and nothing is lost', { tags: ['root'] }, async () => {
+  it('that is full causes a clear error, and loses no lease', { tags: ['root'] }, async () => {
     using files = scratch()
     const folder = join(files.folder, 'small')
     using _small = mountSmall(folder, 512)
@@ -157,8 +157,8 @@ describe('a disk', () => {
     const held = await engine.acquire({ ...holder, wait: true })
     let failed: unknown
     for (let lock = 0; failed === undefined && lock < 2_000; lock++) {
-      const asked = queueEntry(`${lock}${'x'.repeat(900)}`)
-      await engine.acquire({ ...asked, wait: false }).catch((error: unknown) => {
+      const entry = queueEntry(`${lock}${'x'.repeat(900)}`)
+      await engine.acquire({ ...entry, wait: false }).catch((error: unknown) => {
         failed = error
       })
     }
@@ -174,7 +174,7 @@ describe('a disk', () => {
     expect((await attempt(engine, 'another')).state).toBe('held')
   })
 
-  it('that is full leaves nothing behind of those who tried to connect', {
+  it('that is full leaks no descriptors or wake-up files from failed connections', {
     tags: ['root', 'linux'],
   }, async () => {
     using files = scratch()
@@ -191,7 +191,7 @@ describe('a disk', () => {
     expect(seen()).toEqual(before)
   })
 
-  it('that is read-only is told', { tags: ['root'] }, async () => {
+  it('that is read-only causes a clear error', { tags: ['root'] }, async () => {
     using files = scratch()
     const folder = join(files.folder, 'small')
     using _small = mountSmall(folder, 4096)

@@ -8,7 +8,7 @@ import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
 describe.each(rows.filter(({ engine }) => engine === 'sqlite').flatMap(combinationsOf))(
   '$primitive on $engine',
   ({ primitive }) => {
-    it('is handed over and leaves nothing behind', async () => {
+    it('is handed off and leaves no state behind', async () => {
       const exercise = exercises.get(primitive)
       expect(exercise).toBeDefined()
       const folder = await mkdtemp(join(tmpdir(), 'holdfast-matrix-'))

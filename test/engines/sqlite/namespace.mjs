@@ -1,6 +1,6 @@
 /**
- * A rival and a holder in a pid namespace that still sees the /proc of another: says whether the
- * rival gets the lock while the holder lives, and once it is killed.
+ * Runs a holder and a rival in a PID namespace that still has its parent's /proc. Prints whether
+ * the rival acquires the lock while the holder is alive, and after it is killed.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ const start = () =>
     stdio: ['pipe', 'pipe', 'inherit'],
   })
 let holder = start()
-// Where its number belongs to nobody out there, nothing can be mistaken.
+// The confusion needs a PID that also exists in the parent namespace.
 for (let tries = 0; tries < 50 && !existsSync(`/proc/${holder.pid}`); tries++) {
   holder.kill('SIGKILL')
   holder = start()
@@ -26,7 +26,7 @@ await once(lines, 'line')
 holder.stdin.write(`${JSON.stringify({ id: 1, command: 'acquire', lock: 'a', ttlMs: 60_000 })}\n`)
 await once(lines, 'line')
 const holdfast = await connect(`sqlite:${path}`)
-const told = await holdfast
+const outcome = await holdfast
   .mutex('a')
   .acquire({ timeoutMs: 2_000 })
   .then(
@@ -36,5 +36,5 @@ const told = await holdfast
 holder.kill('SIGKILL')
 await once(holder, 'exit')
 const lease = await holdfast.mutex('a').acquire({ timeoutMs: 20_000 })
-console.log(`${process.pid < 10} ${told} ${lease.held}`)
+console.log(`${process.pid < 10} ${outcome} ${lease.held}`)
 await holdfast.close()

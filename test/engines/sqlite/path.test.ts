@@ -22,7 +22,7 @@ import { scratch } from './support.ts'
 const isWindows = process.platform === 'win32'
 const modeOf = (path: string): string => (statSync(path).mode & 0o777).toString(8)
 
-async function refusal(path: string): Promise<string> {
+async function connectError(path: string): Promise<string> {
   try {
     const holdfast = await connect(`sqlite:${path}`, { requestTimeoutMs: 300 })
     await holdfast.close()
@@ -30,11 +30,11 @@ async function refusal(path: string): Promise<string> {
     expect(error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', engine: 'sqlite' })
     return (error as Error).message
   }
-  throw new Error(`${path} was taken for a file of locks`)
+  throw new Error(`${path} was accepted as a lock database`)
 }
 
-describe.skipIf(isWindows)('a path that leads to something else than a file of locks', () => {
-  it('is told for what it is, with what to do', async () => {
+describe.skipIf(isWindows)('a path that is not an ordinary lock database', () => {
+  it('is rejected with an error that names the problem and the fix', async () => {
     using files = scratch()
     const at = (name: string): string => join(files.folder, name)
     mkdirSync(at('folder'))
@@ -48,32 +48,36 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     const server = createServer()
     await new Promise<void>((resolve) => server.listen(at('socket'), resolve))
     try {
-      expect(await refusal(at('folder'))).toMatch(/is a folder; .*folder\/locks\.db/)
-      expect(await refusal(at('pipe'))).toMatch(/is a named pipe; use the path of a regular file/)
-      expect(await refusal(at('socket'))).toMatch(/is a socket; use the path of a regular file/)
-      expect(await refusal('/dev/null')).toMatch(/is a device; use the path of a regular file/)
-      expect(await refusal(at('dangling'))).toMatch(/is a broken symbolic link to ".*nowhere"/)
-      expect(await refusal(at('loop'))).toMatch(/cannot be opened.*ELOOP/)
-      expect(await refusal(at('short'))).toMatch(/not a SQLite database; use another path/)
-      expect(await refusal(at('long'))).toMatch(/not a SQLite database; use another path/)
-      expect(await refusal(join(at('long'), 'locks.db'))).toMatch(
+      expect(await connectError(at('folder'))).toMatch(/is a folder; .*folder\/locks\.db/)
+      expect(await connectError(at('pipe'))).toMatch(
+        /is a named pipe; use the path of a regular file/,
+      )
+      expect(await connectError(at('socket'))).toMatch(
+        /is a socket; use the path of a regular file/,
+      )
+      expect(await connectError('/dev/null')).toMatch(/is a device; use the path of a regular file/)
+      expect(await connectError(at('dangling'))).toMatch(/is a broken symbolic link to ".*nowhere"/)
+      expect(await connectError(at('loop'))).toMatch(/cannot be opened.*ELOOP/)
+      expect(await connectError(at('short'))).toMatch(/not a SQLite database; use another path/)
+      expect(await connectError(at('long'))).toMatch(/not a SQLite database; use another path/)
+      expect(await connectError(join(at('long'), 'locks.db'))).toMatch(
         /long" or one of its parents is not a folder/,
       )
-      expect(await refusal(join(at('long'), 'deep', 'locks.db'))).toMatch(
+      expect(await connectError(join(at('long'), 'deep', 'locks.db'))).toMatch(
         /or one of its parents is not a folder/,
       )
-      expect(await refusal(at('logs.db'))).toMatch(/logs\.db-wal" is a folder/)
-      expect(await refusal(at('rung.db'))).toMatch(
+      expect(await connectError(at('logs.db'))).toMatch(/logs\.db-wal" is a folder/)
+      expect(await connectError(at('rung.db'))).toMatch(
         /rung\.db-bells" is reserved for the folder of wake-up files; remove/,
       )
-      expect(await refusal(at('n'.repeat(300)))).toMatch(/cannot be opened.*ENAMETOOLONG/)
+      expect(await connectError(at('n'.repeat(300)))).toMatch(/cannot be opened.*ENAMETOOLONG/)
     } finally {
       server.close()
     }
     expect(readFileSync(at('short'), 'utf8')).toBe('text')
   })
 
-  it('leads through links to the file that all share', async () => {
+  it('resolves symbolic links to the shared file', async () => {
     using files = scratch()
     const link = join(files.folder, 'link')
     await using one = await connect(`sqlite:${files.path}`)
@@ -83,22 +87,22 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     expect(await other.mutex('a').tryAcquire()).toBeNull()
   })
 
-  it('is refused under a second name, which would have a log of its own', async () => {
+  it('is rejected if it has hard links, each of which would get its own WAL', async () => {
     using files = scratch()
     const other = join(files.folder, 'other.db')
     await (await connect(`sqlite:${files.path}`)).close()
     linkSync(files.path, other)
-    expect(await refusal(files.path)).toMatch(/has hard links, .* remove them/)
-    expect(await refusal(other)).toMatch(/has hard links/)
+    expect(await connectError(files.path)).toMatch(/has hard links, .* remove them/)
+    expect(await connectError(other)).toMatch(/has hard links/)
     rmSync(other)
-    // What a process leaves that is killed while it makes the file.
+    // A process that is killed while it creates the file leaves such a link.
     linkSync(files.path, `${files.path}-0123456789ab`)
     await using holdfast = await connect(`sqlite:${files.path}`)
     expect(await holdfast.mutex('a').tryAcquire()).not.toBeNull()
     expect(readdirSync(files.folder)).not.toContain('locks.db-0123456789ab')
   })
 
-  it('is refused where the file alone is mounted, as into a container', {
+  it('is rejected if only the file is bind-mounted, as into a container', {
     tags: ['root'],
   }, async () => {
     using files = scratch()
@@ -107,7 +111,7 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
     writeFileSync(mounted, '')
     expect(spawnSync('mount', ['--bind', files.path, mounted]).status).toBe(0)
     try {
-      expect(await refusal(mounted)).toMatch(
+      expect(await connectError(mounted)).toMatch(
         /is mounted as a single file, .* mount its folder instead/,
       )
     } finally {
@@ -138,14 +142,14 @@ describe.skipIf(isWindows)('a path that leads to something else than a file of l
   })
 })
 
-describe.skipIf(isWindows)('the rights of a file that is there already', () => {
-  interface Seen {
+describe.skipIf(isWindows)('the permissions of an existing file', () => {
+  interface Reopened {
     readonly findings: readonly string[]
     readonly modes: readonly string[]
   }
 
-  /** What comes of a file of locks with these rights when it is opened again. */
-  async function seen(path: string, mode: number, owner?: number): Promise<Seen> {
+  /** Reopens a lock database with this mode, and returns the findings and resulting modes. */
+  async function reopenWith(path: string, mode: number, owner?: number): Promise<Reopened> {
     await (await connect(`sqlite:${path}`)).close()
     if (owner !== undefined) chownSync(path, owner, owner)
     chmodSync(path, mode)
@@ -158,17 +162,23 @@ describe.skipIf(isWindows)('the rights of a file that is there already', () => {
     }
   }
 
-  it.each(['644', '640', '604'])('are taken from who may only read: %s', async (mode) => {
-    using files = scratch()
-    const modes = ['600', '600', '600']
-    expect(await seen(files.path, Number.parseInt(mode, 8))).toEqual({ findings: [], modes })
-  })
+  it.each(['644', '640', '604'])(
+    'are revoked from users with read-only access: %s',
+    async (mode) => {
+      using files = scratch()
+      const modes = ['600', '600', '600']
+      expect(await reopenWith(files.path, Number.parseInt(mode, 8))).toEqual({
+        findings: [],
+        modes,
+      })
+    },
+  )
 
-  it('are never widened: what its user made read-only stays so', async () => {
+  it('are never widened, so a read-only file stays read-only', async () => {
     using files = scratch()
     await (await connect(`sqlite:${files.path}`)).close()
     chmodSync(files.path, 0o444)
-    // Root may write all the same.
+    // Root can write to it regardless.
     await connect(`sqlite:${files.path}`).then(
       (holdfast) => holdfast.close(),
       () => undefined,
@@ -176,20 +186,20 @@ describe.skipIf(isWindows)('the rights of a file that is there already', () => {
     expect(modeOf(files.path)).toBe('400')
   })
 
-  it('are left to a group that shares the locks, and told', async () => {
+  it('are kept for a group with write access, and reported as a note', async () => {
     using files = scratch()
     const modes = ['660', '660', '660']
-    expect(await seen(files.path, 0o660)).toEqual({ findings: ['note file-rights'], modes })
+    expect(await reopenWith(files.path, 0o660)).toEqual({ findings: ['note file-rights'], modes })
   })
 
-  it('are a danger where everybody may write', async () => {
+  it('are reported as a danger if the file is world-writable', async () => {
     using files = scratch()
-    expect((await seen(files.path, 0o666)).findings).toEqual(['danger file-rights'])
+    expect((await reopenWith(files.path, 0o666)).findings).toEqual(['danger file-rights'])
   })
 
-  it('are a danger where the file is not ours', { tags: ['root'] }, async () => {
+  it('are reported as a danger if another user owns the file', { tags: ['root'] }, async () => {
     using files = scratch()
-    const { findings, modes } = await seen(files.path, 0o644, 65_534)
+    const { findings, modes } = await reopenWith(files.path, 0o644, 65_534)
     expect(findings).toEqual(['danger file-owner'])
     expect(modes[0]).toBe('644')
   })

@@ -1,6 +1,6 @@
 /*
- * Tells which files JavaScript opens, or has opened, as on macOS: there a watch of a file opens it,
- * and closes it when it ends (libuv does so with kqueue).
+ * Records which files JavaScript opens, and emulates macOS, where watching a file opens it and
+ * closing the watcher closes it (libuv uses kqueue).
  */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'

@@ -27,7 +27,7 @@ async function open(path: string, commandTimeoutMs = 5_000): Promise<Engine> {
 const never = () => new AbortController().signal
 
 describe('a process that is killed', () => {
-  it('gives its lock back long before the lease is over', async () => {
+  it('frees its lock long before the lease expires', async () => {
     using files = scratch()
     await using holder = await startProcess(files.path)
     await using next = await startProcess(files.path)
@@ -37,7 +37,7 @@ describe('a process that is killed', () => {
     expect((await waiting).fence).toBeGreaterThan(fence)
   })
 
-  it('leaves the lock free for the next one', async () => {
+  it('frees its lock for a caller that does not wait', async () => {
     using files = scratch()
     const engine = await open(files.path)
     await using holder = await startProcess(files.path)
@@ -48,7 +48,7 @@ describe('a process that is killed', () => {
     await until(async () => (await attempt()) === 'held', { what: 'the lock' })
   })
 
-  it('keeps others out for its lockDelayMs', async () => {
+  it('blocks other callers for its lockDelayMs', async () => {
     using files = scratch()
     await using holder = await startProcess(files.path)
     await using next = await startProcess(files.path)
@@ -59,7 +59,7 @@ describe('a process that is killed', () => {
     expect((await waiting).at - killedAt).toBeGreaterThanOrEqual(1_499e6)
   })
 
-  it('is passed over in the line, and its bell is removed', async () => {
+  it('is skipped in the queue, and its wake-up file is removed', async () => {
     using files = scratch()
     const engine = await open(files.path)
     const [holder, last] = [queueEntry('a'), queueEntry('a')]
@@ -69,7 +69,7 @@ describe('a process that is killed', () => {
     await until(async () => (await engine.inspect('a'))?.waiting === 1, { what: 'the front' })
     await engine.acquire({ ...last, wait: true })
     await front.kill()
-    // A process that was seen alive just now is not asked for again at once.
+    // A successful liveness check is cached briefly.
     await pause(300)
     await engine.release(holder)
     expect((await engine.wait(last, never())).state).toBe('held')
@@ -79,8 +79,8 @@ describe('a process that is killed', () => {
   })
 })
 
-describe('a process in a pid namespace with the /proc of another', () => {
-  it('is not taken for dead as long as it lives', { tags: ['root'] }, async () => {
+describe('a process in a PID namespace that has the /proc of another namespace', () => {
+  it('is not treated as dead while it is alive', { tags: ['root'] }, async () => {
     using files = scratch()
     const library = await compiledLibrary()
     const script = fileURLToPath(new URL('namespace.mjs', import.meta.url))
@@ -94,26 +94,26 @@ describe('a process in a pid namespace with the /proc of another', () => {
   })
 })
 
-describe('a process that is stopped', () => {
-  it('keeps its lease until it is over', async () => {
+describe('a suspended process', () => {
+  it('keeps its lease until it expires', async () => {
     using files = scratch()
     const engine = await open(files.path)
     await using holder = await startProcess(files.path)
     const ttlMs = 1_200
-    const askedAt = performance.now()
+    const requestedAt = performance.now()
     await holder.call('acquire', { lock: 'a', ttlMs, renew: false })
     holder.child.kill('SIGSTOP')
-    const asked = queueEntry('a')
-    await until(async () => (await engine.acquire({ ...asked, wait: false })).state === 'held', {
+    const entry = queueEntry('a')
+    await until(async () => (await engine.acquire({ ...entry, wait: false })).state === 'held', {
       what: 'the lock',
     })
-    expect(performance.now() - askedAt).toBeGreaterThan(ttlMs - 50)
+    expect(performance.now() - requestedAt).toBeGreaterThan(ttlMs - 50)
     holder.child.kill('SIGCONT')
   })
 })
 
-describe('a process that ends', () => {
-  it('leaves neither bell nor timer when it is closed, and ends by itself', async () => {
+describe('a process that uses the engine', () => {
+  it('leaves no wake-up file or timer after close(), and exits by itself', async () => {
     using files = scratch()
     await using one = await startProcess(files.path)
     await using other = await startProcess(files.path)
@@ -128,9 +128,11 @@ describe('a process that ends', () => {
     expect(readdirSync(files.folder)).toEqual(['locks.db'])
   })
 
-  it.each(['memory:', 'sqlite:'])('does so with %s while it observes an election', async (url) => {
-    using files = scratch()
-    const program = `
+  it.each(['memory:', 'sqlite:'])(
+    'exits by itself while it observes an election on %s',
+    async (url) => {
+      using files = scratch()
+      const program = `
       import { connect } from '${await compiledLibrary()}/index.js'
       const holdfast = await connect('${url}${url === 'sqlite:' ? files.path : ''}')
       const seen = []
@@ -140,15 +142,16 @@ describe('a process that ends', () => {
       await holdfast.mutex('work').run(() => new Promise((done) => setTimeout(done, 100)))
       console.log(JSON.stringify(seen))
     `
-    const args = ['--input-type=module', '--eval', program]
-    const { status, stdout } = spawnSync(process.execPath, args, {
-      encoding: 'utf8',
-      timeout: 60_000,
-    })
-    expect({ status, stdout }).toEqual({ status: 0, stdout: '[null]\n' })
-  })
+      const args = ['--input-type=module', '--eval', program]
+      const { status, stdout } = spawnSync(process.execPath, args, {
+        encoding: 'utf8',
+        timeout: 60_000,
+      })
+      expect({ status, stdout }).toEqual({ status: 0, stdout: '[null]\n' })
+    },
+  )
 
-  it('does next to nothing while it waits', async () => {
+  it('uses almost no CPU time while it waits', async () => {
     using files = scratch()
     const engine = await open(files.path)
     await engine.acquire({ ...queueEntry('a', { ttlMs: 600_000 }), wait: true })
@@ -165,14 +168,14 @@ describe('a process that ends', () => {
   })
 })
 
-describe('while another process is in the file', () => {
-  it('waits without blocking, and gets its turn', async () => {
+describe('a call while another process holds the write lock of the database', () => {
+  it('waits without blocking the event loop, and then succeeds', async () => {
     using files = scratch()
     const engine = await open(files.path)
     const connection = loadBinding()(files.path)
     connection.exec('BEGIN IMMEDIATE')
     const call = engine.acquire({ ...queueEntry('a'), wait: false })
-    // Many turns of the event loop go by before the call gives up: it does not block them.
+    // The event loop keeps running while the call waits.
     const turns = async () => {
       for (let turn = 0; turn < 100; turn += 1) await pause(1)
       return 'turns'
@@ -183,15 +186,15 @@ describe('while another process is in the file', () => {
     connection.close()
   })
 
-  it('ends with no call unanswered, though it has nothing else to do', async () => {
+  it('keeps an otherwise idle process alive until it completes', async () => {
     using files = scratch()
-    const sign = join(files.folder, 'go')
+    const startFile = join(files.folder, 'go')
     const program = `
       import { existsSync } from 'node:fs'
       const { connect } = await import('${await compiledLibrary()}/index.js')
       const holdfast = await connect('sqlite:${files.path}', { commandTimeoutMs: 50 })
       console.log('connected')
-      while (!existsSync('${sign}')) continue
+      while (!existsSync('${startFile}')) continue
       console.log(await holdfast.mutex('a').run(() => 'answered'))
       await holdfast.close()
     `
@@ -201,8 +204,8 @@ describe('while another process is in the file', () => {
     await until(() => lines.length > 0, { what: 'the process to connect' })
     const connection = loadBinding()(files.path)
     connection.exec('BEGIN IMMEDIATE')
-    writeFileSync(sign, '')
-    // Until its call has failed more than once.
+    writeFileSync(startFile, '')
+    // Long enough for the call to fail more than once.
     await pause(500)
     connection.exec('COMMIT')
     connection.close()
@@ -212,7 +215,7 @@ describe('while another process is in the file', () => {
     expect([child.exitCode, ...lines]).toEqual([0, 'connected', 'answered'])
   })
 
-  it('gives up after commandTimeoutMs, and says that nothing was done', async () => {
+  it('times out after commandTimeoutMs, and reports that it had no effect', async () => {
     using files = scratch()
     const engine = await open(files.path, 50)
     const connection = loadBinding()(files.path)
@@ -223,8 +226,8 @@ describe('while another process is in the file', () => {
       transient: true,
       lock: 'a',
     })
-    const [standing] = await engine.renew([queueEntry('a')])
-    expect(standing?.state).toBe('unknown')
+    const [renewed] = await engine.renew([queueEntry('a')])
+    expect(renewed?.state).toBe('unknown')
     connection.exec('COMMIT')
     connection.close()
     expect((await engine.acquire({ ...queueEntry('a'), wait: false })).state).toBe('held')

@@ -5,7 +5,7 @@ import { until } from '../../support/until.ts'
 import { Machine, scratch } from './support.ts'
 
 it.each(EXCLUSIVE_LOCKS)(
-  'prunes while idle, and tokens survive a clock step: $title',
+  'prunes unused locks while idle, and fencing tokens survive a clock step: $title',
   async (form) => {
     using files = scratch()
     const { shape, permits } = form

@@ -19,7 +19,7 @@ import { compiledLibrary } from '../../support/workers.ts'
 
 const script = fileURLToPath(new URL('worker.mjs', import.meta.url))
 
-/** A fresh folder that is gone after the test, whatever comes of it. */
+/** A temporary folder that is removed after the test, even if the test fails. */
 export function scratch(): { path: string; folder: string; [Symbol.dispose](): void } {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-sqlite-'))
   reaper.watchFolder(folder)
@@ -30,7 +30,7 @@ export function scratch(): { path: string; folder: string; [Symbol.dispose](): v
   }
 }
 
-/** A machine whose clocks are moved by hand. */
+/** A simulated machine whose clocks the test controls. */
 export class Machine implements MachineSources {
   readonly clock: SimulatedClock = new SimulatedClock(1_000)
   suspendedMs = 0
@@ -69,13 +69,13 @@ export interface Process extends AsyncDisposable {
   readonly child: ChildProcess
   call<T = null>(command: string, args?: object): Promise<T>
   kill(): Promise<void>
-  /** Resolves when it has ended by itself. */
+  /** Resolves to the exit code once the process has exited. */
   ended(): Promise<number | null>
 }
 
 /**
- * Lets a process write nothing behind this byte of any file, as if the disk were full; without a
- * number the disk is free again.
+ * Limits the size of the files that a process can write, to simulate a full disk. Without `bytes`,
+ * removes the limit.
  */
 export function limitFiles({ pid }: ChildProcess, bytes?: number): void {
   const limit = `--fsize=${bytes ?? 'unlimited'}:unlimited`
@@ -85,7 +85,7 @@ export function limitFiles({ pid }: ChildProcess, bytes?: number): void {
   if (status !== 0) throw new Error(`prlimit: ${stderr}`)
 }
 
-/** Whom a process of root turns into; its first group has the same number. */
+/** The user that a root process switches to. Its primary group ID equals its user ID. */
 export interface User {
   readonly uid: number
   readonly groups: readonly number[]
@@ -109,9 +109,9 @@ export async function startProcess(path: string, user?: User): Promise<Process> 
     gone = true
     for (const { reject } of pending.values()) reject(new Error('the process has ended'))
   })
-  const answer = (id: number) =>
+  const replyTo = (id: number) =>
     new Promise<never>((resolve, reject) => pending.set(id, { resolve, reject }))
-  const ready = answer(0)
+  const ready = replyTo(0)
   createInterface({ input: child.stdout }).on('line', (line) => {
     const { id, value, error } = JSON.parse(line)
     const waiting = pending.get(id)
@@ -130,7 +130,7 @@ export async function startProcess(path: string, user?: User): Promise<Process> 
       if (gone) throw new Error('the process has ended')
       calls += 1
       child.stdin.write(`${JSON.stringify({ id: calls, command, ...args })}\n`)
-      return await answer(calls)
+      return await replyTo(calls)
     },
     kill,
     ended: async () => (await exit)[0] as number | null,

@@ -18,27 +18,30 @@ function open(machine: Machine, path: string): Engine {
 
 const attempt = (engine: Engine, name: string) =>
   engine.acquire({ ...queueEntry(name), wait: false })
-const take = async (engine: Engine, ...asked: Parameters<typeof queueEntry>) =>
-  (await engine.acquire({ ...queueEntry(...asked), wait: true })) as Held
+const acquire = async (engine: Engine, ...args: Parameters<typeof queueEntry>) =>
+  (await engine.acquire({ ...queueEntry(...args), wait: true })) as Held
 
-describe('a lease in a file', () => {
-  it.each([-3_600_000, 3_600_000])('outlives a calendar clock set by %d ms', async (stepMs) => {
+describe('a lease on SQLite', () => {
+  it.each([-3_600_000, 3_600_000])(
+    'is unaffected by a wall clock step of %d ms',
+    async (stepMs) => {
+      using files = scratch()
+      const machine = new Machine()
+      const [one, other] = [open(machine, files.path), open(machine, files.path)]
+      await acquire(one, 'a', { ttlMs: 10_000 })
+      machine.wallOffsetMs += stepMs
+      await machine.clock.advance(9_999)
+      expect((await attempt(other, 'a')).state).toBe('absent')
+      await machine.clock.advance(1)
+      expect((await attempt(other, 'a')).state).toBe('held')
+    },
+  )
+
+  it('expires during a system suspend, as seen by the first process that checks', async () => {
     using files = scratch()
     const machine = new Machine()
     const [one, other] = [open(machine, files.path), open(machine, files.path)]
-    await take(one, 'a', { ttlMs: 10_000 })
-    machine.wallOffsetMs += stepMs
-    await machine.clock.advance(9_999)
-    expect((await attempt(other, 'a')).state).toBe('absent')
-    await machine.clock.advance(1)
-    expect((await attempt(other, 'a')).state).toBe('held')
-  })
-
-  it('ends in a suspend of the machine, for the process that looks first', async () => {
-    using files = scratch()
-    const machine = new Machine()
-    const [one, other] = [open(machine, files.path), open(machine, files.path)]
-    const { deadline, fence } = await take(one, 'a', { ttlMs: 10_000 })
+    const { deadline, fence } = await acquire(one, 'a', { ttlMs: 10_000 })
     machine.suspendedMs += 10_050
     expect(machine.holderClock().now()).toBeGreaterThan(deadline)
     const next = (await attempt(other, 'a')) as Held
@@ -46,29 +49,29 @@ describe('a lease in a file', () => {
     expect(next.fence).toBeGreaterThan(fence)
   })
 
-  it('ends for a process that cannot tell suspends once another has told of one', async () => {
+  it('expires for a process that cannot detect suspends, once another process records one', async () => {
     using files = scratch()
     const machine = new Machine()
     const uptimeUs = () => {
       throw new Error('no uptime here')
     }
-    const deaf = new MachineClock({
+    const withoutUptime = new MachineClock({
       monotonicUs: machine.monotonicUs,
       wallMs: machine.wallMs,
       boot: machine.boot,
       uptimeUs,
     })
     const one = open(machine, files.path)
-    const other = machine.engine(files.path, { machine: deaf })
+    const other = machine.engine(files.path, { machine: withoutUptime })
     engines.push(other)
-    await take(one, 'a', { ttlMs: 10_000 })
+    await acquire(one, 'a', { ttlMs: 10_000 })
     expect((await attempt(other, 'a')).state).toBe('absent')
     machine.suspendedMs += 10_050
     await attempt(one, 'b')
     expect((await attempt(other, 'a')).state).toBe('held')
   })
 
-  it('is not cut short where its holder runs in a container with an uptime of its own', async () => {
+  it('does not expire early if its holder runs in a container with a different uptime', async () => {
     using files = scratch()
     const machine = new Machine()
     await machine.clock.advance(600_000)
@@ -80,7 +83,7 @@ describe('a lease in a file', () => {
     })
     const one = machine.engine(files.path, { machine: container })
     engines.push(one)
-    await take(one, 'a', { ttlMs: 10_000 })
+    await acquire(one, 'a', { ttlMs: 10_000 })
     const other = open(machine, files.path)
     expect((await attempt(other, 'a')).state).toBe('absent')
     await machine.clock.advance(9_999)
@@ -89,7 +92,7 @@ describe('a lease in a file', () => {
     expect((await attempt(other, 'a')).state).toBe('held')
   })
 
-  it('never lasts longer for its holder than for others, whenever the machine sleeps', async () => {
+  it('never lasts longer for its holder than for others, whenever the machine is suspended', async () => {
     using files = scratch()
     const machine = new Machine()
     const [one, other] = [open(machine, files.path), open(machine, files.path)]
@@ -108,33 +111,33 @@ describe('a lease in a file', () => {
     expect((await attempt(one, 'a')).state).toBe('absent')
   })
 
-  it('ends with the boot of the machine; its fence does not', async () => {
+  it('ends at a reboot, after which fencing tokens keep increasing', async () => {
     using files = scratch()
     const before = new Machine()
     const first = open(before, files.path)
-    const { fence } = await take(first, 'a', { ttlMs: 600_000 })
+    const { fence } = await acquire(first, 'a', { ttlMs: 600_000 })
     await first.acquire({ ...queueEntry('a'), wait: true })
     const after = new Machine()
     after.boot = 'second boot'
     after.wallOffsetMs -= 86_400_000
     const second = open(after, files.path)
-    const next = await take(second, 'a')
+    const next = await acquire(second, 'a')
     expect(next.state).toBe('held')
     expect(next.fence).toBe(fence + 1)
     expect((await second.inspect('a'))?.waiting).toBe(0)
   })
 
-  it('ends with the boot also where the system does not name its boots', async () => {
+  it('ends at a reboot even if the system has no boot ID', async () => {
     using files = scratch()
     const before = new Machine()
     before.boot = ''
     const first = open(before, files.path)
     await before.clock.advance(5_000)
-    await take(first, 'a', { ttlMs: 600_000 })
+    await acquire(first, 'a', { ttlMs: 600_000 })
     const after = new Machine()
     after.boot = ''
     await after.clock.advance(100)
-    expect((await take(open(after, files.path), 'a')).state).toBe('held')
+    expect((await acquire(open(after, files.path), 'a')).state).toBe('held')
   })
 
   it('keeps an owned lock over reboots, until it expires by the wall clock', async () => {
@@ -154,14 +157,14 @@ describe('a lease in a file', () => {
     expect(await holderAfter(60_000)).toBeUndefined()
   })
 
-  it('keeps its minHoldMs by the calendar over a boot', async () => {
+  it('keeps its minHoldMs across a reboot, measured by the wall clock', async () => {
     using files = scratch()
     const before = new Machine()
     const job = queueEntry('job', { minHoldMs: 60_000 })
     const first = open(before, files.path)
     await first.acquire({ ...job, wait: true })
     await first.release(job)
-    await take(first, 'other job', { ttlMs: 10_000, minHoldMs: 60_000 })
+    await acquire(first, 'other job', { ttlMs: 10_000, minHoldMs: 60_000 })
     const after = new Machine()
     after.boot = 'second boot'
     after.wallOffsetMs += 30_000
@@ -177,7 +180,7 @@ describe('a lease in a file', () => {
     expect(await free()).toEqual(['held', 'held'])
   })
 
-  it('keeps no minHoldMs that was over, once the calendar is right again after a boot', async () => {
+  it('ends its minHoldMs on time if the wall clock is corrected after a reboot', async () => {
     using files = scratch()
     const before = new Machine()
     const first = open(before, files.path)
@@ -206,7 +209,7 @@ describe('a lease in a file', () => {
     expect(await next()).toEqual(['held', 'held'])
   })
 
-  it('keeps no minHoldMs that was over where the calendar had been ahead once', async () => {
+  it('ends its minHoldMs on time after a reboot, even if the wall clock was once ahead', async () => {
     using files = scratch()
     const before = new Machine()
     const first = open(before, files.path)
@@ -224,7 +227,7 @@ describe('a lease in a file', () => {
     expect((await attempt(open(after, files.path), 'job')).state).toBe('held')
   })
 
-  it('keeps its minHoldMs where the calendar is set ahead', async () => {
+  it('keeps its minHoldMs if the wall clock is set forward', async () => {
     using files = scratch()
     const machine = new Machine()
     const engine = open(machine, files.path)
@@ -235,34 +238,34 @@ describe('a lease in a file', () => {
     expect((await attempt(engine, 'job')).state).toBe('absent')
   })
 
-  it('is refused to a second machine on the same file', async () => {
+  it('is rejected if a second machine uses the same file', async () => {
     using files = scratch()
     const [here, there] = [new Machine(), new Machine()]
     there.boot = 'boot of another machine'
     const first = open(here, files.path)
-    await take(first, 'a')
-    await take(open(there, files.path), 'b')
+    await acquire(first, 'a')
+    await acquire(open(there, files.path), 'b')
     for (let again = 0; again < 2; again++) {
       await expect(attempt(first, 'c')).rejects.toThrow(/another machine/)
     }
   })
 })
 
-describe('a lock that nobody uses', () => {
-  it('is forgotten some time later, one by one', async () => {
+describe('an unused lock', () => {
+  it('is pruned incrementally after fenceTtlMs', async () => {
     using files = scratch()
     const machine = new Machine()
     const engine = machine.engine(files.path, { fenceTtlMs: 60_000, random: () => 0 })
     engines.push(engine)
-    for (let lock = 0; lock < 20; lock++) await take(engine, `old ${lock}`, { ttlMs: 1_000 })
+    for (let lock = 0; lock < 20; lock++) await acquire(engine, `old ${lock}`, { ttlMs: 1_000 })
     await machine.clock.advance(61_001)
-    for (let lock = 0; lock < 20; lock++) await take(engine, `new ${lock}`)
+    for (let lock = 0; lock < 20; lock++) await acquire(engine, `new ${lock}`)
     const { names } = await engine.list({ prefix: '', limit: 100 })
     expect([...names].sort()).toEqual(Array.from({ length: 20 }, (_, lock) => `new ${lock}`).sort())
     expect(await engine.inspect('old 3')).toBeNull()
   })
 
-  it('goes on with larger fences where a clock far ahead had it forgotten', async () => {
+  it('gets larger fencing tokens after a process with a fast clock has pruned it', async () => {
     using files = scratch()
     const machine = new Machine()
     const engine = open(machine, files.path)
@@ -271,26 +274,26 @@ describe('a lock that nobody uses', () => {
       random: () => 0,
     })
     engines.push(ahead)
-    const { fence } = await take(ahead, 'a', { ttlMs: 1_000 })
+    const { fence } = await acquire(ahead, 'a', { ttlMs: 1_000 })
     await machine.clock.advance(1_001)
-    // Used by the right clock, it seems to have lain about for days.
-    await take(engine, 'a', { ttlMs: 1_000 })
+    // After a use with the correct clock, it appears days old to the other engine.
+    await acquire(engine, 'a', { ttlMs: 1_000 })
     await machine.clock.advance(1_001)
-    await take(ahead, 'b')
+    await acquire(ahead, 'b')
     expect(await engine.inspect('a')).toBeNull()
-    expect((await take(engine, 'a')).fence).toBeGreaterThan(fence + 1)
+    expect((await acquire(engine, 'a')).fence).toBeGreaterThan(fence + 1)
   })
 
-  it('is kept as long as somebody holds it', async () => {
+  it('is not pruned while it has a holder', async () => {
     using files = scratch()
     const machine = new Machine()
     const engine = machine.engine(files.path, { fenceTtlMs: 60_000, random: () => 0 })
     engines.push(engine)
     const shape = { kind: 'semaphore', capacity: 2 } as const
-    await take(engine, 'mutex', { ttlMs: 600_000 })
-    await take(engine, 'semaphore', { ttlMs: 600_000, shape, permits: 2 })
+    await acquire(engine, 'mutex', { ttlMs: 600_000 })
+    await acquire(engine, 'semaphore', { ttlMs: 600_000, shape, permits: 2 })
     await machine.clock.advance(61_000)
-    await take(engine, 'other')
+    await acquire(engine, 'other')
     expect((await attempt(engine, 'mutex')).state).toBe('absent')
     const more = queueEntry('semaphore', { shape })
     expect((await engine.acquire({ ...more, wait: false })).state).toBe('absent')

@@ -7,11 +7,11 @@ import { Machine, scratch } from './support.ts'
 
 const SECOND_VERSION = 2
 
-/** A file of the second version: holders and waiters in one table. */
+/** Writes a version 2 file, which stores holders and waiters in one table. */
 function writeSecondVersion(
   path: string,
   machine: Machine,
-  stands: readonly { held: boolean; place: QueueEntry; fence: number }[],
+  stored: readonly { held: boolean; entry: QueueEntry; fence: number }[],
 ): void {
   const connection = loadBinding()(path)
   connection.exec('PRAGMA journal_mode = WAL')
@@ -22,20 +22,20 @@ function writeSecondVersion(
   connection
     .prepare('UPDATE meta SET version = ?, boot = ?, seen_us = ?')
     .run(SECOND_VERSION, machine.boot, machine.monotonicUs())
-  const names = [...new Set(stands.map((stand) => stand.place.name))]
+  const names = [...new Set(stored.map((item) => item.entry.name))]
   const endsUs = machine.monotonicUs() + 60_000_000
-  stands.forEach(({ held, place: { identity, name, permits, about }, fence }, at) => {
+  stored.forEach(({ held, entry: { identity, name, permits, about }, fence }, at) => {
     const row = [names.indexOf(name) + 1, identity, held ? 1 : 0, 1, permits, endsUs, at, at, fence]
     connection
       .prepare('INSERT INTO place VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, 0, 10000000, 0, 0, ?)')
       .run(...row, about)
   })
   for (const name of names) {
-    const there = stands.filter((stand) => stand.place.name === name)
+    const there = stored.filter((item) => item.entry.name === name)
     const holders = there.filter(({ held }) => held)
-    const { kind, capacity } = there[0]?.place.shape ?? { kind: 'mutex', capacity: 1 }
-    const fence = Math.max(...there.map((stand) => stand.fence))
-    const taken = holders.reduce((sum, holder) => sum + holder.place.permits, 0)
+    const { kind, capacity } = there[0]?.entry.shape ?? { kind: 'mutex', capacity: 1 }
+    const fence = Math.max(...there.map((item) => item.fence))
+    const taken = holders.reduce((sum, holder) => sum + holder.entry.permits, 0)
     const row = [names.indexOf(name) + 1, name, kind, capacity, fence, 9, 9, taken]
     connection
       .prepare('INSERT INTO lock VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, 0)')
@@ -53,15 +53,15 @@ it.each(['first boot', ''])('keeps the entries of version 2, with boot ID %j', a
   const pair = queueEntry('semaphore', { shape: semaphore, permits: 2 })
   const third = queueEntry('semaphore', { shape: semaphore })
   writeSecondVersion(files.path, machine, [
-    { held: true, place: holder, fence: 70 },
-    { held: false, place: waiter, fence: 0 },
-    { held: true, place: pair, fence: 80 },
-    { held: true, place: third, fence: 81 },
+    { held: true, entry: holder, fence: 70 },
+    { held: false, entry: waiter, fence: 0 },
+    { held: true, entry: pair, fence: 80 },
+    { held: true, entry: third, fence: 81 },
   ])
   const engine = machine.engine(files.path)
   try {
-    const standings = await engine.renew([holder, pair, third, waiter])
-    expect(standings).toMatchObject([
+    const statuses = await engine.renew([holder, pair, third, waiter])
+    expect(statuses).toMatchObject([
       { state: 'held', fence: 70 },
       { state: 'held', fence: 80 },
       { state: 'held', fence: 81 },
@@ -81,7 +81,7 @@ it.each(['first boot', ''])('keeps the entries of version 2, with boot ID %j', a
   }
 })
 
-it('ends no lease of a process that wrote no capacity when others come with another one', async () => {
+it('keeps the leases of a version that stored no capacity if callers use another capacity', async () => {
   using files = scratch()
   const machine = new Machine()
   const of = (name: string, capacity: number) =>
@@ -105,7 +105,7 @@ it('ends no lease of a process that wrote no capacity when others come with anot
     expect([await acquire('two', 3), await acquire('two', 3)]).toEqual(['held', 'held'])
     expect([await acquire('one', 2), await acquire('two', 1)]).toEqual(['ShapeError', 'ShapeError'])
     expect(await engine.renew([single, pair])).toMatchObject([{ state: 'held' }, { state: 'held' }])
-    // As an earlier version finds them.
+    // The rows as an earlier version reads them.
     expect(connection.prepare('SELECT capacity, taken FROM lock ORDER BY name').all()).toEqual([
       { capacity: 1, taken: 1 },
       { capacity: 2, taken: 3 },

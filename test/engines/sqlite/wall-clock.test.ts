@@ -7,8 +7,8 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-describe('a calendar that is set while locks in a file are in use', () => {
-  it.each([3_600_000, -3_600_000])('by %d ms ends neither a lease nor a wait', async (stepMs) => {
+describe('a wall clock step while SQLite locks are in use', () => {
+  it.each([3_600_000, -3_600_000])('of %d ms ends neither a lease nor a wait', async (stepMs) => {
     using files = scratch()
     await using holdfast = await connect(`sqlite:${files.path}`)
     const lease = await holdfast.mutex('a').acquire({ ttlMs: 60_000, renew: false })

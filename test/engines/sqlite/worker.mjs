@@ -1,6 +1,6 @@
 /**
- * A process that uses the locks of one file as it is told: one JSON command per line, one answer
- * each. Moments are nanoseconds of the monotonic clock, which all processes of a machine share.
+ * A process that runs lock commands on one file: one JSON command per line, and one reply each.
+ * Times are nanoseconds on the monotonic clock, which all processes of a machine share.
  */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ const { createHoldfast } = await import(`${library}/index.js`)
 const { connectSqlite, sqlite } = await import(`${library}/engines/sqlite/index.js`)
 
 if (user !== undefined) {
-  // Loads the binding: that user may have no right to read it.
+  // Load the binding first, because that user may not have permission to read it.
   await sqlite({ path }).close()
   process.setgroups(user.groups)
   process.setgid(user.uid)
@@ -22,7 +22,7 @@ const holdfast = createHoldfast({ engine: await connectSqlite(path) })
 const leases = new Map()
 const instant = () => Number(process.hrtime.bigint())
 
-/** One read-modify-write that loses an update when two do it at once. */
+/** A read-modify-write that loses an update if two processes run it concurrently. */
 function count(folder, lock, fence) {
   const file = join(folder, lock)
   const [before, seen] = readFileSync(file, 'utf8').split(' ').map(Number)
@@ -41,18 +41,18 @@ const commands = {
   async release({ lock }) {
     return await leases.get(lock).release()
   },
-  /** Takes and releases a lock again and again. */
+  /** Acquires and releases a lock repeatedly. */
   async turns({ lock, times }) {
     for (let turn = 0; turn < times; turn++) await holdfast.mutex(lock).run(() => undefined)
   },
-  /** Takes locks that nobody has used before, each once. */
+  /** Acquires each of many new locks once. */
   async newLocks({ times }) {
     for (let turn = 0; turn < times; turn++) {
-      // Long names use up the room sooner.
+      // Long names fill the disk sooner.
       await holdfast.mutex(`${process.pid} ${turn}`.padEnd(900)).run(() => undefined)
     }
   },
-  /** Answers when the lease is lost. */
+  /** Replies when the lease is lost. */
   async lost({ lock }) {
     const { signal } = leases.get(lock)
     if (!signal.aborted) {
@@ -66,7 +66,7 @@ const commands = {
   async cpu() {
     return process.cpuUsage()
   },
-  /** Takes locks at random and counts under each, until the time is over or it is killed. */
+  /** Increments counters under random locks, until the time is up or the process is killed. */
   async storm({ folder, locks, ttlMs, forMs, random: start }) {
     let state = start
     const random = () => {

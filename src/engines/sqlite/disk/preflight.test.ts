@@ -5,25 +5,25 @@ import { afterAll, expect, it, vi } from 'vitest'
 import { loadBinding } from '../driver/binding.ts'
 import { Preflight } from './preflight.ts'
 
-/** Does something right before a call on this path, as another process may. */
-const meanwhile = vi.hoisted(() => new Map<string, () => void>())
+/** Actions that run just before a file system call, to simulate another process. */
+const beforeCall = vi.hoisted(() => new Map<string, () => void>())
 
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof import('node:fs')>()
-  const late = (call: string, path: unknown) => {
+  const runHook = (call: string, path: unknown) => {
     const key = `${call} ${String(path)}`
-    const action = meanwhile.get(key)
-    meanwhile.delete(key)
+    const action = beforeCall.get(key)
+    beforeCall.delete(key)
     action?.()
   }
   return {
     ...fs,
     lstatSync(...args: Parameters<typeof fs.lstatSync>) {
-      late('lstat', args[0])
+      runHook('lstat', args[0])
       return fs.lstatSync(...args)
     },
     chmodSync(...args: Parameters<typeof fs.chmodSync>) {
-      late('chmod', args[0])
+      runHook('chmod', args[0])
       fs.chmodSync(...args)
     },
   }
@@ -32,22 +32,22 @@ vi.mock('node:fs', async (original) => {
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-opening-'))
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-it('takes no file for a link that another process has just made', () => {
+it('does not mistake a file that another process has just created for a broken link', () => {
   const path = join(folder, 'made.db')
   for (const file of [path, `${path}-wal`]) {
-    meanwhile.set(`lstat ${file}`, () => writeFileSync(file, ''))
+    beforeCall.set(`lstat ${file}`, () => writeFileSync(file, ''))
   }
   expect(new Preflight(path, loadBinding()).prepare()).toBe(path)
-  expect(meanwhile.size).toBe(0)
+  expect(beforeCall.size).toBe(0)
 })
 
-it('goes on where another process has just removed the log', () => {
+it('continues if another process has just removed the WAL file', () => {
   const path = join(folder, 'removed.db')
   for (const file of [path, `${path}-wal`, `${path}-shm`]) {
     writeFileSync(file, '')
     chmodSync(file, 0o644)
   }
-  meanwhile.set(`chmod ${path}-wal`, () => rmSync(`${path}-wal`))
+  beforeCall.set(`chmod ${path}-wal`, () => rmSync(`${path}-wal`))
   expect(new Preflight(path, loadBinding()).prepare()).toBe(path)
-  expect(meanwhile.size).toBe(0)
+  expect(beforeCall.size).toBe(0)
 })

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest'
 import { UnsupportedError } from '../../../core/contract/errors.ts'
 import { loadBinding } from './binding.ts'
 
-it('prefers what Node has', () => {
+it('prefers node:sqlite to the peer dependency', () => {
   const opened: unknown[] = []
   class DatabaseSync {
     constructor(...args: unknown[]) {
@@ -15,7 +15,7 @@ it('prefers what Node has', () => {
   expect(peer).not.toHaveBeenCalled()
 })
 
-it('says what to install where there is no SQLite', () => {
+it('explains what to install if no SQLite binding is available', () => {
   const missing = () => {
     throw new Error('Cannot find module')
   }
@@ -24,7 +24,7 @@ it('says what to install where there is no SQLite', () => {
   expect(load).toThrow(/Node 22\.13 or newer, or run: npm install @photostructure\/sqlite/)
 })
 
-it('opens a file, and leaves the warnings of Node as they were', () => {
+it('opens a database, and restores process.emitWarning', () => {
   const before = Object.getOwnPropertyDescriptor(process, 'emitWarning')
   const connection = loadBinding()(':memory:')
   expect(connection.prepare('SELECT 7 AS n').get()?.['n']).toBe(7)

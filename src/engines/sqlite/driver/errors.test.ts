@@ -4,7 +4,7 @@ import { isBusy, isFull, resultCode } from './errors.ts'
 const thrown = (message: string, more: object = {}) =>
   Object.assign(new Error(message), { code: 'ERR_SQLITE_ERROR', ...more })
 
-it('knows what SQLite says by its code, and by its words where there is none', () => {
+it('classifies a SQLite error by its result code, or by its message if it has no code', () => {
   expect(isBusy(thrown('database is locked', { errcode: 517 }))).toBe(true)
   expect(isBusy(thrown('database is locked'))).toBe(true)
   expect(isFull(thrown('database or disk is full'))).toBe(true)
@@ -13,7 +13,7 @@ it('knows what SQLite says by its code, and by its words where there is none', (
   expect(resultCode(undefined)).toBeUndefined()
 })
 
-it('knows a quota and a limit that are used up as a disk without room', () => {
+it('treats an exceeded quota or file size limit as a full disk', () => {
   expect(isFull(thrown('disk I/O error', { errcode: 778 }))).toBe(true)
   expect(isFull(thrown('disk I/O error', { errcode: 4874 }))).toBe(true)
   expect(isFull(thrown('disk I/O error', { errcode: 266 }))).toBe(false)

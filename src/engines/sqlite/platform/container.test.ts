@@ -7,14 +7,14 @@ const mounts = (root: string, origin = '0:30 /'): string =>
     '23 22 254:1 /volumes/state /var/state rw - ext4 /dev/vda1 rw',
   ].join('\n')
 
-const own = 'pid:[4026532281]'
-const first = 'pid:[4026531836]'
+const containerNamespace = 'pid:[4026532281]'
+const hostNamespace = 'pid:[4026531836]'
 
-/** A container has a pid namespace of its own, whose first process sees what all of it see. */
+/** A container has its own PID namespace, and its init process sees the same mounts. */
 const hints = (root: string, more: Partial<ContainerHints> = {}): ContainerHints => ({
   mounts: mounts(root),
   initMounts: mounts(root),
-  pidNamespace: own,
+  pidNamespace: containerNamespace,
   env: {},
   exists: () => false,
   ...more,
@@ -24,46 +24,43 @@ const has = (file: string) => ({ exists: (path: string) => path === file })
 
 describe('a folder in a container', () => {
   it.each([
-    ['of Docker', hints('overlay')],
-    ['of rootless Podman', hints('fuse.fuse-overlayfs')],
-    ['on another storage', hints('btrfs', has('/.dockerenv'))],
-    ['of Podman on plain folders', hints('ext4', has('/run/.containerenv'))],
-    ['of Kubernetes', hints('zfs', { env: { KUBERNETES_SERVICE_HOST: '10.0.0.1' } })],
+    ['Docker', hints('overlay')],
+    ['rootless Podman', hints('fuse.fuse-overlayfs')],
+    ['Docker on btrfs', hints('btrfs', has('/.dockerenv'))],
+    ['Podman with the vfs driver', hints('ext4', has('/run/.containerenv'))],
+    ['Kubernetes', hints('zfs', { env: { KUBERNETES_SERVICE_HOST: '10.0.0.1' } })],
     [
-      'that sees all processes of its host',
-      hints('overlay', { pidNamespace: first, initMounts: mounts('ext4', '254:0 /') }),
+      'host PID namespace',
+      hints('overlay', { pidNamespace: hostNamespace, initMounts: mounts('ext4', '254:0 /') }),
     ],
     [
-      'that sees them, on plain folders of the same disk',
+      'host PID namespace with the vfs driver',
       hints('ext4', {
         ...has('/.dockerenv'),
-        pidNamespace: first,
+        pidNamespace: hostNamespace,
         mounts: mounts('ext4', '254:0 /var/lib/docker/vfs/dir/1'),
         initMounts: mounts('ext4', '254:0 /'),
       }),
     ],
-    [
-      'that is a machine of Cloud Run',
-      hints('ext4', { pidNamespace: first, env: { K_SERVICE: 'web' } }),
-    ],
-    ['where /proc tells nothing', hints('overlay', { pidNamespace: '', initMounts: '' })],
-  ])('%s is seen by nobody else', (_, seen) => {
+    ['Cloud Run', hints('ext4', { pidNamespace: hostNamespace, env: { K_SERVICE: 'web' } })],
+    ['unreadable /proc', hints('overlay', { pidNamespace: '', initMounts: '' })],
+  ])('is private to the container unless it is on a volume: %s', (_, seen) => {
     expect(isInContainerOnly('/root/.local/state', seen)).toBe(true)
     expect(isInContainerOnly('/var/state/holdfast', seen)).toBe(false)
   })
 })
 
-describe('a folder of a machine', () => {
+describe('a folder outside a container', () => {
   it.each([
-    ['as most are', hints('ext4', { pidNamespace: first })],
+    ['ordinary host', hints('ext4', { pidNamespace: hostNamespace })],
     [
-      'made from the image of a container',
-      hints('ext4', { pidNamespace: first, ...has('/.dockerenv') }),
+      'host built from a container image',
+      hints('ext4', { pidNamespace: hostNamespace, ...has('/.dockerenv') }),
     ],
-    ['that runs from a medium, with layers', hints('overlay', { pidNamespace: first })],
-    ['within a pid namespace alone', hints('ext4')],
-    ['that is no Linux', hints('', { mounts: '/dev/disk1 on / (apfs, local)', initMounts: '' })],
-  ])('%s is seen by all its processes', (_, seen) => {
+    ['live system with an overlay root', hints('overlay', { pidNamespace: hostNamespace })],
+    ['PID namespace only', hints('ext4')],
+    ['macOS', hints('', { mounts: '/dev/disk1 on / (apfs, local)', initMounts: '' })],
+  ])('is shared by all processes: %s', (_, seen) => {
     expect(isInContainerOnly('/root/.local/state', seen)).toBe(false)
   })
 })

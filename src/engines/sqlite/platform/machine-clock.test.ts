@@ -17,8 +17,8 @@ class Sources {
   }
 }
 
-describe('the clock of a machine', () => {
-  it('is raised by a suspend at once, and by nothing else', () => {
+describe('MachineClock', () => {
+  it('counts a suspend immediately, but not a wall clock step', () => {
     const sources = new Sources()
     const clock = new MachineClock(sources)
     expect(clock.suspendedUs(0)).toBe(0)
@@ -31,7 +31,7 @@ describe('the clock of a machine', () => {
     expect(clock.suspendedUs(95_000)).toBe(95_000)
   })
 
-  it('adds up suspends that are too short to be seen one by one', () => {
+  it('accumulates suspends that are too short to detect individually', () => {
     const sources = new Sources()
     const clock = new MachineClock(sources)
     clock.suspendedUs(0)
@@ -42,7 +42,7 @@ describe('the clock of a machine', () => {
     expect(clock.suspendedUs(0)).toBeGreaterThan(100_000)
   })
 
-  it('reads the uptime once in a while', () => {
+  it('rate-limits reads of the uptime', () => {
     const sources = new Sources()
     const clock = new MachineClock(sources)
     for (let step = 0; step < 1_000; step++) {
@@ -52,7 +52,7 @@ describe('the clock of a machine', () => {
     expect(sources.reads).toBeLessThanOrEqual(2)
   })
 
-  it('goes on without an uptime', () => {
+  it('keeps working if the uptime is unavailable', () => {
     const sources = new Sources()
     sources.broken = true
     const clock = new MachineClock(sources)
@@ -60,7 +60,7 @@ describe('the clock of a machine', () => {
     expect(clock.initialSuspendedUs()).toBe(0)
   })
 
-  it('agrees with itself on this machine', () => {
+  it('gives consistent readings on the real machine', () => {
     const clock = new MachineClock(machineSources())
     const known = clock.initialSuspendedUs()
     expect(clock.suspendedUs(known)).toBe(known)

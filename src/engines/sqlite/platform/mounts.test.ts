@@ -28,7 +28,7 @@ const MACOS = [
   '/dev/disk5s1 on /Volumes/local (apfs, local, nodev, nosuid, journaled, noowners)',
 ].join('\n')
 
-describe('a shared file system', () => {
+describe('a network file system', () => {
   it.each([
     ['/home/me/state', 'nfs4'],
     ['/home', 'nfs4'],
@@ -43,7 +43,7 @@ describe('a shared file system', () => {
     ['/bucket', 'fuse.mount-s3'],
     ['/blobs', 'fuse.blobfuse2'],
     ['/var/lib', undefined],
-  ])('is found on Linux under %s: %s', (folder, type) => {
+  ])('is detected on Linux for %s: %s', (folder, type) => {
     expect(networkType(folder, LINUX, 0xef53, 'linux')).toBe(type)
   })
 
@@ -52,15 +52,15 @@ describe('a shared file system', () => {
     ['/Users/ada/export/locks', 'nfs'],
     ['/Volumes/home (1)/state', 'smbfs'],
     ['/Volumes/old', 'afpfs'],
-    // Of no type that is known here, and not called local.
+    // An unknown type that is not marked as local.
     ['/Volumes/drive', 'drivefs'],
     ['/Volumes/vault', undefined],
     ['/Volumes/local', undefined],
-  ])('is found on macOS under %s: %s', (folder, type) => {
+  ])('is detected on macOS for %s: %s', (folder, type) => {
     expect(networkType(folder, MACOS, 0x1a, 'darwin')).toBe(type)
   })
 
-  it('is found on Windows by its name', () => {
+  it('is detected on Windows by its UNC path', () => {
     expect(networkType('\\\\server\\share', '', undefined, 'win32')).toBe('network drive')
     expect(networkType('/tmp', '', undefined, 'win32')).toBeUndefined()
   })
@@ -71,11 +71,11 @@ describe('a shared file system', () => {
     [0x01021997, '9p'],
     [0x19830326, 'beegfs'],
     [0x01021994, undefined],
-  ])('is known by its number %i', (magic, type) => {
+  ])('is detected by its magic number %i', (magic, type) => {
     expect(networkType('/anywhere', '', magic, 'linux')).toBe(type)
   })
 
-  it('is not where the tests run', () => {
+  it('is not reported for the real /tmp', () => {
     expect(networkType('/tmp')).toBeUndefined()
   })
 })

@@ -11,7 +11,7 @@ async function endedPid(): Promise<number> {
   return child.pid as number
 }
 
-it('takes nobody for dead that may live', async () => {
+it('never reports a process as exited if it might be alive', async () => {
   const pid = await endedPid()
   expect(hasExited(own, own)).toBe(false)
   expect(hasExited({ ...own, pid: process.ppid, started: '' }, own)).toBe(false)
@@ -21,10 +21,10 @@ it('takes nobody for dead that may live', async () => {
   )
 })
 
-it('knows a process that has ended', async () => {
+it('detects a process that has exited', async () => {
   expect(hasExited({ ...own, pid: await endedPid() }, own)).toBe(true)
 })
 
-it('knows a number that is used again', { tags: ['linux'] }, () => {
+it('detects a reused PID', { tags: ['linux'] }, () => {
   expect(hasExited({ ...own, started: '1' }, own)).toBe(true)
 })

@@ -4,7 +4,7 @@ import { Peers } from './peers.ts'
 
 const own = currentProcess()
 
-it('takes a process without a row for ended, and asks seldom', async () => {
+it('treats a process without a row as exited, and caches its lookups', async () => {
   let reads = 0
   const row = { bell: 'bell', pid: own.pid, started: own.started, namespace: own.namespace }
   const read = (id: number) => {

@@ -1,7 +1,7 @@
 /**
- * A process of the storm, on any runtime: takes locks at random and counts under each, until its
- * time is over or it is killed. What it did stands in its journal. Moments are microseconds of the
- * monotonic clock, which all processes of a machine share.
+ * A stress test worker for any runtime. It acquires random locks and increments a counter under
+ * each, until the run ends or it is killed, and logs what it does to a journal. Times are
+ * microseconds on the monotonic clock, which all processes of a machine share.
  */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,8 +19,8 @@ const {
 const { connect } = await import(`${library}/index.js`)
 const { machineMicros } = await import(`${library}/system/monotonic.js`)
 
-/** A lease that is shorter than this is given back without a write, which could come late. */
-const LEAST_MS = 1000
+/** With less time left than this, the lease is released without a write, which could be late. */
+const MIN_REMAINING_MS = 1000
 
 let state = start
 function random() {
@@ -31,7 +31,7 @@ function random() {
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const note = (...words) => appendFileSync(join(folder, `journal-${name}`), `${words.join(' ')}\n`)
 
-/** One read-modify-write that loses an update when two do it at once. */
+/** A read-modify-write that loses an update if two processes run it concurrently. */
 function count(lock, fence) {
   const file = join(folder, lock)
   const [before, seen] = readFileSync(file, 'utf8').split(' ').map(Number)
@@ -42,13 +42,13 @@ function count(lock, fence) {
 }
 
 async function turn(holdfast, lock) {
-  const askedUs = machineMicros()
+  const requestedUs = machineMicros()
   const lease = await holdfast.mutex(lock).acquire({ ttlMs })
   const { fence } = lease
-  note('start', lock, fence, machineMicros(), askedUs)
+  note('start', lock, fence, machineMicros(), requestedUs)
   if (random() < 0.5) await pause(random() * 4)
   const seenUs = machineMicros()
-  if (lease.remainingMs < LEAST_MS) {
+  if (lease.remainingMs < MIN_REMAINING_MS) {
     const why = lease.held ? [] : [JSON.stringify(String(lease.signal.reason))]
     note(lease.held ? 'late' : 'lost', lock, fence, seenUs, ...why)
     await lease.release().catch(() => undefined)
@@ -59,14 +59,14 @@ async function turn(holdfast, lock) {
   await lease.release()
 }
 
-let news = 0
+let newLocks = 0
 async function turns(holdfast) {
   while (machineMicros() < untilUs) {
-    // Now and then somebody comes anew, or wants a lock that the file does not know yet.
+    // Occasionally reconnect, or use a new lock name.
     if (random() < 0.005) return
     if (random() < 0.05) {
-      news += 1
-      await holdfast.mutex(`new ${name} ${news}`.padEnd(400)).run(() => undefined)
+      newLocks += 1
+      await holdfast.mutex(`new ${name} ${newLocks}`.padEnd(400)).run(() => undefined)
     } else {
       await turn(holdfast, `lock-${Math.floor(random() * locks)}`)
     }

@@ -8,19 +8,23 @@ import { scratch, startProcess } from './support.ts'
 
 const TTL_MS = 120_000
 
-/** What may happen to the files of running processes, and what the lease is told of it. */
-const blows: readonly (readonly [string, (path: string, folder: string) => void, RegExp])[] = [
+/** Ways to damage the files of running processes, and the error that the lease reports. */
+const faults: readonly (readonly [string, (path: string, folder: string) => void, RegExp])[] = [
   ['deleted', (path) => rmSync(path), /was deleted or moved while in use/],
-  ['deleted with its companions', (path) => removeAll(path), /was deleted or moved while in use/],
+  [
+    'deleted with its sidecar files',
+    (path) => removeAll(path),
+    /was deleted or moved while in use/,
+  ],
   ['deleted with its folder', (_, folder) => rmSync(folder, { recursive: true }), /was deleted/],
   ['moved away', (path) => renameSync(path, `${path}.old`), /was deleted or moved while in use/],
   ['moved away with its folder', (_, folder) => renameSync(folder, `${folder}.old`), /was deleted/],
   ['replaced by another', (path) => replace(path), /was replaced while in use/],
   ['emptied', (path) => truncateSync(path), /was (truncated|deleted or moved) while in use/],
-  ['robbed of its -wal', (path) => rmSync(`${path}-wal`), /lost its sidecar file ".*-wal"/],
-  ['robbed of its -shm', (path) => rmSync(`${path}-shm`), /lost its sidecar file ".*-shm"/],
+  ['missing its -wal file', (path) => rmSync(`${path}-wal`), /lost its sidecar file ".*-wal"/],
+  ['missing its -shm file', (path) => rmSync(`${path}-shm`), /lost its sidecar file ".*-shm"/],
   [
-    'robbed of both companions',
+    'missing both sidecar files',
     (path) => {
       rmSync(`${path}-wal`)
       rmSync(`${path}-shm`)
@@ -33,7 +37,7 @@ function removeAll(path: string): void {
   for (const ending of ['', '-wal', '-shm']) rmSync(path + ending, { force: true })
 }
 
-/** As `mv` does it, with a file that another program has prepared. */
+/** Replaces the file as `mv` would, with a database that another program created. */
 function replace(path: string): void {
   const other = `${path}.other`
   const connection = loadBinding()(other)
@@ -42,8 +46,8 @@ function replace(path: string): void {
   renameSync(other, path)
 }
 
-describe.each(blows)('a file that is %s', (_, strike, told) => {
-  it('loses its leases at once, renewed or not, and goes on with larger fences', async () => {
+describe.each(faults)('a file that is %s', (_, inject, expected) => {
+  it('loses its leases immediately, renewed or not, and continues with larger fencing tokens', async () => {
     using files = scratch()
     const folder = join(files.folder, 'own')
     const path = join(folder, 'locks.db')
@@ -60,20 +64,20 @@ describe.each(blows)('a file that is %s', (_, strike, told) => {
       what: 'the waiter',
     })
 
-    strike(path, folder)
+    inject(path, folder)
     const { at, message, reason } = await other.call<{
       at: number
       message: string
       reason: string
     }>('lost', { lock: 'other' })
-    await until(() => !still.held && !kept.held, { what: 'both leases to be told' })
+    await until(() => !still.held && !kept.held, { what: 'both leases to be lost' })
     for (const text of [message, String(still.signal.reason), String(kept.signal.reason)]) {
-      expect(text).toMatch(told)
+      expect(text).toMatch(expected)
       expect(text).toContain('locks.db')
     }
     expect(reason).toBe('refused')
 
-    // The waiters go on with what is there now, not before the holder was told.
+    // The waiters move to the new file, but only after the holder has been notified.
     const after = await next
     expect(after.fence).toBeGreaterThan(fence)
     expect(after.at).toBeGreaterThan(at)
@@ -91,8 +95,8 @@ describe.each(blows)('a file that is %s', (_, strike, told) => {
   })
 })
 
-describe('a file that lost all that is beside it', () => {
-  it('keeps no lock taken for those who were told that they lost it', async () => {
+describe('a file whose sidecar files and wake-up folder are deleted', () => {
+  it('frees the locks whose holders were notified of the loss', async () => {
     using files = scratch()
     await using holder = await startProcess(files.path)
     await holder.call('acquire', { lock: 'a', ttlMs: TTL_MS, renew: false })
@@ -105,19 +109,19 @@ describe('a file that lost all that is beside it', () => {
   })
 })
 
-describe('a file that is new in the place of a deleted one', () => {
-  it('grants nothing before those who held something in the other were told', async () => {
+describe('a new file that replaces a deleted one', () => {
+  it('grants nothing until the holders in the old file have been notified', async () => {
     using files = scratch()
     await using holder = await startProcess(files.path)
     await holder.call('acquire', { lock: 'a', ttlMs: TTL_MS, renew: false })
     removeAll(files.path)
-    const told = holder.call<{ at: number }>('lost', { lock: 'a' })
+    const lost = holder.call<{ at: number }>('lost', { lock: 'a' })
     await using newcomer = await startProcess(files.path)
     const { at } = await newcomer.call<{ at: number }>('acquire', { lock: 'a' })
-    expect((await told).at).toBeLessThan(at)
+    expect((await lost).at).toBeLessThan(at)
   })
 
-  it('does not wait for ever for one who is stopped', async () => {
+  it('does not wait indefinitely for a suspended holder', async () => {
     using files = scratch()
     await using holder = await startProcess(files.path)
     const { fence } = await holder.call<{ fence: number }>('acquire', { lock: 'a', ttlMs: TTL_MS })
@@ -126,15 +130,15 @@ describe('a file that is new in the place of a deleted one', () => {
     await using newcomer = await startProcess(files.path)
     const after = await newcomer.call<{ fence: number }>('acquire', { lock: 'a' })
     expect(after.fence).toBeGreaterThan(fence)
-    const told = holder.call<{ message: string }>('lost', { lock: 'a' })
+    const lost = holder.call<{ message: string }>('lost', { lock: 'a' })
     holder.child.kill('SIGCONT')
-    expect((await told).message).toMatch(/was (deleted or moved|replaced)/)
+    expect((await lost).message).toMatch(/was (deleted or moved|replaced)/)
     expect(existsSync(`${files.path}-wal`)).toBe(true)
     expect(await newcomer.call('release', { lock: 'a' })).toBe(true)
   })
 })
 
-/** A file of some size, all of it in the database itself. */
+/** Grows the database, and checkpoints the WAL into it. */
 async function fill(holdfast: Holdfast, path: string): Promise<void> {
   for (let lock = 0; lock < 200; lock++) {
     await (await holdfast.mutex(`lock ${lock} ${'x'.repeat(200)}`).acquire()).release()
@@ -143,32 +147,32 @@ async function fill(holdfast: Holdfast, path: string): Promise<void> {
   await settle(holdfast)
 }
 
-/** Works until the processes have seen how large the file is now. */
+/** Keeps the engine busy until it has seen the file's current size. */
 async function settle(holdfast: Holdfast): Promise<void> {
   const endMs = performance.now() + 50
   while (performance.now() < endMs) await (await holdfast.mutex('settle').acquire()).release()
 }
 
-/** As an operator does it, with another program. */
+/** Runs SQL on a separate connection, as an operator would. */
 function execute(path: string, sql: string): void {
   const connection = loadBinding()(path)
   connection.exec(sql)
   connection.close()
 }
 
-describe('a file that becomes smaller', () => {
-  it('tells its leases when a part of it is gone, and later calls that it is damaged', async () => {
+describe('a file that shrinks', () => {
+  it('loses its leases if it is truncated, and later calls report corruption', async () => {
     using files = scratch()
     await using holdfast = await connect(`sqlite:${files.path}`, { requestTimeoutMs: 300 })
     await fill(holdfast, files.path)
     const lease = await holdfast.mutex('a').acquire({ ttlMs: TTL_MS, renew: false })
     truncateSync(files.path, 4096)
-    await until(() => !lease.held, { what: 'the lease to be told' })
+    await until(() => !lease.held, { what: 'the lease to be lost' })
     expect(String(lease.signal.reason)).toMatch(/was truncated while in use/)
     await expect(holdfast.mutex('b').acquire()).rejects.toThrow(/corrupt; stop every process/)
   })
 
-  it('keeps its leases when somebody has only tidied it up', async () => {
+  it('keeps its leases through a VACUUM', async () => {
     using files = scratch()
     await using holdfast = await connect(`sqlite:${files.path}`)
     await fill(holdfast, files.path)

@@ -4,8 +4,8 @@ import type { Engine, Held } from '../../../src/core/contract/engine.ts'
 import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { Machine, scratch } from './support.ts'
 
-/** What Holdfast 0.1.0 draws in the year 9999: beyond what JavaScript counts to. */
-const FAR = Date.UTC(9999, 11, 30) * 1000
+/** The token that Holdfast 0.1.0 issues in the year 9999, which is not a safe integer. */
+const FAR_FUTURE_TOKEN = Date.UTC(9999, 11, 30) * 1000
 
 const engines: Engine[] = []
 
@@ -13,8 +13,8 @@ afterEach(async () => {
   for (const engine of engines.splice(0)) await engine.close()
 })
 
-/** Leaves what 0.1.0 leaves of these locks when it used them with such a clock. */
-function drawFar(path: string): void {
+/** Writes the tokens that 0.1.0 would have stored with such a clock. */
+function storeFarFutureTokens(path: string): void {
   const connection = loadBinding()(path)
   for (const [table, column] of [
     ['lock', 'fence'],
@@ -23,7 +23,7 @@ function drawFar(path: string): void {
     ['waiter', 'ticket'],
     ['rest', 'fence'],
   ]) {
-    connection.prepare(`UPDATE ${table} SET ${column} = ?`).run(FAR)
+    connection.prepare(`UPDATE ${table} SET ${column} = ?`).run(FAR_FUTURE_TOKEN)
   }
   expect(() => connection.prepare('SELECT fence FROM lock').all()).toThrow(/too large/)
   connection.close()
@@ -37,7 +37,7 @@ function open(machine: Machine, path: string): Engine {
 
 const shape = { kind: 'semaphore', capacity: 2 } as const
 
-it('serves locks whose fences were drawn from a clock far ahead', async () => {
+it('serves locks whose fencing tokens came from a clock in the far future', async () => {
   using files = scratch()
   const machine = new Machine()
   const engine = open(machine, files.path)
@@ -49,9 +49,9 @@ it('serves locks whose fences were drawn from a clock far ahead', async () => {
   await engine.release(free)
   const waiter = queueEntry('held')
   await engine.acquire({ ...waiter, wait: true })
-  drawFar(files.path)
+  storeFarFutureTokens(files.path)
 
-  // Each of them may be the first call that meets such a number.
+  // Any of these calls may be the first to read such a token.
   const calls: readonly (() => Promise<unknown>)[] = [
     () => engine.acquire({ ...queueEntry('free'), wait: false }),
     () => engine.renew([held, pair]),
@@ -60,7 +60,7 @@ it('serves locks whose fences were drawn from a clock far ahead', async () => {
   ]
   for (const call of calls) {
     await call()
-    drawFar(files.path)
+    storeFarFutureTokens(files.path)
   }
   expect((await engine.list({ prefix: '', limit: 10 })).names).toEqual(['free', 'held'])
   expect(await engine.release(held)).toBe(true)
@@ -71,12 +71,12 @@ it('serves locks whose fences were drawn from a clock far ahead', async () => {
   for (const { fence } of [next, after]) expect(Number.isSafeInteger(fence + 1)).toBe(true)
 })
 
-it('opens a file with such fences after the machine was started anew', async () => {
+it('opens a file with far-future fencing tokens after a reboot', async () => {
   using files = scratch()
   const before = new Machine()
   const first = open(before, files.path)
   await first.acquire({ ...queueEntry('a', { minHoldMs: 1000 }), wait: false })
-  drawFar(files.path)
+  storeFarFutureTokens(files.path)
   const after = new Machine()
   after.boot = 'second boot'
   const second = open(after, files.path)

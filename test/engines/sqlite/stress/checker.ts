@@ -1,24 +1,24 @@
-/** One turn at a lock. Moments are microseconds of the clock that all processes share. */
+/** One hold of a lock. Times are microseconds on the clock that all processes share. */
 export interface Turn {
   readonly lock: string
   readonly fence: number
   readonly from: number
   /** When its process requested the lock. */
   readonly asked: number
-  /** Until when it surely stood; missing where its process was killed. */
+  /** The last time at which it was certainly held. Missing if the process was killed. */
   to?: number
-  /** What it counted. */
+  /** The counter value that it wrote. */
   value?: number
-  /** Why the lease was over before its holder gave it back, and how long that had not looked. */
+  /** Why the lease was lost before its release, and how long after the grant that was noticed. */
   lost?: { readonly reason: string; readonly afterMs: number }
 }
 
 /** What one process did. */
 export interface Journal {
   readonly turns: readonly Turn[]
-  /** What its calls failed with. */
+  /** The errors of its failed calls. */
   readonly failures: readonly string[]
-  /** Whether it came to its end by itself. */
+  /** Whether it exited cleanly. */
   readonly hasEnded: boolean
 }
 
@@ -36,7 +36,7 @@ export function readJournal(text: string): Journal {
     else if (last === undefined) continue
     else if (what === 'done') Object.assign(last, { to: Number(at), value: Number(value) })
     else if (what === 'late') last.to = Number(at)
-    // From when on it was over is not known.
+    // The time of the loss is unknown.
     else if (what === 'lost') {
       const reason = JSON.parse(line.split(' ').slice(4).join(' '))
       last.to = last.from
@@ -47,13 +47,13 @@ export function readJournal(text: string): Journal {
 }
 
 /**
- * What is wrong with the turns at one lock, whose counter says `total` in the end: fences have to
- * rise in the order of time, no two turns may overlap, and no update may be lost.
+ * Checks the turns of one lock, whose counter ends at `total`: fencing tokens must increase over
+ * time, no two turns may overlap, and no update may be lost.
  */
 export function problemsOf(lock: string, turns: readonly Turn[], total: number): string[] {
   const problems: string[] = []
   const values = turns.flatMap(({ value }) => (value === undefined ? [] : [value]))
-  // A process that was killed may have counted, and said nothing of it.
+  // A killed process may have incremented the counter without logging it.
   const unknown = turns.filter(({ to }) => to === undefined).length
   if (new Set(values).size < values.length) problems.push(`an update of ${lock} was lost`)
   if (total < values.length || total > values.length + unknown) {
@@ -65,17 +65,18 @@ export function problemsOf(lock: string, turns: readonly Turn[], total: number):
   for (const [index, turn] of inOrder.entries()) {
     const before = inOrder[index - 1]
     if (before === undefined) continue
-    if (turn.fence <= before.fence) problems.push(`the fence of ${lock} fell to ${turn.fence}`)
+    if (turn.fence <= before.fence)
+      problems.push(`the fencing token of ${lock} decreased to ${turn.fence}`)
     if (turn.from < (before.to ?? before.from)) {
-      problems.push(`two had ${lock}: fences ${before.fence} and ${turn.fence}`)
+      problems.push(`two processes held ${lock}: tokens ${before.fence} and ${turn.fence}`)
     }
   }
   return problems
 }
 
 /**
- * How long the lock stayed taken from the grants of holders that were killed. A lock that was not
- * requested again within `askedWithinMs` is left out, because it may have been free all along.
+ * How long the lock stayed held after each grant to a holder that was killed. A lock that was not
+ * requested again within `askedWithinMs` is omitted, because it may have been free all along.
  */
 export function orphanedMs(turns: readonly Turn[], askedWithinMs: number): number[] {
   const inOrder = [...turns].sort((a, b) => a.from - b.from)

@@ -4,10 +4,10 @@ import { join } from 'node:path'
 
 export type DiskKind = 'tmpfs' | 'ext4'
 
-/** A file system of its own, so small that it can be filled. */
+/** A separate file system that is small enough to fill. */
 export interface SmallDisk extends Disposable {
   readonly folder: string
-  /** Leaves no room for anything. */
+  /** Uses up all free space. */
   fill(): void
   free(): void
 }
@@ -15,7 +15,7 @@ export interface SmallDisk extends Disposable {
 const SIZE = '12M'
 const BYTES = 12 * 1024 * 1024
 
-/** Mounts one in the folder; `undefined` where this user may not. */
+/** Mounts a small disk in the folder. Returns `undefined` without the privileges. */
 export function smallDisk(folder: string, kind: DiskKind): SmallDisk | undefined {
   const point = join(folder, 'disk')
   mkdirSync(point)
@@ -25,7 +25,7 @@ export function smallDisk(folder: string, kind: DiskKind): SmallDisk | undefined
     folder: point,
     fill() {
       const file = openSync(filler, 'w')
-      // Smaller and smaller pieces, since the last one that fits in part fails as a whole.
+      // Halve the size each time, because a write that only partly fits fails entirely.
       for (let bytes = 1024 * 1024; bytes >= 512; bytes /= 2) {
         try {
           for (;;) writeSync(file, Buffer.alloc(bytes))
@@ -45,8 +45,8 @@ function mount(folder: string, point: string, kind: DiskKind): boolean {
   const image = join(folder, 'image')
   closeSync(openSync(image, 'w'))
   truncateSync(image, BYTES)
-  // Without blocks that only root may use: root is who runs this. With the blocks that all but very
-  // small disks have: with smaller ones a full disk kills who uses the file, see `small-blocks`.
+  // Reserve no blocks for root, which runs this test. Use the usual block size: with smaller
+  // blocks, a full disk crashes the processes that use the file (see `small-blocks`).
   return (
     succeeds('mkfs.ext4', '-q', '-m', '0', '-b', '4096', image) &&
     succeeds('mount', '-o', 'loop', image, point)

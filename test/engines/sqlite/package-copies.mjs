@@ -1,6 +1,6 @@
 /**
- * Uses one file by two copies of Holdfast, each with packages of its own, and closes one of them.
- * Tells what the system knows of the locks of the other.
+ * Opens one file through two copies of Holdfast, each with its own node_modules, and closes one.
+ * Prints how many OS file locks the other still holds.
  */
 import { readFileSync, statSync } from 'node:fs'
 

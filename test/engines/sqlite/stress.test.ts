@@ -18,19 +18,19 @@ import { clockShim, SetClock } from '../../guarantees/chaos/clock-shim.ts'
 import { reaper } from '../../support/reaper.ts'
 import { randomFrom, seed, until } from '../../support/until.ts'
 import { compiledLibrary } from '../../support/workers.ts'
-import { type DiskKind, smallDisk } from './storm/disk.ts'
-import { type Journal, orphanedMs, problemsOf, readJournal } from './storm/judge.ts'
+import { type Journal, orphanedMs, problemsOf, readJournal } from './stress/checker.ts'
+import { type DiskKind, smallDisk } from './stress/disk.ts'
 import { scratch } from './support.ts'
 
-const FOR_MS = Number(process.env['HOLDFAST_STORM_MS'] ?? 8_000)
+const FOR_MS = Number(process.env['HOLDFAST_STRESS_MS'] ?? 8_000)
 const PROCESSES = 8
 const LOCKS = 50
 const TTL_MS = 5_000
 
-/** How long a process may take to end by itself after its time. */
+/** How long a process may take to exit after the run ends. */
 const END_MS = 30_000
 
-const script = fileURLToPath(new URL('storm/worker.mjs', import.meta.url))
+const script = fileURLToPath(new URL('stress/worker.mjs', import.meta.url))
 
 /** A program that runs the worker, with its first arguments. */
 type Runtime = readonly [string, ...string[]]
@@ -45,35 +45,35 @@ async function runtimes(): Promise<readonly Runtime[]> {
 interface Member {
   readonly child: ChildProcess
   readonly name: string
-  /** A calendar clock of its own, where it has one. */
+  /** The process's adjustable wall clock, if it has one. */
   readonly clock: SetClock | undefined
 }
 
-/** Steps of a calendar clock: a time service, a summer time, a board without a battery. */
+/** Wall clock steps, as from NTP, daylight saving time or a dead RTC battery. */
 const STEPS_MS = [-3_600_000, -1_000, 40, 700, 20_000, 3_600_000, 86_400_000]
 
-/** What failed calls may say while the disk is full, and what they may not otherwise. */
+/** The only error that is acceptable, and only while the disk is full. */
 const FULL = /the disk is full/
-/** A clock that is set ahead ends what waits for an answer. */
+/** A forward clock step can time out pending calls. */
 const LATE = /^HOLDFAST_(ENGINE_FAILED|ACQUIRE_TIMEOUT)/
 
-it('survives a storm of kills, full disks and clocks that jump, on all runtimes', async () => {
-  await withTimeWindows(storm)
+it('stays correct under random kills, full disks and clock steps, on all runtimes', async () => {
+  await withTimeWindows(stress)
 }, 600_000)
 
-async function storm({ scale, openWindow }: Timing): Promise<void> {
+async function stress({ scale, openWindow }: Timing): Promise<void> {
   const random = randomFrom(seed(import.meta.url))
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random() * from.length)] as T
   const [programs, library, shim] = await Promise.all([runtimes(), compiledLibrary(), clockShim()])
-  using place = scratch()
-  const { folder } = place
+  using files = scratch()
+  const { folder } = files
   const kind = pick<DiskKind>(['tmpfs', 'ext4'])
   using disk = smallDisk(folder, kind)
   if (disk === undefined) console.log(`NOT TESTED: this user may not mount a small disk (${kind})`)
   const path = join(disk?.folder ?? folder, 'locks.db')
   for (let lock = 0; lock < LOCKS; lock++) writeFileSync(join(folder, `lock-${lock}`), '0 0')
 
-  const duringStorm = openWindow(FOR_MS * scale)
+  const duringRun = openWindow(FOR_MS * scale)
   const endUs = machineMicros() + FOR_MS * scale * 1000
   const set = new Set<string>()
   let started = 0
@@ -109,13 +109,13 @@ async function storm({ scale, openWindow }: Timing): Promise<void> {
     await pause((100 + random() * 300) * scale)
     const at = Math.floor(random() * PROCESSES)
     const { child, clock, name } = members[at] as Member
-    const chance = random()
-    if (isFull || (chance < 0.3 && disk !== undefined)) {
+    const roll = random()
+    if (isFull || (roll < 0.3 && disk !== undefined)) {
       if (isFull) disk?.free()
       else disk?.fill()
       isFull = !isFull
       counts.fulls += Number(isFull)
-    } else if (chance < 0.6 && clock !== undefined) {
+    } else if (roll < 0.6 && clock !== undefined) {
       clock.step(pick(STEPS_MS))
       set.add(name)
       counts.steps += 1
@@ -139,7 +139,7 @@ async function storm({ scale, openWindow }: Timing): Promise<void> {
     if (hung[at]) return [`process ${name} did not end by itself`]
     if (journals.get(name)?.hasEnded) return []
     const how = child.signalCode ?? `status ${child.exitCode}`
-    return [`process ${name} (${child.spawnfile}) ended without a word: ${how}`]
+    return [`process ${name} (${child.spawnfile}) exited unexpectedly: ${how}`]
   })
   let refusals = 0
   for (const [name, { turns, failures }] of journals) {
@@ -149,7 +149,7 @@ async function storm({ scale, openWindow }: Timing): Promise<void> {
     }
     if (set.has(name)) continue
     for (const { lock, lost } of turns) {
-      // A holder that did not run for so long was rightly told.
+      // A holder that was stalled for a whole TTL is expected to lose its lease.
       if (lost === undefined || lost.afterMs >= TTL_MS) continue
       problems.push(`process ${name} lost its lease of ${lock}: ${lost.reason}`)
     }
@@ -164,12 +164,12 @@ async function storm({ scale, openWindow }: Timing): Promise<void> {
     orphans.push(...orphanedMs(own, TTL_MS / 2))
   }
   expect(problems).toEqual([])
-  // A holder that was killed was followed by another before its lease was over.
+  // Each killed holder was replaced before its lease would have expired.
   const longestMs = Math.max(0, ...orphans)
   expect(longestMs).toBeLessThan(TTL_MS)
   await checkFile(path)
   // On a slow machine, processes are killed before they have started to work.
-  await duringStorm(() => expect(turns.length).toBeGreaterThan(LOCKS))
+  await duringRun(() => expect(turns.length).toBeGreaterThan(LOCKS))
   console.log(
     `${turns.length} turns of ${LOCKS} locks on ${programs.length} runtimes, ${counts.kills} ` +
       `processes killed, ${orphans.length} of them with a lock, which the next had after ` +
@@ -186,7 +186,7 @@ async function kill(child: ChildProcess): Promise<void> {
   await exit
 }
 
-/** Whether a process whose time is over does not end by itself. */
+/** Whether the process fails to exit after the run ends. */
 async function hangs(child: ChildProcess): Promise<boolean> {
   const hasEnded = () => child.exitCode !== null || child.signalCode !== null
   try {
@@ -199,10 +199,10 @@ async function hangs(child: ChildProcess): Promise<boolean> {
   }
 }
 
-/** The file is sound, and nobody who died keeps a lock. */
+/** Checks that the file is intact, and that no dead process still holds a lock. */
 async function checkFile(path: string): Promise<void> {
   const names = Array.from({ length: LOCKS }, (_, lock) => `lock-${lock}`)
-  // A worker may also have died with a lock that was new to the file, for which nobody asks again.
+  // A worker may also have died holding a single-use lock, which is never requested again.
   const before = loadBinding()(path)
   const taken = before.prepare("SELECT name FROM lock WHERE taken > 0 AND name LIKE 'new %'").all()
   before.close()
@@ -212,9 +212,9 @@ async function checkFile(path: string): Promise<void> {
     for (const name of names) {
       await until(
         async () => {
-          const asked = queueEntry(name)
-          const standing = await engine.acquire({ ...asked, wait: false })
-          return standing.state === 'held' && (await engine.release(asked))
+          const entry = queueEntry(name)
+          const status = await engine.acquire({ ...entry, wait: false })
+          return status.state === 'held' && (await engine.release(entry))
         },
         { what: `${name} to be free`, timeoutMs: 5_000 },
       )
@@ -223,11 +223,11 @@ async function checkFile(path: string): Promise<void> {
     await engine.close()
   }
   const connection = loadBinding()(path)
-  const sound = connection.prepare('PRAGMA integrity_check').all()
+  const integrity = connection.prepare('PRAGMA integrity_check').all()
   const left = connection
     .prepare('SELECT (SELECT count(*) FROM waiter) + sum(taken + waiting) AS n FROM lock')
     .get()
   connection.close()
-  expect(sound.map((row) => Object.values(row)[0])).toEqual(['ok'])
+  expect(integrity.map((row) => Object.values(row)[0])).toEqual(['ok'])
   expect(left?.['n']).toBe(0)
 }

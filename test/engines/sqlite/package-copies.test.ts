@@ -7,10 +7,10 @@ import { root } from '../../support/packed.ts'
 import { compiledLibrary } from '../../support/workers.ts'
 import { scratch } from './support.ts'
 
-const script = fileURLToPath(new URL('copies.mjs', import.meta.url))
+const script = fileURLToPath(new URL('package-copies.mjs', import.meta.url))
 
 /** A second SQLite in a process drops the file locks of the first one when it closes the file. */
-it('lets copies of Holdfast share the SQLite that one of them has loaded', {
+it('shares one SQLite binding between copies of Holdfast in a process', {
   tags: ['linux'],
 }, async () => {
   using files = scratch()
@@ -26,8 +26,8 @@ it('lets copies of Holdfast share the SQLite that one of them has loaded', {
     }
     return copy
   })
-  const told = execFileSync(process.execPath, [script, ...copies, files.path])
-  const seen = JSON.parse(String(told))
+  const output = execFileSync(process.execPath, [script, ...copies, files.path])
+  const seen = JSON.parse(String(output))
   expect(seen).toEqual({ apart: true, taken: false, locks: expect.any(Number), released: true })
   expect(seen.locks).toBeGreaterThan(0)
 })
