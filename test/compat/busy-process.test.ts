@@ -2,13 +2,13 @@ import { Mutex } from 'holdfast/redis-semaphore'
 import { Redlock } from 'holdfast/redlock'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { block, TTL_MS } from '../engines/contract/busy-process.ts'
-import { Setting } from './setting.ts'
+import { RedisFixture } from './fixture.ts'
 
-let setting: Setting
+let fixture: RedisFixture
 beforeAll(async () => {
-  setting = await Setting.start()
+  fixture = await RedisFixture.start()
 })
-afterAll(() => setting.stop())
+afterAll(() => fixture.stop())
 
 /** The first call to get its lock blocks until the grants of the others have expired. */
 async function batch(call: (work: () => void) => Promise<unknown>): Promise<void> {
@@ -19,10 +19,10 @@ async function batch(call: (work: () => void) => Promise<unknown>): Promise<void
 }
 
 it('starts each Redlock routine under its lock, with a current signal', async () => {
-  const redlock = new Redlock([setting.client], { retryCount: -1 })
+  const redlock = new Redlock([fixture.client], { retryCount: -1 })
   const aborted: boolean[] = []
   await batch((work) =>
-    redlock.using([setting.name()], TTL_MS, async (signal) => {
+    redlock.using([fixture.name()], TTL_MS, async (signal) => {
       work()
       aborted.push(signal.aborted && signal.error !== undefined)
     }),
@@ -31,10 +31,10 @@ it('starts each Redlock routine under its lock, with a current signal', async ()
 })
 
 it('resolves Redlock.acquire only with a valid lock', async () => {
-  const redlock = new Redlock([setting.client], { retryCount: -1 })
+  const redlock = new Redlock([fixture.client], { retryCount: -1 })
   const valid: boolean[] = []
   await batch(async (work) => {
-    const lock = await redlock.acquire([setting.name()], TTL_MS)
+    const lock = await redlock.acquire([fixture.name()], TTL_MS)
     valid.push(lock.expiration > Date.now())
     work()
   })
@@ -44,7 +44,7 @@ it('resolves Redlock.acquire only with a valid lock', async () => {
 it('resolves acquire of redis-semaphore only with a valid lock', async () => {
   const valid: boolean[] = []
   await batch(async (work) => {
-    const mutex = new Mutex(setting.client, setting.name(), {
+    const mutex = new Mutex(fixture.client, fixture.name(), {
       lockTimeout: TTL_MS,
       onLockLost() {},
     })

@@ -1,10 +1,10 @@
 import { createRequire } from 'node:module'
 
-/** The published packages, seen as their doors: what differs is what the tests look for. */
+/** The original packages, typed as their compatibility layers so that tests can compare both. */
 const load = createRequire(import.meta.url)
 
-export type RedlockDoor = typeof import('holdfast/redlock')
-export type SemaphoreDoor = typeof import('holdfast/redis-semaphore')
+export type RedlockModule = typeof import('holdfast/redlock')
+export type SemaphoreModule = typeof import('holdfast/redis-semaphore')
 
-export const originalRedlock = load('redlock') as RedlockDoor
-export const originalSemaphore = load('redis-semaphore') as SemaphoreDoor
+export const originalRedlock = load('redlock') as RedlockModule
+export const originalSemaphore = load('redis-semaphore') as SemaphoreModule

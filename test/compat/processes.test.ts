@@ -3,16 +3,16 @@ import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { reaper } from '../support/reaper.ts'
 import { compiledLibrary } from '../support/workers.ts'
-import { Setting } from './setting.ts'
+import { RedisFixture } from './fixture.ts'
 
-/** What is expected of the doors is what the packages do that they stand for. */
+/** The compatibility layers must behave like the original packages, so both run each test. */
 const ORIGIN = {
-  // Of the build, whose files end otherwise than these.
-  doors: [
+  // These import the compiled library, whose files end in .js.
+  'compatibility layers': [
     `const { Redlock } = await import('./compat/redlock/index.js')`,
     `const { Mutex, RedlockMutex } = await import('./compat/redis-semaphore/index.js')`,
   ],
-  packages: [
+  'original packages': [
     `const load = (await import('node:module')).createRequire(process.cwd() + '/program.js')`,
     `const { default: Redlock } = load('redlock')`,
     `const { Mutex, RedlockMutex } = load('redis-semaphore')`,
@@ -20,24 +20,24 @@ const ORIGIN = {
 }
 
 describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
-  let setting: Setting
+  let fixture: RedisFixture
   let library: string
 
   beforeAll(async () => {
-    setting = await Setting.start()
+    fixture = await RedisFixture.start()
     library = await compiledLibrary()
   })
 
   afterAll(async () => {
-    await setting.stop()
+    await fixture.stop()
   })
 
-  /** Runs a program until it ends by itself. */
+  /** Runs a program until it exits. */
   async function run(lines: readonly string[]): Promise<{ code: number | null; errors: string }> {
     const program = [
       `import { Redis } from 'ioredis'`,
       ...origin,
-      `const client = new Redis(${setting.server.port}, '127.0.0.1')`,
+      `const client = new Redis(${fixture.server.port}, '127.0.0.1')`,
       ...lines,
     ].join('\n')
     const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
@@ -50,7 +50,7 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
     return { code: await exit, errors }
   }
 
-  it('ends after quit(), and what it locked with redlock stays locked', async () => {
+  it('exits after quit(), and its redlock locks stay held', async () => {
     const { code, errors } = await run([
       `const redlock = new Redlock([client])`,
       `await redlock.acquire(['kept'], 60000)`,
@@ -58,11 +58,11 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
       `await redlock.quit()`,
     ])
     expect([code, errors]).toEqual([0, ''])
-    expect(await setting.client.pttl('kept')).toBeGreaterThan(30_000)
-    expect(await setting.client.exists('used')).toBe(0)
+    expect(await fixture.client.pttl('kept')).toBeGreaterThan(30_000)
+    expect(await fixture.client.exists('used')).toBe(0)
   })
 
-  it('ends with its client, and what it locked with redis-semaphore stays locked', async () => {
+  it('exits when its client disconnects, and its redis-semaphore locks stay held', async () => {
     const { code, errors } = await run([
       `const mutex = new Mutex(client, 'kept', { lockTimeout: 60000 })`,
       `await mutex.acquire()`,
@@ -70,10 +70,10 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
       `client.disconnect()`,
     ])
     expect([code, errors]).toEqual([0, ''])
-    expect(await setting.client.pttl('mutex:kept')).toBeGreaterThan(30_000)
+    expect(await fixture.client.pttl('mutex:kept')).toBeGreaterThan(30_000)
   })
 
-  it('works on with a client that was connected again', async () => {
+  it('keeps working after its client reconnects', async () => {
     const { code, errors } = await run([
       `const mutex = new Mutex(client, 'again')`,
       `await mutex.acquire()`,
@@ -89,7 +89,7 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
     expect([code, errors]).toEqual([0, ''])
   })
 
-  it('ends with the loss of a lock that nobody handles', async () => {
+  it('crashes on an unhandled lock loss', async () => {
     const { code, errors } = await run([
       `const mutex = new Mutex(client, 'lost', { lockTimeout: 600 })`,
       `await mutex.acquire()`,
@@ -99,7 +99,7 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
     expect(errors).toContain('Lost mutex for key mutex:lost')
   })
 
-  it('is answered after quit() as the original answers it, and ends', async () => {
+  it('gets "Connection is closed" errors after quit(), and exits', async () => {
     const { code, errors } = await run([
       `await client.quit()`,
       `await new Promise((resolve) => setTimeout(resolve, 50))`,
@@ -116,14 +116,14 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
     expect([code, errors]).toEqual([0, ''])
   })
 
-  it('keeps a lock on three servers when the client of one ends', async () => {
-    const others = [await Setting.start(), await Setting.start()]
+  it('keeps a lock on three servers if one client disconnects', async () => {
+    const others = [await RedisFixture.start(), await RedisFixture.start()]
     const ports = others.map(({ server }) => server.port)
     const { code, errors } = await run([
       `const more = ${JSON.stringify(ports)}.map((port) => new Redis(port, '127.0.0.1'))`,
       `let lost = 0`,
       `const onLockLost = () => { lost += 1 }`,
-      // By default it is renewed after four fifths of the time, too late for a busy machine.
+      // The default refresh, after 80% of the TTL, is too late on a busy machine.
       `const options = { lockTimeout: 2000, refreshInterval: 500, onLockLost }`,
       `const mutex = new RedlockMutex([client, ...more], 'm', options)`,
       `await mutex.acquire()`,
@@ -139,9 +139,9 @@ describe.each(Object.entries(ORIGIN))('a program on the %s', (_, origin) => {
     for (const other of others) await other.stop()
   })
 
-  // The original asks the closed client to renew, which ends the process: nobody catches that.
-  if (origin === ORIGIN.doors) {
-    it('hears of the loss of a lock whose client has ended, and who waited is answered', async () => {
+  // The original renews through the closed client, and crashes with an unhandled rejection.
+  if (origin === ORIGIN['compatibility layers']) {
+    it('is notified of the loss after its client disconnects, and its waiters are rejected', async () => {
       const { code, errors } = await run([
         `const lost = new Promise((resolve) => {`,
         `  globalThis.mutex = new Mutex(client, 'cut', { lockTimeout: 1500, onLockLost: resolve })`,

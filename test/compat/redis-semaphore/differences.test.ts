@@ -1,30 +1,30 @@
 // @module-tag redis
-import * as door from 'holdfast/redis-semaphore'
+import * as compat from 'holdfast/redis-semaphore'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { Setting, thrown } from '../setting.ts'
+import { RedisFixture, thrown } from '../fixture.ts'
 
-const { Mutex, Semaphore } = door
+const { Mutex, Semaphore } = compat
 const ONCE = { acquireAttemptsLimit: 1 }
 
 describe('holdfast/redis-semaphore differs:', () => {
-  let setting: Setting
+  let fixture: RedisFixture
 
   beforeAll(async () => {
-    setting = await Setting.start()
+    fixture = await RedisFixture.start()
   })
 
   afterAll(async () => {
-    await setting.stop()
+    await fixture.stop()
   })
 
   it('a semaphore on several servers is refused, with the reason', () => {
-    const clients = [setting.client, setting.other(), setting.other()]
+    const clients = [fixture.client, fixture.other(), fixture.other()]
     for (const make of [
-      () => new door.RedlockSemaphore(clients, 'key', 2),
-      () => new door.RedlockMultiSemaphore(clients, 'key', 2, 1),
+      () => new compat.RedlockSemaphore(clients, 'key', 2),
+      () => new compat.RedlockMultiSemaphore(clients, 'key', 2, 1),
     ]) {
       const [name, message] = thrown(make)
       expect(name).toBe('UnsupportedError')
@@ -32,30 +32,30 @@ describe('holdfast/redis-semaphore differs:', () => {
     }
   })
 
-  it('nobody ends the lock of another by a shorter time of its own', async () => {
-    const key = setting.name()
-    const long = new Semaphore(setting.client, key, 1, { lockTimeout: 60_000 })
+  it('a caller with a shorter lockTimeout cannot expire another holder', async () => {
+    const key = fixture.name()
+    const long = new Semaphore(fixture.client, key, 1, { lockTimeout: 60_000 })
     await long.acquire()
     const short = { ...ONCE, lockTimeout: 50 }
     const from = performance.now()
     await until(() => performance.now() - from > 200, { what: 'the shorter time to pass' })
-    expect(await new Semaphore(setting.client, key, 1, short).tryAcquire()).toBe(false)
-    expect(await setting.client.pttl(`semaphore:${key}`)).toBeGreaterThan(30_000)
+    expect(await new Semaphore(fixture.client, key, 1, short).tryAcquire()).toBe(false)
+    expect(await fixture.client.pttl(`semaphore:${key}`)).toBeGreaterThan(30_000)
     await long.release()
   })
 
-  it('a server that hangs is a loss in time, and no unhandled rejection', async () => {
+  it('a hung server causes a timely lock loss, not an unhandled rejection', async () => {
     const own = await startServer()
     const client = new Redis(own.port, '127.0.0.1')
     try {
-      const lost: door.LostLockError[] = []
-      const onLockLost = (error: door.LostLockError) => lost.push(error)
+      const lost: compat.LostLockError[] = []
+      const onLockLost = (error: compat.LostLockError) => lost.push(error)
       const mutex = new Mutex(client, 'key', { lockTimeout: 1000, onLockLost })
       await mutex.acquire()
       own.pause()
-      await until(() => !mutex.isAcquired, { what: 'the lock to be over' })
+      await until(() => !mutex.isAcquired, { what: 'the lock to expire' })
       await until(() => lost.length > 0, { what: 'the call' })
-      expect(lost[0]).toBeInstanceOf(door.LostLockError)
+      expect(lost[0]).toBeInstanceOf(compat.LostLockError)
       expect(lost[0]?.cause).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
     } finally {
       own.resume()
@@ -64,33 +64,33 @@ describe('holdfast/redis-semaphore differs:', () => {
     }
   })
 
-  it('a lock that is not refreshed is over when its time is', async () => {
+  it('isAcquired becomes false when an unrefreshed lock expires', async () => {
     const options = { lockTimeout: 100, refreshInterval: 0 }
-    const mutex = new Mutex(setting.client, setting.name(), options)
+    const mutex = new Mutex(fixture.client, fixture.name(), options)
     await mutex.acquire()
-    await until(() => !mutex.isAcquired, { what: 'the lock to be over' })
+    await until(() => !mutex.isAcquired, { what: 'the lock to expire' })
   })
 
-  it('one identifier used twice is two holders', async () => {
-    const key = setting.name()
-    const make = () => new Mutex(setting.client, key, { ...ONCE, identifier: 'worker 1 ~#' })
+  it('two objects with the same identifier are separate holders', async () => {
+    const key = fixture.name()
+    const make = () => new Mutex(fixture.client, key, { ...ONCE, identifier: 'worker 1 ~#' })
     const [one, two] = [make(), make()]
     expect([await one.tryAcquire(), await two.tryAcquire()]).toEqual([true, false])
     const semaphores = [1, 2, 3].map(
-      () => new Semaphore(setting.client, key, 2, { ...ONCE, identifier: 'same' }),
+      () => new Semaphore(fixture.client, key, 2, { ...ONCE, identifier: 'same' }),
     )
     const taken = await Promise.all(semaphores.map((semaphore) => semaphore.tryAcquire()))
     expect(taken.filter(Boolean)).toHaveLength(2)
     // The identifier still takes the lock over.
-    const heir = { identifier: 'worker 1 ~#', acquiredExternally: true } as const
-    const third = new Mutex(setting.other(), key, heir)
+    const takeover = { identifier: 'worker 1 ~#', acquiredExternally: true } as const
+    const third = new Mutex(fixture.other(), key, takeover)
     expect(await third.tryAcquire()).toBe(true)
     await third.release()
     expect(await two.tryAcquire()).toBe(true)
   })
 
-  it('an object has another identifier each time it acquires', async () => {
-    const mutex = new Mutex(setting.client, setting.name())
+  it('an object gets a new identifier for each acquisition', async () => {
+    const mutex = new Mutex(fixture.client, fixture.name())
     const { identifier } = mutex
     await mutex.acquire()
     expect(mutex.identifier).toBe(identifier)
@@ -99,45 +99,45 @@ describe('holdfast/redis-semaphore differs:', () => {
     expect(mutex.identifier).not.toBe(identifier)
   })
 
-  it('an object that asks twice at once holds once', async () => {
-    const key = setting.name()
-    const semaphore = new Semaphore(setting.client, key, 2, ONCE)
+  it('concurrent acquire calls on one object take only one permit', async () => {
+    const key = fixture.name()
+    const semaphore = new Semaphore(fixture.client, key, 2, ONCE)
     await Promise.all([semaphore.acquire(), semaphore.acquire()])
     await semaphore.release()
-    const all = new door.MultiSemaphore(setting.client, key, 2, 2)
+    const all = new compat.MultiSemaphore(fixture.client, key, 2, 2)
     await all.acquire()
     await all.release()
   })
 
   it('waiters are served in order', async () => {
-    const key = setting.name()
-    const holder = new Mutex(setting.client, key)
+    const key = fixture.name()
+    const holder = new Mutex(fixture.client, key)
     await holder.acquire()
     const order: number[] = []
     const waits: Promise<void>[] = []
     for (const number of [1, 2, 3]) {
-      const mutex = new Mutex(setting.client, key)
+      const mutex = new Mutex(fixture.client, key)
       waits.push(
         mutex.acquire().then(() => {
           order.push(number)
           return mutex.release()
         }),
       )
-      const line = `{mutex:${key}}~line`
-      await until(async () => (await setting.client.zcard(line)) === number, { what: 'the line' })
+      const queue = `{mutex:${key}}~line`
+      await until(async () => (await fixture.client.zcard(queue)) === number, { what: 'the queue' })
     }
     await holder.release()
     await Promise.all(waits)
     expect(order).toEqual([1, 2, 3])
   })
 
-  it('numbers that make no sense are refused', () => {
-    const { client } = setting
+  it('invalid arguments are rejected', () => {
+    const { client } = fixture
     expect(() => new Mutex(client, 'key', { lockTimeout: 5 })).toThrow('lockTimeout must be')
     expect(() => new Semaphore(client, 'key', 1.5)).toThrow('limit must be a whole number')
-    expect(() => new door.MultiSemaphore(client, 'key', 2, 3)).toThrow('permits must be')
+    expect(() => new compat.MultiSemaphore(client, 'key', 2, 3)).toThrow('permits must be')
     expect(() => new Mutex({} as Redis, 'key')).toThrow(TypeError)
     expect(() => new Mutex(client, 'k'.repeat(1024))).toThrow('name must be at most')
-    expect(() => new door.RedlockMutex([client, setting.other()], 'key')).toThrow('A quorum has')
+    expect(() => new compat.RedlockMutex([client, fixture.other()], 'key')).toThrow('A quorum has')
   })
 })

@@ -4,21 +4,21 @@ import type { Redis } from 'ioredis'
 import { expect } from 'vitest'
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
-import type { SemaphoreDoor } from '../originals.ts'
-import { failure, type Setting, thrown } from '../setting.ts'
+import { failure, type RedisFixture, thrown } from '../fixture.ts'
+import type { SemaphoreModule } from '../originals.ts'
 
-/** What a program works with: the library, a server, and a key of its own. */
-export interface Scene {
-  readonly library: SemaphoreDoor
+/** The context of a program: the library, a server and a unique key. */
+export interface ProgramContext {
+  readonly library: SemaphoreModule
   readonly client: Redis
-  readonly setting: Setting
+  readonly fixture: RedisFixture
   readonly key: string
 }
 
 const ONCE: LockOptions = { acquireAttemptsLimit: 1 }
 
-/** The class of the error and what it says; the original names its errors only by their class. */
-async function failed(library: SemaphoreDoor, promise: Promise<unknown>): Promise<unknown[]> {
+/** The class and message of an error. The original's errors have no distinct `name`. */
+async function failed(library: SemaphoreModule, promise: Promise<unknown>): Promise<unknown[]> {
   const error = await failure(promise)
   return [
     error instanceof library.TimeoutError,
@@ -27,8 +27,8 @@ async function failed(library: SemaphoreDoor, promise: Promise<unknown>): Promis
   ]
 }
 
-/** Programs of the original's users. What they return must not depend on who serves them. */
-export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
+/** Typical uses of the original. Each must return the same result with either library. */
+export const programs: Record<string, (context: ProgramContext) => Promise<unknown>> = {
   async 'acquire and release a mutex'({ library, client, key }) {
     const mutex = new library.Mutex(client, key)
     const before = mutex.isAcquired
@@ -46,7 +46,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     }
   },
 
-  async 'find a mutex taken'({ library, client, key }) {
+  async 'fail to acquire a held mutex'({ library, client, key }) {
     const holder = new library.Mutex(client, key)
     await holder.acquire()
     const other = new library.Mutex(client, key, ONCE)
@@ -56,11 +56,11 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
       await failed(library, new library.Mutex(client, key, { acquireTimeout: 50 }).acquire()),
       other.isAcquired,
     ]
-    // Its release does no harm.
+    // Releasing a mutex that was not acquired has no effect.
     await other.release()
     const still = (await client.get(`mutex:${key}`)) === holder.identifier
     await holder.release()
-    // Who gave up before the server had answered leaves a moment later.
+    // A waiter that timed out before the server replied leaves the queue shortly afterwards.
     await until(() => other.tryAcquire(), { what: 'the mutex to be free' })
     await other.release()
     return { outcomes, still }
@@ -78,7 +78,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return flags
   },
 
-  async 'use one mutex object again, and twice at once'({ library, client, key }) {
+  async 'reuse a mutex object, and acquire it twice'({ library, client, key }) {
     return await withTimeWindows(async ({ scale, openWindow }) => {
       const name = `${key}.${scale}`
       const mutex = new library.Mutex(client, name, { acquireTimeout: 100 * scale })
@@ -93,7 +93,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     })
   },
 
-  async 'give up by a signal'({ library, client, key }) {
+  async 'abort a wait with a signal'({ library, client, key }) {
     const holder = new library.Mutex(client, key)
     await holder.acquire()
     const controller = new AbortController()
@@ -106,7 +106,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return same
   },
 
-  async 'keep a mutex for longer than its time'({ library, client, key }) {
+  async 'hold a mutex for longer than its lockTimeout'({ library, client, key }) {
     return await inStallWindow(150, async (scale) => {
       const mutex = new library.Mutex(client, key, {
         lockTimeout: 300 * scale,
@@ -125,7 +125,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     })
   },
 
-  async 'let a mutex end by itself'({ library, client, key }) {
+  async 'let a mutex expire'({ library, client, key }) {
     const lost: unknown[] = []
     const onLockLost = (error: Error) => lost.push(error)
     const kept = new library.Mutex(client, key, { lockTimeout: 300, onLockLost })
@@ -144,29 +144,29 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return lost
   },
 
-  async 'hear that a mutex was lost'({ library, client, key }) {
-    const told: unknown[] = []
+  async 'report a lost mutex'({ library, client, key }) {
+    const calls: unknown[] = []
     const mutex: Mutex = new library.Mutex(client, key, {
       lockTimeout: 600,
       refreshInterval: 100,
       onLockLost(error) {
         const own = this === mutex
-        told.push(error instanceof library.LostLockError, error.message, own, this.isAcquired)
+        calls.push(error instanceof library.LostLockError, error.message, own, this.isAcquired)
       },
     })
     await mutex.acquire()
     await client.set(`mutex:${key}`, 'other')
-    await until(() => told.length > 0, { what: 'the call' })
+    await until(() => calls.length > 0, { what: 'the call' })
     await mutex.release()
-    return { told, key: await client.get(`mutex:${key}`) }
+    return { calls, key: await client.get(`mutex:${key}`) }
   },
 
-  async 'hand a mutex over by its identifier'({ library, client, setting, key }) {
+  async 'transfer a mutex by its identifier'({ library, client, fixture, key }) {
     const scheduler = new library.Mutex(client, key, { lockTimeout: 5000, refreshInterval: 0 })
     await scheduler.acquire()
     const { identifier } = scheduler
     const take: LockOptions = { identifier, acquiredExternally: true, lockTimeout: 20_000 }
-    const handler = new library.Mutex(setting.other(), key, take)
+    const handler = new library.Mutex(fixture.other(), key, take)
     const flags = [handler.isAcquired]
     await handler.acquire()
     flags.push(handler.isAcquired, handler.identifier === identifier)
@@ -238,7 +238,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return { acquired, beside, free }
   },
 
-  async 'give wrong arguments'({ library, client, key }) {
+  async 'reject invalid arguments'({ library, client, key }) {
     const none = undefined as never
     const identifier = ''
     return [
@@ -281,8 +281,8 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return { taken, free }
   },
 
-  async 'try a redlock without a majority'({ library, client, setting, key }) {
-    const gone = [setting.other(), setting.other()]
+  async 'try a redlock without a majority'({ library, client, fixture, key }) {
+    const gone = [fixture.other(), fixture.other()]
     for (const each of gone) each.disconnect()
     const options: LockOptions = { acquireTimeout: 300, retryInterval: 10 }
     const mutex = new library.RedlockMutex([client, ...gone], key, options)

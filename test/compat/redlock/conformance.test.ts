@@ -1,38 +1,38 @@
-import * as door from 'holdfast/redlock'
+import * as compat from 'holdfast/redlock'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { originalRedlock, type RedlockDoor } from '../originals.ts'
-import { Setting } from '../setting.ts'
+import { RedisFixture } from '../fixture.ts'
+import { originalRedlock, type RedlockModule } from '../originals.ts'
 import { programs } from './programs.ts'
 
-/** The original names its class only as the default. */
-const original: RedlockDoor = { ...originalRedlock, Redlock: originalRedlock.default }
+/** The original exports its class only as the default export. */
+const original: RedlockModule = { ...originalRedlock, Redlock: originalRedlock.default }
 
 describe('holdfast/redlock and redlock 5', () => {
-  let setting: Setting
+  let fixture: RedisFixture
 
   beforeAll(async () => {
-    setting = await Setting.start()
+    fixture = await RedisFixture.start()
   })
 
   afterAll(async () => {
-    await setting.stop()
+    await fixture.stop()
   })
 
-  it.each(Object.entries(programs))('%s alike', async (_, program) => {
-    const [a, b] = [setting.name(), setting.name()]
-    const scene = { setting, client: setting.client, a, b }
-    const expected = await program({ ...scene, library: original })
-    await setting.client.del(a, b)
-    expect(await program({ ...scene, library: door })).toEqual(expected)
+  it.each(Object.entries(programs))('%s in the same way', async (_, program) => {
+    const [a, b] = [fixture.name(), fixture.name()]
+    const context = { fixture, client: fixture.client, a, b }
+    const expected = await program({ ...context, library: original })
+    await fixture.client.del(a, b)
+    expect(await program({ ...context, library: compat })).toEqual(expected)
   })
 
-  it('exclude one another on the same resource, either way', async () => {
-    const name = setting.name()
-    const old = new original.Redlock([setting.client], { retryCount: 0 })
-    const young = new door.Redlock([setting.other()], { retryCount: 0 })
+  it('exclude each other on the same resource, in both directions', async () => {
+    const name = fixture.name()
+    const old = new original.Redlock([fixture.client], { retryCount: 0 })
+    const ours = new compat.Redlock([fixture.other()], { retryCount: 0 })
     const first = await old.acquire([name], 5000)
-    await expect(young.acquire([name], 5000)).rejects.toThrow(door.ExecutionError)
-    const waiting = young.acquire([name], 5000, { retryCount: -1 })
+    await expect(ours.acquire([name], 5000)).rejects.toThrow(compat.ExecutionError)
+    const waiting = ours.acquire([name], 5000, { retryCount: -1 })
     await first.release()
     const second = await waiting
     await expect(old.acquire([name], 5000)).rejects.toThrow(original.ExecutionError)

@@ -1,31 +1,31 @@
 // @module-tag redis
-import * as door from 'holdfast/redlock'
+import * as compat from 'holdfast/redlock'
 import { Redis } from 'ioredis'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { sharedHoldfast } from '../../../src/compat/shared/instances.ts'
 import { startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { failure, Setting } from '../setting.ts'
+import { failure, RedisFixture } from '../fixture.ts'
 
-const { ExecutionError, Redlock } = door
+const { ExecutionError, Redlock } = compat
 
 describe('holdfast/redlock differs:', () => {
-  let setting: Setting
+  let fixture: RedisFixture
 
   beforeAll(async () => {
-    setting = await Setting.start()
+    fixture = await RedisFixture.start()
   })
 
   afterAll(async () => {
-    await setting.stop()
+    await fixture.stop()
   })
 
-  it('a routine whose lock was taken away is told before the duration is over', async () => {
-    const { client } = setting
-    const name = setting.name()
+  it('using() reports a lock that was taken over, before its duration ends', async () => {
+    const { client } = fixture
+    const name = fixture.name()
     const redlock = new Redlock([client])
-    let told: unknown
+    let signalError: unknown
     const using = redlock.using([name], 60_000, { automaticExtensionThreshold: 500 }, async () => {
       await client.set(name, 'other')
       return 'result'
@@ -34,24 +34,24 @@ describe('holdfast/redlock differs:', () => {
       name: 'ExecutionError',
       cause: { code: 'HOLDFAST_LEASE_LOST', reason: 'refused' },
     })
-    const other = setting.name()
+    const other = fixture.name()
     const stolen = redlock.using([other], 1500, async (signal) => {
       await client.set(other, 'other')
       await until(() => signal.aborted, { what: 'the signal' })
-      told = signal.error
+      signalError = signal.error
       throw new Error('mine')
     })
     // The routine's own error is not hidden by the loss.
     expect(await failure(stolen)).toMatchObject({ message: 'mine' })
-    expect(told).toBeInstanceOf(ExecutionError)
+    expect(signalError).toBeInstanceOf(ExecutionError)
     expect(await client.get(other)).toBe('other')
   })
 
-  it('a routine is told in time when the server hangs', async () => {
+  it('using() aborts the signal if the server hangs', async () => {
     const own = await startServer()
     const client = new Redis(own.port, '127.0.0.1')
     try {
-      const using = new Redlock([client]).using([setting.name()], 1500, async (signal) => {
+      const using = new Redlock([client]).using([fixture.name()], 1500, async (signal) => {
         const from = performance.now()
         own.pause()
         await until(() => signal.aborted, { what: 'the signal' })
@@ -67,21 +67,21 @@ describe('holdfast/redlock differs:', () => {
     }
   })
 
-  it('refuses a resource that is no array, whose letters would be locked', async () => {
-    const redlock = new Redlock([setting.client])
+  it('rejects a string in place of an array, instead of locking its characters', async () => {
+    const redlock = new Redlock([fixture.client])
     await expect(redlock.acquire('a:1' as never, 1000)).rejects.toThrow(
       'resources must be an array of names, got "a:1"',
     )
   })
 
-  it('a lost reply does not lock out the one that asked', async () => {
-    const proxy = await startProxy({ targetPort: setting.server.port })
+  it('a lost reply does not lock out the caller', async () => {
+    const proxy = await startProxy({ targetPort: fixture.server.port })
     const client = new Redis(proxy.port, '127.0.0.1')
     try {
       const redlock = new Redlock([client], { retryCount: 0 })
-      await (await redlock.acquire([setting.name()], 5000)).release()
+      await (await redlock.acquire([fixture.name()], 5000)).release()
       proxy.cutAfterServer('evalsha')
-      const lock = await redlock.acquire([setting.name()], 60_000)
+      const lock = await redlock.acquire([fixture.name()], 60_000)
       await lock.release()
     } finally {
       client.disconnect()
@@ -89,34 +89,34 @@ describe('holdfast/redlock differs:', () => {
     }
   })
 
-  it('an extension never shortens', async () => {
-    const { client } = setting
-    const name = setting.name()
+  it('extend() never shortens a lock', async () => {
+    const { client } = fixture
+    const name = fixture.name()
     const lock = await new Redlock([client]).acquire([name], 60_000)
     await (await lock.extend(1000)).extend(2000)
     expect(await client.pttl(name)).toBeGreaterThan(30_000)
   })
 
-  it('a lock that was acquired costs this process nothing', async () => {
-    const { client } = setting
+  it('an acquired lock needs no timers in this process', async () => {
+    const { client } = fixture
     const redlock = new Redlock([client])
-    const lock = await redlock.acquire([setting.name(), setting.name()], 60_000)
+    const lock = await redlock.acquire([fixture.name(), fixture.name()], 60_000)
     await lock.extend(60_000)
     expect(sharedHoldfast([client]).runtime.scheduler.participants).toEqual([])
   })
 
-  it('a larger drift factor counts, a smaller one does not', async () => {
-    const redlock = new Redlock([setting.client])
+  it('a larger drift factor is honoured, and a smaller one is ignored', async () => {
+    const redlock = new Redlock([fixture.client])
     const left = async (driftFactor: number) => {
-      const lock = await redlock.acquire([setting.name()], 10_000, { driftFactor })
+      const lock = await redlock.acquire([fixture.name()], 10_000, { driftFactor })
       return lock.expiration - Date.now()
     }
     expect(await left(0.5)).toBeLessThanOrEqual(5000 - 2)
     expect(await left(0)).toBeLessThanOrEqual(9900)
   })
 
-  it('what makes no sense is refused', async () => {
-    const { client } = setting
+  it('invalid arguments are rejected', async () => {
+    const { client } = fixture
     const redlock = new Redlock([client])
     await expect(redlock.acquire([], 5000)).rejects.toThrow('at least one resource')
     await expect(redlock.acquire([''], 5000)).rejects.toThrow(RangeError)
@@ -125,13 +125,13 @@ describe('holdfast/redlock differs:', () => {
       'acquireScript cannot be replaced',
     )
     expect(() => new Redlock([{} as Redis])).toThrow(TypeError)
-    expect(() => new Redlock([client, setting.other()])).toThrow('A quorum has 3, 5, 7, 9 nodes')
+    expect(() => new Redlock([client, fixture.other()])).toThrow('A quorum has 3, 5, 7, 9 nodes')
   })
 
-  it('a key that holds no lock is a failure at once, with its reason', async () => {
-    const name = setting.name()
-    await setting.client.hset(name, 'field', 'value')
-    const error = await failure(new Redlock([setting.client]).acquire([name], 5000))
+  it('a key of the wrong type fails immediately, with the cause', async () => {
+    const name = fixture.name()
+    await fixture.client.hset(name, 'field', 'value')
+    const error = await failure(new Redlock([fixture.client]).acquire([name], 5000))
     expect(error).toMatchObject({ name: 'ExecutionError', cause: { name: 'ShapeError' } })
   })
 })
@@ -161,7 +161,7 @@ describe('holdfast/redlock on several servers', () => {
     return made
   }
 
-  it('locks on a majority, and on all when all answer', async () => {
+  it('acquires, extends and releases on every reachable server', async () => {
     const redlock = new Redlock(clients, { retryCount: 0 })
     const lock = await redlock.acquire(['quorum'], 5000)
     await until(
@@ -183,7 +183,7 @@ describe('holdfast/redlock on several servers', () => {
     await again.release()
   })
 
-  it('serves all who come at once', async () => {
+  it('grants the lock to every concurrent caller', async () => {
     const contenders = [1, 2, 3].map(() => new Redlock(connectAll(), { retryCount: 50 }))
     const locks = await Promise.all(
       contenders.map(async (redlock) => {
@@ -195,14 +195,14 @@ describe('holdfast/redlock on several servers', () => {
     expect(locks).toHaveLength(3)
   })
 
-  it('works without a minority, and says which servers failed without a majority', async () => {
+  it('tolerates a minority of failed servers, and lists the failures without a quorum', async () => {
     const redlock = new Redlock(connectAll(), { retryCount: 0 })
     servers[0]?.pause()
     await (await redlock.acquire(['minority'], 5000)).release()
     servers[1]?.pause()
     const errors: unknown[] = []
     redlock.on('error', (error) => errors.push(error))
-    const error = (await failure(redlock.acquire(['majority'], 5000))) as door.ExecutionError
+    const error = (await failure(redlock.acquire(['majority'], 5000))) as compat.ExecutionError
     expect(error).toMatchObject({ cause: { code: 'HOLDFAST_NO_QUORUM' } })
     const stats = await error.attempts[0]
     expect(stats?.votesAgainst.size).toBeGreaterThanOrEqual(2)

@@ -3,20 +3,20 @@ import type { Redis } from 'ioredis'
 import { expect } from 'vitest'
 import { inStallWindow } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
-import type { RedlockDoor } from '../originals.ts'
-import { failure, type Setting, thrown } from '../setting.ts'
+import { failure, type RedisFixture, thrown } from '../fixture.ts'
+import type { RedlockModule } from '../originals.ts'
 
-/** What a program works with: the library, a server, and two names of its own. */
-export interface Scene {
-  readonly library: RedlockDoor
+/** The context of a program: the library, a server and two unique names. */
+export interface ProgramContext {
+  readonly library: RedlockModule
   readonly client: Redis
-  readonly setting: Setting
+  readonly fixture: RedisFixture
   readonly a: string
   readonly b: string
 }
 
-/** Programs of the original's users. What they return must not depend on who serves them. */
-export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
+/** Typical uses of the original. Each must return the same result with either library. */
+export const programs: Record<string, (context: ProgramContext) => Promise<unknown>> = {
   async 'lock and release one resource'({ library, client, a }) {
     const redlock = new library.Redlock([client])
     const from = Date.now()
@@ -62,7 +62,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return { resources: lock.resources.length, held: await client.exists(a) }
   },
 
-  async 'find a resource locked'({ library, client, a }) {
+  async 'fail to acquire a locked resource'({ library, client, a }) {
     const redlock = new library.Redlock([client], { retryCount: 0 })
     const events: unknown[] = []
     redlock.on('error', (error: Error) => events.push([error.name, error.message]))
@@ -81,11 +81,11 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     }
   },
 
-  async 'wait until a resource is released'({ library, client, setting, a }) {
+  async 'wait until a resource is released'({ library, client, fixture, a }) {
     const redlock = new library.Redlock([client], { retryDelay: 20, retryJitter: 5 })
     const lock = await redlock.acquire([a], 5000)
     const waiting = redlock.acquire([a], 5000, { retryCount: -1 })
-    const elsewhere = new library.Redlock([setting.other()])
+    const elsewhere = new library.Redlock([fixture.other()])
     await lock.release()
     const next = await waiting
     const holds = (await client.get(a)) === next.value
@@ -94,7 +94,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return { holds, error: error.name }
   },
 
-  async 'get a resource whose holder is gone'({ library, client, a }) {
+  async 'acquire a resource whose lock expired'({ library, client, a }) {
     const redlock = new library.Redlock([client], { retryCount: -1, retryDelay: 20 })
     const first = await redlock.acquire([a], 300)
     const second = await redlock.acquire([a], 5000)
@@ -123,7 +123,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return { ...result, after: await client.exists(a) }
   },
 
-  async 'extend and release a lock that is somebody else’s by now'({ library, client, a }) {
+  async 'fail to extend or release a lock that was taken over'({ library, client, a }) {
     const redlock = new library.Redlock([client], { retryCount: 0 })
     const lock = await redlock.acquire([a], 5000)
     await client.set(a, 'other')
@@ -140,14 +140,14 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     return [error.name, error.message, [...(stats?.votesAgainst.values() ?? [])][0]?.message]
   },
 
-  async 'release elsewhere what was taken here'({ library, client, setting, a, b }) {
+  async 'release a lock through another client'({ library, client, fixture, a, b }) {
     const taken: Pick<Lock, 'resources' | 'value' | 'expiration'>[] = []
     const here = new library.Redlock([client])
     for (const resources of [[a], [`${a} 2`, b]]) {
       const { value, expiration } = await here.acquire(resources, 5000)
       taken.push({ resources, value, expiration })
     }
-    const there = new library.Redlock([setting.other()], { retryCount: 0 })
+    const there = new library.Redlock([fixture.other()], { retryCount: 0 })
     for (const { resources, value, expiration } of taken) {
       const lock = new library.Lock(there, resources, value, [], expiration)
       await (await lock.extend(6000)).release()
@@ -188,7 +188,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     })
   },
 
-  async 'give wrong arguments'({ library, client, a }) {
+  async 'reject invalid arguments'({ library, client, a }) {
     const redlock = new library.Redlock([client])
     const lock = await redlock.acquire([a], 5000)
     const never = async () => 'never'
@@ -219,7 +219,7 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     }
   },
 
-  async 'name what it is'({ library }) {
+  async 'export their error classes'({ library }) {
     const locked = new library.ResourceLockedError('text')
     const failed = new library.ExecutionError('text', [])
     return [
@@ -229,8 +229,8 @@ export const programs: Record<string, (scene: Scene) => Promise<unknown>> = {
     ]
   },
 
-  async quit({ library, setting, client, a }) {
-    const own = setting.other()
+  async quit({ library, fixture, client, a }) {
+    const own = fixture.other()
     const redlock = new library.Redlock([own])
     const lock = await redlock.acquire([a], 60_000)
     await redlock.quit()

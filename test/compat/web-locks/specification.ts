@@ -6,19 +6,19 @@ import { orderClauses } from './clauses/order.ts'
 import { queryClauses } from './clauses/query.ts'
 import { signalClauses } from './clauses/signal.ts'
 import { stealClauses } from './clauses/steal.ts'
-import { Page, type World } from './world.ts'
+import { type Backend, Page } from './helpers.ts'
 
 /** The clauses of https://w3c.github.io/web-locks/, between managers of several processes. */
-export function webLocksSpecification(start: () => Promise<World>): void {
-  let world: World
+export function webLocksSpecification(start: () => Promise<Backend>): void {
+  let backend: Backend
   let page: Page
 
   beforeAll(async () => {
-    world = await start()
+    backend = await start()
   })
 
   beforeEach(() => {
-    page = new Page(world)
+    page = new Page(backend)
   })
 
   afterEach(async () => {
@@ -26,7 +26,7 @@ export function webLocksSpecification(start: () => Promise<World>): void {
   })
 
   afterAll(async () => {
-    await world.stop()
+    await backend.stop()
   })
 
   const current = () => page

@@ -1,6 +1,6 @@
 import type { LockManager } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { keep, never, type Page, rejection } from '../world.ts'
+import { keep, never, type Page, rejection } from '../helpers.ts'
 
 type Loose = (...args: unknown[]) => Promise<unknown>
 
@@ -27,7 +27,7 @@ export function argumentClauses(page: () => Page): void {
       expect(await rejection(request('a', {}, value))).toBeInstanceOf(TypeError)
     })
 
-    it('ignore what comes after the callback', async () => {
+    it('after the callback are ignored', async () => {
       expect(await request('a', {}, () => 'done', 'more')).toBe('done')
     })
 
@@ -42,7 +42,7 @@ export function argumentClauses(page: () => Page): void {
     })
 
     it.each(['', 'abc\0def', '\uD800', '\uDC00', '\uDC00\uD800', '\uFFFF', '\uFDD0', '💧 {a}*?['])(
-      'take %j as a name',
+      'accept %j as a name',
       async (name) => {
         await locks.request(name, async (lock) => {
           expect(lock?.name).toBe(name)
@@ -51,7 +51,7 @@ export function argumentClauses(page: () => Page): void {
       },
     )
 
-    it('keep names apart that UTF-8 would make one', async () => {
+    it('distinguish names that have the same UTF-8 encoding', async () => {
       const one = await keep(locks, '\uD800')
       const other = await keep(locks, '\uD801')
       const replacement = await keep(locks, '\uFFFD')
@@ -62,7 +62,7 @@ export function argumentClauses(page: () => Page): void {
       expect((await rejection(locks.request(name, never))).name).toBe('NotSupportedError')
     })
 
-    it('take a hyphen in another place', async () => {
+    it('accept a hyphen that is not the first character', async () => {
       expect(await locks.request('a-', () => 'done')).toBe('done')
     })
 
@@ -73,7 +73,7 @@ export function argumentClauses(page: () => Page): void {
       expect(error.name).toBe('NotSupportedError')
     })
 
-    it('take null and undefined as no options, and functions as an object', async () => {
+    it('accept null, undefined and a function as empty options', async () => {
       for (const options of [undefined, null, () => undefined]) {
         expect(await request('a', options, (lock: { mode: string }) => lock.mode)).toBe('exclusive')
       }
@@ -107,7 +107,7 @@ export function argumentClauses(page: () => Page): void {
       expect(await request('a', { ifAvailable: 0, steal: '' }, () => 'done')).toBe('done')
     })
 
-    it('are converted from left to right, options in the order of their names', async () => {
+    it('are converted from left to right, and options in alphabetical order', async () => {
       const order: string[] = []
       const noted = (key: string) => {
         order.push(key)
@@ -133,7 +133,7 @@ export function argumentClauses(page: () => Page): void {
       expect(error).toBeInstanceOf(DOMException)
     })
 
-    it('are refused on another object', async () => {
+    it('are not accepted by methods called on another object', async () => {
       const made = Object.create(locks) as LockManager
       expect(await rejection(made.request('a', never))).toBeInstanceOf(TypeError)
       expect(await rejection(made.query())).toBeInstanceOf(TypeError)

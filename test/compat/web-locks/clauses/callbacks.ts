@@ -1,6 +1,6 @@
 import type { LockManager } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { gate, keep, type Page, rejection } from '../world.ts'
+import { gate, keep, type Page, rejection } from '../helpers.ts'
 
 export function callbackClauses(page: () => Page): void {
   describe('the callback', () => {
@@ -10,7 +10,7 @@ export function callbackClauses(page: () => Page): void {
       locks = await page().manager()
     })
 
-    it('gets a lock with name and mode, and nothing as this', async () => {
+    it('receives a lock with a name and a mode, and an undefined this', async () => {
       await locks.request('a', { mode: 'shared' }, function (this: unknown, lock) {
         expect(this).toBeUndefined()
         expect(lock?.name).toBe('a')
@@ -31,7 +31,7 @@ export function callbackClauses(page: () => Page): void {
       expect(called).toBe(true)
     })
 
-    it('gives its result, or that of its promise, to the request', async () => {
+    it('resolves the request with its result, which may be a promise', async () => {
       expect(await locks.request('a', () => 1)).toBe(1)
       expect(await locks.request('a', async () => 2)).toBe(2)
       // oxlint-disable-next-line unicorn/no-thenable -- what a callback may return
@@ -40,7 +40,7 @@ export function callbackClauses(page: () => Page): void {
       expect(await locks.request('a', () => undefined)).toBeUndefined()
     })
 
-    it('gives its error to the request, thrown or rejected', async () => {
+    it('rejects the request with its error, whether thrown or rejected', async () => {
       const error = new Error('mine')
       const thrower = () => {
         throw error
@@ -51,20 +51,20 @@ export function callbackClauses(page: () => Page): void {
       expect(await locks.request('a', { ifAvailable: true }, (lock) => lock?.name)).toBe('a')
     })
 
-    it('holds the lock until its promise settles, and no longer than the request lasts', async () => {
+    it('holds the lock until its promise settles, and releases it before the request resolves', async () => {
       const other = await page().manager()
       const done = gate()
       const seen: (string | null)[] = []
-      const look = async () =>
+      const probe = async () =>
         seen.push(await other.request('a', { ifAvailable: true }, (lock) => (lock ? 'free' : null)))
       const request = locks.request('a', async () => {
-        await look()
+        await probe()
         await done.opened
-        await look()
+        await probe()
       })
       done.open()
       await request
-      await look()
+      await probe()
       expect(seen).toEqual([null, null, 'free'])
     })
 
@@ -73,7 +73,7 @@ export function callbackClauses(page: () => Page): void {
       expect(result).toBe('inner')
     })
 
-    it('gets null for ifAvailable when the lock is taken, and its outcome counts', async () => {
+    it('receives null with ifAvailable if the lock is held, and still settles the request', async () => {
       const held = await keep(locks, 'a')
       const options = { ifAvailable: true }
       expect(await locks.request('a', options, (lock) => [lock])).toEqual([null])
@@ -87,7 +87,7 @@ export function callbackClauses(page: () => Page): void {
       expect(await locks.request('a', options, (lock) => lock?.mode)).toBe('exclusive')
     })
 
-    it('gets a fence that grows with each grant', async () => {
+    it('receives a fencing token that increases with each grant', async () => {
       const other = await page().manager()
       const first = await locks.request('a', (lock) => lock?.fence ?? 0)
       const second = await other.request('a', { mode: 'shared' }, (lock) => lock?.fence ?? 0)

@@ -1,8 +1,8 @@
 import type { Lock, LockManager } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { type Page, rejection } from '../world.ts'
+import { type Page, rejection } from '../helpers.ts'
 
-/** What the harness of the web platform tests checks of each interface, for Web IDL. */
+/** The Web IDL checks that the web-platform-tests harness applies to each interface. */
 export function interfaceClauses(page: () => Page): void {
   describe('interfaces', () => {
     let locks: LockManager
@@ -20,7 +20,7 @@ export function interfaceClauses(page: () => Page): void {
       ['Lock', () => lock],
     ] as const
 
-    it.each(both)('%s has its name, and cannot be made', (name, get) => {
+    it.each(both)('%s has the right name and cannot be constructed', (name, get) => {
       const { constructor } = get() as object as { constructor: new () => object }
       expect([constructor.name, constructor.length]).toEqual([name, 0])
       expect(() => new constructor()).toThrow(new TypeError('Illegal constructor'))
@@ -46,8 +46,8 @@ export function interfaceClauses(page: () => Page): void {
       expect(found).toMatchObject({ writable: true, enumerable: true, configurable: true })
       const operation = found?.value as (...given: unknown[]) => Promise<unknown>
       expect([operation.name, operation.length]).toEqual([name, length])
-      const stranger = Reflect.apply(operation, {}, ['a', () => undefined]) as Promise<unknown>
-      expect(await rejection(stranger)).toBeInstanceOf(TypeError)
+      const unbound = Reflect.apply(operation, {}, ['a', () => undefined]) as Promise<unknown>
+      expect(await rejection(unbound)).toBeInstanceOf(TypeError)
     })
 
     it.each(['name', 'mode'])('Lock has the attribute %s', (name) => {
@@ -58,7 +58,7 @@ export function interfaceClauses(page: () => Page): void {
       expect(() => Reflect.get(prototype, name)).toThrow(TypeError)
     })
 
-    it('read nothing of the arguments when there are too few', async () => {
+    it('do not convert any argument if there are too few', async () => {
       let read = false
       const name = { toString: () => String((read = true)) }
       const request = locks.request.bind(locks) as (...given: unknown[]) => Promise<unknown>

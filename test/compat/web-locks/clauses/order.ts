@@ -1,6 +1,6 @@
 import type { LockManager } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { gate, keep, type Page, pending } from '../world.ts'
+import { gate, keep, type Page, pending } from '../helpers.ts'
 
 export function orderClauses(page: () => Page): void {
   describe('grants', () => {
@@ -12,7 +12,7 @@ export function orderClauses(page: () => Page): void {
       other = await page().manager()
     })
 
-    it('go in the order of the requests, without waiting for each other in between', async () => {
+    it('follow the order of requests that were made without awaiting', async () => {
       const order: number[] = []
       const numbers = Array.from({ length: 20 }, (_, index) => index)
       await Promise.all(
@@ -21,7 +21,7 @@ export function orderClauses(page: () => Page): void {
       expect(order).toEqual(numbers)
     })
 
-    it('go in the order of the requests of all managers', async () => {
+    it('follow the request order across managers', async () => {
       const held = await keep(locks, 'a')
       const order: number[] = []
       const requests: Promise<unknown>[] = []
@@ -34,14 +34,14 @@ export function orderClauses(page: () => Page): void {
       expect(order).toEqual([0, 1, 2, 3, 4])
     })
 
-    it('go in the order of the requests over several names', async () => {
+    it('follow the request order across names', async () => {
       const order: string[] = []
       const names = Array.from({ length: 30 }, (_, index) => String((index * 7) % 30))
       await Promise.all(names.map((name) => locks.request(name, () => order.push(name))))
       expect(order).toEqual(names)
     })
 
-    it('of a free name wait for no other name', async () => {
+    it('of a free name are not delayed by a wait for another name', async () => {
       const held = await keep(other, 'a')
       const waiting = locks.request('a', () => 'later')
       expect(await locks.request('b', () => 'free')).toBe('free')
@@ -49,7 +49,7 @@ export function orderClauses(page: () => Page): void {
       expect(await waiting).toBe('later')
     })
 
-    it('exclude each other when exclusive, by name', async () => {
+    it('are mutually exclusive per name in exclusive mode', async () => {
       let inside = 0
       let most = 0
       const work = async () => {
@@ -72,18 +72,18 @@ export function orderClauses(page: () => Page): void {
       await Promise.all([first.release(), second.release(), third.release()])
     })
 
-    it('keep exclusive and shared apart', async () => {
+    it('in exclusive and shared mode exclude each other', async () => {
       const shared = await keep(locks, 'a', { mode: 'shared' })
-      const look = (mode: 'exclusive' | 'shared') =>
+      const isAvailable = (mode: 'exclusive' | 'shared') =>
         other.request('a', { mode, ifAvailable: true }, (lock) => lock !== null)
-      expect([await look('exclusive'), await look('shared')]).toEqual([false, true])
+      expect([await isAvailable('exclusive'), await isAvailable('shared')]).toEqual([false, true])
       await shared.release()
       const exclusive = await keep(locks, 'a')
-      expect([await look('exclusive'), await look('shared')]).toEqual([false, false])
+      expect([await isAvailable('exclusive'), await isAvailable('shared')]).toEqual([false, false])
       await exclusive.release()
     })
 
-    it('let no shared request overtake an exclusive one', async () => {
+    it('never let a shared request overtake an exclusive one', async () => {
       const shared = await keep(locks, 'a', { mode: 'shared' })
       const order: string[] = []
       const requests = [
@@ -103,7 +103,7 @@ export function orderClauses(page: () => Page): void {
       expect(order).toHaveLength(3)
     })
 
-    it('let all shared requests in together, up to the next exclusive one', async () => {
+    it('admit consecutive shared requests together', async () => {
       const first = await keep(locks, 'a')
       const inside = { one: gate(), two: gate() }
       const one = locks.request('a', { mode: 'shared' }, async () => {
@@ -115,11 +115,11 @@ export function orderClauses(page: () => Page): void {
         await inside.one.opened
       })
       await first.release()
-      // Each needs the other inside.
+      // Each finishes only if the other holds the lock at the same time.
       await Promise.all([one, two])
     })
 
-    it('find what was requested before in the same task, not awaited', async () => {
+    it('account for earlier requests that were not awaited', async () => {
       const held = gate()
       const first = locks.request('a', () => held.opened)
       const second = locks.request('a', { ifAvailable: true }, (lock) => lock)

@@ -1,7 +1,7 @@
 import type { LockManager } from 'holdfast/web-locks'
 import { webLocks } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { gate, keep, never, type Page, pending, rejection } from '../world.ts'
+import { gate, keep, never, type Page, pending, rejection } from '../helpers.ts'
 
 export function queryClauses(page: () => Page): void {
   describe('query', () => {
@@ -13,11 +13,11 @@ export function queryClauses(page: () => Page): void {
       other = await page().manager({ clientId: 'two' })
     })
 
-    it('tells nothing of nothing', async () => {
+    it('returns empty lists if there are no locks', async () => {
       expect(await locks.query()).toEqual({ held: [], pending: [] })
     })
 
-    it('tells who holds and who waits, with mode and client, in their order', async () => {
+    it('lists holders and waiters in order, with their mode and client ID', async () => {
       const one = await keep(locks, 'a')
       const two = await keep(other, 'b', { mode: 'shared' })
       const three = await keep(locks, 'b', { mode: 'shared' })
@@ -43,7 +43,7 @@ export function queryClauses(page: () => Page): void {
       expect(await other.query()).toEqual({ held: [], pending: [] })
     })
 
-    it('finds what was requested before in the same task, not awaited', async () => {
+    it('includes earlier requests that were not awaited', async () => {
       const done = gate()
       const requests = [locks.request('a', () => done.opened), locks.request('a', () => undefined)]
       const state = await locks.query()
@@ -52,7 +52,7 @@ export function queryClauses(page: () => Page): void {
       await Promise.all(requests)
     })
 
-    it('knows managers by different clients, even of one Holdfast', async () => {
+    it('reports a distinct client ID per manager, even on one Holdfast', async () => {
       const [holdfast] = page().holdfasts
       if (holdfast === undefined) throw new Error('no Holdfast')
       const twin = webLocks(holdfast, { prefix: page().prefix })
@@ -63,7 +63,7 @@ export function queryClauses(page: () => Page): void {
       await held.release()
     })
 
-    it('tells of its own prefix only, and excludes within it only', async () => {
+    it('ignores locks with another prefix, which do not conflict', async () => {
       const [holdfast] = page().holdfasts
       if (holdfast === undefined) throw new Error('no Holdfast')
       const elsewhere = webLocks(holdfast, { prefix: `else ${page().prefix}` })
@@ -73,7 +73,7 @@ export function queryClauses(page: () => Page): void {
       await held.release()
     })
 
-    it('tells of read-write locks of the same name, which exclude its own', async () => {
+    it('includes read-write locks of the same name, which conflict with Web Locks', async () => {
       const [holdfast] = page().holdfasts
       if (holdfast === undefined) throw new Error('no Holdfast')
       await holdfast.readWriteLock(`${page().prefix}a`).write.run(async ({ identity }) => {
@@ -93,7 +93,7 @@ export function queryClauses(page: () => Page): void {
       expect((await rejection(locks.query())).name).toBe('InvalidStateError')
     })
 
-    it('rejects what it holds and what waits with AbortError', async () => {
+    it('rejects held and pending requests with AbortError', async () => {
       const locks = await page().manager()
       const held = await keep(locks, 'a')
       const waiting = rejection(locks.request('a', never))

@@ -1,6 +1,6 @@
 import type { LockManager } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { gate, keep, never, type Page, pending, rejection } from '../world.ts'
+import { gate, keep, never, type Page, pending, rejection } from '../helpers.ts'
 
 export function signalClauses(page: () => Page): void {
   describe('a signal', () => {
@@ -40,7 +40,7 @@ export function signalClauses(page: () => Page): void {
       await held.release()
     })
 
-    it('lets those behind go on', async () => {
+    it('unblocks the requests behind the aborted one', async () => {
       const other = await page().manager()
       const held = await keep(locks, 'a', { mode: 'shared' })
       const request = rejection(locks.request('a', { signal: controller.signal }, never))
@@ -54,7 +54,7 @@ export function signalClauses(page: () => Page): void {
       await held.release()
     })
 
-    it('makes way for ifAvailable at once', async () => {
+    it('makes the lock available to ifAvailable immediately after aborting', async () => {
       const held = await keep(locks, 'a', { mode: 'shared' })
       const request = rejection(locks.request('a', { signal: controller.signal }, never))
       await pending(locks, 'a', 1)
@@ -65,13 +65,13 @@ export function signalClauses(page: () => Page): void {
       await held.release()
     })
 
-    it('gives up several requests, and no others', async () => {
+    it('aborts every request that uses it, and no others', async () => {
       const held = await keep(locks, 'a')
       const { signal } = controller
-      const given = [1, 2, 3].map(() => rejection(locks.request('a', { signal }, never)))
+      const aborted = [1, 2, 3].map(() => rejection(locks.request('a', { signal }, never)))
       const stays = locks.request('a', { signal: new AbortController().signal }, () => 'granted')
       controller.abort()
-      expect((await Promise.all(given)).map(({ name }) => name)).toEqual(
+      expect((await Promise.all(aborted)).map(({ name }) => name)).toEqual(
         Array.from({ length: 3 }, () => 'AbortError'),
       )
       await held.release()

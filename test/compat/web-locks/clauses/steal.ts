@@ -1,6 +1,6 @@
 import type { LockManager } from 'holdfast/web-locks'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { gate, keep, type Page, pending, rejection } from '../world.ts'
+import { gate, keep, type Page, pending, rejection } from '../helpers.ts'
 
 export function stealClauses(page: () => Page): void {
   describe('steal', () => {
@@ -39,16 +39,16 @@ export function stealClauses(page: () => Page): void {
       expect(await locks.request('a', { ifAvailable: true }, (lock) => lock?.name)).toBe('a')
     })
 
-    it('tells the holder in another process', async () => {
+    it('rejects a holder in another process', async () => {
       const held = await keep(other, 'a')
       const stolen = await keep(locks, 'a', { steal: true })
       expect((await rejection(held.request)).name).toBe('AbortError')
-      // The one that lost it has no part in the lock any more.
+      // The previous holder is no longer listed.
       expect((await locks.query()).held.map(({ clientId }) => clientId)).toEqual([locks.clientId])
       await stolen.release()
     })
 
-    it('rejects the holder also when its callback ends before it could hear of it', async () => {
+    it('rejects the holder even if its callback ends before the loss is detected', async () => {
       const held = await keep(other, 'a')
       const stolen = await keep(locks, 'a', { steal: true })
       expect((await rejection(held.release())).name).toBe('AbortError')
@@ -56,7 +56,7 @@ export function stealClauses(page: () => Page): void {
       await stolen.release()
     })
 
-    it('takes the lock from all who share it', async () => {
+    it('takes the lock from every shared holder', async () => {
       const one = await keep(locks, 'a', { mode: 'shared' })
       const two = await keep(other, 'a', { mode: 'shared' })
       const stolen = await keep(locks, 'a', { steal: true })
@@ -65,7 +65,7 @@ export function stealClauses(page: () => Page): void {
       await stolen.release()
     })
 
-    it('goes before all who wait, and leaves them waiting', async () => {
+    it('overtakes all waiters and leaves them queued', async () => {
       const held = await keep(other, 'a')
       const order: string[] = []
       const waits = [other.request('a', () => order.push('first'))]
@@ -81,14 +81,14 @@ export function stealClauses(page: () => Page): void {
       expect((await rejection(held.request)).name).toBe('AbortError')
     })
 
-    it('takes the lock from one who stole it', async () => {
+    it('takes the lock from a holder that stole it', async () => {
       const first = await keep(locks, 'a', { steal: true })
       const second = await keep(other, 'a', { steal: true })
       expect((await rejection(first.request)).name).toBe('AbortError')
       await second.release()
     })
 
-    it('ends for all when many steal at once', async () => {
+    it('settles every request if several steal concurrently', async () => {
       const managers = [locks, other, locks, other]
       const outcomes = await Promise.allSettled(
         managers.map((manager) => manager.request('a', { steal: true }, () => 'done')),

@@ -2,27 +2,27 @@ import type { Holdfast, HoldfastOptions } from 'holdfast'
 import { type LockManager, type WebLocksOptions, webLocks } from 'holdfast/web-locks'
 import { until } from '../../support/until.ts'
 
-/** Makes processes that share one engine. */
-export interface World {
+/** Creates Holdfast instances that share one engine, as separate processes would. */
+export interface Backend {
   holdfast(options?: Omit<HoldfastOptions, 'clock' | 'random'>): Promise<Holdfast>
   stop(): Promise<void>
 }
 
-/** Managers of one test: a prefix of its own, so that tests do not meet. */
+/** The lock managers of one test. A unique prefix isolates it from other tests. */
 export class Page {
   readonly holdfasts: Holdfast[] = []
   readonly prefix: string
-  readonly #world: World
+  readonly #backend: Backend
   static #count = 0
 
-  constructor(world: World) {
-    this.#world = world
+  constructor(backend: Backend) {
+    this.#backend = backend
     this.prefix = `origin ${++Page.#count}:`
   }
 
-  /** A manager of its own process. */
+  /** A manager with its own Holdfast, as in a separate process. */
   async manager(options: WebLocksOptions = {}): Promise<LockManager> {
-    const holdfast = await this.#world.holdfast({ ttlMs: 2000 })
+    const holdfast = await this.#backend.holdfast({ ttlMs: 2000 })
     this.holdfasts.push(holdfast)
     return webLocks(holdfast, { prefix: this.prefix, ...options })
   }
@@ -46,7 +46,7 @@ export function gate(): Gate {
   return { opened, open: () => open() }
 }
 
-/** A lock that is held until `release`, and what became of its request. */
+/** A lock that is held until `release`, and its request's promise. */
 export interface Held {
   release(): Promise<void>
   readonly request: Promise<string>
@@ -76,7 +76,7 @@ export async function keep(
   }
 }
 
-/** The name and the message of what a promise rejects with. */
+/** The error that a promise rejects with. */
 export async function rejection(promise: Promise<unknown>): Promise<Error> {
   try {
     await promise
@@ -86,7 +86,7 @@ export async function rejection(promise: Promise<unknown>): Promise<Error> {
   throw new Error('expected a rejection')
 }
 
-/** Resolves when so many requests for the name wait. */
+/** Resolves once `count` requests are pending for the name. */
 export async function pending(manager: LockManager, name: string, count: number): Promise<void> {
   await until(
     async () => {

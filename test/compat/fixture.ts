@@ -1,8 +1,8 @@
 import { Redis } from 'ioredis'
 import { type RunningServer, startServer } from '../support/servers.ts'
 
-/** A server, a client of the user's on it, and names that no other test uses. */
-export class Setting {
+/** A server, an application client connected to it, and unique lock names. */
+export class RedisFixture {
   readonly server: RunningServer
   readonly client: Redis
   static #count = 0
@@ -12,16 +12,16 @@ export class Setting {
     this.client = new Redis(server.port, '127.0.0.1')
   }
 
-  static async start(): Promise<Setting> {
-    return new Setting(await startServer())
+  static async start(): Promise<RedisFixture> {
+    return new RedisFixture(await startServer())
   }
 
   /** A fresh name. */
   name(): string {
-    return `name ${++Setting.#count}`
+    return `name ${++RedisFixture.#count}`
   }
 
-  /** Another client, as another process has. */
+  /** Another client, as a second process would have. */
   other(): Redis {
     const client = this.client.duplicate()
     this.#others.push(client)
@@ -36,7 +36,7 @@ export class Setting {
   }
 }
 
-/** Name and message of what a promise rejects with. */
+/** The error that a promise rejects with. */
 export async function failure(promise: Promise<unknown>): Promise<Error> {
   try {
     await promise
@@ -46,7 +46,7 @@ export async function failure(promise: Promise<unknown>): Promise<Error> {
   throw new Error('expected a rejection')
 }
 
-/** Name and message of what a function throws; the class of plain errors counts as its name. */
+/** The name and message of the error that a function throws. */
 export function thrown(call: () => unknown): [name: string, message: string] {
   try {
     call()
