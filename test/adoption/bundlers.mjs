@@ -1,4 +1,4 @@
-/** Bundles that hold the package. */
+/** Projects that bundle the package. */
 import { begin, install, packages, programs } from './kit.mjs'
 
 /** @type {import('./kit.mjs').Project[]} */

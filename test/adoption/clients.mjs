@@ -1,7 +1,7 @@
-/** Projects that have an old client library for something else. */
+/** Projects that already depend on an old client library. */
 import { begin, install } from './kit.mjs'
 
-/** It stops no installation; handed in, it is taken or refused with a reason. */
+/** An old client must not block installation, and is accepted or rejected with a reason. */
 const older = (
   /** @type {string} */ client,
   /** @type {string} */ make,
@@ -12,7 +12,7 @@ const older = (
   files: {
     'try.cjs': `
 const { redis } = require('holdfast/redis')
-// Some connect as soon as they are made: to this, which never answers.
+// Some clients connect on construction, so give them a server that never replies.
 const server = require('node:net').createServer().listen(0, '127.0.0.1', () => {
   const { port } = server.address()
   const client = ${make}

@@ -1,7 +1,7 @@
-/** Applications as the generators of their frameworks make them. */
+/** Applications as their frameworks' generators create them. */
 import { ask, begin, imported, install, packages, test } from './kit.mjs'
 
-/** A service that uses holdfast/nestjs, and what the generator tests it with. */
+/** A service that uses holdfast/nestjs, and a test in the generator's style. */
 const nest = {
   'app/src/locks.service.ts': `
 import { Inject, Injectable } from '@nestjs/common'
@@ -59,7 +59,7 @@ export const frameworks = [
       `cd app && ${ask('npx next start --port $PORT', '/api/locks')}`,
     ],
     files: {
-      // As it is made, but for fonts that the build would fetch from elsewhere.
+      // The generated layout, without the fonts that the build would download.
       'app/app/layout.tsx': `
 export default function Layout({ children }: { children: React.ReactNode }) {
   return <html lang="en"><body>{children}</body></html>

@@ -1,23 +1,23 @@
 /**
- * What the projects have in common.
+ * Code shared by the projects.
  *
  * @typedef {object} Project
  * @property {string} name
  * @property {string[]} steps shell commands, one after the other, in a new folder
  * @property {Record<string, string>} [files] written after the step `files`
- * @property {RegExp} says what the last step has to write
- * @property {RegExp} [never] what no step may write
+ * @property {RegExp} says must match the output of the last step
+ * @property {RegExp} [never] must not match the output of any step
  */
 
 /** The packed package, and the SQLite that Node 20 needs; newer Node has its own. */
 export const packages = '$TARBALL @photostructure/sqlite@1'
 
-/** Quietly: what npm prints of a new project has the word error. */
+/** Silenced, because npm's output for a new project contains the word "error". */
 export const begin = 'npm init -y > /dev/null'
 
 export const install = 'npm install --no-audit --no-fund --loglevel=error'
 
-/** Takes a lock in memory and one in a file, and says so. */
+/** Acquires a lock in memory and one in SQLite, and returns the outcomes. */
 export const use = `
 async function use() {
   const outcomes = []
@@ -32,10 +32,10 @@ async function use() {
 export const imported = `import { connect } from 'holdfast'\n${use}`
 export const printed = `${imported}\nuse().then(console.log)\n`
 
-/** The same program twice, for tools that go by the ending. */
+/** The same program twice, for tools that select by file extension. */
 export const programs = { 'src.mjs': printed, 'src.ts': printed }
 
-/** A file of tests for everything that has \`test\` and \`expect\`. */
+/** A test file for any runner that provides `test` and `expect`. */
 export const test = `
 import { connect, HoldfastError } from 'holdfast'
 import { memory } from 'holdfast/memory'
@@ -60,7 +60,7 @@ const freePort = `require('net').createServer().listen(0, '127.0.0.1', function 
 })`
 
 /**
- * Starts a server with a free port as PORT, asks it for a path until it answers, and ends it with
+ * Starts a server with a free port as PORT, polls a path until it responds, and kills
  * all its processes.
  * @param {string} start
  * @param {string} path

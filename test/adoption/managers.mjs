@@ -2,13 +2,13 @@
 import { begin, install, packages, printed, programs } from './kit.mjs'
 
 const allowed = 'holdfast@git+file://%s#%s'
-const leave = `printf 'allowBuilds: { "${allowed}": true }' $CLONE $(git -C $CLONE rev-parse HEAD) > pnpm-workspace.yaml`
+const allowBuild = `printf 'allowBuilds: { "${allowed}": true }' $CLONE $(git -C $CLONE rev-parse HEAD) > pnpm-workspace.yaml`
 
 const fromGit = [
   { client: 'npm', add: 'npm install' },
-  // It builds nothing from git without leave.
-  { client: 'pnpm', add: `${leave}; npx --yes pnpm@12 add` },
-  // It asks the tools of the build too whether they are made for this Node.
+  // pnpm builds a git dependency only if it is allowed explicitly.
+  { client: 'pnpm', add: `${allowBuild}; npx --yes pnpm@12 add` },
+  // Yarn also checks the `engines` field of the build tools.
   { client: 'yarn', add: 'YARN_IGNORE_ENGINES=true npx --yes yarn@1 add' },
 ].map(({ client, add }) => ({
   name: `git with ${client}`,
@@ -50,7 +50,7 @@ export const managers = [
     steps: [
       'files',
       `${install}`,
-      // As a team that brings its parts up to date one after the other.
+      // Like a team that upgrades its workspaces one at a time.
       `${install} -w old ${packages} && ${install} -w new ${packages}`,
       'mkdir -p old/node_modules new/node_modules',
       'cp -r node_modules/holdfast old/node_modules; mv node_modules/holdfast new/node_modules',

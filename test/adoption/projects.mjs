@@ -1,6 +1,6 @@
 /**
- * Projects as teams have them: made by their generators or by hand with default settings, and never
- * told anything about Holdfast. `$TARBALL` is the packed package, `$CLONE` a bare clone of it.
+ * Typical projects, generated or written with default settings and no Holdfast-specific
+ * configuration. `$TARBALL` is the packed package, and `$CLONE` a bare clone of the repository.
  */
 import { bundlers } from './bundlers.mjs'
 import { clients } from './clients.mjs'

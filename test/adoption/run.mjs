@@ -1,8 +1,8 @@
 /**
- * Installs the packed package into projects as other teams have them, and uses it there:
+ * Installs the packed package into typical projects, and uses it there:
  *
- *   npm run adoption                 all: minutes, and hundreds of packages
- *   npm run adoption -- jest webpack those whose name has one of the words
+ *   npm run adoption                 all projects: takes minutes, installs hundreds of packages
+ *   npm run adoption -- jest webpack projects whose name contains an argument
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-adoption-'))
 const STEP_MS = 900_000
 
-// What npm and this project set is not there for a user.
+// Users do not have the variables that npm and this project set.
 const clean = Object.entries(process.env).filter(([name]) => !/^npm_|^NODE_OPTIONS$/.test(name))
 
 /**
@@ -53,7 +53,7 @@ try {
     ...Object.fromEntries(clean),
     npm_config_prefer_offline: 'true',
     NO_COLOR: '1',
-    // No tool reports to its makers what is done here.
+    // Disable the telemetry of every tool.
     DO_NOT_TRACK: '1',
     ...Object.fromEntries(
       ['ASTRO', 'NEXT', 'NUXT'].map((name) => [`${name}_TELEMETRY_DISABLED`, '1']),

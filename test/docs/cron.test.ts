@@ -19,20 +19,20 @@ afterAll(async () => {
   await server?.stop()
 })
 
-/** The lines of the page, without the blanks that align them there. */
+/** The crontab in the docs, without its alignment spaces. */
 function crontab(): string {
   const page = readFileSync(join(root, 'docs/reference/cli.md'), 'utf8')
   const block = /```crontab\n([\s\S]*?)```/.exec(page)?.[1] ?? ''
   return block.replaceAll(/ {2,}/g, ' ')
 }
 
-it('the crontab of the man page is that of docs/reference/cli.md', () => {
+it('the man page has the same crontab as docs/reference/cli.md', () => {
   const page = readFileSync(join(root, 'dist/holdfast.1'), 'utf8')
   expect(page.replaceAll('\\-', '-').replaceAll('\\e', '\\')).toContain(crontab())
 })
 
-/** Where the jobs of the page find their files and programs, and cron its own. */
-const PLACES = `set -e
+/** Mounts the files and programs that the documented jobs and cron itself need. */
+const MOUNT_SCRIPT = `set -e
 mount --make-rprivate /
 over() { mount -t overlay -o lowerdir="$1:$2" overlay "$2"; }
 over "$DESK/bin" /usr/local/bin
@@ -47,7 +47,7 @@ cp "$DESK/crontab" /var/spool/cron/crontabs/root
 chmod 600 /var/spool/cron/crontabs/root
 exec "$CRON" -f`
 
-it('a real cron runs the lines of docs/reference/cli.md, one machine at a time and without a mail', {
+it('a real cron runs each job of docs/reference/cli.md once across hosts, and sends no mail', {
   tags: ['root', 'cron'],
 }, async () => {
   for (const folder of ['bin', 'sbin', 'srv', 'backups', 'none']) mkdirSync(desk.file(folder))
@@ -64,16 +64,16 @@ it('a real cron runs the lines of docs/reference/cli.md, one machine at a time a
   script('srv/report.sh', 'echo "$HOLDFAST_LOCK" >> /srv/reports')
   const lines = crontab().replace(/^HOLDFAST_URL=.*/m, `HOLDFAST_URL=${server.url}`)
   const [, settings = '', jobs = ''] = /^((?:\w+=.*\n)+)([\s\S]*)$/.exec(lines) ?? []
-  // At the next minute, on three machines; what a job writes comes by mail.
+  // Runs at the next minute, as if on three hosts. Cron mails any output of a job.
   const soon = jobs.replaceAll(/^[\d*]+ [\d*]+ \* \* \*/gm, '* * * * *')
-  // The clocks of machines differ: a job may be over when the next one comes.
+  // Host clocks differ, so a job may finish before the next host starts it.
   const late = (seconds: number): string => soon.replaceAll(/holdfast/g, `sleep ${seconds}; $&`)
   const proof = `* * * * * echo a mail\n`
   writeFileSync(desk.file('crontab'), `${settings}${soon}${late(1)}${late(2)}${proof}`)
   expect(soon.match(/^\* \* \* \* \* holdfast run /gm)).toHaveLength(2)
 
-  const apart = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
-  const cron = desk.run('unshare', [...apart, 'sh', '-c', PLACES], {
+  const unshareFlags = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const cron = desk.run('unshare', [...unshareFlags, 'sh', '-c', MOUNT_SCRIPT], {
     DESK: desk.folder,
     CRON: join(unpacked('cron'), 'usr/sbin/cron'),
   })
@@ -91,7 +91,7 @@ it('a real cron runs the lines of docs/reference/cli.md, one machine at a time a
   expect(archive()).toMatch(/^srv-\d{4}-\d\d-\d\d\.tgz$/)
   const subjects = new Set(desk.read('srv/mail').match(/^Subject: .*/gm))
   expect([...subjects]).toEqual([expect.stringContaining('echo a mail')])
-  // Which ends all of it, as the first process of a place of its own.
+  // Killing PID 1 of the namespace kills every process in it.
   cron.kill('SIGKILL')
   await cron.end()
 })

@@ -22,7 +22,7 @@ interface Example {
   readonly code: string
 }
 
-/** Every page of the project but the reports of the public API, which are no examples. */
+/** Every Markdown page except the API reports, which contain no examples. */
 const pages = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], {
   cwd: root,
   encoding: 'utf8',
@@ -52,8 +52,8 @@ const examples: Example[] = pages.flatMap((page) =>
     })),
 )
 
-/** Blocks that are not run here, by page and language, and what sees to them instead. */
-const otherwise: Readonly<Record<string, string>> = {
+/** Code blocks that are not run here, by page and language, and what covers them instead. */
+const coveredElsewhere: Readonly<Record<string, string>> = {
   'docs/internals/fault-campaign.md sh': 'takes hours; test/guarantees/chaos runs a selection',
   'README.md sh': 'what CI, test/cli/demo, test/package and test/cli do',
   'README.zh-CN.md sh': 'the same commands as in README.md',
@@ -92,11 +92,11 @@ describe('examples in the documents', () => {
     certificates = await makeCertificates()
     tlsPort = await freePort()
     server = await startServer({ args: certificates.serverArgs(tlsPort, 'ask not') })
-    // Whom the pages name; any password will do.
+    // The user that the docs name. Any password is accepted.
     await server.call('acl', 'setuser', 'holdfast', 'on', 'nopass', '~*', '&*', '+@all')
     folder = ecosystemFolder()
     for (const { file, code } of examples) {
-      writeFileSync(join(folder, `${file}.mts`), atTheServer(code))
+      writeFileSync(join(folder, `${file}.mts`), withTestServers(code))
     }
     const tsc = join(root, 'node_modules/typescript/bin/tsc')
     const options = '--module nodenext --target es2022 --lib es2023,esnext.disposable --types node'
@@ -109,8 +109,8 @@ describe('examples in the documents', () => {
     })
   })
 
-  /** Whatever server an example names, it is the one of this test. */
-  function atTheServer(code: string): string {
+  /** Points an example at this test's servers. */
+  function withTestServers(code: string): string {
     const own = code
       .replaceAll(/redis:\/\/(localhost|redis-1):6379/g, server.url)
       .replaceAll('rediss://localhost:6380', `rediss://localhost:${tlsPort}`)
@@ -119,7 +119,7 @@ describe('examples in the documents', () => {
         `host: '${server.host}', port: ${server.port}`,
       )
       .replaceAll('postgres://app:secret@localhost:5432/shop', postgres.url)
-    // A free port may hold such a number, as 15432 does.
+    // A random port may contain such a number, as 15432 does.
     expect(own).not.toMatch(/(?<!\d)(2?6379|6380|5432)(?!\d)|6_379/)
     return own
   }
@@ -130,12 +130,12 @@ describe('examples in the documents', () => {
     await certificates.remove()
   })
 
-  it.each(examples)('$title runs, and ends by itself', async ({ file }) => {
+  it.each(examples)('$title runs and exits', async ({ file }) => {
     const env = {
       ...process.env,
       XDG_STATE_HOME: folder,
       HOLDFAST_URL: undefined,
-      // As a service gives it: with TLS, and with a certificate that Node knows.
+      // Like a managed service: TLS with a certificate that Node trusts.
       REDIS_URL: `rediss://localhost:${tlsPort}`,
       NODE_EXTRA_CA_CERTS: certificates.ca,
     }
@@ -143,22 +143,22 @@ describe('examples in the documents', () => {
       timeout: 20_000,
       env,
     })
-    // The server here is one on its own: `connect` may say what that endangers.
+    // `connect` may warn about the risks of this standalone server.
     const lines = stderr
       .split('\n')
       .filter((line) => !/HoldfastWarning|--trace-warnings/.test(line))
     expect(lines.join('\n').trim()).toBe('')
   })
 
-  it('are there', () => {
+  it('are found', () => {
     expect(examples.length).toBeGreaterThan(2)
   })
 
-  it('are run, or it is known why not', () => {
+  it('are run, or listed with a reason', () => {
     const others = blocks.filter(({ language }) => language !== 'ts' && language !== 'text')
     const kinds = new Set(others.map(({ page, language }) => `${page} ${language}`))
-    expect([...kinds].sort(), 'run it, or add to `otherwise` what sees to it').toEqual(
-      Object.keys(otherwise).sort(),
+    expect([...kinds].sort(), 'run it, or list it in `coveredElsewhere`').toEqual(
+      Object.keys(coveredElsewhere).sort(),
     )
   })
 
@@ -188,7 +188,7 @@ describe('examples in the documents', () => {
 })
 
 describe('docs/reference/errors.md', () => {
-  it('has one heading for each code, and no other', () => {
+  it('has exactly one heading per error code', () => {
     const errors = readFileSync(join(root, 'src/core/contract/errors.ts'), 'utf8')
     const codes = new Set([...errors.matchAll(/'(HOLDFAST_[A-Z_]+)'/g)].map(([, code]) => code))
     const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8')
@@ -199,7 +199,7 @@ describe('docs/reference/errors.md', () => {
 })
 
 describe('docs/reference/diagnose.md', () => {
-  it('has one heading for each code of a finding, and no other', () => {
+  it('has exactly one heading per finding code', () => {
     const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter(
       (file) =>
         /(diagnosis[a-z-]*|node-lists|literal-path|recovery|finding|findings\/[a-z-]+)\.ts$/.test(

@@ -7,7 +7,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-it('lets an hour of renewals pass in memory', async () => {
+it('renews a memory lock through an hour of fake time', async () => {
   vi.useFakeTimers()
   const holdfast = await connect('memory:')
   const renewed = await holdfast.mutex('kept').acquire({ ttlMs: 60_000 })
@@ -17,7 +17,7 @@ it('lets an hour of renewals pass in memory', async () => {
   await holdfast.close()
 })
 
-it('leaves real time to locks on Redis, whichever timers are fake', async () => {
+it('keeps Redis locks on real time under fake timers', async () => {
   await using server = await startServer()
   vi.useFakeTimers()
   const holdfast = await connect(server.url)

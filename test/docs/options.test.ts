@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const read = (path: string): string => readFileSync(join(root, path), 'utf8')
 
-/** The public interfaces of options and events, by the reports of what the package exports. */
+/** The API reports, which determine whether an interface is public. */
 const reports = readdirSync(join(root, 'docs/api')).map((name) => read(`docs/api/${name}`))
 const isPublic = (name: string): boolean =>
   reports.some((report) => report.includes(`export interface ${name} `))
@@ -16,13 +16,13 @@ interface Member {
   readonly comment: string
 }
 
-/** For those who write an engine. */
+/** Interfaces for engine authors. */
 const others = ['InspectOptions', 'ReleaseOptions']
 
-/** Options that a strict compiler takes only where they have a value. */
-const refusing: string[] = []
+/** Options that reject `undefined` under `exactOptionalPropertyTypes`. */
+const rejectingUndefined: string[] = []
 
-/** Each interface with its members as the sources declare them, on lines of their own. */
+/** The members of each interface, as declared in the sources. */
 const declared = new Map<string, Member[]>()
 for (const file of readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })) {
   // The types of the Web Locks API are the platform's.
@@ -32,7 +32,7 @@ for (const file of readdirSync(join(root, 'src'), { recursive: true, encoding: '
   for (const [, name = '', body = ''] of read(join('src', file)).matchAll(interfaces)) {
     if (!isPublic(name) || others.includes(name)) continue
     for (const [line, member] of body.matchAll(/^ {2}(?:readonly )?(\w+)\?: .*$/gm)) {
-      if (!line.endsWith('| undefined')) refusing.push(`${name}.${member}`)
+      if (!line.endsWith('| undefined')) rejectingUndefined.push(`${name}.${member}`)
     }
     const members = /(?:^ {2}\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\n)?^ {2}(?:readonly )?(\w+)\??:/gm
     declared.set(
@@ -45,12 +45,12 @@ for (const file of readdirSync(join(root, 'src'), { recursive: true, encoding: '
   }
 }
 
-it('takes undefined for every option that may be left out', () => {
-  expect(refusing).toEqual([])
+it('accepts undefined for every optional option', () => {
+  expect(rejectingUndefined).toEqual([])
 })
 
-/** Each section of the page with the rows of its table, by what they begin with. */
-const told = new Map(
+/** The table rows of each section of the page, by option name. */
+const documented = new Map(
   read('docs/reference/options.md')
     .split(/^## /m)
     .slice(1)
@@ -60,16 +60,16 @@ const told = new Map(
     }),
 )
 
-it('tells every option and event of the types, and no other', () => {
+it('documents exactly the options and events that the types declare', () => {
   expect(declared.size).toBeGreaterThan(10)
   const names = (members: Iterable<string>) => [...members].sort()
   const wanted = [...declared].map(([name, members]) => [name, names(members.map((m) => m.name))])
-  const found = [...told].map(([name, rows]) => [name, names(rows.keys())])
+  const found = [...documented].map(([name, rows]) => [name, names(rows.keys())])
   expect(Object.fromEntries(found)).toEqual(Object.fromEntries(wanted))
 })
 
-/** Ranges and defaults as a comment has them, with the column that must say the same. */
-function toldIn(comment: string): [column: 'range' | 'preset', words: string][] {
+/** The ranges and defaults in a doc comment, each with the table column that must match. */
+function valuesIn(comment: string): [column: 'range' | 'preset', words: string][] {
   const text = comment.replaceAll(/\s*\n\s*\*\s*/g, ' ')
   const ranges = [...text.matchAll(/\b\d+ to (?:\d+|the capacity|`\w+` - 1)/g)]
   const presets = [
@@ -82,16 +82,16 @@ function toldIn(comment: string): [column: 'range' | 'preset', words: string][] 
   ]
 }
 
-it('tells the ranges and defaults that the types tell', () => {
+it('documents the same ranges and defaults as the doc comments', () => {
   let compared = 0
   const wrong = [...declared].flatMap(([section, members]) =>
     members.flatMap(({ name, comment }) => {
       const [, range, preset] =
-        told
+        documented
           .get(section)
           ?.get(name)
           ?.split(/ +\| +/) ?? []
-      return toldIn(comment).flatMap(([column, words]) => {
+      return valuesIn(comment).flatMap(([column, words]) => {
         compared += 1
         const said = column === 'range' ? range : preset
         return said?.startsWith(words) ? [] : `${section}.${name}: ${words}, the page says ${said}`

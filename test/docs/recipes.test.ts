@@ -12,7 +12,7 @@ import { type RunningServer, startServer } from '../support/servers.ts'
 const MINE = 'mine'
 const LATER = 'try again later'
 
-/** Programs that stay on the recipe, and what they say when they have the lock and when not. */
+/** Documented programs that use the plain recipe, and their output with and without the lock. */
 const programs = [
   { page: 'docs/internals/compatibility-layers.md', language: 'sh', mine: MINE, later: LATER },
   { page: 'docs/guides/migrating.md', language: 'python', mine: MINE, later: LATER },
@@ -47,7 +47,7 @@ describe('the plain recipe', () => {
     await server.stop()
   })
 
-  /** What the program said, and its exit code. */
+  /** The program's first line of output, and its exit code. */
   async function run(program: Program): Promise<[said: string, code: number]> {
     const code = block(program).replaceAll('6379', String(server.port))
     const { command, env } = await interpreter(program.language)
@@ -58,7 +58,7 @@ describe('the plain recipe', () => {
     })
   }
 
-  it.each(programs)('in $language in $page excludes ours and is excluded', async (program) => {
+  it.each(programs)('in $language in $page and Holdfast exclude each other', async (program) => {
     expect(await run(program)).toEqual([program.mine, 0])
     await holdfast.mutex('report').run(async () => {
       expect(await run(program)).toEqual([program.later, 75])

@@ -37,26 +37,26 @@ describe.each(['fastify', 'express'])('examples/%s', (framework) => {
     return { program, url }
   }
 
-  it('serves one request per user at a time, on two servers, and answers 409 to others', async () => {
+  it('serves one request per user at a time across two servers, and returns 409 to others', async () => {
     const [one, two] = await Promise.all([start(), start()])
     await using _ = one.program
     await using __ = two.program
-    const ask = async (url: string, user: number, ms: number) => {
-      const answer = await fetch(`${url}/users/${user}/export?ms=${ms}`, { method: 'POST' })
-      return { status: answer.status, body: (await answer.json()) as { fence?: number } }
+    const post = async (url: string, user: number, ms: number) => {
+      const reply = await fetch(`${url}/users/${user}/export?ms=${ms}`, { method: 'POST' })
+      return { status: reply.status, body: (await reply.json()) as { fence?: number } }
     }
-    const long = ask(one.url, 7, 3000)
+    const long = post(one.url, 7, 3000)
     const held = () => server.call('exists', 'holdfast:export:7')
     await until(held, { what: 'the first request to have the lock' })
     const busy = await fetch(`${two.url}/users/7/export`, { method: 'POST' })
     expect([busy.status, busy.headers.get('retry-after')]).toEqual([409, '1'])
-    expect((await ask(two.url, 8, 1)).status).toBe(200)
+    expect((await post(two.url, 8, 1)).status).toBe(200)
 
-    // A server that is stopped answers what is under way, and the lock is free at once.
+    // A stopping server finishes in-flight requests, and the lock is free immediately.
     const ended = one.program.end('SIGTERM')
     const first = await long
     expect([first.status, await ended]).toEqual([200, 0])
-    const next = await ask(two.url, 7, 1)
+    const next = await post(two.url, 7, 1)
     expect(next.status).toBe(200)
     expect(next.body.fence).toBeGreaterThan(first.body.fence ?? Number.POSITIVE_INFINITY)
     expect(await two.program.end('SIGTERM')).toBe(0)
@@ -64,7 +64,7 @@ describe.each(['fastify', 'express'])('examples/%s', (framework) => {
 })
 
 describe('examples/bullmq', () => {
-  it('ends all jobs, and never has two of one account at once', async () => {
+  it('completes all jobs, and never runs two of one account concurrently', async () => {
     const workers = [1, 2].map(() => new Program(runnable('bullmq/worker.mjs'), [server.url]))
     await using _ = workers[0] as Program
     await using __ = workers[1] as Program
@@ -79,7 +79,7 @@ describe('examples/bullmq', () => {
     expect(workers.flatMap((worker) => worker.all(/^failed/))).toEqual([])
   })
 
-  /** Of each account, a job begins when the one before has ended, in whatever process. */
+  /** Per account, each job starts after the previous one ended, in any process. */
   function expectNoOverlap(lines: readonly string[]): void {
     const jobs = new Map<string, { account: string; begin: string; end: string }>()
     for (const line of lines) {
@@ -115,7 +115,7 @@ describe('examples/election', () => {
     expect(await candidate.end('SIGTERM')).toBe(0)
   })
 
-  it('follows a leader that was killed', async () => {
+  it('elects a new leader after the leader is killed', async () => {
     const candidates = ['a', 'b', 'c'].map((name) => ({
       name,
       program: new Program(runnable('election/candidate.mjs'), [server.url, name]),
@@ -128,8 +128,8 @@ describe('examples/election', () => {
       const [first] = await until(() => leaders().length && leaders(), { what: 'a leader' })
       if (first === undefined) throw new Error('nobody leads')
       const others = candidates.filter(({ name }) => name !== first.name)
-      const told = new RegExp(`^${first.name} leads$`)
-      await Promise.all(others.map(({ program }) => program.said(told)))
+      const announcement = new RegExp(`^${first.name} leads$`)
+      await Promise.all(others.map(({ program }) => program.said(announcement)))
       await first.program.end('SIGKILL')
       const [second] = await until(() => leaders(first.name).length && leaders(first.name), {
         what: 'the next leader',
@@ -149,24 +149,24 @@ describe('examples/election', () => {
 })
 
 describe('examples/shutdown', () => {
-  it('lets the next in at once, and leaves no place of one that waited', async () => {
+  it('hands off the lock on shutdown, and removes the queue entry of a stopped waiter', async () => {
     const start = () => new Program(runnable('shutdown/worker.mjs'), [server.url])
-    const line = async () => Number(await server.call('zcard', '{holdfast:import}~line'))
+    const queueLength = async () => Number(await server.call('zcard', '{holdfast:import}~line'))
     await using first = start()
     await first.said(/^step 1 done$/)
     await using waiter = start()
-    await until(async () => (await line()) === 1, { what: 'the waiter to stand in the line' })
+    await until(async () => (await queueLength()) === 1, { what: 'the waiter to join the queue' })
     await using second = start()
-    await until(async () => (await line()) === 2, { what: 'the second to stand in the line' })
+    await until(async () => (await queueLength()) === 2, { what: 'the second to join the queue' })
 
     expect(await waiter.end('SIGTERM')).toBe(0)
     expect(waiter.lines.slice(-3)).toEqual(['SIGTERM: finishing', 'was not granted', 'stopped'])
-    expect(await line()).toBe(1)
+    expect(await queueLength()).toBe(1)
 
     const left = Number(await server.call('pttl', 'holdfast:import'))
     expect(left).toBeGreaterThan(30_000)
     expect(await first.end('SIGTERM')).toBe(0)
-    // In the order of its lines: the step under way was finished before the lock was given back.
+    // The order of the lines shows that the running step finished before the release.
     expect(first.lines.slice(-3)).toEqual([
       'SIGTERM: finishing',
       expect.stringMatching(/^step \d+ done$/),
@@ -203,15 +203,15 @@ describe('examples/nestjs', () => {
 
 describe('examples/rate', () => {
   let api: Server
-  let underWay = 0
+  let inFlight = 0
   let most = 0
 
   beforeAll(async () => {
     api = createServer((_, response) => {
-      underWay += 1
-      most = Math.max(most, underWay)
+      inFlight += 1
+      most = Math.max(most, inFlight)
       setTimeout(() => {
-        underWay -= 1
+        inFlight -= 1
         response.end()
       }, 30)
     }).listen(0, '127.0.0.1')
@@ -219,7 +219,7 @@ describe('examples/rate', () => {
   })
   afterAll(() => void api.close())
 
-  it('bounds the calls of three processes, at once and in time', async () => {
+  it('limits both the concurrency and the rate of three processes', async () => {
     const url = `http://127.0.0.1:${(api.address() as AddressInfo).port}`
     const start = performance.now()
     const programs = [1, 2, 3].map(
@@ -237,7 +237,7 @@ describe('examples/rate', () => {
 })
 
 describe('examples/README.md', () => {
-  it('lists every folder, and no file that is not there', () => {
+  it('links every example folder, and no missing file', () => {
     const page = readFileSync(path('README.md'), 'utf8')
     const links = [...page.matchAll(/\]\(([^)]+)\)/g)].map(([, link = '']) => link)
     for (const link of links) expect(existsSync(path(link)), link).toBe(true)

@@ -12,14 +12,17 @@ import { type RunningServer, startServer } from '../support/servers.ts'
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const folder = join(root, 'examples/fencing')
 
-/** Runs an example twice, the first process stopped beyond its lease: what both said. */
+/**
+ * Runs an example in two processes, pausing the first until its lease expires. Returns their
+ * output.
+ */
 async function pauseFirst(example: string, ...settings: string[]): Promise<string[]> {
   await using program = new Program(join(folder, 'pause.mjs'), [example, ...settings])
   expect(await program.end(), program.lines.join('\n')).toBe(0)
   return program.lines
 }
 
-/** The stale write was refused, and the later one stands. */
+/** Expects that the stale write was rejected and the later write persists. */
 function expectRefusal(lines: readonly string[], code: string): void {
   const fenceOf = (line: string) =>
     Number(lines.map((said) => new RegExp(`^${line} fence (\\d+)`).exec(said)?.[1]).find(Boolean))
@@ -27,8 +30,8 @@ function expectRefusal(lines: readonly string[], code: string): void {
   expect(later, lines.join('\n')).toBeGreaterThan(stale)
   // On a slow machine, the second holder's short lease can also expire after its write.
   const ignored = /holding|HoldfastWarning|--trace-warnings|^second: error: HOLDFAST_LEASE_LOST$/
-  const told = lines.filter((line) => !ignored.test(line))
-  expect(told).toEqual([
+  const relevant = lines.filter((line) => !ignored.test(line))
+  expect(relevant).toEqual([
     'first is stopped',
     `second: written, fence ${later}`,
     expect.stringMatching(/^second: the \w+ says: by second$/),
@@ -43,15 +46,15 @@ function bare(code: string): string {
   return code.replaceAll(/\s/g, '')
 }
 
-/** The server of an example, and where it listens. */
+/** Starts an example's server, and returns it with its URL. */
 async function listening(script: string): Promise<{ program: Program; url: string }> {
   const program = new Program(join(folder, script), ['0'])
   const [, url = ''] = await program.said(/^listening on (\S+)/)
   return { program, url }
 }
 
-describe('examples/fencing refuse the write of a holder that was stopped beyond its lease', () => {
-  // They run at once, each on a database of its own.
+describe('examples/fencing reject the write of a holder that was paused until its lease expired', () => {
+  // They run concurrently, each on its own database.
   let server: RunningServer
   let postgres: RunningPostgres
   let scratch: string
@@ -66,12 +69,12 @@ describe('examples/fencing refuse the write of a holder that was stopped beyond 
     await rm(scratch, { recursive: true, force: true })
   })
 
-  it.concurrent('in a key of Redis', async () => {
+  it.concurrent('in a Redis key', async () => {
     const lines = await pauseFirst('redis-value.mjs', server.url)
     expectRefusal(lines, 'HOLDFAST_STALE_FENCE')
   })
 
-  it.concurrent('in a row of SQLite', async () => {
+  it.concurrent('in a SQLite row', async () => {
     const [locks, reports] = [join(scratch, 'locks.db'), join(scratch, 'reports.db')]
     const lines = await pauseFirst('sqlite-row.mjs', `sqlite:${locks}`, reports)
     expectRefusal(lines, 'HOLDFAST_LEASE_LOST')
@@ -84,26 +87,26 @@ describe('examples/fencing refuse the write of a holder that was stopped beyond 
     expect((await fetch(url, { method: 'PUT', body: 'x' })).status).toBe(400)
   })
 
-  it.concurrent('in an object of a store with the conditions of S3', async () => {
+  it.concurrent('in an object store with S3 conditional writes', async () => {
     const { program, url } = await listening('s3-store.mjs')
     await using _ = program
     expectRefusal(await pauseFirst('s3-object.mjs', `${server.url}/2`, url), 'HOLDFAST_LEASE_LOST')
   })
 
-  it.concurrent('in a row of PostgreSQL', async () => {
+  it.concurrent('in a PostgreSQL row', async () => {
     const lines = await pauseFirst('postgres-row.mjs', `${server.url}/3`, postgres.url)
     expectRefusal(lines, 'HOLDFAST_LEASE_LOST')
   })
 })
 
 describe('examples/fencing/s3-store.mjs', () => {
-  it('answers conditional writes as Amazon documents them', async () => {
+  it('handles conditional writes as Amazon documents them', async () => {
     const { program, url } = await listening('s3-store.mjs')
     await using _ = program
     const object = `${url}/o`
     const put = async (body: string, headers: Record<string, string>) => {
-      const answer = await fetch(object, { method: 'PUT', body, headers })
-      return [answer.status, /<Code>(\w+)/.exec(await answer.text())?.[1]]
+      const response = await fetch(object, { method: 'PUT', body, headers })
+      return [response.status, /<Code>(\w+)/.exec(await response.text())?.[1]]
     }
     expect(await put('a', { 'if-match': '"x"' })).toEqual([404, 'NoSuchKey'])
     expect(await put('a', { 'if-none-match': '*', 'x-amz-meta-fence': '1' })).toEqual([
@@ -121,12 +124,12 @@ describe('examples/fencing/s3-store.mjs', () => {
 })
 
 describe('docs/guides/fencing-tokens.md', () => {
-  it('shows what the examples do', async () => {
+  it('quotes the examples accurately', async () => {
     const page = await readFile(join(root, 'docs/guides/fencing-tokens.md'), 'utf8')
     const blocks = [...page.matchAll(/```js\n\/\/ (\S+)\n([\s\S]*?)```/g)]
     expect(blocks.length).toBeGreaterThan(2)
     for (const [, file = '', code = ''] of blocks) {
-      // The formatter breaks the same lines otherwise where they stand by themselves.
+      // Ignore whitespace: the formatter wraps an excerpt differently.
       const example = bare(await readFile(join(root, file), 'utf8'))
       expect(example.includes(bare(code)), `${file} holds ${code}`).toBe(true)
     }

@@ -6,11 +6,13 @@ import { doors, root, run } from '../support/packed.ts'
 
 const reports = readdirSync(join(root, 'docs/api'))
 
-it('has one reviewed report of the public API for each door', () => {
-  const wanted = doors.map((door) => `${door.replace(/^holdfast\/?/, '') || 'index'}.api.md`)
+it('has one API report per entry point', () => {
+  const wanted = doors.map(
+    (entryPoint) => `${entryPoint.replace(/^holdfast\/?/, '') || 'index'}.api.md`,
+  )
   expect(reports.sort()).toEqual(wanted.sort())
 })
 
-it('declares what the reviewed reports say', () => {
+it('declares exactly the API in the reports', () => {
   run(process.execPath, [join(root, 'scripts/api-reports.mjs'), '--check'], root)
 })

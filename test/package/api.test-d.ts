@@ -29,7 +29,7 @@ describe('types', () => {
     expectTypeOf(mutex.run(({ signal }) => signal)).toEqualTypeOf<Promise<AbortSignal>>()
   })
 
-  it('say when there may be no lease', () => {
+  it('are nullable if there may be no lease', () => {
     expectTypeOf(mutex.acquire()).toEqualTypeOf<Promise<Lease>>()
     expectTypeOf(mutex.tryAcquire()).toEqualTypeOf<Promise<Lease | null>>()
     expectTypeOf(holdfast.inspect('m')).toEqualTypeOf<Promise<LockReport | null>>()
@@ -54,11 +54,11 @@ describe('types', () => {
     expectTypeOf(all.run(({ fences }) => fences.get('m'))).toEqualTypeOf<
       Promise<number | undefined>
     >()
-    // @ts-expect-error: an election is no lock
+    // @ts-expect-error: an election is not a lock
     holdfast.all([holdfast.election('e')])
   })
 
-  it('tell who leads, and what came of a tick', async () => {
+  it('describe the leader and the outcome of a tick', async () => {
     const election = holdfast.election('e')
     expectTypeOf(election.campaign({ note: 'me' })).toEqualTypeOf<Promise<Leadership>>()
     expectTypeOf<Leadership>().toExtend<Lease>()
@@ -74,7 +74,7 @@ describe('types', () => {
     expectTypeOf<Holdfast>().toExtend<AsyncDisposable>()
   })
 
-  it('take every client as it was made', () => {
+  it('accept every client without a cast', () => {
     expectTypeOf(redis).toBeCallableWith(new Redis({ lazyConnect: true }))
     expectTypeOf(redis).toBeCallableWith(new Redis5({ lazyConnect: true }))
     expectTypeOf(redis).toBeCallableWith(createClient())
@@ -84,11 +84,11 @@ describe('types', () => {
   it('let a lease guard a write', () => {
     expectTypeOf<Lease>().toExtend<FencedWrite>()
     expectTypeOf(fencedSet(createClient(), 'k', 'v', { fence: 1 })).toEqualTypeOf<Promise<void>>()
-    // @ts-expect-error: a fence is a number
+    // @ts-expect-error: a fencing token is a number
     void fencedSet(createClient(), 'k', 'v', { fence: '1' })
   })
 
-  it('of a door have the names of the original', () => {
+  it('of a compatibility layer have the same names as the original', () => {
     expectTypeOf<redlock.ClientExecutionResult['vote']>().toEqualTypeOf<'for' | 'against'>()
     expectTypeOf<redlock.ExecutionResult['attempts'][number]>().toEqualTypeOf<
       Promise<redlock.ExecutionStats>
@@ -96,7 +96,7 @@ describe('types', () => {
     expectTypeOf<redlock.RedlockAbortSignal>().toExtend<AbortSignal>()
   })
 
-  it('take undefined for every option, and an outcome apart', async () => {
+  it('accept undefined for every option, and allow destructuring an outcome', async () => {
     const signal = undefined as AbortSignal | undefined
     void mutex.acquire({ signal, timeoutMs: undefined, ttlMs: undefined, label: undefined })
     void holdfast.close({ finishMs: undefined })
@@ -105,7 +105,7 @@ describe('types', () => {
     expectTypeOf(value).toEqualTypeOf<number | undefined>()
   })
 
-  it('refuse what is no option', () => {
+  it('reject invalid options and events', () => {
     // @ts-expect-error: durations are numbers
     void mutex.acquire({ timeoutMs: '5s' })
     // @ts-expect-error: tryAcquire never waits

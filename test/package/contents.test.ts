@@ -31,7 +31,7 @@ afterAll(() => {
 const checksum = (file: string): string =>
   createHash('sha256').update(readFileSync(file)).digest('hex')
 
-/** What goes into a build, and into the package beside it. */
+/** The inputs of the build, and the other files of the package. */
 const ingredients = [
   'src',
   'scripts',
@@ -44,14 +44,14 @@ const ingredients = [
   'CHANGELOG.md',
 ]
 
-it('is the same to the last byte when built again elsewhere', () => {
+it('builds byte for byte the same in another directory', () => {
   const elsewhere = join(folder, 'elsewhere')
   mkdirSync(elsewhere)
   for (const name of ingredients) {
     cpSync(join(root, name), join(elsewhere, name), { recursive: true })
   }
   symlinkSync(join(root, 'node_modules'), join(elsewhere, 'node_modules'), 'dir')
-  // Other people's files have other times and other rights.
+  // Another machine has other timestamps and permissions.
   const build = 'umask 077; TZ=Asia/Tokyo LC_ALL=C node scripts/build.mjs'
   run('sh', ['-c', build], elsewhere)
   const again = pack(elsewhere, elsewhere)
@@ -70,7 +70,7 @@ interface Locked {
 const lockedIn = (file: string): Readonly<Record<string, Locked>> =>
   (JSON.parse(readFileSync(file, 'utf8')) as { packages: Record<string, Locked> }).packages
 
-it('runs nothing when it is installed', () => {
+it('has no install script', () => {
   const installed = lockedIn(join(alone, 'node_modules/.package-lock.json'))
   expect(Object.keys(installed)).toEqual(['node_modules/holdfast'])
   expect(installed['node_modules/holdfast']?.hasInstallScript).toBeUndefined()
@@ -78,7 +78,7 @@ it('runs nothing when it is installed', () => {
 
 const allowed = ['MIT', 'ISC', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', '0BSD']
 
-it('offers only what is under a permissive licence', () => {
+it('has only permissively licensed peer dependencies', () => {
   const locked = lockedIn(join(root, 'package-lock.json'))
   const wanted = Object.keys(manifest.peerDependencies).map((name) => `node_modules/${name}`)
   const seen = new Set<string>()
@@ -92,7 +92,7 @@ it('offers only what is under a permissive licence', () => {
   expect(seen.size).toBeGreaterThan(Object.keys(manifest.peerDependencies).length)
 })
 
-/** Where a package finds its dependency: in its own folder, else further up. */
+/** Resolves a dependency as Node does: the package's own folder first, then its ancestors. */
 function nearest(locked: Readonly<Record<string, Locked>>, path: string, name: string): string {
   const parts = path.split('/node_modules/')
   for (; parts.length > 0; parts.pop()) {
@@ -107,7 +107,7 @@ interface Audit {
   readonly vulnerabilities?: object
 }
 
-it('brings nothing with a known weakness', ({ skip }) => {
+it('has no dependency with a known vulnerability', ({ skip }) => {
   const { stdout } = spawnSync('npm', ['audit', '--omit=dev', '--json'], {
     cwd: root,
     encoding: 'utf8',

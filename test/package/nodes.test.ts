@@ -9,31 +9,31 @@ import { doors, installAlone, pack, peers, root, run } from '../support/packed.t
 import { type RunningServer, startServer } from '../support/servers.ts'
 
 const majors = [20, 22, 24, 26]
-/** Before this one, Node has no SQLite of its own. */
+/** Older Node versions have no built-in SQLite. */
 const FIRST_WITH_SQLITE = 22
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-nodes-'))
 const alone = join(folder, 'alone')
 
-/** Whatever has a name behind a door is the same thing to those who import and who require it. */
-const openDoors = `
-const doors = ${JSON.stringify(doors)}
+/** Checks that every entry point exports identical values to `import` and `require`. */
+const loadEntryPoints = `
+const entryPoints = ${JSON.stringify(doors)}
 const open = async () => {
-  for (const door of doors) {
-    const required = require(door)
-    const imported = await import(door)
+  for (const entryPoint of entryPoints) {
+    const required = require(entryPoint)
+    const imported = await import(entryPoint)
     const names = Object.keys(required)
-    if (names.length === 0) throw new Error(door + ' is empty')
-    if (names.sort().join() !== Object.keys(imported).sort().join()) throw new Error(door)
+    if (names.length === 0) throw new Error(entryPoint + ' is empty')
+    if (names.sort().join() !== Object.keys(imported).sort().join()) throw new Error(entryPoint)
     const other = names.filter((name) => required[name] !== imported[name])
-    if (other.length > 0) throw new Error(door + ' gives two of ' + other)
+    if (other.length > 0) throw new Error(entryPoint + ' gives two of ' + other)
   }
   console.log(process.version)
 }
 open()
 `
 
-/** Takes the same lock in every way, over whatever the argument leads to. */
+/** Acquires one lock with each method, on the engine whose URL is the argument. */
 const useLocks = `
 const { connect, LeaseLostError } = require('holdfast')
 const use = async () => {
@@ -56,11 +56,11 @@ describe.each(majors)('on Node %i', (major) => {
     node = await obtainNode(major)
   })
 
-  it('opens every door by import and by require', () => {
-    expect(run(node, ['open-doors.cjs'], alone).trim()).toMatch(new RegExp(`^v${major}\\.`))
+  it('loads every entry point with import and with require', () => {
+    expect(run(node, ['load-entry-points.cjs'], alone).trim()).toMatch(new RegExp(`^v${major}\\.`))
   })
 
-  it('takes a lock in a file', () => {
+  it('acquires a lock on SQLite', () => {
     const url = `sqlite:${join(folder, `locks-${major}.db`)}`
     if (major >= FIRST_WITH_SQLITE) {
       expect(run(node, ['use-locks.cjs', url], alone)).toBe('sqlite true\n')
@@ -71,7 +71,7 @@ describe.each(majors)('on Node %i', (major) => {
     }
   })
 
-  it('takes a lock on a Redis server', () => {
+  it('acquires a lock on Redis', () => {
     expect(run(node, ['use-locks.cjs', server.url], alone)).toBe('redis true\n')
   })
 })
@@ -81,7 +81,7 @@ let server: RunningServer
 beforeAll(async () => {
   installAlone(pack(folder).tarball, alone)
   for (const peer of [...Object.values(peers), '@nestjs/core']) link(peer)
-  writeFileSync(join(alone, 'open-doors.cjs'), openDoors)
+  writeFileSync(join(alone, 'load-entry-points.cjs'), loadEntryPoints)
   writeFileSync(join(alone, 'use-locks.cjs'), useLocks)
   server = await startServer()
 })
@@ -91,7 +91,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** Gives the project one of the packages that it may have beside this one. */
+/** Links an optional peer dependency into the project. */
 function link(name: string): void {
   const path = join(alone, 'node_modules', name)
   mkdirSync(dirname(path), { recursive: true })

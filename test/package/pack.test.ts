@@ -38,13 +38,13 @@ afterAll(() => {
 })
 
 describe('the packed package', () => {
-  it('holds the compiled code and its pages, nothing else', () => {
-    // The command line says in a file of its own that it is CommonJS.
+  it('contains only compiled code and documentation', () => {
+    // The CLI has its own package.json, which marks it as CommonJS.
     const pages = /^(README(\.zh-CN)?\.md|LICENSE|CHANGELOG\.md|(dist\/cli\/)?package\.json)$/
-    const strange = packed.filter(
+    const unexpected = packed.filter(
       (path) => !/^dist\/.+\.([cm]?js|d\.[cm]ts|1|sh)$/.test(path) && !pages.test(path),
     )
-    expect(strange).toEqual(
+    expect(unexpected).toEqual(
       ['cli', 'schedule', 'ui'].map((part) => `dist/${part}/THIRD-PARTY-LICENSES.md`),
     )
     expect(packed).toEqual(
@@ -59,11 +59,11 @@ describe('the packed package', () => {
     expect(packed.filter((path) => /\.test\./.test(path))).toEqual([])
   })
 
-  it('declares types for the doors alone, and what those need', () => {
+  it('has no type declarations for the CLI', () => {
     expect(packed.filter((path) => /^dist\/cli\/.+\.d\.[cm]ts$/.test(path))).toEqual([])
   })
 
-  it('names in its stacks the functions of the sources', () => {
+  it('keeps the source function names in stack traces', () => {
     const stack = node(
       `import('holdfast').then((m) => m.connect(7)).catch((e) => console.log(e.stack))`,
     )
@@ -78,23 +78,23 @@ describe('the packed package', () => {
 })
 
 describe('installed alone', () => {
-  it('brings no other package', () => {
+  it('has no runtime dependencies', () => {
     const installed = readdirSync(join(alone, 'node_modules')).filter((name) => name[0] !== '.')
     expect(installed).toEqual(['holdfast'])
   })
 
-  it.each(Object.entries(peers))('says that %s needs %s', (door, peer) => {
-    expect(() => node(`import('${door}')`)).toThrow(peer)
+  it.each(Object.entries(peers))('reports that %s needs %s', (entryPoint, peer) => {
+    expect(() => node(`import('${entryPoint}')`)).toThrow(peer)
   })
 
-  it('opens its package.json and keeps the rest shut', () => {
+  it('exports its package.json but no internal file', () => {
     expect(node(`console.log(require('holdfast/package.json').version)`).trim()).toBe(
       manifest.version,
     )
     expect(() => node(`require('holdfast/dist/index.js')`)).toThrow('ERR_PACKAGE_PATH_NOT_EXPORTED')
   })
 
-  it('tells at a shell how to get the package for PostgreSQL', () => {
+  it('explains in the CLI how to install pg', () => {
     const command = join(alone, 'node_modules/.bin/holdfast')
     const url = `postgres://app@/shop?host=${alone}`
     expect(() => run(command, ['list', '--url', url], alone)).toThrow(
@@ -102,7 +102,7 @@ describe('installed alone', () => {
     )
   })
 
-  it('has a command that tells its version', () => {
+  it('has a CLI that prints its version', () => {
     expect(run(join(alone, 'node_modules/.bin/holdfast'), ['--version'], alone)).toContain(
       manifest.version,
     )
@@ -142,7 +142,7 @@ describe('a bundle', () => {
     ['cjs', 'ES modules', ['module', 'default']],
     ['esm', 'CommonJS', ['default']],
   ] as const)(
-    'of format %s, made from %s, finds the optional SQLite beside it',
+    'of format %s, built from %s, loads the optional SQLite package',
     async (format, source, conditionNames) => {
       const input = join(alone, `bundled-${format}.mjs`)
       writeFileSync(input, code)

@@ -1,6 +1,6 @@
 /**
- * What a runtime has to be good for, on each engine that is given: take, hold, wait, a holder that
- * is killed, a full disk, the same locks again. Says so on its last line.
+ * Tests the current runtime on each given engine: acquire, wait, a killed holder, a full disk and
+ * a reconnect. Reports success on its last line.
  *
  *   <runtime> runtime.mjs <folder> <url> ...
  *   <runtime> runtime.mjs hold <url> <lock> [bytes]    holds it until it is killed
@@ -11,11 +11,11 @@ import { join } from 'node:path'
 import { connect } from 'holdfast'
 
 const [first, ...rest] = process.argv.slice(2)
-/** As many as the test counts. */
+/** Must equal `turns` in runtimes.test.ts. */
 const TURNS = 20
 
-/** Where many programs share a processor, an answer may take long. */
-const PATIENT = { commandTimeoutMs: 10_000, requestTimeoutMs: 20_000 }
+/** Replies can be slow when many programs share a CPU. */
+const LONG_TIMEOUTS = { commandTimeoutMs: 10_000, requestTimeoutMs: 20_000 }
 
 const script = process.argv[1]
 const { bun, deno, node } = process.versions
@@ -25,41 +25,41 @@ function check(isRight, what) {
   if (!isRight) throw new Error(`${runtime}: ${what}`)
 }
 
-/** Another process of this runtime that has the lock. */
+/** Starts another process of this runtime that holds the lock. */
 async function holder(url, lock, bytes = '') {
   const args = [...(deno ? ['run', '-A'] : []), script, 'hold', url, lock, bytes]
-  // Some runtimes die of a write beyond their limit unless they are told not to.
+  // Some runtimes die of SIGXFSZ on a write beyond the file size limit, unless it is ignored.
   const line = 'trap "" XFSZ; exec "$@"'
   const child = spawn('/bin/sh', ['-c', line, 'sh', process.execPath, ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  const told = await new Promise((resolve) => {
+  const output = await new Promise((resolve) => {
     child.stdout.once('data', (text) => resolve(String(text)))
     child.once('exit', () => resolve('nothing'))
   })
-  check(told === 'held\n', `a holder said ${told}`)
+  check(output === 'held\n', `a holder said ${output}`)
   return child
 }
 
 async function use(url, folder) {
   const isAlone = url === 'memory:'
   const name = `${url.split(':')[0]}: ${runtime}`
-  let holdfast = await connect(url, { ...PATIENT, ttlMs: 3000 })
+  let holdfast = await connect(url, { ...LONG_TIMEOUTS, ttlMs: 3000 })
   const mutex = holdfast.mutex(name)
-  // Again and again: a lock that nobody else wants is taken and left by other statements.
+  // An uncontended lock uses different statements, so repeat it to exercise them.
   for (let turn = 0; turn < 50; turn++) await mutex.run(() => undefined)
   const before = await mutex.run(({ fence }) => fence)
   const lease = await mutex.acquire()
-  check(lease.fence > before, 'a fence fell')
+  check(lease.fence > before, 'a fencing token decreased')
   check((await mutex.tryAcquire()) === null, 'two hold one lock')
   const late = await mutex.acquire({ timeoutMs: 500 }).catch(({ code }) => code)
   check(late === 'HOLDFAST_ACQUIRE_TIMEOUT', `a wait ended with ${late}`)
   const waiting = mutex.acquire({ timeoutMs: 20_000 })
   check(await lease.release(), 'a release found nothing')
   const next = await waiting
-  check(next.fence > lease.fence && next.held, 'a waiter was not let in')
+  check(next.fence > lease.fence && next.held, 'a waiter was not granted the lock')
   await next.release()
-  // One lock of all runtimes that run this now, around an update that two would lose.
+  // All concurrent runtimes share this lock. Without it, they would lose updates.
   for (let turn = 0; !isAlone && turn < TURNS; turn++) {
     await holdfast.mutex('of all').run(() => {
       const file = join(folder, `count-${url.split(':')[0]}`)
@@ -71,25 +71,25 @@ async function use(url, folder) {
   if (!isAlone) {
     const dying = await holder(url, name)
     check((await mutex.tryAcquire()) === null, 'another process does not count')
-    const heir = mutex.acquire({ timeoutMs: 20_000 })
+    const successor = mutex.acquire({ timeoutMs: 20_000 })
     dying.kill('SIGKILL')
-    await (await heir).release()
+    await (await successor).release()
   }
   await holdfast.close()
-  holdfast = await connect(url, PATIENT)
+  holdfast = await connect(url, LONG_TIMEOUTS)
   const again = await holdfast.mutex(name).tryAcquire()
   check(again !== null && again.fence > next.fence, 'what was released is not free')
   await holdfast.close()
 }
 
-/** A disk has room for nothing more: what is held goes on, and no lock is promised to two. */
+/** On a full disk, held leases stay valid and no lock is granted twice. */
 async function fill(folder) {
   const url = `sqlite:${join(folder, `full-${runtime.replace(' ', '-')}.db`)}`
-  const holdfast = await connect(url, PATIENT)
+  const holdfast = await connect(url, LONG_TIMEOUTS)
   const names = ['a', 'b', 'c']
   for (const name of names) await holdfast.mutex(name).run(() => undefined)
   const child = await holder(url, 'held', String(statSync(`${url.slice(7)}-wal`).size))
-  // It is at work until it finds no room for new locks.
+  // The child acquires new locks until the disk is full.
   await new Promise((resolve) => child.stdout.once('data', resolve))
   check((await holdfast.mutex('held').tryAcquire()) === null, 'a full disk ended a lease')
   for (const name of names) check(await holdfast.mutex(name).tryAcquire(), `${name} is not free`)
@@ -99,22 +99,22 @@ async function fill(folder) {
 
 if (first === 'hold') {
   const [url, lock, bytes] = rest
-  const holdfast = await connect(url, { ...PATIENT, ttlMs: bytes ? 10_000 : 3000 })
+  const holdfast = await connect(url, { ...LONG_TIMEOUTS, ttlMs: bytes ? 10_000 : 3000 })
   const lease = await holdfast.mutex(lock).acquire()
   console.log('held')
   if (bytes) {
     spawnSync('prlimit', ['--pid', String(process.pid), `--fsize=${bytes}:unlimited`])
-    let told = ''
-    for (let turn = 0; told === ''; turn++) {
+    let output = ''
+    for (let turn = 0; output === ''; turn++) {
       await holdfast
-        // Long names use up the room sooner.
+        // Long names fill the disk sooner.
         .mutex(`${turn}`.padEnd(900))
         .run(() => undefined)
         .catch(({ message }) => {
-          told = message
+          output = message
         })
     }
-    check(told.includes('the disk is full'), told)
+    check(output.includes('the disk is full'), output)
     check(lease.held, 'the lease was lost')
     console.log('full')
   }

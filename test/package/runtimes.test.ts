@@ -23,7 +23,7 @@ import { type RunningServer, startServer } from '../support/servers.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-runtimes-'))
 const turns = 20
-/** They share two processors with what they measure time against. */
+/** Limited, because the programs have timeouts and may share only two CPUs. */
 const AT_ONCE = 3
 let server: RunningServer
 let programs: readonly (readonly string[])[]
@@ -51,31 +51,31 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-/** They share one file and one server, where each must keep all others out. */
-it('serves every runtime, beside all others', async () => {
+/** The runtimes share one SQLite file and one server, and must exclude each other on both. */
+it('works on every runtime, concurrently with the others', async () => {
   const urls = ['memory:', `sqlite:${join(folder, 'locks.db')}`, server.url]
-  // Deno may run what it compiled of an earlier build at the same place.
+  // Deno could otherwise run its cached compilation of an earlier build.
   const env = { ...cleanEnvironment(), DENO_DIR: join(folder, 'deno') }
   const left = [...programs]
-  const told: string[] = []
+  const output: string[] = []
   const runOneByOne = async () => {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [program = '', ...options] = next
       const args = [...options, join(folder, 'runtime.mjs'), folder, ...urls]
       const ended = promisify(execFile)(program, args, { cwd: folder, env, timeout: 180_000 })
-      told.push(await ended.then(({ stdout }) => stdout, String))
+      output.push(await ended.then(({ stdout }) => stdout, String))
     }
   }
   await Promise.all(Array.from({ length: AT_ONCE }, runOneByOne))
-  // A process that waits with nothing else to do must not end without a word.
-  for (const each of told) expect(each).toMatch(/^\S+ \S+: all is well\n$/)
+  // A process whose only pending work is a wait must not exit silently.
+  for (const each of output) expect(each).toMatch(/^\S+ \S+: all is well\n$/)
   for (const engine of ['sqlite', 'redis']) {
     const count = Number(readFileSync(join(folder, `count-${engine}`), 'utf8'))
     expect(count, `updates under a lock on ${engine}`).toBe(turns * programs.length)
   }
 }, 600_000)
 
-describe.skipIf(process.platform === 'win32')('a machine with Bun alone', () => {
+describe.skipIf(process.platform === 'win32')('a machine with only Bun', () => {
   const home = join(folder, 'bun-alone')
   const env = { PATH: home, HOME: home, DO_NOT_TRACK: '1' }
   const start = (...command: readonly string[]) =>
@@ -91,16 +91,16 @@ describe.skipIf(process.platform === 'win32')('a machine with Bun alone', () => 
     symlinkSync('../holdfast/dist/cli/main.js', join(folder, 'node_modules/.bin/holdfast'))
   })
 
-  it('runs a command under a lock, and ends as that does', async () => {
+  it('runs a command under a lock, and exits with its code', async () => {
     const run = start('-c', 'cat; exit 7')
     run.stdin.end('all of it')
-    let told = ''
-    for (const stream of [run.stdout, run.stderr]) stream.on('data', (text) => (told += text))
+    let output = ''
+    for (const stream of [run.stdout, run.stderr]) stream.on('data', (text) => (output += text))
     expect(await once(run, 'close')).toEqual([7, null])
-    expect(told).toBe('all of it')
+    expect(output).toBe('all of it')
   })
 
-  it('hands signals on to the command', async () => {
+  it('forwards signals to the command', async () => {
     const run = start('-c', "trap 'echo ended; exit 9' TERM; echo works; read -r line")
     const [first] = await once(run.stdout, 'data')
     expect(String(first)).toBe('works\n')

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { connect } from './raw-redis.ts'
 import { type Pair, type Switch, startPair } from './roles.ts'
 
-/** What an old and a new connection through the address may still do. */
+/** Switches roles, and returns the result of a write on an old and on a new connection. */
 async function switched(pair: Pair, how: Switch): Promise<{ old: unknown; fresh: unknown }> {
   const before = await connect(pair.front.port)
   const was = pair.primary
@@ -11,9 +11,9 @@ async function switched(pair: Pair, how: Switch): Promise<{ old: unknown; fresh:
   expect(pair.primary).not.toBe(was)
   const fresh = await connect(pair.front.port)
   expect(await fresh.call('get', 'kept')).toBe(String(was.port))
-  const told = (error: unknown): string => String(error).replace(/^.*?(?=[A-Z]{5})|\s.*/g, '')
+  const errorCode = (error: unknown): string => String(error).replace(/^.*?(?=[A-Z]{5})|\s.*/g, '')
   const outcome = {
-    old: await before.call('set', 'a', 1).catch(told),
+    old: await before.call('set', 'a', 1).catch(errorCode),
     fresh: await fresh.call('set', 'a', 1),
   }
   before.close()
@@ -22,7 +22,7 @@ async function switched(pair: Pair, how: Switch): Promise<{ old: unknown; fresh:
   return outcome
 }
 
-it('moves one address from server to server and loses nothing', async () => {
+it('moves an address between servers without losing data', async () => {
   await using pair = await startPair()
   const fresh = 'OK'
   for (const by of ['FAILOVER', 'REPLICAOF'] as const) {
@@ -33,7 +33,7 @@ it('moves one address from server to server and loses nothing', async () => {
   }
 })
 
-it('moves one address from node to node of a Cluster', async () => {
+it('moves an address between the nodes of a Cluster', async () => {
   await using pair = await startPair({ cluster: true })
   const moved = await switched(pair, {})
   expect(moved).toEqual({ old: 'MOVED', fresh: 'OK' })

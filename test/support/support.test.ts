@@ -15,7 +15,7 @@ import { freePort, type RunningServer, startReplica, startServer } from './serve
 import { describeOnce, describeServers } from './servers-under-test.ts'
 import { randomFrom, until } from './until.ts'
 
-function runs(pid: number): boolean {
+function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0)
     return true
@@ -25,7 +25,7 @@ function runs(pid: number): boolean {
 }
 
 describeOnce('until', () => {
-  it('gives the first truthy value', async () => {
+  it('returns the first truthy value', async () => {
     let calls = 0
     expect(await until(() => (++calls === 3 ? 'third' : null), { what: 'three calls' })).toBe(
       'third',
@@ -53,7 +53,7 @@ describeOnce('until', () => {
 })
 
 describeOnce('frames', () => {
-  it('come out the same however the bytes are cut', () => {
+  it('are parsed identically however the bytes are chunked', () => {
     const bytes = Buffer.concat([
       encode(['set', 'a', 'ü\r\n']),
       Buffer.from('+OK\r\n-ERR no\r\n:7\r\n$-1\r\n*0\r\n*-1\r\n>2\r\n$1\r\nm\r\n#t\r\n'),
@@ -88,29 +88,29 @@ describeOnce('frames', () => {
 })
 
 describeServers('a started server', (server) => {
-  it('answers, runs scripts, and is gone with its folder after stop', async () => {
+  it('replies, runs scripts, and is removed with its folder by stop', async () => {
     const one = await startServer({ server })
     expect(await one.call('eval', 'return redis.call("incr", KEYS[1])', 1, 'n')).toBe(1)
     expect(await one.cli('info', 'server')).toContain(one.version)
     const { pid } = one
     await one.stop()
     await one.stop()
-    expect(runs(pid)).toBe(false)
+    expect(isRunning(pid)).toBe(false)
     expect(existsSync(one.dir)).toBe(false)
   })
 
-  it('keeps its data through a restart when asked to, and only then', async () => {
+  it('keeps its data across a restart only with keepData', async () => {
     await using one = await startServer({ server })
     await one.call('set', 'a', 'kept')
     const { pid, port } = one
     await one.restart({ keepData: true })
     expect(await one.cli('get', 'a')).toBe('kept')
-    expect([one.port, one.pid === pid, runs(pid)]).toEqual([port, false, false])
+    expect([one.port, one.pid === pid, isRunning(pid)]).toEqual([port, false, false])
     await one.restart({ keepData: false })
     expect(await one.call('get', 'a')).toBeNull()
   })
 
-  it('answers nothing while paused, and everything afterwards', async () => {
+  it('does not reply while paused, and replies after resume', async () => {
     await using one = await startServer({ server })
     one.pause()
     let reply: unknown
@@ -139,7 +139,7 @@ describeServers('a started server', (server) => {
 })
 
 describeOnce('servers', () => {
-  it('start many at once, each on a port of its own', async () => {
+  it('start concurrently, each on its own port', async () => {
     const many = await Promise.all(Array.from({ length: 8 }, () => startServer()))
     expect(new Set(many.map(({ port }) => port)).size).toBe(8)
     await Promise.all(many.map((one) => one.stop()))
@@ -154,7 +154,7 @@ describeOnce('servers', () => {
     other.close()
   })
 
-  it('say why they did not start', async () => {
+  it('report why they failed to start', async () => {
     await expect(startServer({ args: ['--no-such-option', '1'] })).rejects.toThrow('no-such-option')
   })
 
@@ -176,9 +176,9 @@ describeOnce('servers', () => {
       const child = spawn(process.execPath, [script])
       const [output] = (await once(child.stdout, 'data')) as [Buffer]
       const { server, folder } = JSON.parse(String(output)) as { server: number; folder: string }
-      expect([runs(server), existsSync(folder)]).toEqual([true, true])
+      expect([isRunning(server), existsSync(folder)]).toEqual([true, true])
       child.kill(signal)
-      await until(() => !runs(server), { what: 'the server to be ended' })
+      await until(() => !isRunning(server), { what: 'the server to be ended' })
       await until(() => !existsSync(folder), { what: 'its folder to be removed' })
     },
   )
@@ -227,13 +227,13 @@ describeOnce('the proxy', () => {
     }
   })
 
-  /** Fails unless nothing comes back for a while. */
-  async function stays(reply: Promise<unknown>): Promise<void> {
+  /** Fails if the reply arrives within 100 ms. */
+  async function expectPending(reply: Promise<unknown>): Promise<void> {
     const early = await Promise.race([reply, new Promise((done) => setTimeout(done, 100, 'none'))])
     expect(early).toBe('none')
   }
 
-  it('passes everything and counts it', async () => {
+  it('forwards and counts all traffic', async () => {
     const big = 'x'.repeat(300_000)
     const replies = await Promise.all([
       client.call('SET', 'a', big),
@@ -267,7 +267,7 @@ describeOnce('the proxy', () => {
     expect(proxy.counters.cuts).toBe(1)
   })
 
-  it('delays each side by at least what was asked, without adding up', async () => {
+  it('delays each direction by the given time, without accumulating delays', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       proxy.delay({ requestMs: 60 * scale, replyMs: 60 * scale, match: 'ping' })
       const inTime = openWindow(1000 * scale)
@@ -282,13 +282,13 @@ describeOnce('the proxy', () => {
   it('holds requests in a black hole and delivers them late', async () => {
     proxy.blackHole('requests', 'incr')
     const late = client.call('incr', 'n')
-    await stays(late)
+    await expectPending(late)
     expect(await server.call('get', 'n')).toBeNull()
     proxy.heal()
     expect(await late).toBe(1)
   })
 
-  it('delivers what was stuck although its sender has gone', async () => {
+  it('delivers held requests even after their sender disconnects', async () => {
     proxy.blackHole('requests')
     const lost = client.call('incr', 'n').catch(() => 'gone')
     await until(() => proxy.counters.requests, { what: 'the request' })
@@ -302,7 +302,7 @@ describeOnce('the proxy', () => {
   it('holds replies in a black hole and drops them for good', async () => {
     proxy.blackHole('replies')
     const lost = client.call('incr', 'n')
-    await stays(lost)
+    await expectPending(lost)
     expect(await server.cli('get', 'n')).toBe('1')
     proxy.heal({ stuck: 'drop' })
     await expect(lost).rejects.toThrow('closed')
@@ -323,7 +323,7 @@ describeOnce('the proxy', () => {
 
   it('closes one direction and leaves the other open', async () => {
     await client.call('ping')
-    // The server takes a client that will ask no more for one that has left.
+    // The server treats a half-closed client as disconnected.
     proxy.halfClose('requests')
     await expect(client.call('ping')).rejects.toThrow('closed')
     const asked = createConnection({ port: proxy.port, allowHalfOpen: true })
@@ -339,7 +339,7 @@ describeOnce('the proxy', () => {
     asked.destroy()
   })
 
-  it('sends new connections to another server when told to', async () => {
+  it('sends new connections to another server after retarget', async () => {
     await using other = await startServer()
     await other.call('set', 'who', 'other')
     proxy.retarget(other.port)
@@ -366,7 +366,7 @@ describeOnce('the proxy', () => {
     expect(performance.now() - started).toBeGreaterThanOrEqual(190)
   })
 
-  it('loses messages by chance, the same ones for the same seed', async () => {
+  it('drops messages at random, reproducibly for a seed', async () => {
     const runWith = async (seed: number): Promise<string[]> => {
       const got: string[] = []
       const listener = await connect(proxy.port)
@@ -386,7 +386,7 @@ describeOnce('the proxy', () => {
     expect(await runWith(4)).not.toEqual(first)
   })
 
-  it('tells messages from replies on a RESP3 connection', async () => {
+  it('distinguishes push messages from replies on a RESP3 connection', async () => {
     await client.call('hello', 3)
     await client.subscribe('news', () => {})
     proxy.dropMessages()
@@ -395,7 +395,7 @@ describeOnce('the proxy', () => {
     await until(() => proxy.counters.droppedMessages === 1, { what: 'the message to be dropped' })
   })
 
-  it('lets a replica through and can part it from its primary', async () => {
+  it('forwards replication, and can partition a replica from its primary', async () => {
     await using replica = await startServer()
     await replica.call('replicaof', '127.0.0.1', proxy.port)
     await until(async () => (await replica.cli('info', 'replication')).includes('status:up'), {
@@ -405,7 +405,9 @@ describeOnce('the proxy', () => {
     await until(() => replica.cli('get', 'a'), { what: 'the write on the replica' })
     proxy.blackHole('both')
     await server.call('set', 'a', '2')
-    await stays(until(async () => (await replica.cli('get', 'a')) === '2', { what: 'no write' }))
+    await expectPending(
+      until(async () => (await replica.cli('get', 'a')) === '2', { what: 'no write' }),
+    )
     proxy.heal()
     await until(async () => (await replica.cli('get', 'a')) === '2', { what: 'the late write' })
   })
