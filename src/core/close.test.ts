@@ -2,13 +2,13 @@ import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../test/support/rig.ts'
 import { sleep } from './contract/clock.ts'
 
-it('close can be handed to a test runner, which waits for a callback where it takes one', () => {
+it('close() has arity 0, so test runners do not pass it a done callback', () => {
   const { holdfast } = rig().process()
   expect(holdfast.close.bind(holdfast)).toHaveLength(0)
 })
 
 describe('close({ finishMs })', () => {
-  it('lets work end before its lock goes back, and begins no other', async () => {
+  it('lets running work finish before releasing, and rejects new calls', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ ttlMs: 1000 })
     const other = process().holdfast
@@ -16,7 +16,7 @@ describe('close({ finishMs })', () => {
     const work = watch(
       mutex.run(async ({ signal }) => {
         await sleep(clock, 5_000)
-        // What it needs to get done it may still lock.
+        // Running work may still acquire the locks that it needs to finish.
         await holdfast.mutex('inner').run(() => undefined)
         return signal.aborted
       }),
@@ -40,7 +40,7 @@ describe('close({ finishMs })', () => {
     await expect(mutex.acquire()).rejects.toThrow('was closed')
   })
 
-  it('waits for the answer to a release', async () => {
+  it('waits for the reply to a release', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process({ plan: [{ operations: ['release'], delayMs: 200 }] })
     const lease = await holdfast.mutex('m').acquire()
@@ -51,7 +51,7 @@ describe('close({ finishMs })', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('ends work that takes longer, which is told', async () => {
+  it('aborts work that takes longer than finishMs', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     const work = watch(
@@ -68,7 +68,7 @@ describe('close({ finishMs })', () => {
     expect(clock.timers).toBe(0)
   })
 
-  it('ends sooner when it is called again with less, and not for a plain close', async () => {
+  it('is shortened by a second call with a lower finishMs, but not by close()', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('m').acquire()
@@ -83,7 +83,7 @@ describe('close({ finishMs })', () => {
     expect(clock.timers).toBe(0)
   })
 
-  it('waits for callers that pass a mutex on, and for nobody behind them', async () => {
+  it('waits for the holder of a handover mutex, and rejects its local waiters', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const mutex = holdfast.mutex('m', { handover: true })
@@ -98,7 +98,7 @@ describe('close({ finishMs })', () => {
     expect([first.settled, first.error, closed.settled]).toEqual([true, undefined, true])
   })
 
-  it('refuses a time that is none, and takes whatever a caller of callbacks hands it', async () => {
+  it('rejects an invalid finishMs, and ignores a signal name as its argument', async () => {
     const { holdfast } = rig().process()
     expect(() => holdfast.close({ finishMs: -1 })).toThrow(RangeError)
     expect(() => holdfast.close({ finishMs: '5' as never })).toThrow(TypeError)
@@ -106,7 +106,7 @@ describe('close({ finishMs })', () => {
     expect(lease.held).toBe(true)
     await holdfast.close('SIGTERM' as never)
     expect(lease.held).toBe(false)
-    // A second handler of the same signal comes late.
+    // A second handler of the same signal calls close() again.
     await holdfast.close({ finishMs: 1000 })
   })
 })

@@ -2,8 +2,8 @@ import { createHoldfast, HoldfastError } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../test/support/rig.ts'
 
-describe('a look at a lock', () => {
-  it('tells who holds it and who waits, in their own words', async () => {
+describe('inspect', () => {
+  it('reports holders and waiters with their owner info', async () => {
     const { clock, process } = rig()
     const holder = process({ label: 'nightly' }).holdfast
     const waiter = process().holdfast
@@ -20,21 +20,21 @@ describe('a look at a lock', () => {
     expect(report?.waiters[0]?.about.pid).toBeGreaterThan(0)
   })
 
-  it('takes text that it cannot read for a stranger', async () => {
+  it('ignores owner info that it cannot parse', async () => {
     const { process } = rig()
     const { engine } = process()
     const texts = ['', 'null', '7', '{"host":1,"pid":"x","label":2}', '{', '{"host":"h"}']
     const holders = texts.map((about) => ({ identity: 'x', ours: true, about }))
-    const told = { name: 'm', holders, waiters: [] }
-    Object.assign(engine, { inspect: async () => told })
+    const state = { name: 'm', holders, waiters: [] }
+    Object.assign(engine, { inspect: async () => state })
     const own = createHoldfast({ engine })
     const report = await own.inspect('m')
     expect(report?.holders.map(({ about }) => about)).toEqual([{}, {}, {}, {}, {}, { host: 'h' }])
   })
 })
 
-describe('a list', () => {
-  it('comes in pages of names with a beginning', async () => {
+describe('list', () => {
+  it('returns names with a prefix, in pages', async () => {
     const { process } = rig()
     const { holdfast } = process()
     for (const name of ['a1', 'a2', 'a3', 'b1']) await holdfast.mutex(name).acquire()
@@ -53,7 +53,7 @@ describe('a list', () => {
     [{ prefix: 7 }, TypeError],
     [{ cursor: 7 }, TypeError],
     [null, TypeError],
-  ])('refuses %j', async (options, kind) => {
+  ])('rejects the options %j', async (options, kind) => {
     await expect(
       rig()
         .process()
@@ -63,7 +63,7 @@ describe('a list', () => {
 })
 
 describe('on', () => {
-  it('knows its events', () => {
+  it('rejects an unknown event and a listener that is not a function', () => {
     const { holdfast } = rig().process()
     expect(() => holdfast.on('gone' as never, () => {})).toThrow(
       'event must be one of waiting, stalled, resumed, granted',
@@ -74,7 +74,7 @@ describe('on', () => {
 })
 
 describe('close', () => {
-  it('gives back what is held, tells the work, and settles who waits', async () => {
+  it('releases held locks, aborts running work and rejects waiters', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     const mutex = holdfast.mutex('m')
@@ -131,7 +131,7 @@ describe('close', () => {
     expect(told.at(-1)).toBe('error: cannot close')
   })
 
-  it('waits for what was given back in the background', async () => {
+  it('waits for background releases', async () => {
     const { clock, process, store } = rig(2)
     const { holdfast } = process({ plan: [{ untilMs: 5, delayMs: 50 }] })
     const controller = new AbortController()
@@ -146,25 +146,28 @@ describe('close', () => {
   })
 })
 
-describe('a close right after', () => {
-  it.each(['abort', 'timeout'] as const)('an %s gives back what was asked for', async (cause) => {
-    for (let closeMs = 1; closeMs < 200; closeMs += 10) {
-      const { clock, process, store } = rig(closeMs)
-      const { holdfast } = process({ plan: [{ operations: ['acquire'], delayMs: 100 }] })
-      const controller = new AbortController()
-      const options = cause === 'abort' ? { signal: controller.signal } : { timeoutMs: closeMs }
-      const call = watch(holdfast.mutex('m').acquire({ ttlMs: 60_000, ...options }))
-      await clock.advance(closeMs)
-      controller.abort()
-      const closed = watch(holdfast.close())
-      await clock.advance(1000)
-      expect(call.settled).toBe(true)
-      expect(closed.settled).toBe(true)
-      expect(store.size.locks).toBe(0)
-    }
-  })
+describe('close right after', () => {
+  it.each(['abort', 'timeout'] as const)(
+    'an %s releases the lock that the pending request acquires',
+    async (cause) => {
+      for (let closeMs = 1; closeMs < 200; closeMs += 10) {
+        const { clock, process, store } = rig(closeMs)
+        const { holdfast } = process({ plan: [{ operations: ['acquire'], delayMs: 100 }] })
+        const controller = new AbortController()
+        const options = cause === 'abort' ? { signal: controller.signal } : { timeoutMs: closeMs }
+        const call = watch(holdfast.mutex('m').acquire({ ttlMs: 60_000, ...options }))
+        await clock.advance(closeMs)
+        controller.abort()
+        const closed = watch(holdfast.close())
+        await clock.advance(1000)
+        expect(call.settled).toBe(true)
+        expect(closed.settled).toBe(true)
+        expect(store.size.locks).toBe(0)
+      }
+    },
+  )
 
-  it('a call without an answer settles the call', async () => {
+  it('a call that gets no reply rejects that call', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ loseRequest: 1, patienceMs: 100 }] })
     const state = watch(holdfast.inspect('m'))

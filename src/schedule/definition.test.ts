@@ -186,7 +186,7 @@ describe('a changed schedule', () => {
     expect(ticks).toEqual([40])
   })
 
-  it('warns about two schedules with the same name, and does not rewrite the record in a loop', async () => {
+  it('warns about two schedules with one name, without endless rewrites', async () => {
     const { holdfast } = start(OLD)
     const granted = vi.fn()
     holdfast.on('granted', granted)
@@ -215,7 +215,7 @@ describe('a schedule that shares its name with oncePer', () => {
     },
   )
 
-  it('runs the current tick on startup, because its lock may have made oncePer skip it', async () => {
+  it('runs the current tick at startup, when it may have blocked oncePer', async () => {
     await until(60.4).then(call)
     await until(120.4)
     start(PERIOD)

@@ -3,7 +3,7 @@ import { memory } from 'holdfast/memory'
 import { describe, expect, it } from 'vitest'
 import { rig } from '../../../test/support/rig.ts'
 
-/** An engine that other processes see, its calls replaced one by one. */
+/** A memory engine that claims to be shared, with some methods replaced by `patch`. */
 function patched(
   patch: (engine: Engine) => Partial<Engine>,
   options: HoldfastOptions = {},
@@ -38,20 +38,20 @@ const failure = (message: string): (() => Promise<never>) => {
   }
 }
 
-describe('a diagnosis', () => {
-  it('finds nothing where all is well, and leaves nothing', async () => {
+describe('diagnose', () => {
+  it('reports nothing for a healthy engine, and leaves no lock behind', async () => {
     const { run, holdfast, engine } = patched(() => ({}))
     expect(await run()).toEqual([])
     expect(await engine.list({ prefix: '', limit: 100 })).toEqual({ names: [] })
     await holdfast.close()
   })
 
-  it('says that locks in memory are for one process', async () => {
+  it('notes that memory locks are not shared between processes', async () => {
     const { holdfast } = rig().process()
     expect(await holdfast.diagnose()).toMatchObject([{ code: 'not-shared', severity: 'note' }])
   })
 
-  it('needs neither pushes nor fences nor an order', async () => {
+  it('accepts an engine without notifications, FIFO order or fencing tokens', async () => {
     for (const lacking of ['push', 'fifo', 'fence']) {
       const { run } = patched(({ guarantees }) => ({
         guarantees: { ...guarantees, [lacking]: false },
@@ -60,47 +60,47 @@ describe('a diagnosis', () => {
     }
   })
 
-  it('adds what the engine tells, the worst first', async () => {
-    const told = (['note', 'danger', 'warning'] as const).map((severity) => ({
+  it("includes the engine's own findings, sorted by severity", async () => {
+    const engineFindings = (['note', 'danger', 'warning'] as const).map((severity) => ({
       code: severity,
       severity,
       seen: '',
       endangers: '',
       advice: '',
     }))
-    const asked: unknown[] = []
+    const received: unknown[] = []
     const { run } = patched(
       () => ({
         async diagnose(expected) {
-          asked.push(expected)
-          return told
+          received.push(expected)
+          return engineFindings
         },
       }),
       { ttlMs: 4000, requestTimeoutMs: 3000 },
     )
     expect(codes(await run())).toEqual(['danger', 'warning', 'note'])
-    expect(asked).toEqual([{ ttlMs: 4000, requestTimeoutMs: 3000, quick: false }])
+    expect(received).toEqual([{ ttlMs: 4000, requestTimeoutMs: 3000, quick: false }])
   })
 
-  it('says that the engine does not answer, and asks no further', async () => {
+  it('reports an unreachable engine, and skips the other checks', async () => {
     const { run } = patched(() => ({ diagnose: failure('gone'), acquire: failure('asked') }))
     expect(await run()).toMatchObject([{ code: 'unreachable', severity: 'danger', seen: 'gone' }])
   })
 
-  it('says why a lock cannot be taken', async () => {
+  it('reports why the trial lock cannot be acquired', async () => {
     const { run } = patched(() => ({ acquire: failure('no rights') }))
     expect(await run()).toMatchObject([{ code: 'trial-failed', seen: 'no rights' }])
-    // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- an engine may
+    // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- a custom engine may
     const odd = patched(() => ({ acquire: () => Promise.reject('words') }))
     expect(await odd.run()).toMatchObject([{ code: 'trial-failed', seen: 'words' }])
   })
 
-  it('notices that a free lock is refused', async () => {
+  it('detects an engine that refuses a free lock', async () => {
     const { run } = patched(() => ({ acquire: async () => ({ state: 'absent' }) }))
     expect(codes(await run())).toEqual(['trial-failed'])
   })
 
-  it('notices two holders at once', async () => {
+  it('detects two simultaneous holders', async () => {
     let fence = 0
     const { run } = patched(() => ({
       acquire: async () => ({ state: 'held', fence: fence++, deadline: 1e9 }),
@@ -110,14 +110,14 @@ describe('a diagnosis', () => {
 
   it.each([
     ['renewed', { renew: async () => [{ state: 'absent' }] }],
-    ['looked at', { inspect: async () => null }],
+    ['inspected', { inspect: async () => null }],
     ['released', { release: async () => false }],
-  ] as const)('notices that a lock is gone when it is %s', async (_when, patch) => {
+  ] as const)('detects a lock that has vanished when it is %s', async (_when, patch) => {
     const { run } = patched(() => patch as Partial<Engine>)
     expect(codes(await run())).toEqual(['lock-vanished'])
   })
 
-  it('notices that a released lock is not given to the next', async () => {
+  it('detects a released lock that is not granted to the next waiter', async () => {
     const { run } = patched((inner) => {
       let released = false
       return {
@@ -129,17 +129,17 @@ describe('a diagnosis', () => {
     expect(codes(await run())).toEqual(['lock-vanished'])
   })
 
-  it('tells the reason of an unknown standing', async () => {
+  it('reports the error of a renewal with unknown status', async () => {
     const error = new Error('not served') as EngineError
     const { run } = patched(() => ({ renew: async () => [{ state: 'unknown', error }] }))
     expect(await run()).toMatchObject([{ code: 'trial-failed', seen: 'not served' }])
   })
 
-  it('notices a fence that does not grow', async () => {
+  it('detects a fencing token that does not increase', async () => {
     const { run } = patched((inner) => ({
       async acquire(claim) {
-        const standing = await inner.acquire(claim)
-        return standing.state === 'held' ? { ...standing, fence: 7 } : standing
+        const status = await inner.acquire(claim)
+        return status.state === 'held' ? { ...status, fence: 7 } : status
       },
     }))
     expect(await run()).toMatchObject([
@@ -147,9 +147,9 @@ describe('a diagnosis', () => {
     ])
   })
 
-  it('notices a waiter that is not told', async () => {
+  it('detects a waiter that is not notified of its grant', async () => {
     const { run } = patched(() => ({
-      wait: (_place, signal) =>
+      wait: (_entry, signal) =>
         new Promise((_, reject) => {
           signal.addEventListener('abort', () => reject(signal.reason as Error))
         }),
@@ -162,15 +162,15 @@ describe('a diagnosis', () => {
     [{ ttlMs: 1200, requestTimeoutMs: 5000 }, ['warning']],
     [{ ttlMs: 10_000, requestTimeoutMs: 400 }, ['warning']],
     [{ ttlMs: 500, requestTimeoutMs: 5000 }, ['danger']],
-  ])('measures answers after 200 ms against %j', async (options, severities) => {
+  ])('rates a latency of 200 ms against %j', async (options, severities) => {
     const { clock, store, process } = rig()
     const inner = memory({ clock, store })
     const { holdfast } = process({ plan: [], ...options, engine: inner })
     const renew = inner.renew.bind(inner)
     Object.assign(inner, {
-      async renew(places: Parameters<typeof renew>[0]) {
+      async renew(entries: Parameters<typeof renew>[0]) {
         await new Promise<void>((resolve) => clock.setTimer(resolve, 200))
-        return await renew(places)
+        return await renew(entries)
       },
     })
     const findings = holdfast.diagnose()
@@ -179,7 +179,7 @@ describe('a diagnosis', () => {
     expect(slow.map(({ severity }) => severity)).toEqual(severities)
   })
 
-  it('is refused by a Holdfast that is closed, before or meanwhile', async () => {
+  it('rejects if the Holdfast is closed before or during the call', async () => {
     const { run, holdfast } = patched(() => ({}))
     await holdfast.close()
     await expect(run()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 
 describe('inspect', () => {
-  it('shows who holds a lock of any kind, and since when', async () => {
+  it('reports the holders of every kind of lock, and how long they have held it', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ label: 'importer' })
     const pool = holdfast.semaphore('pool', { capacity: 3 })
@@ -34,7 +34,7 @@ describe('inspect', () => {
 })
 
 describe('names', () => {
-  it('goes through all pages, and tells each name once', async () => {
+  it('iterates over all pages, and yields each name once', async () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     for (let index = 0; index < 25; index++) await holdfast.mutex(`a${index}`).acquire()
@@ -53,8 +53,8 @@ describe('names', () => {
     expect(odd).toEqual(['x', 'y', 'z'])
   })
 
-  // SQLite gives a name back in which each NUL takes two bytes, and a quorum puts its own in front.
-  it('goes on from every cursor that a page of long names may end with', async () => {
+  // SQLite's cursor is a name with two bytes for each NUL, and a quorum adds a prefix.
+  it('accepts the longest cursor that an engine can return', async () => {
     const { engine, holdfast } = rig().process()
     const cursor = `0 1 ${'\u0001a'.repeat(1024)}`
     const pages = [{ names: ['x'], cursor }, { names: ['y'] }]
@@ -67,7 +67,7 @@ describe('names', () => {
     )
   })
 
-  it('refuses what list refuses, and ends with the Holdfast', async () => {
+  it('validates its options like list(), and rejects after close()', async () => {
     const { process } = rig()
     const { holdfast } = process()
     await expect(holdfast.names({ limit: 0 }).next()).rejects.toThrow('limit must be a whole')
@@ -78,7 +78,7 @@ describe('names', () => {
 })
 
 describe('forceRelease', () => {
-  it('breaks every holder, grants who waits at once, and the fence rises', async () => {
+  it('releases every holder, and grants the next waiter a higher fencing token', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process({ label: 'stuck' })
     const pool = holdfast.semaphore('pool', { capacity: 2, minHoldMs: 60_000, lockDelayMs: 60_000 })
@@ -92,7 +92,7 @@ describe('forceRelease', () => {
     expect(report.broken[0]).toMatchObject({ about: { label: 'stuck' }, heldMs: 1 })
     await clock.advance(1)
     for (const { fence } of leases) expect(waiter.value?.fence).toBeGreaterThan(fence)
-    // The broken ones hear of it at their next renewal.
+    // The former holders find out at their next renewal.
     await clock.advance(6000)
     for (const { reason } of signals) {
       expect(reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
@@ -102,7 +102,7 @@ describe('forceRelease', () => {
     expect(await leases[0]?.release()).toBe(false)
   })
 
-  it('ends what stays taken by nobody', async () => {
+  it('also ends the cooldowns of minHoldMs and lockDelayMs', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     const pool = holdfast.semaphore('pool', { capacity: 4 })
@@ -115,7 +115,7 @@ describe('forceRelease', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('breaks only those it is told, by identity or fence', async () => {
+  it('releases only the holders that `only` selects by identity or fencing token', async () => {
     const { process } = rig()
     const { holdfast } = process()
     const pool = holdfast.semaphore('pool', { capacity: 5 })
@@ -137,38 +137,38 @@ describe('forceRelease', () => {
     await expect(holdfast.forceRelease('pool', { only: 'x' as never })).rejects.toThrow('an array')
   })
 
-  it('never breaks who came after it looked', async () => {
+  it('does not release a holder that acquired the lock after the inspection', async () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     const mutex = holdfast.mutex('m', { minHoldMs: 60_000 })
     await (await mutex.acquire()).release()
     const release = engine.release.bind(engine)
     let next: string | undefined
-    engine.release = async (place, options) => {
+    engine.release = async (entry, options) => {
       engine.release = release
       // The minimum hold ends, and that of another holder begins, before the request arrives.
-      await release({ ...place, fence: undefined } as never, options)
+      await release({ ...entry, fence: undefined } as never, options)
       const later = await mutex.acquire()
       await later.release()
       next = String(later.fence)
-      return await release(place, options)
+      return await release(entry, options)
     }
     expect((await holdfast.forceRelease('m')).broken).toEqual([])
     expect(String((await holdfast.inspect('m'))?.holders[0]?.fence)).toBe(next)
   })
 
-  it('finds nothing to break in a free lock', async () => {
+  it('does nothing if the lock is free', async () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     expect(await holdfast.forceRelease('m')).toEqual({ name: 'm', broken: [] })
-    // Held when it was looked at, and released before it could be broken.
+    // Held during the inspection, but released before the forced release.
     await holdfast.mutex('m').acquire()
     Object.assign(engine, { release: async () => false })
     expect((await holdfast.forceRelease('m')).broken).toEqual([])
     await expect(holdfast.forceRelease('')).rejects.toThrow('name must not be empty')
   })
 
-  it('counts a holder as broken when only the answer was lost', async () => {
+  it('reports a holder as released if only the reply was lost', async () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
     await holdfast.mutex('m').acquire()
@@ -178,7 +178,7 @@ describe('forceRelease', () => {
     const done = watch(broken.forceRelease('m'))
     await clock.advance(500)
     expect(done.value?.broken.length).toBe(1)
-    // One that certainly did not run proves nothing.
+    // A request that certainly did not run is not counted as a release.
     await holdfast.mutex('n').acquire()
     const refused = process({
       plan: [{ operations: ['release'], untilMs: clock.now() + 1, refuse: 1 }],

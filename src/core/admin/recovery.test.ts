@@ -46,18 +46,21 @@ describe.each(Object.entries(CALLS))('a recovery pause: %s', (_, call) => {
 })
 
 describe('a waiter in a recovery pause', () => {
-  it.each([false, true])('blames the holder after the pause (handover: %s)', async (handover) => {
-    const { clock, server, holdfast, events } = setup()
-    server.pause(8000)
-    const mutex = holdfast.mutex('a', { handover })
-    const first = watch(mutex.acquire())
-    await clock.advance(1000)
-    const second = watch(mutex.acquire({ timeoutMs: 9000 }))
-    await clock.advance(9000)
-    expect(first.value?.held).toBe(true)
-    expect(second.error).toMatchObject({ recovery: undefined, occupant: { ours: true } })
-    expect(events).toMatchObject([{ remainingMs: 8000 }, { remainingMs: 7000 }])
-  })
+  it.each([false, true])(
+    'names the holder if it times out after the pause (handover: %s)',
+    async (handover) => {
+      const { clock, server, holdfast, events } = setup()
+      server.pause(8000)
+      const mutex = holdfast.mutex('a', { handover })
+      const first = watch(mutex.acquire())
+      await clock.advance(1000)
+      const second = watch(mutex.acquire({ timeoutMs: 9000 }))
+      await clock.advance(9000)
+      expect(first.value?.held).toBe(true)
+      expect(second.error).toMatchObject({ recovery: undefined, occupant: { ours: true } })
+      expect(events).toMatchObject([{ remainingMs: 8000 }, { remainingMs: 7000 }])
+    },
+  )
 
   it('can be aborted by the event listener', async () => {
     const { server, holdfast } = setup()
@@ -72,7 +75,7 @@ describe('a waiter in a recovery pause', () => {
 })
 
 describe('managing a recovery pause', () => {
-  it('shows and ends it', async () => {
+  it('reports the pause, and ends it with endRecovery()', async () => {
     const { server, holdfast } = setup()
     server.pause(8000)
     const recovery = { remainingMs: 8000, scope: 'server' }
@@ -86,7 +89,7 @@ describe('managing a recovery pause', () => {
     expect(await holdfast.mutex('a').tryAcquire()).not.toBeNull()
   })
 
-  it('finds none on an engine without pauses', async () => {
+  it('reports no pause on an engine that has none', async () => {
     const { holdfast } = rig().process()
     expect(await holdfast.recovery()).toBeNull()
     expect(await holdfast.endRecovery()).toBe(false)

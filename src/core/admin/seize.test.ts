@@ -3,21 +3,19 @@ import { type Process, rig, watch } from '../../../test/support/rig.ts'
 import { DEFAULT_LEASE } from '../options/options.ts'
 import { seize } from './seize.ts'
 
-const KEPT = DEFAULT_LEASE
-
-function placeOf({ holdfast }: Process, name = 'm') {
-  const { runtime: core } = holdfast
-  return core.createEntry(holdfast.mutex(name).request(core, undefined))
+function entryOf({ holdfast }: Process, name = 'm') {
+  const { runtime } = holdfast
+  return runtime.createEntry(holdfast.mutex(name).request(runtime, undefined))
 }
 
-describe('a seizure', () => {
-  it('goes before those who wait, and tells a holder of the same Holdfast at once', async () => {
+describe('seize', () => {
+  it('bypasses waiters, and notifies a holder in the same Holdfast immediately', async () => {
     const { clock, process } = rig()
     const one = process()
     const held = await one.holdfast.mutex('m').acquire()
     const waiting = watch(one.holdfast.mutex('m').acquire())
     await clock.advance(10)
-    const seized = await seize(one.holdfast.runtime, placeOf(one), KEPT)
+    const seized = await seize(one.holdfast.runtime, entryOf(one), DEFAULT_LEASE)
     expect(held.state).toBe('lost')
     expect(one.told).toContain('lost: refused')
     expect(seized.fence).toBeGreaterThan(held.fence)
@@ -27,20 +25,20 @@ describe('a seizure', () => {
     expect(waiting.value?.held).toBe(true)
   })
 
-  it('looks again when another seizure came in between', async () => {
+  it('retries if another caller seized the lock in the meantime', async () => {
     const { clock, process } = rig()
     const [one, two, three] = [process(), process(), process()]
     await one.holdfast.mutex('m').acquire()
-    // What the second one looks at is what it was before the first one broke it.
+    // The second caller sees the state from before the first one seized the lock.
     const { engine } = three
     const inspect = engine.inspect.bind(engine)
     const before = await inspect('m')
-    let looks = 0
+    let inspections = 0
     Object.assign(engine, {
-      inspect: async () => (looks++ === 0 ? before : await inspect('m')),
+      inspect: async () => (inspections++ === 0 ? before : await inspect('m')),
     })
-    const first = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
-    const second = watch(seize(three.holdfast.runtime, placeOf(three), KEPT))
+    const first = watch(seize(two.holdfast.runtime, entryOf(two), DEFAULT_LEASE))
+    const second = watch(seize(three.holdfast.runtime, entryOf(three), DEFAULT_LEASE))
     await clock.advance(500)
     expect(first.settled).toBe(true)
     expect(second.value?.held).toBe(true)
@@ -48,63 +46,65 @@ describe('a seizure', () => {
     expect(first.value?.held).toBe(false)
   })
 
-  it('looks again when the engine knew nobody at the first look', async () => {
+  it('retries if the first inspection finds no holder', async () => {
     const { clock, process } = rig()
     const [one, two] = [process(), process()]
     await one.holdfast.mutex('m').acquire()
     const { engine } = two
     const inspect = engine.inspect.bind(engine)
-    let looks = 0
-    Object.assign(engine, { inspect: async () => (looks++ === 0 ? null : await inspect('m')) })
-    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
+    let inspections = 0
+    Object.assign(engine, {
+      inspect: async () => (inspections++ === 0 ? null : await inspect('m')),
+    })
+    const seized = watch(seize(two.holdfast.runtime, entryOf(two), DEFAULT_LEASE))
     await clock.advance(500)
     expect(seized.value?.held).toBe(true)
-    expect(looks).toBeGreaterThan(1)
+    expect(inspections).toBeGreaterThan(1)
   })
 
-  it('stops looking when it sees a grant whose news was lost', async () => {
+  it('stops retrying if it finds its own grant, whose notification was lost', async () => {
     const { clock, process } = rig()
     const one = process()
     const two = process({ plan: [{ operations: ['push'], loseRequest: 1 }] })
     const held = await one.holdfast.mutex('m').acquire()
     const { engine } = two
     const inspect = engine.inspect.bind(engine)
-    // The holder leaves by itself meanwhile, and the look says who holds the lock then.
+    // The holder releases during the inspection, which then reports the next holder.
     Object.assign(engine, {
       inspect: async () => {
         await held.release()
         return await inspect('m')
       },
     })
-    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, entryOf(two), DEFAULT_LEASE))
     await clock.advance(5000)
     expect(seized.value?.held).toBe(true)
   })
 
-  it('breaks nobody when the grant came while it looked', async () => {
+  it('does not force-release its own grant if it arrives during the inspection', async () => {
     const { clock, process } = rig()
     const [one, two] = [process(), process()]
     const held = await one.holdfast.mutex('m').acquire()
     const { engine } = two
     const inspect = engine.inspect.bind(engine)
-    // The holder leaves by itself meanwhile, and the look says who holds the lock then.
+    // The holder releases during the inspection, which then reports the next holder.
     Object.assign(engine, {
       inspect: async () => {
         await held.release()
         return await inspect('m')
       },
     })
-    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, entryOf(two), DEFAULT_LEASE))
     await clock.advance(500)
     expect(seized.value?.held).toBe(true)
   })
 
-  it('leaves no place behind when the engine does not answer', async () => {
+  it('leaves no queue entry if the inspection fails', async () => {
     const { clock, process, store } = rig()
     const one = process()
     const held = await one.holdfast.mutex('m').acquire({ ttlMs: 30_000 })
     const two = process({ plan: [{ operations: ['inspect'], refuse: 1 }] })
-    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, entryOf(two), DEFAULT_LEASE))
     await clock.advance(20_000)
     expect(seized.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', operation: 'inspect' })
     expect(held.held).toBe(true)
@@ -112,13 +112,13 @@ describe('a seizure', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('ends with the Holdfast', async () => {
+  it('rejects if the Holdfast is closed', async () => {
     const { clock, process } = rig()
     const one = process()
     await one.holdfast.mutex('m').acquire({ ttlMs: 30_000 })
     const two = process()
     Object.assign(two.engine, { release: async () => false })
-    const seized = watch(seize(two.holdfast.runtime, placeOf(two), KEPT))
+    const seized = watch(seize(two.holdfast.runtime, entryOf(two), DEFAULT_LEASE))
     await clock.advance(200)
     expect(seized.settled).toBe(false)
     await two.holdfast.close()

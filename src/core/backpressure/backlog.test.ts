@@ -244,16 +244,16 @@ describe('deferred calls during an outage', () => {
     const { clock, mutex, burst } = await contended({ plan: [{ refuse: 1, untilMs: 20_000 }] })
     for (const _ of range(AT_ENGINE)) void mutex.run(() => 1, { throughOutages: true })
     const calls = burst()
-    const patient = watch(mutex.acquire({ throughOutages: true }))
+    const throughOutages = watch(mutex.acquire({ throughOutages: true }))
     await clock.advance(3000)
     const [later] = burst(1)
     await clock.advance(3000)
     expect(calls.filter(({ error }) => !(error instanceof EngineError))).toEqual([])
     expect(calls[0]?.error).toMatchObject({ lock: 'm', outcome: 'none', transient: true })
-    expect([later?.settled, patient.settled]).toEqual([false, false])
+    expect([later?.settled, throughOutages.settled]).toEqual([false, false])
   })
 
-  it('tolerate it for as long as queued calls do', async () => {
+  it('tolerate the outage for as long as queued calls do', async () => {
     const { clock, burst } = await contended({ plan: [{ refuse: 1, fromMs: 100 }] })
     const calls = burst(5 * AT_ENGINE)
     await clock.advance(14_000)
@@ -263,7 +263,7 @@ describe('deferred calls during an outage', () => {
     expect(calls[0]?.error).toMatchObject({ lock: 'm', transient: true })
   })
 
-  it('pass on the error of a poll that names its lock', async () => {
+  it('reject with the error of a failed poll if it names their lock', async () => {
     const { clock, engine, burst } = await contended()
     const failure = { engine: 'test', operation: 'renew', problem: 'down', lock: 'm' }
     const error = new EngineError({ ...failure, outcome: 'none', transient: true })
@@ -273,7 +273,7 @@ describe('deferred calls during an outage', () => {
     expect(call?.error).toBe(error)
   })
 
-  it('report it instead of contention if they time out', async () => {
+  it('report the outage instead of contention if they time out', async () => {
     const { clock, mutex, burst } = await contended({ plan: [{ refuse: 1, fromMs: 100 }] })
     burst()
     await clock.advance(8000)
@@ -282,7 +282,7 @@ describe('deferred calls during an outage', () => {
     expect(call.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', outcome: 'none' })
   })
 
-  it('keep their order relative to another process if the burst starts during it', async () => {
+  it('keep their order relative to another process after the outage', async () => {
     const plan = [{ refuse: 1, untilMs: 3000 }]
     const { clock, other, gate, mutex, burst } = await contended({ plan })
     const order: string[] = []
@@ -296,7 +296,7 @@ describe('deferred calls during an outage', () => {
     expect(order).toEqual(['earlier', 'later'])
   })
 
-  it('are served if it is short', async () => {
+  it('are served if the outage is short', async () => {
     const plan = [{ refuse: 1, fromMs: 100, untilMs: 8000 }]
     const { clock, gate, burst } = await contended({ plan })
     const calls = burst()
@@ -333,7 +333,7 @@ describe('a deadlock through a deferred call', () => {
     expect(calls.filter(({ value }) => value !== 'ran')).toEqual([])
   })
 
-  it('is not looked for while the backlog advances', async () => {
+  it('is not checked for while the backlog advances', async () => {
     const { clock, holdfast, other, gate, mutex, burst } = await contended()
     burst(MAX_DIRECT_CALLS)
     for (const _ of range(5 * WINDOW)) void mutex.run(() => sleep(clock, 100))

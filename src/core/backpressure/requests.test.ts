@@ -82,7 +82,7 @@ describe('a burst on many locks', () => {
     expect(seen.log.filter((call) => call.endsWith('late'))).toEqual([])
   })
 
-  it('reports a timeout as an engine failure if nothing was answered', async () => {
+  it('reports a timeout as an engine failure if no request got a reply', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ loseRequest: 1 }] })
     const calls = range(MAX_IN_FLIGHT + 1).map((at) =>
@@ -144,7 +144,7 @@ describe('a burst on many locks', () => {
 })
 
 describe('a burst during an outage', () => {
-  it('fails as a whole, without sending more than the limits allow', async () => {
+  it('fails every call, without exceeding the limits on requests', async () => {
     const { clock, process } = rig()
     const { holdfast, engine } = process({ plan: [{ loseRequest: 1 }], requestTimeoutMs: 2000 })
     const seen = countCalls(engine, clock, 0)

@@ -4,7 +4,7 @@ import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { sleep } from './clock.ts'
 
 describe('sleep', () => {
-  it('ends after its time, and leaves its signal', async () => {
+  it('resolves after the delay, with or without a signal', async () => {
     const clock = new SimulatedClock()
     const { signal } = new AbortController()
     const slept = [watch(sleep(clock, 10)), watch(sleep(clock, 10, signal))]
@@ -14,7 +14,7 @@ describe('sleep', () => {
     expect(slept.map(({ settled, error }) => settled && error === undefined)).toEqual([true, true])
   })
 
-  it('is cut short by its signal, and leaves no timer', async () => {
+  it('rejects when its signal aborts, and leaves no timer', async () => {
     const clock = new SimulatedClock()
     const controller = new AbortController()
     const slept = watch(sleep(clock, 10, controller.signal))

@@ -29,7 +29,7 @@ describe('errors', () => {
     expect(error.message).toMatch(/^[A-Z0-9a-z].*\.$|^no$/)
   })
 
-  it('name the lock and keep the cause where there is one', () => {
+  it('name the lock and keep the cause, if any', () => {
     const cause = new Error('below')
     const lost = new LeaseLostError('m', 7, 'refused', cause)
     expect(lost).toMatchObject({ lock: 'm', cause, fence: 7, reason: 'refused' })
@@ -42,7 +42,7 @@ describe('errors', () => {
     expect(closedError('m').message).toContain('for lock "m"')
   })
 
-  it('say who holds a lock, as far as it is known', () => {
+  it('describe the holder of the lock, as far as it is known', () => {
     const held = (identity: string, ours: boolean, about = '') =>
       new AcquireTimeoutError('m', 5, { occupant: { identity, ours, about }, ahead: 2 }).message
     expect(held('theirs', false)).toContain('held by a program that does not use Holdfast')
@@ -53,7 +53,7 @@ describe('errors', () => {
     expect(new AcquireTimeoutError('m', 5, {}).message).not.toContain('held by')
   })
 
-  it('name the caller in their stack, also when a timer made them', async () => {
+  it('include the caller in their stack, even if created by a timer', async () => {
     const { clock, process } = rig()
     const [{ holdfast }, rival] = [process(), process().holdfast]
     const lease = await rival.mutex('m').acquire()
@@ -79,13 +79,13 @@ describe('errors', () => {
     expect(loss).toMatch(/^LeaseLostError: [^]*at (async )?pay /)
   })
 
-  it('name both shapes', () => {
+  it('name the requested and the existing kind of lock', () => {
     const other = { kind: 'semaphore', capacity: 3 } as const
     expect(new ShapeError('m', mutex, other).message).toContain('a semaphore of capacity 3')
     expect(new ShapeError('m', mutex, null, ' (a list)').message).toContain('not a lock (a list)')
   })
 
-  it('quote names so that they stay on one line, and short', () => {
+  it('escape and truncate lock names', () => {
     expect(quote('a\n"\0')).toBe('"a\\n\\"\\u0000"')
     expect(quote('x'.repeat(101)).length).toBe(102)
   })

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { describeProcess, splitCapacity, withCapacity } from './owner-info.ts'
 
 it.each(['{"pid":1}', '{}', '', 'of a program', '{"of":3}'])(
-  'carries a capacity in front of %j, and gives the text back',
+  'prepends a capacity to %j, and restores the original text',
   (about) => {
     const text = withCapacity(about, 12)
     expect(text).toMatch(/^\{"of":12[,}]/)

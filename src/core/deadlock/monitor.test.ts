@@ -13,7 +13,7 @@ import { sleep } from '../contract/clock.ts'
 const REJECT = { onDeadlock: 'reject' } as const
 const HANDOVER = { handover: true }
 
-function world(options: HoldfastOptions = {}) {
+function setUp(options: HoldfastOptions = {}) {
   const { clock, process } = rig()
   const warnings: string[] = []
   const start = (label: string) => {
@@ -34,7 +34,7 @@ function results(calls: Outcome<unknown>[]): string[] {
 
 describe.each([{ handover: false }, HANDOVER])('opposite lock orders with %o', (mode) => {
   function opposite(first?: RunOptions, second?: RunOptions, secondAfterMs?: number) {
-    const w = world()
+    const w = setUp()
     const calls = [
       w.nest(w.p.mutex('a', mode), w.p.mutex('b', mode), first),
       w.nest(w.q.mutex('b', mode), w.q.mutex('a', mode), second, secondAfterMs),
@@ -75,14 +75,14 @@ describe.each([{ handover: false }, HANDOVER])('opposite lock orders with %o', (
     expect((await p.status()).locks).toEqual([])
   })
 
-  it('rejects the only willing participant, however long it has waited', async () => {
+  it('rejects the only participant that opted in, however long it has waited', async () => {
     const { clock, calls } = opposite(REJECT, {}, 70_000)
     await clock.advance(72_500)
     expect(results(calls)).toEqual(['DeadlockError', 'done'])
   })
 
-  it('detects a task that waits for itself behind 150 bystanders', async () => {
-    const { clock, p, nest } = world(REJECT)
+  it('detects a task that waits for itself behind 150 unrelated waiters', async () => {
+    const { clock, p, nest } = setUp(REJECT)
     const lock = p.mutex('a', mode)
     const call = nest(lock, lock)
     const others = Array.from({ length: 150 }, () => watch(lock.run(() => {})))
@@ -92,7 +92,7 @@ describe.each([{ handover: false }, HANDOVER])('opposite lock orders with %o', (
   })
 
   it('ignores a nested call that outlives its run', async () => {
-    const { clock, p, q, nest } = world(REJECT)
+    const { clock, p, q, nest } = setUp(REJECT)
     const a = p.mutex('a', mode)
     const calls: Outcome<unknown>[] = [nest(q.mutex('b'), q.mutex('a'))]
     void a.run(() => void calls.push(watch(p.mutex('b').run(() => {}))))
@@ -103,7 +103,7 @@ describe.each([{ handover: false }, HANDOVER])('opposite lock orders with %o', (
 })
 
 it('ignores unrelated tasks of two processes', async () => {
-  const { clock, p, q, nest, warnings } = world()
+  const { clock, p, q, nest, warnings } = setUp()
   void p.mutex('a').run(() => sleep(clock, 9000))
   void q.mutex('b').run(() => sleep(clock, 9000))
   nest(p.mutex('x'), p.mutex('b'))
@@ -113,7 +113,7 @@ it('ignores unrelated tasks of two processes', async () => {
 })
 
 it('reports a semaphore only when every holder is blocked', async () => {
-  const { clock, p, nest } = world(REJECT)
+  const { clock, p, nest } = setUp(REJECT)
   const api = p.semaphore('api', { capacity: 7 })
   const calls = [1, 1, 1, 1, 1, 1, 5000].map((afterMs) => nest(api, api, {}, afterMs))
   await clock.advance(4900)
@@ -124,7 +124,7 @@ it('reports a semaphore only when every holder is blocked', async () => {
 })
 
 it('detects a nested reader behind a waiting writer', async () => {
-  const { clock, p, q, nest } = world({ ...REJECT, recordCallSite: true })
+  const { clock, p, q, nest } = setUp({ ...REJECT, recordCallSite: true })
   const { read } = p.readWriteLock('doc')
   const calls = [nest(read, read), watch(q.readWriteLock('doc').write.run(() => {}))]
   await clock.advance(1500)
@@ -132,8 +132,8 @@ it('detects a nested reader behind a waiting writer', async () => {
   expect(String(calls[0]!.error)).toMatch(/queued behind process .* \(q\)/)
 })
 
-it('rejects several calls if overlapping cycles have no willing participant in common', async () => {
-  const { clock, p, nest } = world()
+it('rejects several calls if no single victim breaks all overlapping cycles', async () => {
+  const { clock, p, nest } = setUp()
   const { read, write } = p.readWriteLock('doc')
   const calls = [
     nest(p.mutex('a'), write),
@@ -144,7 +144,7 @@ it('rejects several calls if overlapping cycles have no willing participant in c
 })
 
 it.each([1, 20])('counts the %i locks that a pending all() has acquired', async (length) => {
-  const { clock, p, q, nest } = world({ recordCallSite: true })
+  const { clock, p, q, nest } = setUp({ recordCallSite: true })
   const other = nest(q.mutex('z'), q.mutex('a0'))
   const locks = [...Array.from({ length }, (_, index) => `a${index}`), 'z'].map((name) =>
     p.mutex(name),
@@ -155,7 +155,7 @@ it.each([1, 20])('counts the %i locks that a pending all() has acquired', async 
 })
 
 it('keeps the entries of a large uncontended all() small', async () => {
-  const { p } = world()
+  const { p } = setUp()
   const acquire = vi.spyOn(p.engine, 'acquire')
   await p.all(Array.from({ length: 50 }, (_, index) => p.mutex(`a${index}`))).run(() => {})
   expect(acquire).toHaveBeenCalledTimes(50)
@@ -163,7 +163,7 @@ it('keeps the entries of a large uncontended all() small', async () => {
 })
 
 it('does not report a cycle that the second read no longer finds', async () => {
-  const { clock, p, nest } = world()
+  const { clock, p, nest } = setUp()
   nest(p.mutex('a'), p.mutex('a'), { timeoutMs: 50 })
   await clock.advance(20)
   const stale = await p.engine.inspect('a')
@@ -175,7 +175,7 @@ it('does not report a cycle that the second read no longer finds', async () => {
 })
 
 it('checks again after a failed read, on an engine that reports no times', async () => {
-  const { clock, p, nest } = world(REJECT)
+  const { clock, p, nest } = setUp(REJECT)
   const inspect = p.engine.inspect.bind(p.engine)
   vi.spyOn(p.engine, 'inspect')
     .mockRejectedValueOnce(new Error('down'))
@@ -192,7 +192,7 @@ it('checks again after a failed read, on an engine that reports no times', async
 
 describe('the cost of automatic checks', () => {
   it('is zero for waiters that hold nothing', async () => {
-    const { clock, p } = world(REJECT)
+    const { clock, p } = setUp(REJECT)
     const inspect = vi.spyOn(p.engine, 'inspect')
     await p.mutex('a').acquire()
     watch(p.mutex('a').acquire())
@@ -206,7 +206,7 @@ describe('the cost of automatic checks', () => {
     { holdMs: 60_000, handover: false, maxReads: 2500 },
     { holdMs: 60_000, handover: true, maxReads: 2500 },
   ])('is bounded for 1,000 nested waiters: %o', async ({ holdMs, handover, maxReads }) => {
-    const { clock, p } = world(REJECT)
+    const { clock, p } = setUp(REJECT)
     const inspect = vi.spyOn(p.engine, 'inspect')
     const work = () => p.mutex('hot', { handover }).run(() => sleep(clock, holdMs))
     for (let user = 0; user < 1000; user++) watch(p.mutex(`user:${user}`).run(work))
@@ -216,7 +216,7 @@ describe('the cost of automatic checks', () => {
 })
 
 it('keeps the order of stalled local waiters, which share a marker', async () => {
-  const { clock, p } = world()
+  const { clock, p } = setUp()
   const order: number[] = []
   const work = (index: number) =>
     p.mutex('a', HANDOVER).run(() => sleep(clock, 2000).then(() => order.push(index)))
@@ -228,7 +228,7 @@ it('keeps the order of stalled local waiters, which share a marker', async () =>
 })
 
 it('releases a marker that is granted', async () => {
-  const { clock, p, q, nest } = world()
+  const { clock, p, q, nest } = setUp()
   nest(p.mutex('a', HANDOVER), p.mutex('a', HANDOVER))
   await clock.advance(1500)
   await q.forceRelease('a')
@@ -237,13 +237,13 @@ it('releases a marker that is granted', async () => {
 })
 
 it('validates its options', () => {
-  const { p } = world()
+  const { p } = setUp()
   expect(() => p.mutex('a', { onDeadlock: 'abort' as never })).toThrow('onDeadlock must be')
   expect(() => p.mutex('a', { recordCallSite: 1 as never })).toThrow('recordCallSite must be')
 })
 
 it('follows a cycle through once and an election', async () => {
-  const { clock, p, q } = world()
+  const { clock, p, q } = setUp()
   const calls = [
     watch(p.once('key', () => sleep(clock, 10).then(() => p.election('e').campaign(REJECT)))),
     watch(q.election('e').lead(() => sleep(clock, 10).then(() => q.once('key', () => 1)))),
@@ -253,7 +253,7 @@ it('follows a cycle through once and an election', async () => {
 })
 
 it('removes a probe of a large all() whose reply was lost', async () => {
-  const { clock, p, q } = world()
+  const { clock, p, q } = setUp()
   await q.mutex('z').acquire()
   const release = vi.spyOn(p.engine, 'release')
   const failure = { engine: 'memory', operation: 'acquire', transient: true, problem: 'no reply' }
@@ -272,15 +272,15 @@ it('removes a probe of a large all() whose reply was lost', async () => {
   expect(release.mock.calls[0]![0].identity).not.toBe(waiter!.identity)
 })
 
-it('judges a waiter by its own capacity', async () => {
-  const { clock, p, nest } = world(REJECT)
+it('uses the capacity that the waiter requested', async () => {
+  const { clock, p, nest } = setUp(REJECT)
   const call = nest(p.semaphore('api', { capacity: 2 }), p.semaphore('api', { capacity: 1 }))
   await clock.advance(1500)
   expect(call.error).toBeInstanceOf(DeadlockError)
 })
 
 it('still reports a handover deadlock after an unrelated waiter times out', async () => {
-  const { clock, nest, p, q } = world()
+  const { clock, nest, p, q } = setUp()
   const mutex = p.mutex('a', HANDOVER)
   nest(mutex, mutex)
   const unrelated = watch(mutex.acquire({ timeoutMs: 8000 }))

@@ -13,7 +13,7 @@ function holder(identity: string, permits: number): HolderReport {
 }
 
 /** Up to four mutexes, semaphores and read-write locks, with up to seven waiters. */
-const worlds = fc
+const scenarios = fc
   .record({
     fifo: fc.boolean(),
     shapes: fc.array(
@@ -121,7 +121,7 @@ const waitersOf = (waits: readonly Wait[]) => waits.map(({ waiter }) => waiter)
 
 it('finds the same deadlocks as a brute-force search', { timeout: 600_000 }, () => {
   const counts = new Set<number>()
-  const property = fc.property(worlds, ({ locks, fifo }) => {
+  const property = fc.property(scenarios, ({ locks, fifo }) => {
     const cycles = findCycles(locks, fifo)
     const stuck = neverGranted(
       locks,
@@ -137,10 +137,10 @@ it('finds the same deadlocks as a brute-force search', { timeout: 600_000 }, () 
   expect([...counts]).toEqual(expect.arrayContaining([0, 1, 2]))
 })
 
-it('chooses the same victim from any view, and one that suffices if possible', {
+it('chooses the same victim in every process, preferring one that ends the deadlock', {
   timeout: 600_000,
 }, () => {
-  const property = fc.property(worlds, ({ locks, fifo }) => {
+  const property = fc.property(scenarios, ({ locks, fifo }) => {
     for (const cycle of findCycles(locks, fifo)) {
       const members = waitersOf(cycle)
       const victim = chooseVictim(cycle, fifo)

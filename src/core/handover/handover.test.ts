@@ -11,10 +11,10 @@ import { activeHandovers } from './handovers.ts'
 
 const HANDOVER = { handover: true } as const
 
-/** A process, and how often it called its engine. */
-function counted(options: Parameters<ReturnType<typeof rig>['process']>[0] = {}) {
-  const world = rig()
-  const one = world.process(options)
+/** A process that counts its calls to the engine. */
+function withCallCounts(options: Parameters<ReturnType<typeof rig>['process']>[0] = {}) {
+  const testRig = rig()
+  const one = testRig.process(options)
   const calls = { acquire: 0, renew: 0, release: 0 }
   for (const call of ['acquire', 'renew', 'release'] as const) {
     const original = one.engine[call].bind(one.engine) as (...args: unknown[]) => Promise<unknown>
@@ -25,13 +25,13 @@ function counted(options: Parameters<ReturnType<typeof rig>['process']>[0] = {})
       },
     })
   }
-  return { ...world, ...one, calls }
+  return { ...testRig, ...one, calls }
 }
 
 describe('a handover', () => {
-  it('passes the lock in the order of the callers, each with a larger fence', async () => {
-    const world = counted()
-    const { clock, holdfast, calls, store } = world
+  it('passes the lock in call order, with increasing fencing tokens', async () => {
+    const testRig = withCallCounts()
+    const { clock, holdfast, calls, store } = testRig
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const fences = [first.fence]
@@ -56,7 +56,7 @@ describe('a handover', () => {
   })
 
   it('releases to the engine if handover was prevented, then resumes passing', async () => {
-    const { clock, holdfast, calls } = counted()
+    const { clock, holdfast, calls } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const runs = [true, false, false].map((prevents) =>
@@ -74,15 +74,15 @@ describe('a handover', () => {
     expect(calls).toMatchObject({ acquire: 2, release: 2 })
   })
 
-  it('costs a lone caller no further command', async () => {
-    const { holdfast, calls } = counted()
+  it('costs an uncontended caller no extra request', async () => {
+    const { holdfast, calls } = withCallCounts()
     for (let turn = 0; turn < 3; turn++) await holdfast.mutex('m', HANDOVER).run(() => undefined)
     expect(calls).toEqual({ acquire: 3, renew: 0, release: 3 })
   })
 
-  it('gives the lock back after as many passes as allowed, so that others have their turn', async () => {
-    const world = counted()
-    const { clock, holdfast, process } = world
+  it('releases to the engine after `passes` handovers, so other processes get a turn', async () => {
+    const testRig = withCallCounts()
+    const { clock, holdfast, process } = testRig
     const mutex = holdfast.mutex('m', { handover: { passes: 2 } })
     const first = await mutex.acquire()
     const order: string[] = []
@@ -97,8 +97,8 @@ describe('a handover', () => {
     expect(order).toEqual(['own 1', 'own 2', 'other', 'own 3', 'own 4'])
   })
 
-  it('gives the lock back after as long as allowed', async () => {
-    const { clock, holdfast, process } = counted()
+  it('releases to the engine after withinMs', async () => {
+    const { clock, holdfast, process } = withCallCounts()
     const mutex = holdfast.mutex('m', { handover: { withinMs: 20 } })
     const first = await mutex.acquire()
     const next = watch(mutex.acquire())
@@ -113,8 +113,10 @@ describe('a handover', () => {
     expect(next.settled).toBe(true)
   })
 
-  it('waits for the fences it asked for when the holder is done before they came', async () => {
-    const { clock, holdfast, calls } = counted({ plan: [{ operations: ['renew'], delayMs: 30 }] })
+  it('waits for reserved fencing tokens if the holder releases before they arrive', async () => {
+    const { clock, holdfast, calls } = withCallCounts({
+      plan: [{ operations: ['renew'], delayMs: 30 }],
+    })
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const next = watch(mutex.acquire())
@@ -125,9 +127,9 @@ describe('a handover', () => {
     expect(calls.release).toBe(0)
   })
 
-  it('goes to the engine when no fences are to be had', async () => {
+  it('falls back to the engine if fencing tokens cannot be reserved', async () => {
     const plan = [{ operations: ['renew'] as const, loseRequest: 1 }]
-    const { clock, holdfast, calls, told } = counted({ plan })
+    const { clock, holdfast, calls, told } = withCallCounts({ plan })
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const next = watch(mutex.acquire())
@@ -139,25 +141,25 @@ describe('a handover', () => {
     expect(told).toContainEqual(expect.stringMatching(/^error: .*renew/))
   })
 
-  it('passes nothing on when the holder finds its lease taken away', async () => {
-    const { clock, holdfast, process, told } = counted()
+  it('does not pass on a lease that was force-released', async () => {
+    const { clock, holdfast, process, told } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     await process().holdfast.forceRelease('m')
-    const thief = await process().holdfast.mutex('m').acquire()
+    const rival = await process().holdfast.mutex('m').acquire()
     const next = watch(mutex.acquire())
     await clock.advance(1)
     expect(await first.release()).toBe(false)
     await clock.advance(1)
     expect(next.settled).toBe(false)
-    await thief.release()
+    await rival.release()
     await clock.advance(1)
-    expect(next.value?.fence).toBeGreaterThan(thief.fence)
+    expect(next.value?.fence).toBeGreaterThan(rival.fence)
     expect(told).not.toContain('lost: expired')
   })
 
-  it('ends with the loss of the lease: who waits asks the engine', async () => {
-    const { clock, holdfast, process } = counted()
+  it('sends local waiters to the engine if the lease is lost', async () => {
+    const { clock, holdfast, process } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const passed = watch(mutex.acquire())
@@ -166,18 +168,18 @@ describe('a handover', () => {
     await first.release()
     await clock.advance(1)
     await process().holdfast.forceRelease('m')
-    const thief = watch(process().holdfast.mutex('m').acquire())
+    const rival = watch(process().holdfast.mutex('m').acquire())
     await clock.advance(5000)
     expect(passed.value?.state).toBe('lost')
     expect(passed.value?.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
     expect(waits.settled).toBe(false)
-    await thief.value?.release()
+    await rival.value?.release()
     await clock.advance(1)
-    expect(waits.value?.fence).toBeGreaterThan(thief.value?.fence ?? Number.NaN)
+    expect(waits.value?.fence).toBeGreaterThan(rival.value?.fence ?? Number.NaN)
   })
 
   it('renews a lease that was passed on', async () => {
-    const { clock, holdfast } = counted()
+    const { clock, holdfast } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const next = watch(mutex.acquire())
@@ -189,8 +191,8 @@ describe('a handover', () => {
     expect(await holdfast.inspect('m')).toBeNull()
   })
 
-  it('passes nothing on when little of the lease is certain', async () => {
-    const { clock, holdfast, calls } = counted()
+  it('does not pass on a lease with little time remaining', async () => {
+    const { clock, holdfast, calls } = withCallCounts()
     const mutex = holdfast.mutex('m', { handover: { withinMs: 9000 }, renew: false })
     const first = await mutex.acquire()
     const next = watch(mutex.acquire())
@@ -201,9 +203,9 @@ describe('a handover', () => {
     expect(calls.release).toBe(1)
   })
 
-  // Nothing makes up for what is missing.
-  it('passes on to a caller that does not renew only while nearly all is left', async () => {
-    const { clock, holdfast, calls } = counted()
+  // Without renewals, the caller could never regain the elapsed time.
+  it('passes to a caller with renew: false only if almost the full TTL remains', async () => {
+    const { clock, holdfast, calls } = withCallCounts()
     const mutex = holdfast.mutex('m', { handover: { withinMs: 9000 }, ttlMs: 1000 })
     const first = await mutex.acquire()
     const [second, third, last] = [false, false, true].map((renew) =>
@@ -226,14 +228,14 @@ describe('a handover', () => {
     expect(calls).toMatchObject({ acquire: 2, release: 1 })
   })
 
-  it('looks at a grant that came late when who is first then does not renew', async () => {
-    const { clock, engine, holdfast, process } = counted()
+  it('renews a delayed grant if the first waiter has renew: false', async () => {
+    const { clock, engine, holdfast, process } = withCallCounts()
     const holder = await process().holdfast.mutex('m').acquire()
     const wait = engine.wait.bind(engine)
     engine.wait = async (...args) => {
-      const news = await wait(...args)
+      const status = await wait(...args)
       await sleep(clock, 200)
-      return news
+      return status
     }
     const mutex = holdfast.mutex('m', { ...HANDOVER, ttlMs: 1000 })
     const stop = new AbortController()
@@ -247,8 +249,8 @@ describe('a handover', () => {
     expect(next.value?.remainingMs).toBeGreaterThan(940)
   })
 
-  it('lets callers go that abort or run out of time, and passes on to the others', async () => {
-    const { clock, holdfast, told } = counted()
+  it('removes waiters that abort or time out, and passes the lock to the rest', async () => {
+    const { clock, holdfast, told } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const stop = new AbortController()
@@ -274,8 +276,8 @@ describe('a handover', () => {
     ])
   })
 
-  it('keeps the place in the line when the first of the callers gives up', async () => {
-    const { clock, holdfast, process } = counted()
+  it('keeps the queue position if the first local waiter aborts', async () => {
+    const { clock, holdfast, process } = withCallCounts()
     const holder = await process().holdfast.mutex('m').acquire()
     const mutex = holdfast.mutex('m', HANDOVER)
     const stop = new AbortController()
@@ -295,8 +297,8 @@ describe('a handover', () => {
     expect(other.settled).toBe(false)
   })
 
-  it('leaves the line when the last of the callers gives up', async () => {
-    const { clock, holdfast, process, store } = counted()
+  it('leaves the queue if the last local waiter aborts', async () => {
+    const { clock, holdfast, process, store } = withCallCounts()
     const holder = await process().holdfast.mutex('m').acquire()
     const stop = new AbortController()
     const { signal } = stop
@@ -312,8 +314,8 @@ describe('a handover', () => {
     expect(activeHandovers(holdfast.runtime).size).toBe(0)
   })
 
-  it('tells all who wait when the engine cannot be reached', async () => {
-    const { clock, holdfast } = counted({ plan: [{ refuse: 1 }] })
+  it('rejects every waiter if the engine is unreachable', async () => {
+    const { clock, holdfast } = withCallCounts({ plan: [{ refuse: 1 }] })
     const mutex = holdfast.mutex('m', HANDOVER)
     const calls = [watch(mutex.acquire()), watch(mutex.acquire())]
     await clock.advance(60_000)
@@ -321,8 +323,8 @@ describe('a handover', () => {
     expect(activeHandovers(holdfast.runtime).size).toBe(0)
   })
 
-  it('settles everybody when the Holdfast is closed', async () => {
-    const { clock, holdfast, store } = counted()
+  it('aborts the holder and rejects every waiter on close()', async () => {
+    const { clock, holdfast, store } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const waits = [watch(mutex.acquire()), watch(mutex.acquire())]
@@ -333,8 +335,8 @@ describe('a handover', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('is shared only by callers that ask for the same lease', async () => {
-    const { clock, holdfast, calls } = counted()
+  it('is shared only by callers with the same lease options', async () => {
+    const { clock, holdfast, calls } = withCallCounts()
     const first = await holdfast.mutex('m', HANDOVER).acquire()
     const other = watch(holdfast.mutex('m', { ...HANDOVER, ttlMs: 500 }).acquire())
     await clock.advance(1)
@@ -344,8 +346,8 @@ describe('a handover', () => {
     expect(calls).toMatchObject({ acquire: 2, release: 1 })
   })
 
-  it('passes no lease on that is to be kept for a minimum, and waits for nobody without', async () => {
-    const { clock, holdfast, calls } = counted()
+  it('is bypassed by a lease with minHoldMs and by tryAcquire', async () => {
+    const { clock, holdfast, calls } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire({ minHoldMs: 50 })
     const next = watch(mutex.acquire())
@@ -357,10 +359,10 @@ describe('a handover', () => {
     expect(calls.acquire).toBe(3)
   })
 
-  it('tells watchers how many callers of the process stand in front', async () => {
+  it('reports the local queue position on the diagnostics channels', async () => {
     const log = new ChannelLog()
     onTestFinished(() => log.stop())
-    const { clock, holdfast } = counted()
+    const { clock, holdfast } = withCallCounts()
     const mutex = holdfast.mutex('m', HANDOVER)
     const first = await mutex.acquire()
     const [second, third] = [watch(mutex.acquire()), watch(mutex.acquire())]
@@ -376,8 +378,8 @@ describe('a handover', () => {
     expect(hold.map(({ acquire: call }) => call)).toEqual(acquire)
   })
 
-  it('refuses bounds that make no sense', () => {
-    const { holdfast } = counted()
+  it('rejects invalid limits', () => {
+    const { holdfast } = withCallCounts()
     const mutex = (handover: unknown) => () => holdfast.mutex('m', { handover } as never)
     expect(mutex('yes')).toThrow('handover must be an object, got "yes".')
     expect(mutex({ passes: 0 })).toThrow('handover.passes must be a whole number from 1 to 1000')
@@ -386,18 +388,18 @@ describe('a handover', () => {
   })
 })
 
-describe('handovers of several processes that calls go wrong for', () => {
-  it('never overlap, and their fences rise', async () => {
+describe('handovers in several processes with injected faults', () => {
+  it('never overlap, and their fencing tokens increase', async () => {
     const first = seed(import.meta.url)
-    for (let world = 0; world < 10; world++) await storm(first + world)
+    for (let run = 0; run < 10; run++) await stressTest(first + run)
   }, 60_000)
 })
 
-/** Several processes with several callers each on one mutex, while calls get lost and late. */
-async function storm(seed: number): Promise<void> {
+/** Several processes with several callers each share a mutex on an unreliable network. */
+async function stressTest(seed: number): Promise<void> {
   const { clock, process } = rig(seed)
   const random = seededRandom(seed)
-  // The calendar stands still, so that fences grow by what is drawn and by nothing else.
+  // The wall clock is frozen, so fencing tokens increase only when they are reserved.
   const store = new MemoryStore({ clock, nowMicros: () => 1 })
   const plan = [
     { untilMs: 4000, loseReply: 0.1, loseRequest: 0.1, late: 0.05, delayMs: 5, patienceMs: 15 },

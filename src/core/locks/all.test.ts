@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { type Rig, rig, watch } from '../../../test/support/rig.ts'
 
-/** Three locks of each of many processes. */
-function several({ process }: Rig, plan: Parameters<Rig['process']>[0] = {}) {
+/** Creates a process with two mutexes, a semaphore and a read-write lock. */
+function processWithLocks({ process }: Rig, plan: Parameters<Rig['process']>[0] = {}) {
   const made = process(plan)
   const { holdfast } = made
   const [a, b] = [holdfast.mutex('a'), holdfast.mutex('b')]
@@ -13,7 +13,7 @@ function several({ process }: Rig, plan: Parameters<Rig['process']>[0] = {}) {
 
 describe('all', () => {
   it('accepts names, and acquires duplicates once with the most permits', async () => {
-    const { holdfast, pool, read, write } = several(rig())
+    const { holdfast, pool, read, write } = processWithLocks(rig())
     const long = holdfast.mutex('a', { ttlMs: 60_000 })
     const members = ['b', 'a', long, 'a', read, write, { lock: pool, permits: 2 }, pool]
     const { names, leases } = await holdfast.all(members).acquire()
@@ -23,7 +23,7 @@ describe('all', () => {
   })
 
   it('grants an empty list, and keeps enclosing locks reentrant', async () => {
-    const { holdfast, a } = several(rig())
+    const { holdfast, a } = processWithLocks(rig())
     const none = holdfast.all([])
     const inner = () => a.run(() => 7, { reentrant: true, timeoutMs: 0 })
     expect(await a.run(() => none.run(inner))).toBe(7)
@@ -33,9 +33,9 @@ describe('all', () => {
     await expect(none.acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 
-  it('takes any mix of locks under one lease, with a fence for each', async () => {
-    const world = rig()
-    const { holdfast, a, b, pool, read } = several(world)
+  it('acquires any mix of locks as one lease, with a fencing token for each', async () => {
+    const testRig = rig()
+    const { holdfast, a, b, pool, read } = processWithLocks(testRig)
     const lease = await holdfast
       .all([{ lock: pool, permits: 2 }, holdfast.all([b, read]), a])
       .acquire()
@@ -49,14 +49,14 @@ describe('all', () => {
     expect(await lease.release()).toBe(true)
     expect([lease.held, lease.state, lease.remainingMs]).toEqual([false, 'released', 0])
     expect(lease.signal.aborted).toBe(false)
-    expect(world.store.size.locks).toBe(0)
+    expect(testRig.store.size.locks).toBe(0)
   })
 
-  it('is all or nothing: what was taken is given back when one is not to be had', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b } = several(world)
-    const held = await several(world).b.acquire({ label: 'elsewhere' })
+  it('releases the acquired locks if another one is unavailable', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig)
+    const held = await processWithLocks(testRig).b.acquire({ label: 'elsewhere' })
     const both = holdfast.all([b, a], { minHoldMs: 60_000 })
     expect(await both.tryAcquire()).toBeNull()
     await expect(both.acquire({ timeoutMs: 0 })).rejects.toThrow(
@@ -73,20 +73,20 @@ describe('all', () => {
     controller.abort(new Error('enough'))
     await clock.advance(1)
     expect(cancelled.error).toMatchObject({ message: 'enough' })
-    // Not even a minimum hold stays of what was never used.
+    // An unused lock leaves no minimum hold behind.
     await held.release()
-    expect(world.store.size.locks).toBe(0)
+    expect(testRig.store.size.locks).toBe(0)
   })
 
-  // Locks taken in different orders wait for each other.
-  it('never deadlocks, whatever order its callers name', async () => {
-    const world = rig()
-    const { clock } = world
+  // Acquiring the locks in the listed order would deadlock.
+  it('never deadlocks, in whatever order callers list the locks', async () => {
+    const testRig = rig()
+    const { clock } = testRig
     const names = ['x', 'y', 'z', 'ä', 'X']
     let inside = 0
     let done = 0
     const workers = Array.from({ length: 12 }, async (_, index) => {
-      const { holdfast } = world.process()
+      const { holdfast } = testRig.process()
       const locks = [0, 1, 2].map((step) =>
         holdfast.mutex(names[(index * 3 + step * (1 + (index % 2))) % 5] as string),
       )
@@ -101,14 +101,14 @@ describe('all', () => {
     })
     const finished = watch(Promise.all(workers))
     for (let round = 0; !finished.settled && round < 200; round++) await clock.advance(1)
-    expect([finished.error, done, world.store.size.locks]).toEqual([undefined, 12, 0])
+    expect([finished.error, done, testRig.store.size.locks]).toEqual([undefined, 12, 0])
   })
 
-  it('keeps what is taken alive while it waits for the rest, and lets its lease be short', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b } = several(world)
-    const other = several(world)
+  it('renews acquired locks while waiting for the rest, even with renew: false', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig)
+    const other = processWithLocks(testRig)
     const held = await other.b.acquire()
     const short = { ttlMs: 1000, renew: false }
     const both = watch(holdfast.all([a, b], short).acquire())
@@ -117,22 +117,22 @@ describe('all', () => {
     expect(await other.a.tryAcquire()).toBeNull()
     await held.release()
     await clock.advance(1)
-    // Each has its whole life from the moment at which all were had.
+    // Each lock has its full TTL from the moment when the last was acquired.
     expect(both.value?.remainingMs).toBeGreaterThan(980)
     const { signal } = both.value ?? {}
     await clock.advance(1000)
     expect(signal?.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
     expect(both.value?.state).toBe('lost')
-    expect(world.store.size.locks).toBeLessThanOrEqual(2)
+    expect(testRig.store.size.locks).toBeLessThanOrEqual(2)
     expect(await other.a.tryAcquire()).not.toBeNull()
   })
 
-  // Time spent waiting is no time held: else the first lock is overdue before the second is had.
-  it('counts maxHoldMs from when all are had', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b, told } = several(world)
-    const held = await several(world).b.acquire()
+  // Otherwise the first lock could reach maxHoldMs before the second is acquired.
+  it('starts maxHoldMs once every lock is acquired', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b, told } = processWithLocks(testRig)
+    const held = await processWithLocks(testRig).b.acquire()
     const limited = holdfast.mutex('a', { maxHoldMs: 2000 })
     const both = watch(holdfast.all([limited, b]).acquire())
     await clock.advance(7000)
@@ -145,14 +145,14 @@ describe('all', () => {
     expect(both.value?.state).toBe('held')
     await clock.advance(1)
     expect(both.value?.signal.reason).toMatchObject({ reason: 'overdue', lock: 'a' })
-    expect(await several(world).a.tryAcquire()).not.toBeNull()
+    expect(await processWithLocks(testRig).a.tryAcquire()).not.toBeNull()
   })
 
   it('starts over when a lock is lost while it waits for the next', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b } = several(world)
-    const other = several(world)
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig)
+    const other = processWithLocks(testRig)
     const held = await other.b.acquire()
     const both = watch(holdfast.all([a, b], { ttlMs: 900 }).acquire())
     await clock.advance(10)
@@ -167,22 +167,22 @@ describe('all', () => {
     expect(both.value?.held).toBe(true)
   })
 
-  it('starts over when the last lock was had too late for the first', async () => {
-    const world = rig()
-    const { clock } = world
-    const { engine, holdfast, a, b } = several(world)
+  it('starts over if the first lock expires before the last is acquired', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { engine, holdfast, a, b } = processWithLocks(testRig)
     const acquire = engine.acquire.bind(engine)
     let tries = 0
     Object.assign(engine, {
       acquire: async (claim: { name: string }) => {
-        const standing = await acquire(claim as never)
+        const status = await acquire(claim as never)
         if (claim.name === 'b' && ++tries === 1) {
           const now = clock.now.bind(clock)
-          // The event loop stands still: no timer tells that the time of "a" is over.
+          // The event loop is blocked, so no timer reports that "a" has expired.
           clock.now = () => now() + 5000
-          return { ...standing, deadline: clock.now() + 10_000 }
+          return { ...status, deadline: clock.now() + 10_000 }
         }
-        return standing
+        return status
       },
     })
     const both = watch(holdfast.all([a, b], { ttlMs: 1000 }).acquire())
@@ -191,22 +191,22 @@ describe('all', () => {
     expect(both.value?.held).toBe(true)
   })
 
-  it.each([500, 0])('starts over no more once its %d ms are over', async (timeoutMs) => {
-    const world = rig()
-    const { clock } = world
-    const { engine, holdfast, a, b } = several(world)
-    const { holdfast: other } = world.process()
+  it.each([500, 0])('stops starting over after a timeout of %d ms', async (timeoutMs) => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { engine, holdfast, a, b } = processWithLocks(testRig)
+    const { holdfast: other } = testRig.process()
     const acquire = engine.acquire.bind(engine)
     let tries = 0
     Object.assign(engine, {
       acquire: async (claim: { name: string }) => {
-        const standing = await acquire(claim as never)
-        // Each time the first lock is taken away before the second is had.
+        const status = await acquire(claim as never)
+        // Each time, the first lock is force-released before the second is acquired.
         if (claim.name === 'b' && ++tries < 100) {
           await other.forceRelease('a')
           await clock.advance(200)
         }
-        return standing
+        return status
       },
     })
     const both = watch(holdfast.all([a, b], { ttlMs: 300 }).acquire({ timeoutMs }))
@@ -215,12 +215,12 @@ describe('all', () => {
     expect(tries).toBeLessThan(20)
   })
 
-  it('hands its signal on, also one that aborts for a lost lease', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b, pool } = several(world)
+  it('rejects with the abort reason of its signal, even if that is a lost lease', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b, pool } = processWithLocks(testRig)
     const outer = await pool.acquire({ ttlMs: 1000, renew: false })
-    await several(world).b.acquire()
+    await processWithLocks(testRig).b.acquire()
     const both = watch(holdfast.all([a, b]).acquire({ signal: outer.signal }))
     await clock.advance(1100)
     expect(both.error).toBe(outer.signal.reason)
@@ -228,13 +228,13 @@ describe('all', () => {
     await expect(never).rejects.toBe('no')
   })
 
-  it('says that its time was over, not that a late lock did not answer', async () => {
-    const world = rig(3)
-    const { clock } = world
-    const { holdfast, a, b } = several(world, {
+  it('reports a timeout, not an engine error, if earlier locks used up timeoutMs', async () => {
+    const testRig = rig(3)
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig, {
       plan: [{ fromMs: 5, operations: ['acquire'], loseRequest: 1, patienceMs: 5000 }],
     })
-    const held = await several(world).a.acquire()
+    const held = await processWithLocks(testRig).a.acquire()
     const both = watch(holdfast.all([a, b]).acquire({ timeoutMs: 100 }))
     await clock.advance(98)
     await held.release()
@@ -245,10 +245,10 @@ describe('all', () => {
     expect(alone.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', lock: 'b' })
   })
 
-  it('has what it has when the engine does not answer the last renewal', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b } = several(world, {
+  it('succeeds with a shorter lease if the final renewal fails', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig, {
       requestTimeoutMs: 50,
       plan: [{ operations: ['renew'], refuse: 1 }],
     })
@@ -259,18 +259,18 @@ describe('all', () => {
   })
 })
 
-describe('several locks that are not to renew themselves', () => {
-  it('start over when the last renewal finds one lost', async () => {
-    const world = rig()
-    const { clock } = world
-    const { engine, holdfast, a, b } = several(world)
+describe('all with renew: false', () => {
+  it('starts over if the final renewal finds a lock lost', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { engine, holdfast, a, b } = processWithLocks(testRig)
     const renew = engine.renew.bind(engine)
     let renewals = 0
     Object.assign(engine, {
-      renew: async (places: readonly never[]) => {
+      renew: async (entries: readonly never[]) => {
         renewals += 1
-        if (renewals === 1) await engine.release(places[0] as never, { force: true })
-        return await renew(places)
+        if (renewals === 1) await engine.release(entries[0] as never, { force: true })
+        return await renew(entries)
       },
     })
     const both = watch(holdfast.all([a, b], { renew: false }).acquire())
@@ -281,18 +281,18 @@ describe('several locks that are not to renew themselves', () => {
 })
 
 describe('the lease of all', () => {
-  it('is had without waiting, or not at all', async () => {
-    const world = rig()
-    const { holdfast, a, b } = several(world)
+  it('is returned by tryAcquire only if every lock is free', async () => {
+    const testRig = rig()
+    const { holdfast, a, b } = processWithLocks(testRig)
     const lease = await holdfast.all([a, b]).tryAcquire()
     expect(lease?.held).toBe(true)
     expect(await holdfast.all([b]).tryAcquire()).toBeNull()
   })
 
-  it('is lost when one is lost, and the rest ends with its ttl', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b, told } = several(world)
+  it('is lost if one lock is lost, and the others expire after their TTL', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b, told } = processWithLocks(testRig)
     const lease = await holdfast.all([a, b], { ttlMs: 1000 }).acquire()
     const { signal } = lease
     await holdfast.forceRelease('b')
@@ -300,7 +300,7 @@ describe('the lease of all', () => {
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', lock: 'b' })
     expect([lease.held, lease.state]).toEqual([false, 'lost'])
     expect(() => lease.assertHeld()).toThrow(expect.objectContaining({ lock: 'b' }))
-    // The work may still wind down under "a", and nobody has to release it.
+    // "a" stays held while the work winds down, and expires without a release.
     expect(await holdfast.inspect('a')).not.toBeNull()
     await clock.advance(1000)
     expect(await holdfast.inspect('a')).toBeNull()
@@ -312,17 +312,17 @@ describe('the lease of all', () => {
     expect(lease.signal.reason).toBe(signal.reason)
   })
 
-  it('renews nothing more once one is lost, whatever the others were told', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b, engine } = several(world)
+  it('stops renewing once a lock is lost, even if the others are in jeopardy', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b, engine } = processWithLocks(testRig)
     const lease = await holdfast.all([a, b], { ttlMs: 1000 }).acquire()
     let renewals = 0
     Object.assign(engine, {
-      renew: async (places: readonly { name: string }[]) => {
+      renew: async (entries: readonly { name: string }[]) => {
         renewals += 1
         const unknown = { state: 'unknown', error: new Error('down') }
-        return places.map(({ name }) => (name === 'a' ? { state: 'absent' } : unknown))
+        return entries.map(({ name }) => (name === 'a' ? { state: 'absent' } : unknown))
       },
     })
     await clock.advance(500)
@@ -331,19 +331,19 @@ describe('the lease of all', () => {
     expect(renewals).toBe(1)
   })
 
-  it('is told to a caller that asks before any timer could fire', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b } = several(world)
+  it('detects expiry when its signal is read, before any timer fires', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig)
     const lease = await holdfast.all([a, b], { ttlMs: 1000 }).acquire()
     clock.now = () => 5000
     expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
   })
 
-  it('tells a release that failed after all were tried', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b } = several(world, {
+  it('rejects a failed release, and retries every lock in the background', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b } = processWithLocks(testRig, {
       requestTimeoutMs: 50,
       plan: [{ fromMs: 1, untilMs: 500, operations: ['release'], refuse: 1 }],
     })
@@ -353,21 +353,21 @@ describe('the lease of all', () => {
     await clock.advance(200)
     expect(released.error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
     await clock.advance(2000)
-    expect(world.store.size.locks).toBe(0)
+    expect(testRig.store.size.locks).toBe(0)
   })
 
-  it('ends with its block, and with its run', async () => {
-    const world = rig()
-    const { holdfast, a, b } = several(world)
+  it('is released by await using and by run()', async () => {
+    const testRig = rig()
+    const { holdfast, a, b } = processWithLocks(testRig)
     {
       await using lease = await holdfast.all([a, b]).acquire()
       expect(lease.held).toBe(true)
     }
-    expect(world.store.size.locks).toBe(0)
+    expect(testRig.store.size.locks).toBe(0)
     const both = holdfast.all([a, b])
     expect(both.names).toEqual(['a', 'b'])
     const result = await both.run(async ({ fences }) => {
-      // Work inside stands inside each of them.
+      // Each member lock is reentrant inside the run.
       const inner = await a.run(({ fence }) => fence, { reentrant: true })
       expect(inner).toBe(fences.get('a'))
       return 'done'
@@ -378,14 +378,14 @@ describe('the lease of all', () => {
       code: 'HOLDFAST_LEASE_LOST',
       lock: 'b',
     })
-    expect(world.store.size.locks).toBe(0)
+    expect(testRig.store.size.locks).toBe(0)
   })
 
-  it('is released by close, and its waiters are told', async () => {
-    const world = rig()
-    const { clock } = world
-    const { holdfast, a, b, pool } = several(world)
-    const other = several(world)
+  it('is released by close(), which also rejects waiters', async () => {
+    const testRig = rig()
+    const { clock } = testRig
+    const { holdfast, a, b, pool } = processWithLocks(testRig)
+    const other = processWithLocks(testRig)
     const held = await other.b.acquire()
     const lease = await holdfast.all([pool, holdfast.mutex('c')]).acquire()
     const waiting = watch(holdfast.all([a, b]).acquire())
@@ -396,21 +396,21 @@ describe('the lease of all', () => {
     expect(waiting.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
     expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_CLOSED' })
     await held.release()
-    expect(world.store.size.locks).toBe(0)
+    expect(testRig.store.size.locks).toBe(0)
     await expect(holdfast.all([a]).acquire()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 })
 
-describe('what all refuses', () => {
-  it('is one name for two kinds of lock', () => {
-    const { holdfast, pool } = several(rig())
+describe('validation in all', () => {
+  it('rejects one name used for two kinds of lock', () => {
+    const { holdfast, pool } = processWithLocks(rig())
     expect(() => holdfast.all(['pool', pool])).toThrow('"pool" as both mutex and semaphore')
   })
 
-  it('is what is no lock, or one of another Holdfast', () => {
-    const world = rig()
-    const { holdfast, a, pool } = several(world)
-    const other = several(world)
+  it('rejects invalid members, and locks of another Holdfast', () => {
+    const testRig = rig()
+    const { holdfast, a, pool } = processWithLocks(testRig)
+    const other = processWithLocks(testRig)
     const one = 'locks[0] must be a name, a mutex,'
     for (const member of [7, null, {}, { lock: a }, holdfast.election('e')]) {
       expect(() => holdfast.all([member as never])).toThrow(one)
@@ -425,8 +425,8 @@ describe('what all refuses', () => {
     expect(() => holdfast.all([a], { ttlMs: 1 })).toThrow('ttlMs must be a whole number')
   })
 
-  it('is to be reentrant', async () => {
-    const { holdfast, a } = several(rig())
+  it('rejects the reentrant option, and work that is not a function', async () => {
+    const { holdfast, a } = processWithLocks(rig())
     const reentrant = { reentrant: true } as never
     await expect(holdfast.all([a]).run(() => 1, reentrant)).rejects.toThrow(
       'all() does not support reentrant',

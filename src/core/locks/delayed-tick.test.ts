@@ -58,7 +58,7 @@ describe('oncePer during a recovery pause', () => {
     },
   )
 
-  it('runs once for all the ticks of a pause, which add no retries', async () => {
+  it('coalesces the ticks of a pause into one run, without extra retries', async () => {
     const { clock, server, runs, tick } = setup(19_500)
     const calls = []
     for (let second = 0; second < 20; second++) {

@@ -2,7 +2,7 @@ import type { Leader } from 'holdfast'
 import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 
-/** Notes of the leaders that an observer told, `null` where nobody led. */
+/** Collects the note of each observed leader, or `null` if there was no leader. */
 async function collect(
   leaders: AsyncIterable<Leader | null>,
   seen: (string | null | undefined)[],
@@ -12,7 +12,7 @@ async function collect(
 }
 
 describe('a campaign', () => {
-  it('leads at once when nobody does, and everybody can ask who', async () => {
+  it('wins immediately if there is no leader, and is visible to other processes', async () => {
     const { process, store } = rig()
     const [one, other] = [process({ label: 'web' }), process()]
     const election = other.holdfast.election('scheduler')
@@ -39,7 +39,7 @@ describe('a campaign', () => {
     expect(await election.leader()).toBeNull()
   })
 
-  it('waits for a resignation, and follows in the order of candidates', async () => {
+  it('elects candidates in FIFO order as leaders resign', async () => {
     const { clock, process } = rig()
     const candidates = ['a', 'b', 'c'].map((note) => {
       const campaign = watch(process().holdfast.election('e').campaign({ note }))
@@ -53,7 +53,7 @@ describe('a campaign', () => {
     }
   })
 
-  it('follows a leader that vanished within its lease', async () => {
+  it('replaces an unresponsive leader when its lease expires', async () => {
     const { clock, process } = rig()
     const gone = process({ plan: [{ fromMs: 1, loseRequest: 1 }] })
     const leader = await gone.holdfast.election('e').campaign({ ttlMs: 1000 })
@@ -65,7 +65,7 @@ describe('a campaign', () => {
     expect(next.value?.fence).toBeGreaterThan(leader.fence)
   })
 
-  it('ends with its time, its signal, or the Holdfast', async () => {
+  it('rejects on timeout, abort or close()', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     const leader = await process().holdfast.election('e').campaign()
@@ -90,7 +90,7 @@ describe('a campaign', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('refuses a note that is none', async () => {
+  it('rejects an invalid note', async () => {
     const election = rig().process().holdfast.election('e')
     await expect(election.campaign({ note: 7 as never })).rejects.toThrow('note must be a string')
     await expect(election.campaign({ note: 'x'.repeat(1025) })).rejects.toThrow(
@@ -100,7 +100,7 @@ describe('a campaign', () => {
 })
 
 describe('an observer', () => {
-  it('sees the leader now and after every change, and ends with its signal', async () => {
+  it('yields the current leader and every change, until its signal aborts', async () => {
     const { clock, process } = rig()
     const candidate = process().holdfast.election('e')
     const controller = new AbortController()
@@ -124,37 +124,37 @@ describe('an observer', () => {
     expect(observing.value).toBe('ended')
   })
 
-  it('looks at most once in intervalMs, and when the time of the leader is over', async () => {
+  it("polls once per intervalMs, and when the leader's lease expires", async () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
-    let looks = 0
+    let polls = 0
     const inspect = engine.inspect.bind(engine)
     Object.assign(engine, {
       inspect: (name: string) => {
-        looks += 1
+        polls += 1
         return inspect(name)
       },
     })
     const seen: (string | null | undefined)[] = []
     watch(collect(holdfast.election('e').observe({ intervalMs: 60_000 }), seen))
     await clock.advance(179_000)
-    expect(looks).toBe(3)
+    expect(polls).toBe(3)
     const other = process().holdfast.election('e')
     await other.campaign({ note: 'short', ttlMs: 5000, renew: false })
     await clock.advance(1000)
     expect(seen).toEqual([null, 'short'])
     await clock.advance(4100)
     expect(seen).toEqual([null, 'short', null])
-    // A leader whose lease is always nearly over makes nobody busy.
-    looks = 0
+    // A leader with a very short TTL does not cause a busy loop.
+    polls = 0
     await other.campaign({ note: 'brief', ttlMs: 20 })
     await clock.advance(61_000)
-    looks = 0
+    polls = 0
     await clock.advance(1000)
-    expect(looks).toBeLessThanOrEqual(50)
+    expect(polls).toBeLessThanOrEqual(50)
   })
 
-  it('sees at once what a candidate of the same Holdfast wins, resigns or loses', async () => {
+  it('sees changes by a candidate of the same Holdfast without waiting for a poll', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const seen: (string | null | undefined)[] = []
@@ -172,7 +172,7 @@ describe('an observer', () => {
     expect(seen).toEqual([null, 'own', null])
   })
 
-  it('may skip leaders between two looks, and arrives at the last', async () => {
+  it('may skip leaders between two polls, but yields the latest', async () => {
     const { clock, process } = rig()
     const candidate = process().holdfast.election('e')
     const leaders = process().holdfast.election('e').observe()
@@ -186,7 +186,7 @@ describe('an observer', () => {
     expect(await leaders.return?.()).toEqual({ done: true, value: undefined })
   })
 
-  it('sees nobody while a minimum hold keeps the place', async () => {
+  it('sees no leader during the minimum hold after a resignation', async () => {
     const { process } = rig()
     const election = process().holdfast.election('e', { minHoldMs: 5000 })
     await (await election.campaign()).resign()
@@ -194,7 +194,7 @@ describe('an observer', () => {
     await expect(election.campaign({ timeoutMs: 0 })).rejects.toThrow('held by a minimum hold')
   })
 
-  it('goes on through an outage, and tells it once', async () => {
+  it('continues through an outage, and emits one error', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process({
       requestTimeoutMs: 200,
@@ -209,7 +209,7 @@ describe('an observer', () => {
     expect(told.filter((each) => each.startsWith('error')).length).toBe(1)
   })
 
-  it('fails when the name is another lock', async () => {
+  it('fails if the name is in use by another kind of lock', async () => {
     const { process } = rig()
     const { holdfast } = process()
     await holdfast.mutex('m').acquire()
@@ -218,7 +218,7 @@ describe('an observer', () => {
     expect(await leaders.next()).toEqual({ done: true, value: undefined })
   })
 
-  it('ends when it is broken off, in whatever it does, and leaves no timer', async () => {
+  it('ends on break, return() or abort in any phase, and leaves no timer', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ fromMs: 5000, operations: ['inspect'], delayMs: 50 }] })
     const election = holdfast.election('e')
@@ -236,17 +236,17 @@ describe('an observer', () => {
     expect(clock.timers).toBe(0)
     await clock.advance(5000)
     const controller = new AbortController()
-    const looking = election.observe({ signal: controller.signal })
-    const looked = watch(looking.next())
+    const polling = election.observe({ signal: controller.signal })
+    const polled = watch(polling.next())
     await clock.advance(0)
     controller.abort()
     await clock.advance(100)
-    expect(looked.value).toEqual({ done: true, value: undefined })
+    expect(polled.value).toEqual({ done: true, value: undefined })
     const never = election.observe({ signal: AbortSignal.abort() })
     expect(await never.next()).toEqual({ done: true, value: undefined })
   })
 
-  it('ends at once, also while the engine keeps silent', async () => {
+  it('ends immediately even if the engine does not respond', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ loseRequest: 1 }] })
     const election = holdfast.election('e')
@@ -259,11 +259,15 @@ describe('an observer', () => {
     controller.abort()
     returned.push(watch(broken.return?.() as ReturnType<typeof broken.next>))
     await clock.advance(0)
-    const over = { done: true, value: undefined }
-    expect([signalled, ...returned].map(({ value }) => value)).toEqual([over, over, over])
+    const finished = { done: true, value: undefined }
+    expect([signalled, ...returned].map(({ value }) => value)).toEqual([
+      finished,
+      finished,
+      finished,
+    ])
     watch(holdfast.close())
     await clock.advance(0)
-    expect(closed.value).toEqual(over)
+    expect(closed.value).toEqual(finished)
     await clock.advance(10_000)
     expect(clock.timers).toBe(0)
   })
@@ -274,16 +278,16 @@ describe('an observer', () => {
     const election = holdfast.election('e')
     const waiting = watch(collect(election.observe(), []))
     await clock.advance(4900)
-    const unborn = election.observe()
-    const looking = watch(collect(election.observe({ intervalMs: 200 }), []))
+    const unstarted = election.observe()
+    const polling = watch(collect(election.observe({ intervalMs: 200 }), []))
     await clock.advance(201)
     const broken = process({ requestTimeoutMs: 5000, plan: [{ fromMs: 1, refuse: 1 }] }).holdfast
     const failing = watch(collect(broken.election('e').observe(), []))
     await clock.advance(1)
     for (const each of [holdfast, broken]) watch(each.close())
     await clock.advance(10_000)
-    expect([waiting.value, looking.value, failing.value]).toEqual(['ended', 'ended', 'ended'])
-    expect(await unborn.next()).toEqual({ done: true, value: undefined })
+    expect([waiting.value, polling.value, failing.value]).toEqual(['ended', 'ended', 'ended'])
+    expect(await unstarted.next()).toEqual({ done: true, value: undefined })
     expect(() => election.observe()).toThrow(expect.objectContaining({ code: 'HOLDFAST_CLOSED' }))
     expect(clock.timers).toBe(0)
   })
@@ -293,7 +297,7 @@ describe('an observer', () => {
     [{ intervalMs: '1s' }, TypeError],
     [{ signal: {} }, TypeError],
     [null, TypeError],
-  ])('refuses %j', (options, kind) => {
+  ])('rejects the options %j', (options, kind) => {
     const election = rig().process().holdfast.election('e')
     expect(() => election.observe(options as never)).toThrow(kind)
   })

@@ -6,18 +6,18 @@ import { sleep } from '../contract/clock.ts'
 const TIMEOUT = { code: 'HOLDFAST_ACQUIRE_TIMEOUT' }
 
 function setUp() {
-  const world = rig()
-  const process = world.process()
+  const testRig = rig()
+  const process = testRig.process()
   const cache: { value?: string } = {}
   const source = {
     get: () => cache.value,
     create: vi.fn(async () => {
-      await sleep(world.clock, 100)
+      await sleep(testRig.clock, 100)
       cache.value = 'created'
       return cache.value
     }),
   }
-  return { ...world, ...process, mutex: process.holdfast.mutex('m'), cache, source }
+  return { ...testRig, ...process, mutex: process.holdfast.mutex('m'), cache, source }
 }
 
 it('creates once, with one grant per process, even if reads outlast the creation', async () => {
@@ -60,7 +60,7 @@ it('shares a failure without remembering it', async () => {
   expect(await retry).toBe('created')
 })
 
-it('ends only the wait of the caller that gives up, and never uses its callbacks', async () => {
+it('rejects only the caller that gives up, and never calls its create', async () => {
   const { clock, mutex, source } = setUp()
   const held = await mutex.acquire()
   const stop = new AbortController()
@@ -113,7 +113,7 @@ it('recovers from a hung creation after maxHoldMs', async () => {
   expect([hung, next]).toMatchObject([{ error: { reason: 'overdue' } }, { value: 'created' }])
 })
 
-it('reports an outage and a close as such', async () => {
+it('rejects with an engine error in an outage, and as closed after close()', async () => {
   const { clock, process, source } = setUp()
   const { holdfast } = process({ plan: [{ refuse: 1 }] })
   const calls = [{ timeoutMs: 50 }, {}, { throughOutages: true }].map((options) =>
@@ -192,28 +192,31 @@ it('runs callbacks in the context of their caller, which holds the lock', async 
   expect(new Set(seen)).toEqual(new Set(['a in a', 'b in b']))
 })
 
-it.each(['creating', 'queued'])('never returns a refused value through a %s call', async (role) => {
-  const { clock, mutex, process } = setUp()
-  let issued = 0
-  const token = (lock: typeof mutex, refused?: number) =>
-    watch(
-      lock.getOrCreate({
-        get: () => (issued === 0 || issued === refused ? undefined : issued),
-        create: async () => {
-          await sleep(clock, 100)
-          issued += 1
-          return await sleep(clock, 100).then(() => issued)
-        },
-      }),
-    )
-  const first = token(role === 'creating' ? mutex : process().holdfast.mutex('m'))
-  await clock.advance(50)
-  const queued = token(mutex)
-  await clock.advance(100)
-  const refusing = [token(mutex, 1), token(mutex, 1)]
-  await clock.advance(1000)
-  expect([first, queued, ...refusing].map(({ value }) => value)).toEqual([1, 1, 2, 2])
-})
+it.each(['creating', 'queued'])(
+  'never shares a value that get() rejected as stale (%s call)',
+  async (role) => {
+    const { clock, mutex, process } = setUp()
+    let issued = 0
+    const token = (lock: typeof mutex, refused?: number) =>
+      watch(
+        lock.getOrCreate({
+          get: () => (issued === 0 || issued === refused ? undefined : issued),
+          create: async () => {
+            await sleep(clock, 100)
+            issued += 1
+            return await sleep(clock, 100).then(() => issued)
+          },
+        }),
+      )
+    const first = token(role === 'creating' ? mutex : process().holdfast.mutex('m'))
+    await clock.advance(50)
+    const queued = token(mutex)
+    await clock.advance(100)
+    const refusing = [token(mutex, 1), token(mutex, 1)]
+    await clock.advance(1000)
+    expect([first, queued, ...refusing].map(({ value }) => value)).toEqual([1, 1, 2, 2])
+  },
+)
 
 it('keeps one timeout for a caller that has to wait again', async () => {
   const { clock, mutex, process, source } = setUp()

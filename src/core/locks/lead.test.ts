@@ -5,78 +5,78 @@ import { EngineError, ReplicaError, ShapeError } from '../contract/errors.ts'
 import type { Term } from './lead.ts'
 
 /** A candidate whose work runs until its signal aborts, and then calls `cleanUp`. */
-function candidate(world: Rig, cleanUp?: () => unknown, options?: Parameters<Rig['process']>[0]) {
-  const process = world.process(options)
+function candidate(testRig: Rig, cleanUp?: () => unknown, options?: Parameters<Rig['process']>[0]) {
+  const process = testRig.process(options)
   const stop = new AbortController()
   const terms: Term[] = []
   const work = (term: Term) => {
     terms.push(term)
-    return sleep(world.clock, 1e9, term.signal).finally(cleanUp)
+    return sleep(testRig.clock, 1e9, term.signal).finally(cleanUp)
   }
   const outcome = watch(process.holdfast.election('e').lead(work, { signal: stop.signal }))
   return { ...process, stop, terms, outcome }
 }
 
 it('has exactly one leader again after a long outage', async () => {
-  const world = rig()
+  const testRig = rig()
   const plan = [{ fromMs: 1000, untilMs: 120_000, refuse: 1 }]
-  const candidates = [1, 2].map(() => candidate(world, undefined, { plan }))
+  const candidates = [1, 2].map(() => candidate(testRig, undefined, { plan }))
   const leading = () =>
     candidates.flatMap(({ terms }) => terms).filter(({ signal }) => !signal.aborted)
-  await world.clock.advance(500)
+  await testRig.clock.advance(500)
   const [first] = leading()
-  await world.clock.advance(60_000)
+  await testRig.clock.advance(60_000)
   expect(leading()).toEqual([])
-  await world.clock.advance(70_000)
+  await testRig.clock.advance(70_000)
   expect(leading().map(({ fence }) => fence > (first as Term).fence)).toEqual([true])
   expect(candidates.map(({ outcome }) => outcome.settled)).toEqual([false, false])
 })
 
 it('starts the next term only after the work has settled, and reports its error', async () => {
-  const world = rig()
-  const { holdfast, terms, told } = candidate(world, async () => {
-    await sleep(world.clock, 500)
+  const testRig = rig()
+  const { holdfast, terms, told } = candidate(testRig, async () => {
+    await sleep(testRig.clock, 500)
     throw new Error('cleanup failed')
   })
-  await world.clock.advance(0)
+  await testRig.clock.advance(0)
   await holdfast.forceRelease('e')
-  await world.clock.advance(499)
+  await testRig.clock.advance(499)
   expect(terms).toHaveLength(1)
-  await world.clock.advance(1)
+  await testRig.clock.advance(1)
   expect(terms).toHaveLength(2)
   expect(told).toContain('error: cleanup failed')
 })
 
 it('campaigns again, and can be stopped, if the work hangs after its term', async () => {
-  const world = rig()
-  const { holdfast, outcome, stop, terms, told } = candidate(world, () => new Promise(() => {}))
-  await world.clock.advance(0)
+  const testRig = rig()
+  const { holdfast, outcome, stop, terms, told } = candidate(testRig, () => new Promise(() => {}))
+  await testRig.clock.advance(0)
   await holdfast.forceRelease('e')
-  await world.clock.advance(9999)
+  await testRig.clock.advance(9999)
   expect(terms).toHaveLength(1)
-  await world.clock.advance(1)
+  await testRig.clock.advance(1)
   expect(terms).toHaveLength(2)
   expect(told).toContainEqual(expect.stringContaining('"e" was still working 10000 ms after'))
   stop.abort()
   await holdfast.close()
-  await world.clock.advance(10_000)
-  expect([outcome, world.clock.timers]).toEqual([{ settled: true }, 0])
+  await testRig.clock.advance(10_000)
+  expect([outcome, testRig.clock.timers]).toEqual([{ settled: true }, 0])
 })
 
 it.each(['signal', 'close'])(
   'keeps leading after a %s until the work has settled',
   async (cause) => {
-    const world = rig()
-    const leader = candidate(world, () => sleep(world.clock, 30_000))
-    const [quitter, next] = [candidate(world), candidate(world)]
-    await world.clock.advance(0)
+    const testRig = rig()
+    const leader = candidate(testRig, () => sleep(testRig.clock, 30_000))
+    const [quitter, next] = [candidate(testRig), candidate(testRig)]
+    await testRig.clock.advance(0)
     for (const { stop, holdfast } of [leader, quitter]) {
       if (cause === 'signal') stop.abort('stop')
       else void holdfast.close({ finishMs: 60_000 })
     }
-    await world.clock.advance(29_999)
+    await testRig.clock.advance(29_999)
     expect([leader.outcome.settled, next.terms.length]).toEqual([false, 0])
-    await world.clock.advance(1)
+    await testRig.clock.advance(1)
     expect([leader.outcome, quitter.outcome]).toEqual([{ settled: true }, { settled: true }])
     expect([quitter.terms.length, next.terms.length]).toEqual([0, 1])
   },
@@ -84,16 +84,16 @@ it.each(['signal', 'close'])(
 
 it('rejects after a stop only for an error other than the abort', async () => {
   for (const error of [new DOMException('', 'AbortError'), new Error('failed')]) {
-    const world = rig()
-    const { stop, outcome } = candidate(world, () => Promise.reject(error))
-    await world.clock.advance(0)
+    const testRig = rig()
+    const { stop, outcome } = candidate(testRig, () => Promise.reject(error))
+    await testRig.clock.advance(0)
     stop.abort()
-    await world.clock.advance(0)
+    await testRig.clock.advance(0)
     expect(outcome).toEqual({ settled: true, ...(error.name === 'Error' && { error }) })
   }
 })
 
-it('resigns and settles like work that ends while leading', async () => {
+it('resigns and returns the outcome if the work ends while leading', async () => {
   const election = rig().process().holdfast.election('e')
   expect(await election.lead(() => election.leader(), { note: 'a' })).toMatchObject({ note: 'a' })
   await expect(election.lead(() => Promise.reject(new Error('failed')))).rejects.toThrow('failed')

@@ -3,12 +3,12 @@ import { rig, watch } from '../../../test/support/rig.ts'
 import type { Engine, EntryStatus } from '../contract/engine.ts'
 import { QuorumError } from '../contract/errors.ts'
 
-/** Replaces calls of an engine by others. */
-function instead(engine: Engine, calls: Partial<Record<keyof Engine, unknown>>): void {
+/** Replaces methods of an engine. */
+function stub(engine: Engine, calls: Partial<Record<keyof Engine, unknown>>): void {
   Object.assign(engine, calls)
 }
 
-it('ends a wait by a signal that stands in place of the options', async () => {
+it('accepts an AbortSignal in place of the options', async () => {
   const { clock, process } = rig()
   const mutex = process().holdfast.mutex('m')
   await mutex.acquire()
@@ -21,45 +21,45 @@ it('ends a wait by a signal that stands in place of the options', async () => {
 })
 
 describe('run', () => {
-  it('gives the lease to the work and its result to the caller, and releases', async () => {
+  it('passes the lease to the work, returns its result and releases the lock', async () => {
     const { process, store } = rig()
     const mutex = process().holdfast.mutex('m')
     expect(await mutex.run(({ held, fence }) => held && fence > 0)).toBe(true)
     expect(store.size.locks).toBe(0)
   })
 
-  it('tells the error of the work, whether the lease was lost or not', async () => {
+  it('rejects with the error of the work, even if the lease was lost', async () => {
     const { clock, process, store } = rig()
     const mutex = process().holdfast.mutex('m')
-    const mine = new Error('mine')
-    const fails = () => mutex.run(() => Promise.reject(mine))
-    await expect(fails()).rejects.toBe(mine)
+    const thrown = new Error('mine')
+    const fails = () => mutex.run(() => Promise.reject(thrown))
+    await expect(fails()).rejects.toBe(thrown)
     expect(store.size.locks).toBe(0)
     const lost = watch(
       mutex.run(
         async () => {
           await clock.advance(2000)
-          throw mine
+          throw thrown
         },
         { ttlMs: 1000, renew: false },
       ),
     )
     await clock.advance(5000)
-    expect(lost.error).toBe(mine)
+    expect(lost.error).toBe(thrown)
   })
 
-  it('tells a loss that the work did not see', async () => {
+  it('rejects if the lease was lost without the work noticing', async () => {
     const { clock, process } = rig()
     const holder = process()
     const mutex = holder.holdfast.mutex('m')
     const expired = mutex.run(() => clock.advance(2000), { ttlMs: 1000, renew: false })
     await expect(expired).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
-    // The engine knows nothing of the lease any more, and the release is the first to hear it.
-    const taken = mutex.run(() => instead(holder.engine, { release: async () => false }))
+    // The engine has lost the lease, and the release is the first call to find out.
+    const taken = mutex.run(() => stub(holder.engine, { release: async () => false }))
     await expect(taken).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
   })
 
-  it('says that it was closed when the lock was given back under the work', async () => {
+  it('rejects if close() releases the lock during the work', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
     const ran = watch(holdfast.mutex('m').run(() => holdfast.close()))
@@ -69,12 +69,12 @@ describe('run', () => {
 })
 
 describe('an acquire', () => {
-  it('cancelled between two tries sends no more', async () => {
+  it('stops retrying if it is aborted between two attempts', async () => {
     const { clock, process, store } = rig()
     const { holdfast, engine } = process({ plan: [{ untilMs: 10, refuse: 1 }] })
     let calls = 0
     const acquire = engine.acquire.bind(engine)
-    instead(engine, {
+    stub(engine, {
       acquire: (claim: never) => {
         calls += 1
         return acquire(claim)
@@ -90,7 +90,7 @@ describe('an acquire', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('cancelled before it hears that the lock is taken has nothing to give back', async () => {
+  it('rejects with the abort reason if aborted before a refusal arrives', async () => {
     const { clock, process } = rig(3)
     await process().holdfast.mutex('m').acquire()
     const { holdfast } = process({ plan: [{ delayMs: 50 }] })
@@ -102,7 +102,7 @@ describe('an acquire', () => {
     expect(tried.error).toMatchObject({ name: 'AbortError' })
   })
 
-  it('says that it may have run when any of its requests may have', async () => {
+  it('reports an unknown outcome if any attempt may have taken effect', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({
       plan: [
@@ -120,7 +120,7 @@ describe('an acquire', () => {
     })
   })
 
-  it('tells how a quorum voted, also where the last request reached nobody', async () => {
+  it('reports the votes of a quorum, even if the last request reached no node', async () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
     const votes = (['late', 'failed', 'granted'] as const).map((vote) => ({ node: vote, vote }))
@@ -131,21 +131,21 @@ describe('an acquire', () => {
       outcome = 'none'
       throw error
     }
-    instead(engine, { acquire })
+    stub(engine, { acquire })
     const waiter = watch(holdfast.mutex('m').acquire())
     await clock.advance(8000)
     expect(waiter.error).toMatchObject({ code: 'HOLDFAST_NO_QUORUM', outcome: 'unknown', votes })
   })
 
-  it('tells an error of the engine that is none of its words as it is', async () => {
+  it('rethrows an error that is not an EngineError unchanged', async () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     const bug = new TypeError('a bug')
-    instead(engine, { acquire: () => Promise.reject(bug) })
+    stub(engine, { acquire: () => Promise.reject(bug) })
     await expect(holdfast.mutex('m').acquire()).rejects.toBe(bug)
   })
 
-  it('that moved up says who is ahead now, or nothing', async () => {
+  it('reports its latest position on timeout, and the holder only if still known', async () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
     await process().holdfast.mutex('m').acquire()
@@ -155,20 +155,20 @@ describe('an acquire', () => {
     ] as const) {
       const renew = engine.renew.bind(engine)
       const waiting = { state: 'waiting', ahead, ticket: 1, lookMs: 60_000 }
-      instead(engine, { renew: async (places: readonly unknown[]) => places.map(() => waiting) })
+      stub(engine, { renew: async (entries: readonly unknown[]) => entries.map(() => waiting) })
       const waiter = watch(holdfast.mutex('m').acquire({ timeoutMs: 9000 }))
       await clock.advance(9000)
       expect(waiter.error).toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT', ahead })
       const { occupant } = waiter.error as { occupant?: unknown }
       expect(occupant !== undefined).toBe(known)
-      instead(engine, { renew })
+      stub(engine, { renew })
     }
   })
 
-  it('waits on when the engine says nothing that is known', async () => {
+  it('keeps waiting if the engine returns an unrecognized status', async () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
-    instead(engine, { acquire: async () => ({ state: 'odd' }) })
+    stub(engine, { acquire: async () => ({ state: 'odd' }) })
     const waiter = watch(holdfast.mutex('m').acquire({ timeoutMs: 500 }))
     await clock.advance(499)
     expect(waiter.settled).toBe(false)
@@ -176,22 +176,22 @@ describe('an acquire', () => {
     expect(waiter.error).toMatchObject({ code: 'HOLDFAST_ACQUIRE_TIMEOUT' })
   })
 
-  it('cancelled in the moment of its grant gives the lock back', async () => {
+  it('releases the lock if it is aborted at the moment of its grant', async () => {
     const { clock, process } = rig()
     const { engine, holdfast } = process()
     const lease = await holdfast.mutex('m').acquire()
-    let tell: ((standing: EntryStatus) => void) | undefined
-    instead(engine, {
+    let notify: ((status: EntryStatus) => void) | undefined
+    stub(engine, {
       wait: () =>
         new Promise((resolve) => {
-          tell = resolve
+          notify = resolve
         }),
     })
     const controller = new AbortController()
     const waiter = watch(holdfast.mutex('m').acquire({ signal: controller.signal }))
     await clock.advance(1)
     await lease.release()
-    tell?.({ state: 'held', fence: 1, deadline: 10_000 })
+    notify?.({ state: 'held', fence: 1, deadline: 10_000 })
     controller.abort()
     await clock.advance(10)
     expect(waiter.error).toMatchObject({ name: 'AbortError' })
@@ -200,7 +200,7 @@ describe('an acquire', () => {
 })
 
 describe('a lease', () => {
-  it('that was released is held no more, and a late answer changes nothing', async () => {
+  it('stays released if a renewal reply arrives afterwards', async () => {
     const { clock, process } = rig(1)
     const { holdfast } = process({ plan: [{ operations: ['renew'], delayMs: 50 }] })
     const lease = await holdfast.mutex('m').acquire()
@@ -215,44 +215,44 @@ describe('a lease', () => {
     expect(lease.state).toBe('released')
   })
 
-  it('that the engine finds in the line is lost', async () => {
+  it('is lost if the engine reports it as waiting', async () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     const lease = await holdfast.mutex('m').acquire()
     const waiting = { state: 'waiting', ahead: 0, ticket: 1, lookMs: 0 }
-    instead(engine, { renew: async () => [waiting] })
+    stub(engine, { renew: async () => [waiting] })
     await expect(lease.renew()).rejects.toMatchObject({ reason: 'refused' })
   })
 
-  it('stands as it stood when the engine says nothing, or nothing known', async () => {
+  it('is unchanged by an empty or unrecognized renewal reply', async () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     const lease = await holdfast.mutex('m').acquire()
-    instead(engine, { renew: async () => [] })
+    stub(engine, { renew: async () => [] })
     await lease.renew()
-    instead(engine, { renew: async () => [{ state: 'odd' }] })
+    stub(engine, { renew: async () => [{ state: 'odd' }] })
     await lease.renew()
     expect(lease.held).toBe(true)
   })
 
   it.each(['held', 'unknown'])(
-    'whose answer, %s, comes after a blocked event loop is lost first',
+    'expires even if a reply (%s) is read first after a blocked event loop',
     async (state) => {
       const { clock, process } = rig()
       const { engine, holdfast, told } = process()
       const lease = await holdfast.mutex('m').acquire({ ttlMs: 900 })
-      let answer: ((standings: unknown[]) => void) | undefined
-      instead(engine, {
+      let reply: ((statuses: unknown[]) => void) | undefined
+      stub(engine, {
         renew: () =>
           new Promise((resolve) => {
-            answer = resolve
+            reply = resolve
           }),
       })
       await clock.advance(600)
       const now = clock.now.bind(clock)
-      // Time passes, no timer fires, and the answer is read first.
+      // Time passes, no timer fires, and the reply is read first.
       clock.now = () => 5000
-      answer?.([{ state, fence: lease.fence, deadline: 1500, error: new Error('late') }])
+      reply?.([{ state, fence: lease.fence, deadline: 1500, error: new Error('late') }])
       await new Promise((resolve) => setImmediate(resolve))
       clock.now = now
       expect(told.at(-1)).toBe('lost: expired')
@@ -261,8 +261,8 @@ describe('a lease', () => {
   )
 })
 
-describe('a place given up', () => {
-  it('is told to nobody when the end came before it could be given back', async () => {
+describe('an aborted waiter', () => {
+  it('emits no extra error if close() ends before its entry is removed', async () => {
     const { clock, process } = rig()
     const { holdfast, told } = process({
       requestTimeoutMs: 100,

@@ -23,7 +23,7 @@ describe('oncePer', () => {
     expect(store.size.locks).toBe(1)
   })
 
-  it('is not run by a machine whose tick is late, and is by one that is early next time', async () => {
+  it('skips calls in the first half of the period, and runs after that', async () => {
     const { clock, process } = rig()
     const [one, other] = [process().holdfast.mutex('job'), process().holdfast.mutex('job')]
     expect(await oncePer(one, 1000, () => 1)).toMatchObject({ ran: true })
@@ -54,18 +54,18 @@ describe('oncePer', () => {
     expect(await oncePer(other, 1000, () => 1)).toEqual({ ran: true, value: 1 })
   })
 
-  it('tells the error of the job, and runs it no second time in the period', async () => {
+  it("rejects with the job's error, and does not run it again in that period", async () => {
     const { process } = rig()
     const { holdfast } = process()
     const mutex = holdfast.mutex('job')
     await holdfast.mutex('other').acquire()
-    // An error that looks like a taken lock, but comes from the job.
+    // The job itself throws an error that looks like contention.
     const job = () => holdfast.mutex('other').acquire({ timeoutMs: 0 })
     await expect(oncePer(mutex, 1000, job)).rejects.toMatchObject({ lock: 'other' })
     expect(await oncePer(mutex, 1000, () => 1)).toEqual({ ran: false })
   })
 
-  it('lets options set the time that a machine may be late', async () => {
+  it('uses minHoldMs as the tolerance for late machines', async () => {
     const { clock, process } = rig()
     const mutex = process().holdfast.mutex('job')
     await oncePer(mutex, 1000, () => 1, { minHoldMs: 900 })
@@ -81,14 +81,14 @@ describe('oncePer', () => {
     expect(await mutex.run(nested)).toEqual({ ran: true, value: 1 })
   })
 
-  it('takes an option that is undefined for one that is not given', async () => {
+  it('treats an undefined option as absent', async () => {
     const { process } = rig()
     const mutex = process().holdfast.mutex('job')
     await oncePer(mutex, 1000, () => 1, { minHoldMs: undefined as never })
     expect(await oncePer(mutex, 1000, () => 1)).toEqual({ ran: false })
   })
 
-  it('refuses periods and jobs that are none, and tells when the engine does not answer', async () => {
+  it('rejects invalid arguments, and rejects if the engine is unreachable', async () => {
     const { clock, process } = rig()
     const { holdfast } = process({ plan: [{ refuse: 1 }], requestTimeoutMs: 100 })
     const mutex = holdfast.mutex('job')

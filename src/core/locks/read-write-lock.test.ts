@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 
 describe('a read-write lock', () => {
-  it('lets readers in together, and a writer in alone', async () => {
+  it('allows many readers or one writer', async () => {
     const { clock, process, store } = rig()
     const lock = process().holdfast.readWriteLock('config')
     const readers = [await lock.read.acquire(), await lock.read.acquire()]
@@ -20,7 +20,7 @@ describe('a read-write lock', () => {
   })
 
   // Neither readers nor writers starve.
-  it('keeps later readers behind a writer that waits, and lets them in together after it', async () => {
+  it('queues later readers behind a waiting writer, and grants them after it', async () => {
     const { clock, process } = rig()
     const lock = process().holdfast.readWriteLock('config')
     const reader = await lock.read.acquire()
@@ -42,8 +42,8 @@ describe('a read-write lock', () => {
     expect(order).toEqual(['writer', 'late reader', 'later reader'])
   })
 
-  // A reader that vanished is not kept alive by the renewals of others.
-  it('loses a reader that vanished while other readers renew', async () => {
+  // One reader's renewals must not keep another reader alive.
+  it('expires an unresponsive reader while other readers renew', async () => {
     const { clock, process } = rig()
     const [living, gone] = [process(), process({ plan: [{ fromMs: 1, loseRequest: 1 }] })]
     await gone.holdfast.readWriteLock('config').read.acquire({ ttlMs: 1000 })

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 
 describe('a semaphore', () => {
-  it('is shared by leases up to its capacity, each with its own fence', async () => {
+  it('grants leases up to its capacity, each with its own fencing token', async () => {
     const { clock, process } = rig()
     const [one, other] = [process().holdfast, process().holdfast]
     const gpu = { capacity: 3 }
@@ -38,8 +38,7 @@ describe('a semaphore', () => {
     expect(order).toEqual(['large', 'small'])
   })
 
-  // The life of a share is its own, and ends by the engine's clock.
-  it('keeps every holder for its own ttl, whatever ttl others ask for', async () => {
+  it('expires each holder after its own TTL, regardless of other holders', async () => {
     const { clock, process } = rig()
     const long = process().holdfast.semaphore('pool', { capacity: 2 })
     const short = process().holdfast.semaphore('pool', { capacity: 2, ttlMs: 500 })
@@ -55,8 +54,7 @@ describe('a semaphore', () => {
     expect(await short.tryAcquire({ permits: 1, renew: false })).not.toBeNull()
   })
 
-  // Permits of a process that crashed come back.
-  it('gets back the permits of a holder that crashed', async () => {
+  it('reclaims the permits of a holder that crashed', async () => {
     const { clock, process } = rig()
     const crashing = process({ plan: [{ fromMs: 1, loseRequest: 1 }] }).holdfast
     const pool = process().holdfast.semaphore('pool', { capacity: 2 })
@@ -74,7 +72,7 @@ describe('a semaphore', () => {
     [1.5, RangeError, 'got 1.5'],
     [Number.NaN, RangeError, 'got NaN'],
     ['2', TypeError, 'permits must be a number from 1 to the capacity of semaphore "s" (4)'],
-  ])('refuses %j permits and names the capacity', async (permits, kind, message) => {
+  ])('rejects %j permits and names the capacity', async (permits, kind, message) => {
     const semaphore = rig().process().holdfast.semaphore('s', { capacity: 4 })
     for (const call of [
       semaphore.acquire({ permits: permits as number }),
@@ -86,7 +84,7 @@ describe('a semaphore', () => {
     }
   })
 
-  it.each([0, -1, 2 ** 31, 1.5, '4', undefined])('refuses a capacity of %j', (capacity) => {
+  it.each([0, -1, 2 ** 31, 1.5, '4', undefined])('rejects a capacity of %j', (capacity) => {
     const { holdfast } = rig().process()
     const options = { capacity: capacity as number }
     expect(() => holdfast.semaphore('s', options)).toThrow(/^capacity must be a/)
@@ -94,18 +92,18 @@ describe('a semaphore', () => {
     expect(() => holdfast.semaphore('', { capacity: 1 })).toThrow('name must not be empty')
   })
 
-  it('tells kind and permits with its events', async () => {
+  it('includes kind and permits in its events', async () => {
     const { clock, process } = rig()
     const { holdfast } = process()
-    const told: unknown[] = []
-    holdfast.on('waiting', ({ name, kind, permits }) => told.push([name, kind, permits]))
-    holdfast.on('granted', ({ lease }) => told.push([lease.name, lease.kind, lease.permits]))
-    holdfast.on('lost', ({ lease }) => told.push([lease.name, lease.kind, lease.permits]))
+    const events: unknown[] = []
+    holdfast.on('waiting', ({ name, kind, permits }) => events.push([name, kind, permits]))
+    holdfast.on('granted', ({ lease }) => events.push([lease.name, lease.kind, lease.permits]))
+    holdfast.on('lost', ({ lease }) => events.push([lease.name, lease.kind, lease.permits]))
     const pool = holdfast.semaphore('pool', { capacity: 2 })
     await pool.acquire({ permits: 2, ttlMs: 1000, renew: false })
     watch(pool.acquire())
     await clock.advance(1100)
-    expect(told).toEqual([
+    expect(events).toEqual([
       ['pool', 'semaphore', 2],
       ['pool', 'semaphore', 1],
       ['pool', 'semaphore', 2],
@@ -114,7 +112,7 @@ describe('a semaphore', () => {
   })
 })
 
-it('goes by the capacity that each call names', async () => {
+it('applies the capacity that each caller specifies', async () => {
   const { clock, process } = rig()
   const [before, after] = [process().holdfast, process().holdfast]
   const two = before.semaphore('pool', { capacity: 2 })
@@ -133,7 +131,7 @@ it('goes by the capacity that each call names', async () => {
 })
 
 describe('a name in use by a lock of another kind', () => {
-  it('is refused with both shapes, and nothing changes', async () => {
+  it('is rejected with both kinds in the error, and the lock is unchanged', async () => {
     const { clock, process, store } = rig()
     const { holdfast } = process()
     const lease = await holdfast.semaphore('s', { capacity: 5 }).acquire()
@@ -166,7 +164,7 @@ describe('a name in use by a lock of another kind', () => {
     expect(store.size.locks).toBe(0)
   })
 
-  it('of a free name takes any shape', async () => {
+  it('can be used for any kind once it is free', async () => {
     const { process } = rig()
     const { holdfast } = process()
     await (await holdfast.semaphore('s', { capacity: 5 }).acquire()).release()
@@ -174,8 +172,8 @@ describe('a name in use by a lock of another kind', () => {
   })
 })
 
-describe('an engine without a kind of lock', () => {
-  it('refuses to make one, and says why', () => {
+describe('an engine that does not support a kind of lock', () => {
+  it('throws when that kind is created, and gives the reason', () => {
     const { process } = rig()
     const { engine, holdfast } = process()
     Object.assign(engine, {

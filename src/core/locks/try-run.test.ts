@@ -22,7 +22,7 @@ it('runs if the lock is free and skips if it is held, on every kind of lock', as
   }
 })
 
-it('takes the options of run', async () => {
+it('accepts the options of run()', async () => {
   const { clock, process } = rig()
   const pool = process().holdfast.semaphore('pool', { capacity: 2 })
   const nested = () => pool.tryRun(({ permits }) => permits, { reentrant: true })

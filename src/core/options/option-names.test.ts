@@ -30,13 +30,13 @@ it.each<[string, OptionNames, string]>([
   ['limit', OPTIONS.semaphore, 'Did you mean capacity?'],
   ['concurrency', OPTIONS.semaphore, 'Did you mean capacity?'],
   ['colour', OPTIONS.close, 'Valid options: finishMs.'],
-])('tells %s', (name, names, advice) => {
-  const told: Finding[] = []
+])('warns once about the unknown option %s, with advice', (name, names, advice) => {
+  const findings: Finding[] = []
   // Reported once per process and kind of call.
-  warnUnknownOptions({ [name]: 1 }, names, (finding) => told.push(finding))
-  warnUnknownOptions({ [name]: 1 }, names, (finding) => told.push(finding))
-  expect(told).toMatchObject([{ code: 'unknown-option', advice }])
-  expect(told[0]?.seen).toBe(`Unknown option "${name}" for ${names.call}.`)
+  warnUnknownOptions({ [name]: 1 }, names, (finding) => findings.push(finding))
+  warnUnknownOptions({ [name]: 1 }, names, (finding) => findings.push(finding))
+  expect(findings).toMatchObject([{ code: 'unknown-option', advice }])
+  expect(findings[0]?.seen).toBe(`Unknown option "${name}" for ${names.call}.`)
 })
 
 it('warns again if another call gets the same unknown option', () => {
@@ -46,47 +46,47 @@ it('warns again if another call gets the same unknown option', () => {
   expect(warn).toHaveBeenCalledTimes(2)
 })
 
-it('tells of every call that takes options, and goes on', async () => {
+it('warns about unknown options in every API, and continues', async () => {
   let number = 0
-  const more = () => ({ [`extra${++number}`]: 1 }) as object
-  const holdfast = await connect('memory:', more())
-  createHoldfast({ engine: memory(more()), ...more() })
-  sqlite(more())
-  quorum([memory(), memory(), memory()], more())
-  const mutex = holdfast.mutex('m', more())
-  holdfast.mutex('m', { handover: more() })
-  const pool = holdfast.semaphore('s', { capacity: 2, ...more() })
-  holdfast.readWriteLock('rw', more())
-  const all = holdfast.all([mutex, pool], more())
-  const election = holdfast.election('e', more())
+  const unknownOption = () => ({ [`extra${++number}`]: 1 }) as object
+  const holdfast = await connect('memory:', unknownOption())
+  createHoldfast({ engine: memory(unknownOption()), ...unknownOption() })
+  sqlite(unknownOption())
+  quorum([memory(), memory(), memory()], unknownOption())
+  const mutex = holdfast.mutex('m', unknownOption())
+  holdfast.mutex('m', { handover: unknownOption() })
+  const pool = holdfast.semaphore('s', { capacity: 2, ...unknownOption() })
+  holdfast.readWriteLock('rw', unknownOption())
+  const all = holdfast.all([mutex, pool], unknownOption())
+  const election = holdfast.election('e', unknownOption())
   for (const lock of [mutex, pool, all]) {
-    await (await lock.acquire(more())).release()
-    await (await lock.tryAcquire(more()))?.release()
-    expect(await lock.run(() => 1, more())).toBe(1)
+    await (await lock.acquire(unknownOption())).release()
+    await (await lock.tryAcquire(unknownOption()))?.release()
+    expect(await lock.run(() => 1, unknownOption())).toBe(1)
   }
-  await (await election.campaign(more())).resign()
-  await election.observe(more()).return?.()
-  await holdfast.list(more())
-  await holdfast.names(more()).next()
-  await holdfast.forceRelease('m', more())
-  expect(await oncePer(mutex, 10, () => 1, more())).toMatchObject({ ran: true })
+  await (await election.campaign(unknownOption())).resign()
+  await election.observe(unknownOption()).return?.()
+  await holdfast.list(unknownOption())
+  await holdfast.names(unknownOption()).next()
+  await holdfast.forceRelease('m', unknownOption())
+  expect(await oncePer(mutex, 10, () => 1, unknownOption())).toMatchObject({ ran: true })
   const untyped = (target: object, method: string, ...args: unknown[]): Promise<unknown> =>
-    Reflect.apply(Reflect.get(target, method), target, [...args, more()])
+    Reflect.apply(Reflect.get(target, method), target, [...args, unknownOption()])
   const lease = await pool.acquire()
-  await lease.renew(more())
+  await lease.renew(unknownOption())
   await untyped(lease, 'release')
   await untyped(await election.campaign(), 'resign')
   await untyped(election, 'leader')
   await untyped(holdfast, 'inspect', 'm')
   await untyped(holdfast, 'diagnose')
-  await pool.run(() => pool.run(() => 1, { reentrant: true, ...more() }))
-  holdfast.all([{ lock: pool, permits: 1, ...more() }])
-  memory({ store: new MemoryStore(more()) })
-  await (await connectQuorum([memory(), memory(), memory()], more())).close()
+  await pool.run(() => pool.run(() => 1, { reentrant: true, ...unknownOption() }))
+  holdfast.all([{ lock: pool, permits: 1, ...unknownOption() }])
+  memory({ store: new MemoryStore(unknownOption()) })
+  await (await connectQuorum([memory(), memory(), memory()], unknownOption())).close()
   // It connects only at the first command.
-  await (await openRedis('unix:///nonexistent/holdfast.sock', more())).close()
-  await webLocks(holdfast).request('w', more(), () => 1)
-  await holdfast.close(more())
+  await (await openRedis('unix:///nonexistent/holdfast.sock', unknownOption())).close()
+  await webLocks(holdfast).request('w', unknownOption(), () => 1)
+  await holdfast.close(unknownOption())
   const names = warned.map((text) => /"(extra\d+)"/.exec(text)?.[1])
   expect(names).toEqual(Array.from({ length: number }, (_, at) => `extra${at + 1}`))
 })
@@ -101,7 +101,7 @@ it('warns of options that only another call honors', async () => {
   ])
 })
 
-it('tells nothing of known options, and of what is no options', async () => {
+it('does not warn about known options, or arguments that are not plain objects', async () => {
   const holdfast = createHoldfast({ engine: memory(), ttlMs: 1000 })
   const { signal } = new AbortController()
   const options = { ttlMs: 1000, timeoutMs: 10, signal, throughOutages: false, label: undefined }
@@ -115,11 +115,13 @@ it('tells nothing of known options, and of what is no options', async () => {
   expect(warned).toEqual([])
 })
 
-it('tells of so many names only, since a program may make them up as it goes', () => {
-  const told: Finding[] = []
+it('warns about at most 100 names, because a program may generate them', () => {
+  const findings: Finding[] = []
   for (let number = 0; number < 300; number++) {
-    warnUnknownOptions({ [`made up ${number}`]: 1 }, OPTIONS.close, (finding) => told.push(finding))
+    warnUnknownOptions({ [`made up ${number}`]: 1 }, OPTIONS.close, (finding) =>
+      findings.push(finding),
+    )
   }
-  expect(told.length).toBeGreaterThan(0)
-  expect(told.length).toBeLessThanOrEqual(100)
+  expect(findings.length).toBeGreaterThan(0)
+  expect(findings.length).toBeLessThanOrEqual(100)
 })

@@ -10,16 +10,16 @@ import {
 } from './validation.ts'
 
 describe('lease settings', () => {
-  it('are the defaults where nothing is asked', () => {
+  it('are the defaults if no option is given', () => {
     expect(leaseSettings(undefined, DEFAULT_LEASE)).toBe(DEFAULT_LEASE)
     expect(leaseSettings({}, DEFAULT_LEASE)).toEqual(DEFAULT_LEASE)
   })
 
-  it('take each option over its default, and change no default', () => {
+  it('override each default without mutating the defaults', () => {
     const times = { ttlMs: 20, minHoldMs: 1, maxHoldMs: 9, lockDelayMs: 2 }
-    const asked = { ...times, renew: false, label: 'x' }
-    expect(leaseSettings(asked, DEFAULT_LEASE)).toEqual(asked)
-    expect(leaseSettings({ renew: true }, asked)).toEqual({ ...asked, renew: true })
+    const given = { ...times, renew: false, label: 'x' }
+    expect(leaseSettings(given, DEFAULT_LEASE)).toEqual(given)
+    expect(leaseSettings({ renew: true }, given)).toEqual({ ...given, renew: true })
     expect(DEFAULT_LEASE.ttlMs).toBe(10_000)
   })
 
@@ -37,21 +37,21 @@ describe('lease settings', () => {
     [{ ttlMs: MAX_MS, lockDelayMs: 1 }, RangeError, 'ttlMs + lockDelayMs must be at most'],
     ['text', TypeError, 'options must be an object, got "text".'],
     [null, TypeError, 'options must be an object, got null.'],
-  ])('refuse %j', (options, kind, message) => {
+  ])('reject %j', (options, kind, message) => {
     const call = () => leaseSettings(options as never, DEFAULT_LEASE)
     expect(call).toThrow(kind)
     expect(call).toThrow(message)
   })
 
-  it('count the sum of what is asked and what is default', () => {
+  it('limit ttlMs + lockDelayMs even if one of them is a default', () => {
     const defaults = { ...DEFAULT_LEASE, lockDelayMs: 1000 }
     expect(() => leaseSettings({ ttlMs: MAX_MS - 999 }, defaults)).toThrow(RangeError)
     expect(leaseSettings({ ttlMs: MAX_MS - 1000 }, defaults).ttlMs).toBe(MAX_MS - 1000)
   })
 })
 
-describe('how long to wait', () => {
-  it('is for ever unless told', () => {
+describe('wait options', () => {
+  it('default timeoutMs to Infinity, round it up and validate it', () => {
     expect(parseTimeout(undefined)).toBe(Number.POSITIVE_INFINITY)
     expect(parseTimeout({})).toBe(Number.POSITIVE_INFINITY)
     expect(parseTimeout({ timeoutMs: 0 })).toBe(0)
@@ -67,7 +67,7 @@ describe('how long to wait', () => {
     expect(() => parseTimeout({ timeoutMs: MAX_MS + 1 })).toThrow('timeoutMs')
   })
 
-  it('can be cut short by a signal and nothing else', () => {
+  it('accept only an AbortSignal as signal', () => {
     const { signal } = new AbortController()
     expect(parseSignal({ signal })).toBe(signal)
     expect(parseSignal(undefined)).toBeUndefined()
@@ -99,22 +99,22 @@ describe('names', () => {
   })
 })
 
-describe('checks', () => {
-  it('let pass what is right', () => {
+describe('validators', () => {
+  it('accept valid values', () => {
     checkString('prefix', '')
     checkInteger('limit', 1, 1, 1)
     checkObject('options', {})
     checkFunction('work', () => {})
   })
 
-  it('name what is wrong', () => {
+  it('name the argument and its invalid value', () => {
     expect(() => checkFunction('work', {})).toThrow('work must be a function, got an object.')
     expect(() => checkObject('options', [])).toThrow('options must be an object, got an array.')
     expect(() => checkInteger('limit', 2, 0, 1)).toThrow('limit must be a whole number from 0 to 1')
   })
 })
 
-describe('a wrong value in a message', () => {
+describe('formatValue', () => {
   it.each([
     ['text', '"text"'],
     ['x'.repeat(51), `"${'x'.repeat(49)}…"`],
@@ -126,7 +126,7 @@ describe('a wrong value in a message', () => {
     [() => {}, 'a function'],
     [Symbol('s'), 'Symbol(s)'],
     [-0.5, '-0.5'],
-  ])('is short, and its type is plain', (value, shown) => {
+  ])('formats a value briefly, and shows its type (%#)', (value, shown) => {
     expect(formatValue(value)).toBe(shown)
   })
 })

@@ -9,13 +9,13 @@ import { UnsupportedError } from '../contract/errors.ts'
 const HOUR = { ttlMs: 3_600_000 }
 
 function setUp() {
-  const world = rig()
+  const testRig = rig()
   /** The lock of `owner` in a new process. */
   const as = (owner: string, options?: Parameters<Rig['process']>[0]) =>
-    world.process(options).holdfast.mutex('m').ownedBy(owner)
-  const process = world.process()
+    testRig.process(options).holdfast.mutex('m').ownedBy(owner)
+  const process = testRig.process()
   const mutex = process.holdfast.mutex('m', { label: 'editing' })
-  return { ...world, ...process, as, mutex, ann: mutex.ownedBy('ann') }
+  return { ...testRig, ...process, as, mutex, ann: mutex.ownedBy('ann') }
 }
 
 it('survives close, and any process can act for the owner', async () => {
@@ -53,7 +53,7 @@ it('expires without a lost event, and extend does not revive it', async () => {
   expect(told.join()).not.toContain('lost')
 })
 
-it('grants concurrent tries of one owner', async () => {
+it('grants concurrent tryAcquire calls of the same owner', async () => {
   const { as, clock } = setUp()
   const calls = Promise.all([
     as('ann').tryAcquire(),
@@ -154,7 +154,7 @@ it('does not report the lock as lost during a server-wide recovery pause', async
   expect(extending.value).toBeNull()
 })
 
-it('takes no listed holder as proof during a server-wide recovery pause', async () => {
+it('does not trust a listed holder during a server-wide recovery pause', async () => {
   const { as, clock } = setUp()
   const server = new RecoveringServer(clock)
   const [ann, bob] = ['ann', 'bob'].map((owner) => as(owner, { engine: server.engine() })) as [

@@ -12,47 +12,47 @@ function abortable(): { signal: AbortSignal; abort: () => void } {
   return { signal: controller.signal, abort: () => controller.abort() }
 }
 
-it('thousands of calls ask an engine that is away now and then, and go on as soon as it is back', async () => {
+it('throttles thousands of retries in an outage, and resumes right after it', async () => {
   const { clock, process } = rig()
   const { engine, holdfast } = process()
   const acquire = engine.acquire.bind(engine)
-  let away = true
-  let asked = 0
+  let isDown = true
+  let attempts = 0
   Object.assign(engine, {
     async acquire(claim: Claim) {
-      asked += 1
-      if (!away) return await acquire(claim)
+      attempts += 1
+      if (!isDown) return await acquire(claim)
       const problem = 'nobody is there'
-      const what = {
+      const details = {
         engine: 'test',
         operation: 'acquire',
         outcome: 'none',
         transient: true,
       } as const
-      throw new EngineError({ ...what, problem })
+      throw new EngineError({ ...details, problem })
     },
   })
   const { signal, abort } = abortable()
-  const ask = (at: number, options = {}) =>
+  const startAcquire = (at: number, options = {}) =>
     watch(holdfast.mutex(`m ${at}`).acquire({ timeoutMs: 60_000, ...options }))
-  // The oldest are given up before the engine is back.
-  const given = Array.from({ length: 500 }, (_, at) => ask(CALLS + at, { signal }))
-  const calls = Array.from({ length: CALLS }, (_, at) => ask(at))
+  // The oldest calls are aborted before the engine recovers.
+  const aborted = Array.from({ length: 500 }, (_, at) => startAcquire(CALLS + at, { signal }))
+  const calls = Array.from({ length: CALLS }, (_, at) => startAcquire(at))
   await clock.advance(100)
-  // Each has tried once more by itself.
-  expect(asked).toBeLessThan(2.6 * CALLS)
-  asked = 0
+  // Each call has made its first retry.
+  expect(attempts).toBeLessThan(2.6 * CALLS)
+  attempts = 0
   await clock.advance(2000)
-  expect(asked).toBeGreaterThan(1000)
-  expect(asked).toBeLessThan(5000)
+  expect(attempts).toBeGreaterThan(1000)
+  expect(attempts).toBeLessThan(5000)
   abort()
-  away = false
+  isDown = false
   await clock.advance(20)
-  expect(given.every(({ error }) => error !== undefined)).toBe(true)
+  expect(aborted.every(({ error }) => error !== undefined)).toBe(true)
   expect(calls.filter(({ value }) => value !== undefined)).toHaveLength(CALLS)
 })
 
-it('a pause ends with the reason of its signal', async () => {
+it('rejects a pause with the abort reason of its signal', async () => {
   const { clock } = rig()
   const queue = new RetryQueue()
   const controller = new AbortController()
@@ -64,8 +64,8 @@ it('a pause ends with the reason of its signal', async () => {
   controller.abort(reason)
   await clock.advance(1)
   expect(aborted.error).toBe(reason)
-  const over = watch(queue.pause({ ...limits, signal }, 500))
+  const alreadyAborted = watch(queue.pause({ ...limits, signal }, 500))
   queue.wakeNext()
   await clock.advance(1)
-  expect([over.error, later.settled]).toEqual([reason, true])
+  expect([alreadyAborted.error, later.settled]).toEqual([reason, true])
 })

@@ -3,21 +3,21 @@ import { describe, expect, it } from 'vitest'
 import { anySignal, onAbort } from './abort.ts'
 
 describe('onAbort', () => {
-  it('calls everybody once, over one listener', () => {
+  it('calls every callback once, using a single abort listener', () => {
     const controller = new AbortController()
-    const told: number[] = []
+    const calls: number[] = []
     for (let number = 0; number < 20; number++) {
-      onAbort(controller.signal, () => told.push(number))
+      onAbort(controller.signal, () => calls.push(number))
     }
     expect(getEventListeners(controller.signal, 'abort')).toHaveLength(1)
     controller.abort()
-    expect(told).toHaveLength(20)
+    expect(calls).toHaveLength(20)
   })
 
-  it('leaves no listener once nobody waits', () => {
+  it('removes its listener when the last callback is removed', () => {
     const { signal } = new AbortController()
-    const told: string[] = []
-    const same = () => told.push('told')
+    const calls: string[] = []
+    const same = () => calls.push('told')
     const [first, second] = [onAbort(signal, same), onAbort(signal, same)]
     first()
     expect(getEventListeners(signal, 'abort')).toHaveLength(1)
@@ -26,10 +26,10 @@ describe('onAbort', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0)
     onAbort(signal, same)
     expect(getEventListeners(signal, 'abort')).toHaveLength(1)
-    expect(told).toEqual([])
+    expect(calls).toEqual([])
   })
 
-  it('may be taken back while it is told', () => {
+  it('lets a callback remove itself while it runs', () => {
     const controller = new AbortController()
     const stop = onAbort(controller.signal, () => stop())
     controller.abort()
@@ -37,8 +37,8 @@ describe('onAbort', () => {
   })
 })
 
-describe('anyOf', () => {
-  it('aborts with the first, for its reason', () => {
+describe('anySignal', () => {
+  it('aborts with the reason of the first signal that aborts', () => {
     const [one, other] = [new AbortController(), new AbortController()]
     const [signal] = anySignal([one.signal, other.signal])
     other.abort('other')
@@ -46,16 +46,16 @@ describe('anyOf', () => {
     expect(signal.reason).toBe('other')
   })
 
-  it('has aborted where one of them has', () => {
+  it('is already aborted if one of its signals is', () => {
     const [signal] = anySignal([new AbortController().signal, AbortSignal.abort('before')])
     expect(signal.reason).toBe('before')
   })
 
-  it('leaves no listener once it is let go', () => {
+  it('removes its listeners when disposed', () => {
     const controller = new AbortController()
-    const [signal, letGo] = anySignal([controller.signal])
+    const [signal, dispose] = anySignal([controller.signal])
     expect(getEventListeners(controller.signal, 'abort')).toHaveLength(1)
-    letGo()
+    dispose()
     expect(getEventListeners(controller.signal, 'abort')).toHaveLength(0)
     controller.abort('late')
     expect(signal.aborted).toBe(false)

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { AbortControllerPool } from './controllers.ts'
 
-describe('Controllers', () => {
-  it('are used again, unless they have aborted', () => {
+describe('AbortControllerPool', () => {
+  it('reuses controllers unless they have aborted', () => {
     const controllers = new AbortControllerPool()
     const [first, second] = [controllers.take(), controllers.take()]
     expect(first).not.toBe(second)
@@ -13,7 +13,7 @@ describe('Controllers', () => {
     expect(controllers.take().signal.aborted).toBe(false)
   })
 
-  it('are kept by the thousand, and no more', () => {
+  it('keeps at most 1,000 controllers', () => {
     const controllers = new AbortControllerPool()
     const all = new Set(Array.from({ length: 1001 }, () => controllers.take()))
     for (const each of all) controllers.recycle(each)

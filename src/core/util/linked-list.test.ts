@@ -12,38 +12,38 @@ class Member implements ListNode<Member> {
   }
 }
 
-const names = (chain: LinkedList<Member>): string => {
-  expect(chain.size).toBe(chain.toArray().length)
-  return chain
+const names = (list: LinkedList<Member>): string => {
+  expect(list.size).toBe(list.toArray().length)
+  return list
     .toArray()
     .map(({ name }) => name)
     .join('')
 }
 
-describe('a chain', () => {
-  it('keeps the order in which its members came when some leave', () => {
-    const chain = new LinkedList<Member>()
+describe('LinkedList', () => {
+  it('keeps insertion order when nodes are deleted', () => {
+    const list = new LinkedList<Member>()
     const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((name) => new Member(name)) as [
       Member,
       Member,
       Member,
       Member,
     ]
-    for (const member of [a, b, c, d]) chain.add(member)
-    expect(names(chain)).toBe('abcd')
-    expect(chain.first).toBe(a)
-    expect(chain.delete(b)).toBe(true)
-    expect(names(chain)).toBe('acd')
-    chain.add(b)
-    expect(names(chain)).toBe('acdb')
-    expect([chain.delete(a), chain.delete(b)]).toEqual([true, true])
-    expect(names(chain)).toBe('cd')
-    expect([chain.delete(c), chain.delete(d)]).toEqual([true, true])
-    expect(names(chain)).toBe('')
-    expect(chain.first).toBeUndefined()
+    for (const member of [a, b, c, d]) list.add(member)
+    expect(names(list)).toBe('abcd')
+    expect(list.first).toBe(a)
+    expect(list.delete(b)).toBe(true)
+    expect(names(list)).toBe('acd')
+    list.add(b)
+    expect(names(list)).toBe('acdb')
+    expect([list.delete(a), list.delete(b)]).toEqual([true, true])
+    expect(names(list)).toBe('cd')
+    expect([list.delete(c), list.delete(d)]).toEqual([true, true])
+    expect(names(list)).toBe('')
+    expect(list.first).toBeUndefined()
   })
 
-  it('lets only its own members go, and leaves nothing on them', () => {
+  it('deletes only its own nodes, and clears their links', () => {
     const [one, other] = [new LinkedList<Member>(), new LinkedList<Member>()]
     const [a, b] = [new Member('a'), new Member('b')]
     one.add(a)
