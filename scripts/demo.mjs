@@ -36,7 +36,7 @@ export async function ensureBuilt() {
 }
 
 function build() {
-  for (const script of ['embed-lua.mjs', 'embed-sql.mjs', 'build.mjs']) {
+  for (const script of ['embed.mjs', 'build.mjs']) {
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [join(root, 'scripts', script)],
@@ -52,7 +52,7 @@ function build() {
 function isStale() {
   const builtMs = modifiedMs(main)
   const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
-    .filter((file) => /\.(ts|lua)$/.test(file) && !file.endsWith('.test.ts'))
+    .filter((file) => /\.(tsx?|lua|sql)$/.test(file) && !file.endsWith('.test.ts'))
     .map((file) => join('src', file))
   return [...sources, 'package.json', 'tsconfig.json', 'tsconfig.build.json'].some(
     (file) => modifiedMs(join(root, file)) > builtMs,

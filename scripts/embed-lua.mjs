@@ -1,27 +1,16 @@
-// Writes the Redis scripts (src/engines/redis/lua/*.lua) into a TypeScript file, so that they
-// survive bundlers, and gives each its SHA-1 and the names of its arguments, read from its header.
-//
-//   node scripts/embed-lua.mjs [--check] [folder]
-//
-// --check writes nothing and fails when the file is stale. `folder` holds lua/ and the file that is
-// written.
+// Compiles the Redis scripts into a TypeScript module, so that they survive bundlers. Each script
+// gets its SHA-1 and the names of its arguments, which are read from its header.
 import { createHash } from 'node:crypto'
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
-
-const root = fileURLToPath(new URL('..', import.meta.url))
-
-class ScriptError extends Error {}
 
 function readLua(path) {
   const text = readFileSync(path, 'utf8').replaceAll('\r\n', '\n')
   const file = relative(process.cwd(), path)
   // Only lines are looked at below, so nothing may span lines: a comment-like line inside a long
   // string would be dropped.
-  if (/\[=*\[/.test(text)) throw new ScriptError(`${file}: write no [[ ]] strings or comments.`)
-  if (/\\$/m.test(text)) throw new ScriptError(`${file}: end no line with a backslash.`)
+  if (/\[=*\[/.test(text)) throw new Error(`${file}: write no [[ ]] strings or comments.`)
+  if (/\\$/m.test(text)) throw new Error(`${file}: end no line with a backslash.`)
   return { file, lines: text.split('\n') }
 }
 
@@ -40,12 +29,9 @@ function sentenceOf(lua) {
   }
   const sentence = /^.+?[.](?=\s|$)/.exec(prose.join(' '))?.[0]
   if (!sentence) {
-    throw new ScriptError(
-      `${lua.file}: begin with a comment of one sentence that ends in a full stop.`,
-    )
+    throw new Error(`${lua.file}: begin with a comment of one sentence that ends in a full stop.`)
   }
-  if (sentence.includes('*/'))
-    throw new ScriptError(`${lua.file}: write no */ in the first sentence.`)
+  if (sentence.includes('*/')) throw new Error(`${lua.file}: write no */ in the first sentence.`)
   return sentence
 }
 
@@ -55,7 +41,7 @@ function namesOf(lua, table) {
   const first = header.findIndex((line) => line.startsWith(`${table}:`))
   const again = header.findLastIndex((line) => line.startsWith(`${table}:`))
   if (first === -1 || first !== again) {
-    throw new ScriptError(
+    throw new Error(
       `${lua.file}: the header needs one line "-- ${table}: first, second", empty after the colon for none.`,
     )
   }
@@ -67,13 +53,13 @@ function namesOf(lua, table) {
   names.forEach((name, at) => {
     const last = at === names.length - 1
     if (!/^[a-z][a-z0-9_]*(\.\.\.)?$/i.test(name) || (name.endsWith('...') && !last)) {
-      throw new ScriptError(
+      throw new Error(
         `${lua.file}: "${name}" in ${table} is no plain name (only the last may end in "...").`,
       )
     }
   })
   if (new Set(names).size !== names.length) {
-    throw new ScriptError(`${lua.file}: ${table} names one thing twice.`)
+    throw new Error(`${lua.file}: ${table} names one thing twice.`)
   }
   return names
 }
@@ -113,7 +99,7 @@ function piecesOf(lua, includes, done, open = [], constants = constantsIn(includ
     const script = /^\s*--\s*@script\s+(\S+)\s*$/.exec(line)?.[1]
     if (script !== undefined) {
       const path = join(includes, '..', `${script}.lua`)
-      if (!existsSync(path)) throw new ScriptError(`${lua.file}: there is no script "${script}".`)
+      if (!existsSync(path)) throw new Error(`${lua.file}: there is no script "${script}".`)
       pieces.push(...piecesOf(readLua(path), includes, new Set(), [], constants))
       piece = undefined
       continue
@@ -128,9 +114,9 @@ function piecesOf(lua, includes, done, open = [], constants = constantsIn(includ
     // Also where the include came before: the pieces are to be the same in every script.
     piece = undefined
     const path = join(includes, `${name}.lua`)
-    if (!existsSync(path)) throw new ScriptError(`${lua.file}: there is no include "${name}".`)
+    if (!existsSync(path)) throw new Error(`${lua.file}: there is no include "${name}".`)
     if (open.includes(name)) {
-      throw new ScriptError(`${lua.file}: includes go round: ${[...open, name].join(' -> ')}.`)
+      throw new Error(`${lua.file}: includes go round: ${[...open, name].join(' -> ')}.`)
     }
     if (done.has(name)) continue
     done.add(name)
@@ -146,7 +132,7 @@ function checkArguments(file, body, table, names) {
   if (names.at(-1)?.endsWith('...')) return
   for (const [use, index] of body.matchAll(new RegExp(`\\b${table}\\[\\s*(\\d+)\\s*\\]`, 'g'))) {
     if (Number(index) > names.length || Number(index) < 1) {
-      throw new ScriptError(`${file}: reads ${use}, but the header names ${names.length} ${table}.`)
+      throw new Error(`${file}: reads ${use}, but the header names ${names.length} ${table}.`)
     }
   }
 }
@@ -166,7 +152,7 @@ function readScript(lua, name, includes, used) {
 
 function camelCase(name) {
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(name)) {
-    throw new ScriptError(`${name}.lua: name the file in kebab-case.`)
+    throw new Error(`${name}.lua: name the file in kebab-case.`)
   }
   return name.replace(/-(.)/g, (_, letter) => letter.toUpperCase())
 }
@@ -221,50 +207,23 @@ function render({ name, sentence, keys, args, source, pieces }, shared) {
   ].join('\n')
 }
 
-function generate(folder) {
-  const lua = join(folder, 'lua')
+/** Returns the module for a folder of scripts. */
+export function embedLua(lua) {
   const includes = join(lua, 'includes')
   const names = luaFiles(lua)
-  if (names.length === 0) throw new ScriptError(`${relative(process.cwd(), lua)}: no .lua files.`)
+  if (names.length === 0) throw new Error(`${relative(process.cwd(), lua)}: no .lua files.`)
   const used = new Set()
   const scripts = names.map((name) =>
     readScript(readLua(join(lua, `${name}.lua`)), name, includes, used),
   )
   const unused = luaFiles(includes).filter((name) => !used.has(name))
-  if (unused.length > 0)
-    throw new ScriptError(`No script includes ${unused.join(', ')}: delete it.`)
+  if (unused.length > 0) throw new Error(`No script includes ${unused.join(', ')}: delete it.`)
   const shared = sharedPieces(scripts)
   return [
-    '// Written by scripts/embed-lua.mjs from lua/*.lua: edit those and run `npm run build`.',
+    '// Generated from lua/ by scripts/embed.mjs. Do not edit.',
     "import type { Script } from './script.ts'",
     '',
     ...[...shared].map(([text, name]) => `const ${name} = \`${escaped(text)}\`\n`),
     ...scripts.map((script) => render(script, shared)),
   ].join('\n')
-}
-
-function main() {
-  const { values, positionals } = parseArgs({
-    options: { check: { type: 'boolean', default: false } },
-    allowPositionals: true,
-  })
-  const folder = positionals[0] ?? join(root, 'src/engines/redis')
-  const target = join(folder, 'scripts.generated.ts')
-  const text = generate(folder)
-  const fresh = existsSync(target) && readFileSync(target, 'utf8').replaceAll('\r\n', '\n') === text
-  if (fresh) return
-  if (values.check) {
-    throw new ScriptError(
-      `${relative(process.cwd(), target)} is stale: run \`npm run build\` and commit it.`,
-    )
-  }
-  writeFileSync(target, text)
-}
-
-try {
-  main()
-} catch (error) {
-  if (!(error instanceof ScriptError)) throw error
-  console.error(error.message)
-  process.exitCode = 1
 }

@@ -69,12 +69,6 @@ const tests = new Set(
 if (tests.size === 0) {
   console.log('No changed file has a quick test. `npm run check` looks at the rest.')
 } else {
-  for (const language of ['lua', 'sql']) {
-    if (!files.some((file) => file.endsWith(`.${language}`))) continue
-    const script = `scripts/embed-${language}.mjs`
-    const { status } = spawnSync(process.execPath, [script], { cwd: root, stdio: 'inherit' })
-    if (status !== 0) process.exit(1)
-  }
   const { status } = spawnSync(
     process.execPath,
     ['node_modules/vitest/vitest.mjs', 'run', ...tests],

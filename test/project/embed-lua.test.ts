@@ -1,13 +1,11 @@
-import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { embedLua } from '../../scripts/embed-lua.mjs'
 import type { Script } from '../../src/engines/redis/script.ts'
 
-const program = fileURLToPath(new URL('../../scripts/embed-lua.mjs', import.meta.url))
 const header = '-- Does a thing.\n-- KEYS: lock\n-- ARGV: holder, ttl_ms\n'
 
 let folder: string
@@ -20,14 +18,13 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-function embed(files: Record<string, string>, ...options: string[]): string {
+function embed(files: Record<string, string>): void {
   for (const [name, text] of Object.entries(files)) {
     const path = join(folder, 'lua', name)
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(path, text)
   }
-  const run = spawnSync(process.execPath, [program, ...options, folder], { encoding: 'utf8' })
-  return run.status === 0 ? 'embedded' : run.stderr
+  writeFileSync(generatedFile(), embedLua(join(folder, 'lua')))
 }
 
 const generatedFile = (): string => join(folder, 'scripts.generated.ts')
@@ -35,9 +32,7 @@ const generated = (): string => readFileSync(generatedFile(), 'utf8')
 
 describe('embed-lua', () => {
   it('writes one constant per script with its SHA-1 and the names of its arguments', () => {
-    expect(embed({ 'take-it.lua': `${header}\n-- why\nlocal a = 1 -- b\n\n  return a\n` })).toBe(
-      'embedded',
-    )
+    embed({ 'take-it.lua': `${header}\n-- why\nlocal a = 1 -- b\n\n  return a\n` })
     const source = 'local a = 1 -- b\nreturn a\n'
     expect(generated()).toContain('/** Does a thing. */\nexport const takeIt: Script = {')
     expect(generated()).toContain(`source: \`${source}\``)
@@ -51,7 +46,7 @@ describe('embed-lua', () => {
       'includes/one.lua': '-- The first.\nlocal one = 1\n',
       'includes/two.lua': '-- The second.\n-- @include one\nlocal two = one + 1\n',
     }
-    expect(embed(files)).toBe('embedded')
+    embed(files)
     expect(generated()).toContain('`local one = 1\nlocal two = one + 1\nreturn two\n`')
   })
 
@@ -60,7 +55,7 @@ describe('embed-lua', () => {
       'a.lua': `${header}if a then return 'LIFE', LIFE end\n-- @include one\nreturn LIFE, LIFETIME\n`,
       'includes/one.lua': '-- The first.\nlocal LIFE = 250\n',
     }
-    expect(embed(files)).toBe('embedded')
+    embed(files)
     expect(generated()).toContain(
       "`if a then return '250', 250 end\nlocal LIFE = 250\nreturn LIFE, LIFETIME\n`",
     )
@@ -74,7 +69,7 @@ describe('embed-lua', () => {
       'includes/two.lua':
         "-- The second.\nlocal two = '`${\\\\'\n-- @include one\ntwo = two .. one\n",
     }
-    expect(embed(files)).toBe('embedded')
+    embed(files)
     expect(generated().split('local two').length).toBe(2)
     const scripts: Readonly<Record<string, Script>> = await import(generatedFile())
     const [one, first, last] = ['local one = 1\n', "local two = '`${\\\\'\n", 'two = two .. one\n']
@@ -91,7 +86,7 @@ describe('embed-lua', () => {
       'b.lua': `${header}-- @include one\nlocal function a()\n  -- @script a\nend\n`,
       'includes/one.lua': '-- The first.\nlocal one = 1\n',
     }
-    expect(embed(files)).toBe('embedded')
+    embed(files)
     const source = 'local one = 1\nlocal function a()\nlocal one = 1\nreturn one + 41\nend\n'
     expect(generated()).toContain(createHash('sha1').update(source).digest('hex'))
     expect(generated().split('one + 41').length).toBe(2)
@@ -99,24 +94,15 @@ describe('embed-lua', () => {
 
   it('reads names over several lines', () => {
     const long = '-- Does a thing.\n-- KEYS: lock\n-- ARGV: a,\n--   b,\n--   c...\n-- Returns 1.\n'
-    expect(embed({ 'a.lua': `${long}return 1\n` })).toBe('embedded')
+    embed({ 'a.lua': `${long}return 1\n` })
     expect(generated()).toContain("args: ['a', 'b', 'c...'],")
   })
 
   it('keeps backslashes, backquotes and braces as they are', () => {
     const line = "return '\\\\d`${x}'\n"
-    expect(embed({ 'a.lua': header + line })).toBe('embedded')
+    embed({ 'a.lua': header + line })
     const literal = /source: (`(?:\\.|[^\\`])*`)/.exec(generated())?.[1]
     expect(literal).toBe("`return '\\\\\\\\d\\`\\${x}'\n`")
-  })
-
-  it('tells a stale file from a fresh one', () => {
-    expect(embed({ 'a.lua': `${header}return 1\n` }, '--check')).toContain(
-      'stale: run `npm run build`',
-    )
-    expect(embed({})).toBe('embedded')
-    expect(embed({}, '--check')).toBe('embedded')
-    expect(embed({ 'a.lua': `${header}return 2\n` }, '--check')).toContain('is stale')
   })
 
   it.each([
@@ -143,6 +129,6 @@ describe('embed-lua', () => {
       'includes b: delete it',
     ],
   ])('refuses %s', (_, files, message) => {
-    expect(embed(files as Record<string, string>)).toContain(message)
+    expect(() => embed(files as Record<string, string>)).toThrow(message)
   })
 })

@@ -1,11 +1,8 @@
-import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-
-const program = fileURLToPath(new URL('../../scripts/embed-sql.mjs', import.meta.url))
+import { embedSql } from '../../scripts/embed-sql.mjs'
 
 let folder: string
 
@@ -17,7 +14,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-function embed(source: string, ...options: string[]): string {
+function embed(source: string): void {
   const files = {
     'includes/constants.sql': '\\set MAX 5',
     'includes/request.sql': '\\set ttl args[1]',
@@ -31,14 +28,13 @@ function embed(source: string, ...options: string[]): string {
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(path, text)
   }
-  const run = spawnSync(process.execPath, [program, ...options, folder], { encoding: 'utf8' })
-  return run.status === 0 ? 'embedded' : run.stderr
+  writeFileSync(join(folder, 'sql.generated.ts'), embedSql(join(folder, 'sql')))
 }
 
 it('resolves names and drops comments, but leaves casts and literals alone', async () => {
   const literals = "':MAX -- `${a}`' || E'\\001\\':MAX'"
   const source = `\\ir ../includes/request.sql\r\n-- it's :gone\nx := :ttl::int + :MAX; -- why?\n`
-  expect(embed(source + literals)).toBe('embedded')
+  embed(source + literals)
   const { FUNCTIONS } = await import(join(folder, 'sql.generated.ts'))
   expect(FUNCTIONS).toBe(`\nx := args[1]::int + 5;\n${literals}\n`)
 })
@@ -49,11 +45,5 @@ it.each([
   ['\\set empty', 'invalid directive'],
   ['SELECT $1', 'clients mistake'],
 ])('rejects %s', (source, problem) => {
-  expect(embed(`\n${source}`)).toContain(`f.sql:2: ${problem}`)
-})
-
-it('reports a stale file without rewriting it', () => {
-  embed('SELECT 1')
-  expect(embed('SELECT 2', '--check')).toContain('is stale')
-  expect(embed('SELECT 1', '--check')).toBe('embedded')
+  expect(() => embed(`\n${source}`)).toThrow(`f.sql:2: ${problem}`)
 })

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -139,8 +138,8 @@ describe('the modules', () => {
     expect(found.map(({ at }) => `${at}: write ./x.ts`)).toEqual([])
   })
 
-  it('names what a door exports, at most 15 values each', () => {
-    for (const { source } of doors()) {
+  it('lists the exports of each entry point by name, at most 15 values', () => {
+    for (const { source } of entryPoints()) {
       const text = read(source)
       const wildcard = linesOf([source]).filter((line) => line.text.startsWith('export *'))
       expect(wildcard.map(({ at }) => `${at}: name what is exported`)).toEqual([])
@@ -158,7 +157,7 @@ describe('the modules', () => {
 })
 
 /** What a subpath leads to: for bundlers, for `import`, and for everybody else. */
-interface Door {
+interface Conditions {
   readonly module: string
   readonly import: { readonly types: string; readonly default: string }
   readonly default: { readonly types: string; readonly default: string }
@@ -169,7 +168,7 @@ interface Manifest {
   readonly main: string
   readonly types: string
   readonly typesVersions: { readonly '*': Record<string, string[]> }
-  readonly exports: Record<string, string | Door>
+  readonly exports: Record<string, string | Conditions>
   readonly dependencies?: Record<string, string>
   readonly devDependencies: Record<string, string>
   readonly peerDependencies: Record<string, string>
@@ -180,11 +179,16 @@ interface Manifest {
 const manifest = JSON.parse(read('package.json')) as Manifest
 
 /** Each subpath of the package with the source file behind it. */
-function doors(): { subpath: string; source: string; base: string; door: Door }[] {
-  return Object.entries(manifest.exports).flatMap(([subpath, door]) => {
-    if (typeof door === 'string') return []
-    const base = door.module.replace(/\.module\.js$/, '')
-    return { subpath, source: `${base.replace('./dist/', 'src/')}.ts`, base, door }
+function entryPoints(): {
+  subpath: string
+  source: string
+  base: string
+  conditions: Conditions
+}[] {
+  return Object.entries(manifest.exports).flatMap(([subpath, conditions]) => {
+    if (typeof conditions === 'string') return []
+    const base = conditions.module.replace(/\.module\.js$/, '')
+    return { subpath, source: `${base.replace('./dist/', 'src/')}.ts`, base, conditions }
   })
 }
 
@@ -229,15 +233,15 @@ describe('the map of the project', () => {
 
 describe('the package', () => {
   it('has a source behind every subpath it exports', () => {
-    for (const { subpath, source } of doors()) {
+    for (const { subpath, source } of entryPoints()) {
       expect(existsSync(join(root, source)), `${subpath} needs ${source}`).toBe(true)
     }
   })
 
   it('opens every subpath for bundlers, for import, for require and for older resolutions', () => {
-    for (const { subpath, base, door } of doors()) {
+    for (const { subpath, base, conditions } of entryPoints()) {
       // In this order: the first condition that holds decides.
-      expect(JSON.stringify(door), subpath).toBe(
+      expect(JSON.stringify(conditions), subpath).toBe(
         JSON.stringify({
           module: `${base}.module.js`,
           import: { types: `${base}.d.mts`, default: `${base}.mjs` },
@@ -245,9 +249,9 @@ describe('the package', () => {
         }),
       )
     }
-    const { default: main } = manifest.exports['.'] as Door
+    const { default: main } = manifest.exports['.'] as Conditions
     expect([manifest.main, manifest.types]).toEqual([main.default, main.types])
-    const others = doors().filter(({ subpath }) => subpath !== '.')
+    const others = entryPoints().filter(({ subpath }) => subpath !== '.')
     expect(manifest.typesVersions['*']).toEqual(
       Object.fromEntries(others.map(({ subpath, base }) => [subpath.slice(2), [`${base}.d.cts`]])),
     )
@@ -255,7 +259,7 @@ describe('the package', () => {
 
   it('exports every engine', () => {
     const folders = readdirSync(join(root, 'src/engines'))
-    const open = doors().map(({ source }) => source)
+    const open = entryPoints().map(({ source }) => source)
     const shut = folders.filter((engine) => !open.includes(`src/engines/${engine}/index.ts`))
     expect(shut.map((engine) => `export ./${engine} in package.json`)).toEqual([])
   })
@@ -263,13 +267,13 @@ describe('the package', () => {
   it('resolves the same subpaths for the tests and for the type check', () => {
     const paths = (JSON.parse(read('tsconfig.json')) as { compilerOptions: { paths: object } })
       .compilerOptions.paths
-    const expected = doors().map(({ subpath, source }) => [
+    const expected = entryPoints().map(({ subpath, source }) => [
       subpath.replace(/^\./, 'holdfast'),
       [`./${source}`],
     ])
     expect(paths, 'align "paths" in tsconfig.json').toEqual(Object.fromEntries(expected))
     const config = read('vitest.config.ts')
-    for (const { source } of doors()) {
+    for (const { source } of entryPoints()) {
       expect(config, 'align the aliases in vitest.config.ts').toContain(
         `source('${source.replace('src/', '')}')`,
       )
@@ -315,14 +319,5 @@ describe('the package', () => {
     expect(top?.groups?.['version'], 'add the version to CHANGELOG.md').toBe(manifest.version)
     const lock = JSON.parse(read('package-lock.json')) as { version: string }
     expect(lock.version, 'run `npm install`').toBe(manifest.version)
-  })
-
-  it('holds the Redis scripts as they are in lua/', () => {
-    const check = spawnSync(process.execPath, ['scripts/embed-lua.mjs', '--check'], {
-      cwd: root,
-      encoding: 'utf8',
-    })
-    expect(check.stderr).toBe('')
-    expect(check.status).toBe(0)
   })
 })

@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { build } from '../cli/demo/run.ts'
 import { compiledLibrary } from '../support/workers.ts'
@@ -8,7 +10,16 @@ import { tagsIn } from './tags.ts'
  * Prepares what the selected test files declare, outside every test's timeout. The tag of an
  * unavailable requirement is marked as skipped, with the reason and the remedy for the reporter.
  */
-export default async function setup({ vitest }: TestProject): Promise<void> {
+export default async function setup(root: TestProject): Promise<void> {
+  const { vitest } = root
+  const embed = (): void => {
+    execFileSync(process.execPath, [
+      fileURLToPath(new URL('../../scripts/embed.mjs', import.meta.url)),
+    ])
+  }
+  embed()
+  root.onTestsRerun(embed)
+
   const wanted = new Set<string>()
   let needsBuild = false
   for (const file of vitest.state.getPaths()) {

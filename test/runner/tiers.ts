@@ -50,7 +50,6 @@ const EXTENDED = [
   'test/engines/sqlite/{disk-full,file-loss,stress}.test.ts',
   // Documentation and tooling
   'test/{bench,cli/demo,docs,examples,runner,support}/**',
-  'test/project/embed-lua.test.ts',
 ]
 
 /** Files that load or time many processes. They run last and one at a time. */

@@ -1,0 +1,1 @@
+export function embedLua(folder: string): string

@@ -1,0 +1,1 @@
+export function embedSql(folder: string): string
