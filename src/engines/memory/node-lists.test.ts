@@ -5,8 +5,8 @@ import { NodeListRegistry } from './node-lists.ts'
 
 const entry = { list: 'a b c', by: 'host:1', node: 'a', keepMs: 100 }
 
-describe('the lists of nodes that a store was counted among', () => {
-  it('are told to those who use another, the latest first, for as long as they count', async () => {
+describe('the quorum node lists that a store records', () => {
+  it('are reported to clients with a different list, newest first, until they expire', async () => {
     const clock = new SimulatedClock()
     const lists = new NodeListRegistry(clock)
     expect(lists.enlist(entry)).toEqual({ node: 'a', nodeMs: 0, others: [] })
@@ -27,7 +27,7 @@ describe('the lists of nodes that a store was counted among', () => {
     ])
   })
 
-  it('are kept by the engine, until it is closed', async () => {
+  it('are available through the engine until it is closed', async () => {
     const engine = memory()
     expect(await engine.enlist?.(entry)).toMatchObject({ node: 'a', others: [] })
     await engine.close()

@@ -40,8 +40,8 @@ function notifications(queue: LockQueue): string[] {
 
 const states = (...statuses: QueueStatus[]) => statuses.map(({ state }) => state).join(' ')
 
-describe('fences', () => {
-  it('follow the calendar, and the last fence where that is larger', () => {
+describe('fencing tokens', () => {
+  it('follow the wall clock, but always exceed the previous token', () => {
     const queue = new LockQueue('mutex')
     expect(queue.acquire(claim('a'), at(7))).toEqual({ state: 'held', fence: 7_000, ttlMs: 100 })
     queue.release(claim('a'), at(7))
@@ -50,15 +50,15 @@ describe('fences', () => {
     expect(queue.acquire(claim('c'), at(3))).toMatchObject({ fence: 7_002 })
   })
 
-  it('go on from the fence that a line is made with', () => {
+  it('continue from the token that the queue is created with', () => {
     expect(new LockQueue('mutex', 9_999).acquire(claim('a'), at(1))).toMatchObject({
       fence: 10_000,
     })
   })
 })
 
-describe('the shape of a line', () => {
-  it('is that of the largest capacity among holders, or of the first who waits', () => {
+describe('the shape of a queue', () => {
+  it('has the largest capacity among its holders', () => {
     const queue = new LockQueue('semaphore')
     expect(queue.shape).toEqual({ kind: 'semaphore', capacity: 0 })
     const six = { kind: 'semaphore', capacity: 6 } as const
@@ -69,8 +69,8 @@ describe('the shape of a line', () => {
   })
 })
 
-describe('the time of a place', () => {
-  it('is over at the very moment at which its life ends', () => {
+describe('the TTL of a queue entry', () => {
+  it('expires exactly at its deadline', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a'), at(0))
     expect(queue.acquire(claim('b', { wait: false }), at(99.9)).state).toBe('absent')
@@ -78,7 +78,7 @@ describe('the time of a place', () => {
     expect(queue.renew(claim('a'), at(100)).state).toBe('absent')
   })
 
-  it('counts from the last renewal and is never cut short', () => {
+  it('restarts at each renewal, and is never shortened', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a'), at(0))
     expect(queue.renew(claim('a'), at(60))).toMatchObject({ ttlMs: 100 })
@@ -86,7 +86,7 @@ describe('the time of a place', () => {
     expect(queue.renew(claim('a'), at(159)).state).toBe('held')
   })
 
-  it('is short for a pushed grant and long for one that was asked for', () => {
+  it("is grantTtlMs after a handoff, and ttlMs after the waiter's own request", () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a'), at(0))
     queue.acquire(claim('b'), at(0))
@@ -94,13 +94,13 @@ describe('the time of a place', () => {
     queue.release(claim('a'), at(1))
     const [granted, ...others] = queue.drainNotifications()
     expect(granted).toMatchObject({ place: { identity: 'b' }, grant: { ttlMs: 50 } })
-    // The next one planned to look later than after 50 ms.
+    // The next waiter is woken, because it had planned to poll more than 50 ms later.
     expect(others).toMatchObject([{ place: { identity: 'c' }, grant: null, stays: true }])
     expect(queue.renew(claim('c'), at(51))).toMatchObject({ state: 'held', ttlMs: 100 })
     expect(queue.drainNotifications()).toEqual([])
   })
 
-  it('starts again for a waiter that calls', () => {
+  it('restarts for a waiter when it renews or retries', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a', { ttlMs: 10_000 }), at(0))
     queue.acquire(claim('b'), at(0))
@@ -116,8 +116,8 @@ describe('the time of a place', () => {
   })
 })
 
-describe('the front', () => {
-  it('is passed over when a grant would not reach it', () => {
+describe('the first waiter', () => {
+  it('is skipped if it is unreachable', () => {
     const queue = new LockQueue('mutex')
     for (const identity of ['a', 'b', 'c']) queue.acquire(claim(identity), at(0))
     queue.release(claim('a'), at(1, ['b']))
@@ -126,27 +126,27 @@ describe('the front', () => {
     expect(queue.acquire(claim('b', { ticket }), at(2))).toMatchObject({ state: 'waiting', ticket })
   })
 
-  it('is told when permits can be free at the earliest', () => {
+  it('gets the earliest time at which enough permits can be free', () => {
     const queue = new LockQueue('semaphore')
     const share = (identity: string, details: Partial<Claim>) =>
       claim(identity, { shape: THREE, ...details })
     queue.acquire(share('a', { ttlMs: 100, lockDelayMs: 30 }), at(0))
     queue.acquire(share('b', { ttlMs: 100, minHoldMs: 110 }), at(0))
     queue.acquire(share('c', { ttlMs: 500, minHoldMs: 200 }), at(0))
-    const look = (identity: string, permits: number) => {
-      const spot = queue.acquire(share(identity, { permits }), at(10))
+    const probe = (identity: string, permits: number) => {
+      const status = queue.acquire(share(identity, { permits }), at(10))
       queue.release(share(identity, {}), at(10))
-      return spot
+      return status
     }
-    expect(look('d', 1)).toMatchObject({ ahead: 0, lookMs: 100 })
-    expect(look('e', 2)).toMatchObject({ ahead: 0, lookMs: 120 })
-    expect(look('f', 3)).toMatchObject({ ahead: 0, lookMs: 490 })
+    expect(probe('d', 1)).toMatchObject({ ahead: 0, lookMs: 100 })
+    expect(probe('e', 2)).toMatchObject({ ahead: 0, lookMs: 120 })
+    expect(probe('f', 3)).toMatchObject({ ahead: 0, lookMs: 490 })
     queue.release(share('c', { minHoldMs: 200 }), at(20))
-    expect(look('g', 3)).toMatchObject({ ahead: 0, lookMs: 190 })
-    expect(look('h', 4)).toMatchObject({ lookMs: Number.POSITIVE_INFINITY })
+    expect(probe('g', 3)).toMatchObject({ ahead: 0, lookMs: 190 })
+    expect(probe('h', 4)).toMatchObject({ lookMs: Number.POSITIVE_INFINITY })
   })
 
-  it('hides from those behind it when to look', () => {
+  it("is the only one whose poll time follows the holder's expiry", () => {
     const queue = new LockQueue('mutex')
     for (const identity of ['a', 'b']) queue.acquire(claim(identity), at(0))
     expect(queue.acquire(claim('c'), at(0))).toMatchObject({ ahead: 1, lookMs: 1_000 })
@@ -154,7 +154,7 @@ describe('the front', () => {
 })
 
 describe('tickets', () => {
-  it('keep their order when they come back equal', () => {
+  it('keep arrival order if waiters rejoin with equal tickets', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a', { ttlMs: 10_000 }), at(0))
     const statuses = ['b', 'c', 'd'].map((identity) =>
@@ -166,7 +166,7 @@ describe('tickets', () => {
     expect(queue.renew(claim('d'), at(1))).toMatchObject({ ahead: 1 })
   })
 
-  it('of newcomers are larger than any that came back', () => {
+  it('of new waiters are larger than any ticket that a waiter rejoined with', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a', { ttlMs: 10_000 }), at(0))
     queue.acquire(claim('b', { ticket: 1e15 }), at(0))
@@ -174,8 +174,8 @@ describe('tickets', () => {
   })
 })
 
-describe('what is left behind', () => {
-  it('is shown without an identity', () => {
+describe('the cooldown after a lease', () => {
+  it('appears as a holder without an identity', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a', { minHoldMs: 40 }), at(0))
     queue.release(claim('a', { minHoldMs: 40 }), at(10))
@@ -194,20 +194,20 @@ describe('what is left behind', () => {
     expect(queue.inspect('lock', 40)).toBeNull()
   })
 
-  it('ends with the larger of lock delay and short hold', () => {
-    const frees = (details: Partial<Claim>) => {
+  it('lasts until both the lock delay and the minimum hold have ended', () => {
+    const freeAtMs = (details: Partial<Claim>) => {
       const queue = new LockQueue('mutex')
       queue.acquire(claim('a', details), at(0))
       for (let nowMs = 0; ; nowMs += 10) {
         if (queue.acquire(claim('b', { wait: false }), at(nowMs)).state === 'held') return nowMs
       }
     }
-    expect(frees({ lockDelayMs: 70 })).toBe(170)
-    expect(frees({ minHoldMs: 150 })).toBe(150)
-    expect(frees({ minHoldMs: 150, lockDelayMs: 70 })).toBe(170)
+    expect(freeAtMs({ lockDelayMs: 70 })).toBe(170)
+    expect(freeAtMs({ minHoldMs: 150 })).toBe(150)
+    expect(freeAtMs({ minHoldMs: 150, lockDelayMs: 70 })).toBe(170)
   })
 
-  it('is released by the hold that the release asks for', () => {
+  it('uses the minHoldMs of the release, not of the acquire', () => {
     const queue = new LockQueue('mutex')
     queue.acquire(claim('a', { minHoldMs: 5_000 }), at(0))
     queue.release(claim('a', { minHoldMs: 0 }), at(1))
@@ -216,7 +216,7 @@ describe('what is left behind', () => {
 })
 
 describe('isExpired', () => {
-  it('is true only when a look would leave nobody', () => {
+  it('is true only once every holder, waiter and cooldown has expired', () => {
     const queue = new LockQueue('mutex')
     expect(queue.isExpired(0)).toBe(true)
     queue.acquire(claim('a', { lockDelayMs: 50 }), at(0))
@@ -233,7 +233,7 @@ describe('isExpired', () => {
   })
 })
 
-it('takes no notice of places of another shape', () => {
+it('ignores renewals and releases for a different lock kind', () => {
   const queue = new LockQueue('mutex')
   queue.acquire(claim('a'), at(0))
   queue.acquire(claim('b'), at(0))
@@ -247,20 +247,20 @@ it('takes no notice of places of another shape', () => {
 it('grants readers together and a writer alone', () => {
   const shape: Shape = { kind: 'read-write', capacity: ALL }
   const queue = new LockQueue(shape.kind)
-  const ask = (identity: string, permits: number) =>
+  const acquire = (identity: string, permits: number) =>
     queue.acquire(claim(identity, { shape, permits, ttlMs: 10_000 }), at(0))
-  const leave = (identity: string) => queue.release(claim(identity, { shape }), at(1))
-  const first = [ask('r1', 1), ask('r2', 1), ask('w', ALL), ask('r3', 1)]
+  const release = (identity: string) => queue.release(claim(identity, { shape }), at(1))
+  const first = [acquire('r1', 1), acquire('r2', 1), acquire('w', ALL), acquire('r3', 1)]
   expect(states(...first)).toBe('held held waiting waiting')
-  leave('r1')
+  release('r1')
   expect(notifications(queue)).toEqual([])
-  leave('r2')
+  release('r2')
   expect(notifications(queue)).toEqual(['w granted', 'r3 due'])
-  leave('w')
+  release('w')
   expect(notifications(queue)).toEqual(['r3 granted'])
 })
 
-it('stays quick with ten thousand waiters', () => {
+it('stays fast with 10,000 waiters', () => {
   const queue = new LockQueue('mutex')
   const all = Array.from({ length: 10_000 }, (_, index) =>
     claim(String(index), { ttlMs: 1e6, grantTtlMs: 1e6, waitTtlMs: 1e6 }),
@@ -271,7 +271,7 @@ it('stays quick with ten thousand waiters', () => {
   const released = all.filter((each) => queue.release(each, at(2)))
   const tookMs = process.cpuUsage(before).user / 1_000
   expect([released.length, queue.isEmpty]).toEqual([10_000, true])
-  // A quarter of a second of computing, however busy the machine; a search of the line in each call
-  // takes many.
+  // This takes about 250 ms of CPU time. A linear search of the queue in each call would take many
+  // seconds.
   expect(tookMs).toBeLessThan(3_000)
 })

@@ -5,7 +5,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-it('lets nobody in beside a holder when the calendar jumps ahead', async () => {
+it('admits no second holder if the wall clock jumps forward', async () => {
   await using holdfast = await connect('memory:')
   const lease = await holdfast.mutex('m').acquire()
   const { now } = Date
@@ -15,7 +15,7 @@ it('lets nobody in beside a holder when the calendar jumps ahead', async () => {
   await lease.release()
 })
 
-it('lets nobody in beside a holder that blocked the event loop for longer than its ttl', async () => {
+it('admits no second holder if the holder blocks the event loop beyond its TTL', async () => {
   await using holdfast = await connect('memory:')
   await using other = await connect('memory:')
   const lease = await holdfast.mutex('m').acquire({ ttlMs: 500 })

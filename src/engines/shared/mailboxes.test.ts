@@ -5,7 +5,7 @@ const entry = { name: 'm', identity: 'abc' }
 const POLL_HINT = { state: 'waiting', lookMs: 0 }
 const GRANT = { fence: 7, ttlMs: 400, aliveUntil: 50_300 }
 
-/** The last exchange of `abc`, sent at 1000, let it count as alive until 50300. */
+/** The last request for `abc` was sent at 1000, and keeps its entry alive until 50300. */
 function setUp() {
   const counts: number[] = []
   const mailboxes = new Mailboxes((waits) => counts.push(waits))
@@ -16,29 +16,29 @@ function setUp() {
   return { mailboxes, controller, counts, next }
 }
 
-describe('a grant that is pushed', () => {
-  it('lasts from the last exchange on', async () => {
+describe('a grant notification', () => {
+  it('computes its deadline from when the last request was sent', async () => {
     const { mailboxes, next } = setUp()
     const waiting = next()
     mailboxes.notifyGrant('abc', GRANT)
     expect(await waiting).toEqual({ state: 'held', fence: 7, deadline: 1400 })
   })
 
-  it('is a hint to look when it belongs to another exchange', async () => {
+  it('only triggers a poll if it belongs to a different request', async () => {
     const { mailboxes, next } = setUp()
     const waiting = next()
     mailboxes.notifyGrant('abc', { ...GRANT, aliveUntil: 50_299 })
     expect(await waiting).toMatchObject(POLL_HINT)
   })
 
-  it('may be faster than the answer that it builds on', async () => {
+  it('can arrive before the reply to the request that it belongs to', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.notifyGrant('abc', { ...GRANT, aliveUntil: 50_400 })
     mailboxes.markWaiting(entry, { sentAt: 1100, aliveUntil: 50_400 })
     expect(await next()).toEqual({ state: 'held', fence: 7, deadline: 1500 })
   })
 
-  it('may be older than a request that left the place as it was', async () => {
+  it('keeps the earlier send time if a later request left the entry unchanged', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.markWaiting(entry, { sentAt: 1100, aliveUntil: 50_300 })
     mailboxes.notifyGrant('abc', GRANT)
@@ -52,11 +52,11 @@ describe('a grant that is pushed', () => {
     expect(await next()).toMatchObject(POLL_HINT)
   })
 
-  it('never starts a place a second time when it comes again', async () => {
+  it('does not grant again if it is delivered twice', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.notifyGrant('abc', GRANT)
     expect(await next()).toMatchObject({ state: 'held' })
-    // It lost the lease, and stands in the line once more.
+    // The entry lost its lease, and is queued again.
     const again = next()
     mailboxes.markWaiting(entry, { sentAt: 1500, aliveUntil: 50_800 })
     mailboxes.notifyGrant('abc', GRANT)
@@ -64,22 +64,22 @@ describe('a grant that is pushed', () => {
   })
 })
 
-describe('news', () => {
-  it('that came before anybody asked are kept, and told once', async () => {
+describe('notifications', () => {
+  it('that arrive before wait() are buffered, and delivered once', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.notifyGrant('abc', GRANT)
-    // A later hint does not cover the grant.
+    // A later poll hint does not overwrite the grant.
     mailboxes.notify(entry)
     expect(await next()).toMatchObject({ state: 'held', fence: 7 })
-    let told = false
+    let notified = false
     void next().then(() => {
-      told = true
+      notified = true
     })
     await Promise.resolve()
-    expect(told).toBe(false)
+    expect(notified).toBe(false)
   })
 
-  it('for others, or for those who left, are dropped', async () => {
+  it('for unknown or released entries are dropped', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.notifyGrant('abd', GRANT)
     const waiting = next()
@@ -93,7 +93,7 @@ describe('news', () => {
     expect(await next()).toMatchObject({ fence: 9 })
   })
 
-  it('are kept for nobody whose first claim was refused', () => {
+  it('are not tracked for an entry whose first acquire was rejected', () => {
     const { mailboxes } = setUp()
     const other = { name: 'm', identity: 'abd' }
     mailboxes.track(other)
@@ -101,20 +101,20 @@ describe('news', () => {
     expect(mailboxes.trackedCount).toBe(1)
   })
 
-  it('that a look found late are not told again', async () => {
+  it('from a late poll are not delivered a second time', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.notifyIfWaiting(entry, { state: 'held', fence: 7, deadline: 1 })
     expect(await next()).toMatchObject({ fence: 7 })
-    let told = false
+    let notified = false
     void next().then(() => {
-      told = true
+      notified = true
     })
     mailboxes.notifyIfWaiting(entry, { state: 'held', fence: 7, deadline: 1 })
     await Promise.resolve()
-    expect(told).toBe(false)
+    expect(notified).toBe(false)
   })
 
-  it('reach a call that has waited since before a claim was refused', async () => {
+  it('reach a wait() that started before an acquire was rejected', async () => {
     const { mailboxes, next } = setUp()
     const waiting = next()
     mailboxes.markRejected(entry)
@@ -125,7 +125,7 @@ describe('news', () => {
     expect(await waiting).toMatchObject({ state: 'held', deadline: 1500 })
   })
 
-  it('are over when the place has looked, but not a grant', async () => {
+  it('are cleared by a poll, unless they are grants', async () => {
     const { mailboxes, next } = setUp()
     mailboxes.wakeAll()
     mailboxes.beforePoll(entry)
@@ -138,21 +138,21 @@ describe('news', () => {
     expect(await next()).toMatchObject({ fence: 8 })
   })
 
-  it('make everybody look when messages may be missing', async () => {
+  it('that may have been missed make every waiter poll', async () => {
     const { mailboxes, next } = setUp()
     const all = [next(), next('abd')]
     mailboxes.wakeAll()
     expect(await Promise.all(all)).toMatchObject([POLL_HINT, POLL_HINT])
   })
 
-  it('are waited for until the signal or the end', async () => {
+  it('are awaited until the signal aborts or the mailboxes close', async () => {
     const { controller, counts, mailboxes, next } = setUp()
     const both = [next(), next()]
     controller.abort('enough')
     for (const waiting of both) await expect(waiting).rejects.toBe('enough')
     await expect(next()).rejects.toBe('enough')
     expect(counts).toEqual([1, 2, 1, 0])
-    // Nobody is woken twice.
+    // An aborted call does not consume a later notification.
     mailboxes.notifyGrant('abc', GRANT)
     const { signal } = new AbortController()
     expect(await mailboxes.wait(entry, signal)).toMatchObject({ fence: 7 })
@@ -162,24 +162,24 @@ describe('news', () => {
     await expect(mailboxes.wait(entry, signal)).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 
-  it('that were lost make only the waiters of their lock look', async () => {
+  it('that were lost for one lock make only its waiters poll', async () => {
     const { controller, mailboxes, next } = setUp()
-    const told: unknown[] = []
+    const notified: unknown[] = []
     const other = mailboxes.wait({ name: 'n', identity: 'def' }, controller.signal)
-    const waiting = other.then((each) => told.push(each))
+    const waiting = other.then((each) => notified.push(each))
     const first = next()
     mailboxes.wakeLock('m')
     mailboxes.wakeLock('m')
     expect(await first).toMatchObject(POLL_HINT)
-    expect(told).toEqual([])
+    expect(notified).toEqual([])
     mailboxes.wakeLock('n')
     await waiting
-    expect(told).toMatchObject([POLL_HINT])
+    expect(notified).toMatchObject([POLL_HINT])
   })
 })
 
-describe('a place that waits', () => {
-  it('is looked for where its line has another channel than this one', async () => {
+describe('a waiting entry', () => {
+  it('polls if its lock has moved to another channel', async () => {
     const { mailboxes, next } = setUp()
     const waiting = next()
     expect(mailboxes.channelOf(entry)).toBe('here')
@@ -188,7 +188,7 @@ describe('a place that waits', () => {
     expect(await waiting).toMatchObject(POLL_HINT)
   })
 
-  it('is one of those that somebody else may have granted, until it is told anything', async () => {
+  it('counts as idle until it is notified or settled', async () => {
     const { mailboxes, next } = setUp()
     const later = { name: 'm', identity: 'abd' }
     mailboxes.markWaitingInOrder(later)
@@ -207,7 +207,7 @@ describe('a place that waits', () => {
   })
 })
 
-describe('places of a process', () => {
+describe('the entries of a process', () => {
   const other = { name: 'n', identity: 'def' }
   const identities = (entries: readonly { identity: string }[]) =>
     entries.map((one) => one.identity)
@@ -215,7 +215,7 @@ describe('places of a process', () => {
   it('count as waiters from their first reply until their grant arrives', () => {
     const { mailboxes } = setUp()
     mailboxes.track(other)
-    // Nobody expects anything for it.
+    // This entry is not tracked.
     mailboxes.markWaiting({ name: 'm', identity: 'gone' }, { sentAt: 1000, aliveUntil: 50_300 })
     expect(identities(mailboxes.waiters())).toEqual(['abc'])
     expect(mailboxes.isWaiting(other)).toBe(false)
@@ -224,7 +224,7 @@ describe('places of a process', () => {
     expect(identities(mailboxes.waiters())).toEqual([])
   })
 
-  it('name each lock once that they wait for without news', () => {
+  it('list each lock with idle waiters once', () => {
     const { mailboxes } = setUp()
     expect([...mailboxes.locksWithIdleWaiters()]).toEqual(['m'])
     for (const each of [other, { name: 'm', identity: 'ghi' }]) {

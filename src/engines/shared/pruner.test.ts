@@ -17,7 +17,7 @@ function setUp(names: number, fails = false) {
   return { clock, pages, pruner, use }
 }
 
-it('prunes every page after many names, stops, and resumes after more', async () => {
+it('prunes every page after many names are used, stops, and resumes after more use', async () => {
   const { clock, pages, use } = setUp(1000)
   await clock.advance(3_600_000)
   use()

@@ -2,13 +2,13 @@ import { expect, it } from 'vitest'
 import { SimulatedClock } from '../../testing/time/simulated-clock.ts'
 import { ServerClock, ServerClocks } from './server-clock.ts'
 
-it('reckons the time of the server from what it last told', async () => {
+it("estimates the server's time from its last reply", async () => {
   const clock = new SimulatedClock(100)
   const time = new ServerClock(clock)
   expect(time.known).toBe(false)
   expect(time.serverMs(50, clock.now())).toBe(Number.MAX_SAFE_INTEGER)
   await clock.advance(10)
-  // Sent at 100, answered at 110, at some moment in between.
+  // Sent at 100 and received at 110, so the server read its clock in between.
   time.record(100, 7_000_500)
   expect(time.known).toBe(true)
   expect(time.serverMs(50, clock.now())).toBe(7051)
@@ -16,7 +16,7 @@ it('reckons the time of the server from what it last told', async () => {
   expect(time.serverMs(50, clock.now())).toBe(9050)
 })
 
-it('knows nothing of a server that was forgotten, and goes by the others', () => {
+it('discards the estimate of a removed server, and uses the remaining ones', () => {
   const times = new ServerClocks(new SimulatedClock(100))
   times.of('a').record(100, 9_000_000)
   times.of('b').record(100, 7_000_000)

@@ -4,18 +4,18 @@ import { sleep } from '../../core/contract/clock.ts'
 import { EngineError } from '../../core/contract/errors.ts'
 import { renewalTimeoutMs } from './timeouts.ts'
 
-/** A server on another continent, or one that saves its data. */
-const ANSWER_MS = 200
+/** The latency of a server on another continent, or of one that is saving a snapshot. */
+const LATENCY_MS = 200
 
-describe('a lease that is too short for its server', () => {
-  it('puts no other lease of the process in jeopardy', async () => {
+describe("a lease whose TTL is too short for the server's latency", () => {
+  it('does not put the other leases of the process in jeopardy', async () => {
     const { clock, process } = rig()
     const { engine, holdfast, told } = process()
     const renew = engine.renew.bind(engine)
-    engine.renew = async (places) => {
-      const patienceMs = renewalTimeoutMs(places)
-      await sleep(clock, Math.min(patienceMs, ANSWER_MS))
-      if (patienceMs >= ANSWER_MS) return await renew(places)
+    engine.renew = async (entries) => {
+      const timeoutMs = renewalTimeoutMs(entries)
+      await sleep(clock, Math.min(timeoutMs, LATENCY_MS))
+      if (timeoutMs >= LATENCY_MS) return await renew(entries)
       throw new EngineError({
         engine: 'memory',
         operation: 'renew',

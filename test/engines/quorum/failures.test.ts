@@ -5,15 +5,15 @@ import { withTimeWindows } from 'holdfast/testing'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { until } from '../../support/until.ts'
 import {
-  flawsOf,
   type Nodes,
   open,
-  openUnasked,
+  openUnchecked,
   SETTINGS,
   startNodes,
   type Turn,
   takeTurns,
-} from './rig.ts'
+  violationsOf,
+} from './support.ts'
 
 let nodes: Nodes
 const opened: Holdfast[] = []
@@ -45,22 +45,22 @@ async function processes(count: number): Promise<Holdfast[]> {
 }
 
 interface Failure {
-  readonly strike: () => Promise<void> | void
+  readonly inject: () => Promise<void> | void
   readonly heal: () => Promise<void> | void
 }
 
-/** What may happen to any two of five nodes while work goes on. */
+/** Faults that hit two of five nodes under load. */
 const failures: Readonly<Record<string, Failure>> = {
-  'two nodes are killed and come back empty': {
-    strike: async () => {
+  'two nodes are killed and restart empty': {
+    inject: async () => {
       await Promise.all([nodes.servers[0]!.kill(), nodes.servers[3]!.kill()])
     },
     heal: async () => {
       await Promise.all([nodes.servers[0]!.start(), nodes.servers[3]!.start()])
     },
   },
-  'two nodes are stopped': {
-    strike: () => {
+  'two nodes are suspended': {
+    inject: () => {
       nodes.servers[1]!.pause()
       nodes.servers[2]!.pause()
     },
@@ -69,8 +69,8 @@ const failures: Readonly<Record<string, Failure>> = {
       nodes.servers[2]!.resume()
     },
   },
-  'two nodes are black holes': {
-    strike: () => {
+  'two nodes silently drop traffic': {
+    inject: () => {
       nodes.proxies[0]!.blackHole('both')
       nodes.proxies[4]!.blackHole('replies')
     },
@@ -80,7 +80,7 @@ const failures: Readonly<Record<string, Failure>> = {
     },
   },
   'one node is cut off and another is slow': {
-    strike: async () => {
+    inject: async () => {
       await nodes.proxies[0]!.refuse()
       nodes.proxies[0]!.dropConnections()
       nodes.proxies[2]!.delay({ requestMs: 60, replyMs: 60 })
@@ -92,31 +92,31 @@ const failures: Readonly<Record<string, Failure>> = {
   },
 }
 
-describe('while a minority of five fails under load', () => {
+describe('while a minority of five nodes fails under load', () => {
   it.each(Object.entries(failures))(
-    'work goes on: %s',
+    'locking continues safely: %s',
 
     async (name, failure) => {
-      const crew = await processes(3)
+      const clients = await processes(3)
       const turns: Turn[] = []
-      let over = false
-      const work = Promise.all(crew.map((each) => takeTurns(each, name, turns, () => over)))
+      let isStopped = false
+      const work = Promise.all(clients.map((each) => takeTurns(each, name, turns, () => isStopped)))
       const more = async (count: number, what: string) => {
         const wanted = turns.length + count
         await until(() => turns.length >= wanted, { what, timeoutMs: 60_000 })
       }
       await more(10, 'turns before')
-      await failure.strike()
-      await more(20, 'turns while the nodes are away')
+      await failure.inject()
+      await more(20, 'turns while the nodes are unreachable')
       await failure.heal()
       await more(20, 'turns after they came back')
-      over = true
+      isStopped = true
       await work
-      expect(flawsOf(turns)).toEqual([])
+      expect(violationsOf(turns)).toEqual([])
     },
   )
 
-  it('a lease that is held goes on, and comes back to a node that lost it', async () => {
+  it('a held lease survives, and is restored on a node that lost it', async () => {
     const [a] = await processes(1)
     const lease = await a!.mutex('held').acquire({ ttlMs: 3_000 })
     const { fence } = lease
@@ -134,9 +134,9 @@ describe('while a minority of five fails under load', () => {
   })
 })
 
-describe('when a majority of five is gone', () => {
-  it('says who did not answer, tells holders in time, and recovers by itself', async () => {
-    const a = await openUnasked(nodes, { requestTimeoutMs: 500 })
+describe('while a majority of five nodes is unreachable', () => {
+  it('reports which nodes did not reply, notifies holders, and recovers automatically', async () => {
+    const a = await openUnchecked(nodes, { requestTimeoutMs: 500 })
     opened.push(a)
     await until(() => a.inspect('gone').then(() => true), { what: 'the connections' })
     const lease = await a.mutex('gone').acquire({ ttlMs: 1_500 })
@@ -155,7 +155,7 @@ describe('when a majority of five is gone', () => {
           at < 3 ? expect.stringMatching(/late|failed/) : expect.stringMatching(/granted|failed/),
       })),
     )
-    await until(() => lease.signal.aborted, { what: 'the loss to be told' })
+    await until(() => lease.signal.aborted, { what: 'the loss to be reported' })
     expect(lease.held).toBe(false)
     expect(performance.now() - grantedAt).toBeGreaterThan(0)
     for (const at of [0, 1, 2]) nodes.servers[at]!.resume()
@@ -166,7 +166,7 @@ describe('when a majority of five is gone', () => {
     expect(next.fence).toBeGreaterThan(lease.fence)
   })
 
-  it('connects as soon as a majority is there, and not before', async () => {
+  it('connects only once a majority is reachable', async () => {
     for (const at of [0, 1, 2]) await nodes.servers[at]!.kill()
     await expect(open(nodes)).rejects.toMatchObject({ code: 'HOLDFAST_NO_QUORUM' })
     await nodes.servers[0]!.start()

@@ -1,7 +1,7 @@
 // @module-tag redis
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { combinationsOf, exercises, rows } from '../../support/matrix.ts'
-import { LONG_TIMEOUTS, type Nodes, open, startNodes } from './rig.ts'
+import { LONG_TIMEOUTS, type Nodes, open, startNodes } from './support.ts'
 
 let nodes: Nodes
 
@@ -15,7 +15,7 @@ afterAll(async () => {
 describe.each(rows.filter(({ engine }) => engine === 'quorum').flatMap(combinationsOf))(
   '$primitive on $engine',
   ({ primitive }) => {
-    it('is handed over and leaves nothing behind', async () => {
+    it('is handed off and leaves no state behind', async () => {
       const exercise = exercises.get(primitive)
       expect(exercise).toBeDefined()
       const [a, b] = [await open(nodes, LONG_TIMEOUTS), await open(nodes, LONG_TIMEOUTS)]

@@ -6,22 +6,22 @@ import { nodeListKeys } from '../../../src/engines/redis/commands/keys.ts'
 import { timesRun } from '../../support/holdfasts.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { LONG_TIMEOUTS } from './rig.ts'
+import { LONG_TIMEOUTS } from './support.ts'
 
 let servers: RunningServer[]
 const opened: Holdfast[] = []
-const heard: { code?: string; message: string }[] = []
-const hear = (warning: Error & { code?: string }) => heard.push(warning)
+const warnings: { code?: string; message: string }[] = []
+const onWarning = (warning: Error & { code?: string }) => warnings.push(warning)
 
 beforeAll(async () => {
   servers = await Promise.all(Array.from({ length: 4 }, () => startServer()))
-  process.on('warning', hear)
+  process.on('warning', onWarning)
 })
 afterEach(async () => {
   for (const holdfast of opened.splice(0)) await holdfast.close()
 })
 afterAll(async () => {
-  process.off('warning', hear)
+  process.off('warning', onWarning)
   await Promise.all(servers.map((server) => server.stop()))
 })
 
@@ -32,10 +32,10 @@ async function open(list: readonly number[]): Promise<Holdfast> {
   return holdfast
 }
 
-const listsIn = async (holdfast: Holdfast) =>
+const listFindings = async (holdfast: Holdfast) =>
   (await holdfast.diagnose()).filter(({ code }) => code === 'quorum-lists')
 
-/** Makes the name of a server older, and forgets the lists that were noted there. */
+/** Backdates a server's node ID, and deletes the node lists recorded on it. */
 async function age(server: RunningServer, byMs: number): Promise<void> {
   const script =
     "local node = redis.call('zrange', KEYS[1], -1, -1)[1] " +
@@ -45,9 +45,9 @@ async function age(server: RunningServer, byMs: number): Promise<void> {
   await server.call('eval', script, 2, ...nodeListKeys('holdfast:'), byMs)
 }
 
-describe('processes with lists of real servers', () => {
-  it('are warned at connect when the lists differ, and not when only the order does', async () => {
-    // Every node gets a name, and all names are old.
+describe('processes that use a quorum of real servers', () => {
+  it('get a warning at connect if their node lists differ, but not if only the order does', async () => {
+    // Give every node an ID, and backdate the IDs.
     for (const list of [
       [0, 1, 2],
       [1, 2, 3],
@@ -56,20 +56,20 @@ describe('processes with lists of real servers', () => {
     }
     for (const server of servers) await age(server, 60_000)
     const one = await open([0, 1, 2])
-    expect(await listsIn(one)).toEqual([])
-    expect(await listsIn(await open([2, 0, 1]))).toEqual([])
-    heard.length = 0
+    expect(await listFindings(one)).toEqual([])
+    expect(await listFindings(await open([2, 0, 1]))).toEqual([])
+    warnings.length = 0
     const other = await open([1, 3, 2])
-    await until(() => heard.length > 0, { what: 'the warning' })
-    expect(heard).toMatchObject([{ name: 'HoldfastWarning', code: 'quorum-lists' }])
-    expect(heard[0]!.message).toContain(`${process.pid} has a list of 3, without`)
-    expect(heard[0]!.message).toContain(String(servers[3]!.port))
+    await until(() => warnings.length > 0, { what: 'the warning' })
+    expect(warnings).toMatchObject([{ name: 'HoldfastWarning', code: 'quorum-lists' }])
+    expect(warnings[0]!.message).toContain(`${process.pid} has a list of 3, without`)
+    expect(warnings[0]!.message).toContain(String(servers[3]!.port))
     for (const each of [one, other]) {
-      expect(await listsIn(each)).toMatchObject([{ severity: 'danger' }])
+      expect(await listFindings(each)).toMatchObject([{ severity: 'danger' }])
     }
   })
 
-  it('need no right for it: without one locks work all the same', async () => {
+  it('can use locks without permission to record their node list', async () => {
     for (const server of servers.slice(0, 3)) {
       await server.call('flushall')
       const rules = ['on', '>pw', 'resetkeys', '~holdfast:*', '~{holdfast:[hj]*}~*', '&*', '+@all']

@@ -10,7 +10,7 @@ import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { withStallWindows } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
-import { LONG_TIMEOUTS } from './rig.ts'
+import { LONG_TIMEOUTS } from './support.ts'
 
 let servers: RunningServer[]
 
@@ -24,8 +24,8 @@ afterAll(async () => {
 
 const url = () => `quorum:${servers.map((server) => server.url).join(',')}`
 
-describe('what a quorum sends', () => {
-  it('passes a lock on inside one process without a command, with fences that a majority has', async () => {
+describe('the commands that a quorum sends', () => {
+  it('needs none for an in-process handover, and fencing tokens still increase', async () => {
     await using holdfast = await connect(url(), LONG_TIMEOUTS)
     await using other = await connect(url(), LONG_TIMEOUTS)
     const passing = holdfast.mutex('passed', { handover: { withinMs: 60_000 } })
@@ -45,11 +45,11 @@ describe('what a quorum sends', () => {
     expect(fences).toEqual(fences.toSorted((x, y) => x - y))
   })
 
-  it('takes a free lock with one command to each node, and releases it with another', async () => {
+  it('needs one per node to acquire a free lock, and one per node to release it', async () => {
     await using holdfast = await connect(url(), LONG_TIMEOUTS)
-    // Whatever connections need at first.
+    // Warm up the connections.
     const warm = await holdfast.mutex('warm').acquire()
-    // A call returns with the majority; the slowest node must not be counted late.
+    // A call returns once a majority replies, so wait for the slowest node before counting.
     const copies = async (name: string): Promise<number> => {
       const found = await Promise.all(
         servers.map((each) => each.call('exists', `holdfast:${name}`)),
@@ -86,7 +86,7 @@ describe('what a quorum sends', () => {
     expect(fences).toEqual([...fences].sort((a, b) => a - b))
   })
 
-  it('refuses a server that is listed twice, by another name or database', async () => {
+  it('rejects a server that is listed twice under another host name or database', async () => {
     const [first, second] = servers
     const again = `redis://localhost:${first!.port}/1`
     await expect(
@@ -108,7 +108,7 @@ describe('what a quorum sends', () => {
   })
 })
 
-/** A client whose way to one node is shorter than to the others. */
+/** A client with lower latency to one node than to the others. */
 async function contender(nearest: number): Promise<{ proxies: Proxy[]; url: string }> {
   const proxies = await Promise.all(servers.map(({ port }) => startProxy({ targetPort: port })))
   proxies.forEach((proxy, at) => {
@@ -118,7 +118,7 @@ async function contender(nearest: number): Promise<{ proxies: Proxy[]; url: stri
 }
 
 describe('three contenders on three idle nodes', () => {
-  it('all get their turn within ten round trips each, although votes are split', async () => {
+  it('each acquire the lock within ten round trips, despite split votes', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
     const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, LONG_TIMEOUTS)))
     const sent = (at: number) =>
@@ -127,7 +127,7 @@ describe('three contenders on three idle nodes', () => {
         return (commands.get('evalsha') ?? 0) + (commands.get('eval') ?? 0)
       })
     try {
-      // The first wait makes a subscription.
+      // The first wait creates a subscription.
       for (let round = 0; round < 6; round++) {
         await withStallWindows(async ({ openWindow }) => {
           // Waiters keep polling while a holder is stalled.
@@ -154,7 +154,7 @@ describe('three contenders on three idle nodes', () => {
     }
   })
 
-  it('none of them goes away empty-handed when all only try', async () => {
+  it('produce exactly one winner if all call tryAcquire', async () => {
     const contenders = await Promise.all([0, 1, 2].map(contender))
     const holdfasts = await Promise.all(contenders.map((each) => connect(each.url, LONG_TIMEOUTS)))
     try {

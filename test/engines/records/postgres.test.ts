@@ -7,8 +7,8 @@ import { databases, releasedSchema } from '../postgres/databases.ts'
 import { crash, openEngine, sql } from '../postgres/recovery/helpers.ts'
 import { onceAcrossProcesses, open, RECORD, read, store } from './support.ts'
 
-const here = databases()
-const newDatabase = async () => (await here.database('records'))()
+const cluster = databases()
+const newDatabase = async () => (await cluster.database('records'))()
 const UNSUPPORTED = { code: 'HOLDFAST_UNSUPPORTED', message: expect.stringMatching(/Upgrade it/) }
 
 onceAcrossProcesses(newDatabase)
@@ -40,22 +40,25 @@ it('deletes expired records at the next write, or when locks are cleaned up', as
   expect(await names()).toEqual(['c'])
 })
 
-it.each([1, 2])('needs an upgrade of schema %i, but no new grants', async (version) => {
-  const [url, app] = [await here.database('old'), await here.user('app')]
-  await sql(
-    url(),
-    `ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; ${releasedSchema(version)}
+it.each([1, 2])(
+  'requires an upgrade from schema version %i, but no new privileges',
+  async (version) => {
+    const [url, app] = [await cluster.database('old'), await cluster.user('app')]
+    await sql(
+      url(),
+      `ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC; ${releasedSchema(version)}
     GRANT USAGE ON SCHEMA holdfast TO ${app};
     GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${app};
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO ${app}`,
-  )
-  const holdfast = await open(url(app))
-  const work = vi.fn(() => 1)
-  await expect(holdfast.once('a', work)).rejects.toMatchObject(UNSUPPORTED)
-  await sql(url(), postgresSchema())
-  expect(await holdfast.once('a', work)).toBe(1)
-  expect(work).toHaveBeenCalledOnce()
-})
+    )
+    const holdfast = await open(url(app))
+    const work = vi.fn(() => 1)
+    await expect(holdfast.once('a', work)).rejects.toMatchObject(UNSUPPORTED)
+    await sql(url(), postgresSchema())
+    expect(await holdfast.once('a', work)).toBe(1)
+    expect(work).toHaveBeenCalledOnce()
+  },
+)
 
 it('upgrades a released schema at the first read, unless it is published', async () => {
   const url = await newDatabase()

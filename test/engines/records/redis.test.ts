@@ -21,7 +21,7 @@ async function start(primary?: RunningServer): Promise<RunningServer> {
 
 onceAcrossProcesses(async () => (await start()).url)
 
-it('needs only the released ACL, and keeps the value out of a permission error', async () => {
+it('needs only the ACL of earlier releases, and keeps the value out of a permission error', async () => {
   const server = await start()
   await server.call('acl', 'setuser', 'app', 'on', '>pw', ...RELEASED_ACL)
   const { engine } = await open(server.url.replace('//', '//app:pw@'))
@@ -40,7 +40,7 @@ it.each([
   ['', ''],
   ['app:', 'locks:'],
   ['{app}', '{locks}'],
-])('lists records apart from locks with the prefixes %j and %j', async (keyPrefix, prefix) => {
+])('lists records separately from locks with the prefixes %j and %j', async (keyPrefix, prefix) => {
   const client = new Redis((await start()).url, { keyPrefix, lazyConnect: true })
   const engine = redis(client, { prefix, commandTimeoutMs: 20_000 })
   onTestFinished(() => engine.close())

@@ -43,7 +43,7 @@ export function onceAcrossProcesses(urlOf: () => string | Promise<string>): void
     expect(work).toHaveBeenCalledOnce()
   }, 60_000)
 
-  it('keeps results and waiters of namespaces apart, also on a lazy connection', async () => {
+  it('separates results and waiters by namespace, even on a lazy connection', async () => {
     const url = await urlOf()
     await using lazy = createHoldfast({ url, namespace: 'one', ...TIMEOUTS })
     const [one, two] = [

@@ -15,10 +15,10 @@ it.each([
       store: new MemoryStore({ clock, nowMicros: () => 1e6 + clock.now() * 1000 }),
     })
     const renew = node.renew.bind(node)
-    node.renew = async (places) => {
-      const standings = await renew(places)
+    node.renew = async (entries) => {
+      const statuses = await renew(entries)
       await sleep(clock, delayMs)
-      return standings
+      return statuses
     }
     return node
   })

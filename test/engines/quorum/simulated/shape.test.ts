@@ -6,7 +6,7 @@ import { quorum } from 'holdfast/quorum'
 import { queueEntry, SimulatedClock } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 
-it('keeps no memory for claims that are rejected with ShapeError', async () => {
+it('leaks no memory for acquires that are rejected with ShapeError', async () => {
   setFlagsFromString('--expose-gc')
   const collectGarbage = runInNewContext('gc') as () => void
   const clock = new SimulatedClock()

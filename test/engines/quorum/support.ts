@@ -4,11 +4,11 @@ import { openRedis } from '../../../src/engines/redis/index.ts'
 import { type Proxy, startProxy } from '../../support/proxy.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 
-/** Real servers, each behind a network that can fail. */
+/** Real servers, each behind a fault-injecting proxy. */
 export interface Nodes {
   readonly servers: readonly RunningServer[]
   readonly proxies: readonly Proxy[]
-  /** What `connect` takes. */
+  /** The URL for `connect`. */
   readonly url: string
   stop(): Promise<void>
 }
@@ -32,39 +32,39 @@ export const SETTINGS = { nodeTimeoutMs: 1000, commandTimeoutMs: 1000 } as const
 /** For tests in which every node replies, however slowly. */
 export const LONG_TIMEOUTS = { nodeTimeoutMs: 10_000, commandTimeoutMs: 10_000 } as const
 
-/** A process of its own, as far as the servers can tell. */
+/** A client with its own connections, like a separate process. */
 export async function open(nodes: Nodes, settings: object = {}): Promise<Holdfast> {
   return await connect(nodes.url, { ...SETTINGS, ...settings })
 }
 
-/** The same without asking whether anybody answers. */
-export async function openUnasked({ proxies }: Nodes, settings: object = {}): Promise<Holdfast> {
+/** Like `open`, but without checking that the nodes are reachable. */
+export async function openUnchecked({ proxies }: Nodes, settings: object = {}): Promise<Holdfast> {
   const engines = await Promise.all(proxies.map(({ url }) => openRedis(url, SETTINGS)))
   const names = proxies.map(({ port }) => `node ${port}`)
   return createHoldfast({ engine: quorum(engines, { ...SETTINGS, names }), ...settings })
 }
 
-/** One turn at the lock, on the clock that all share. */
+/** One hold of the lock, timed on a shared clock. */
 export interface Turn {
   readonly from: number
   readonly to: number
   readonly fence: number
 }
 
-/** Looks from outside at who was in when; leases that were lost count up to their loss. */
-export function flawsOf(turns: readonly Turn[]): string[] {
+/** Checks mutual exclusion and token order. A lost lease counts until its loss. */
+export function violationsOf(turns: readonly Turn[]): string[] {
   const order = [...turns].sort((a, b) => a.from - b.from)
   return order.flatMap((turn, index) => {
     const before = order[index - 1]
     if (before === undefined) return []
-    const flaws = []
-    if (turn.from < before.to) flaws.push(`${turn.fence} came in before ${before.fence} was out`)
-    if (turn.fence <= before.fence) flaws.push(`fence ${turn.fence} after ${before.fence}`)
-    return flaws
+    const violations = []
+    if (turn.from < before.to) violations.push(`${turn.fence} overlapped ${before.fence}`)
+    if (turn.fence <= before.fence) violations.push(`fence ${turn.fence} after ${before.fence}`)
+    return violations
   })
 }
 
-/** Takes turns until told to stop; a turn ends when its lease is lost. Gives the errors met. */
+/** Acquires the lock repeatedly until stopped, and returns the errors that occurred. */
 export async function takeTurns(
   holdfast: Holdfast,
   name: string,
@@ -78,7 +78,7 @@ export async function takeTurns(
         async ({ fence, signal }) => {
           const from = performance.now()
           let to = from
-          // What the work did last while it was allowed to.
+          // Record the last time at which the work still held the lease.
           for (let steps = 0; steps < 3 && !signal.aborted; steps++) {
             await new Promise((resolve) => setTimeout(resolve, 1))
             if (!signal.aborted) to = performance.now()
