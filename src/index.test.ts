@@ -23,7 +23,7 @@ describe('connect without a URL', () => {
     rmSync(home, { recursive: true, force: true })
   })
 
-  it('uses the file of this user where HOLDFAST_URL is unset', async () => {
+  it('uses the per-user SQLite file if HOLDFAST_URL is unset', async () => {
     vi.stubEnv('HOLDFAST_URL', undefined)
     await using holdfast = await connect()
     expect(holdfast.engine.name).toBe('sqlite')
@@ -35,7 +35,7 @@ describe('connect without a URL', () => {
     await lease.release()
   })
 
-  it('uses what HOLDFAST_URL names', async () => {
+  it('uses HOLDFAST_URL, unless a URL is passed', async () => {
     vi.stubEnv('HOLDFAST_URL', 'memory:')
     await using holdfast = await connect()
     expect(holdfast.engine.name).toBe('memory')
@@ -44,7 +44,7 @@ describe('connect without a URL', () => {
     expect(existsSync(defaultPath())).toBe(false)
   })
 
-  it('takes options', async () => {
+  it('accepts options as its only argument', async () => {
     await using holdfast = await connect({ ttlMs: 4321 })
     expect(holdfast.engine.name).toBe('sqlite')
     await using lease = await holdfast.mutex('m').acquire()
@@ -53,13 +53,13 @@ describe('connect without a URL', () => {
     await expect(connect(null as unknown as object)).rejects.toThrow('url must be a string')
   })
 
-  it.each(['', ' \n'])('refuses a HOLDFAST_URL that is %j', async (url) => {
+  it.each(['', ' \n'])('rejects a HOLDFAST_URL that is %j', async (url) => {
     vi.stubEnv('HOLDFAST_URL', url)
     await expect(connect()).rejects.toThrow(/^HOLDFAST_URL must not be empty/)
     expect(existsSync(defaultPath())).toBe(false)
   })
 
-  it('leaves out whitespace around a URL', async () => {
+  it('trims whitespace around a URL', async () => {
     vi.stubEnv('HOLDFAST_URL', '"memory:"\n')
     await using holdfast = await connect()
     expect(holdfast.engine.name).toBe('memory')
@@ -68,7 +68,7 @@ describe('connect without a URL', () => {
     expect(readdirSync(home)).toContain('given.db')
   })
 
-  it('warns in a container, whose file is its own', { tags: ['linux'] }, async () => {
+  it('warns if the default file is private to a container', { tags: ['linux'] }, async () => {
     vi.stubEnv('KUBERNETES_SERVICE_HOST', '10.0.0.1')
     const warnings: Error[] = []
     const note = (warning: Error) => {
@@ -77,7 +77,7 @@ describe('connect without a URL', () => {
     process.on('warning', note)
     await using holdfast = await connect()
     const findings = await holdfast.diagnose()
-    // Where the tests themselves run on a volume, other containers may see the file.
+    // If the tests themselves run on a volume, other containers may see the file.
     const isAlone = mountOf(home)?.point === '/'
     const code = isAlone ? 'container-file' : 'user-file'
     const severity = isAlone ? 'danger' : 'note'
@@ -88,14 +88,14 @@ describe('connect without a URL', () => {
     expect((await chosen.diagnose()).map((finding) => finding.code)).not.toContain(code)
   })
 
-  it('takes an address without a value for none', async () => {
+  it('treats url: undefined in the options as absent', async () => {
     vi.stubEnv('HOLDFAST_URL', undefined)
     const options = { url: undefined, ttlMs: 1000 }
     await using holdfast = await connect(options)
     expect(holdfast.engine.name).toBe('sqlite')
   })
 
-  it('shares memory: among those that are open, and keeps nothing for later ones', async () => {
+  it('shares memory: between open instances, and resets it after the last closes', async () => {
     const job = () => 'done'
     let fence = 0
     for (let test = 0; test < 20; test++) {
@@ -110,7 +110,7 @@ describe('connect without a URL', () => {
     }
   })
 
-  it('says that HOLDFAST_URL is wrong', async () => {
+  it('names HOLDFAST_URL in the error if it is invalid', async () => {
     vi.stubEnv('HOLDFAST_URL', 'localhost')
     await expect(connect()).rejects.toMatchObject({
       code: 'HOLDFAST_UNSUPPORTED',
@@ -118,23 +118,23 @@ describe('connect without a URL', () => {
     })
   })
 
-  it('does not take a missing URL for none', async () => {
+  it('rejects an undefined URL instead of using the default file', async () => {
     const missing = undefined as unknown as string
     await expect(connect(missing)).rejects.toThrow('url must be a string, got undefined.')
     await expect(connect(missing, {})).rejects.toThrow(TypeError)
     expect(existsSync(defaultPath())).toBe(false)
   })
 
-  it('locks in no file where an option names a server', async () => {
+  it('rejects options that name a server instead of using the default file', async () => {
     for (const options of [{ host: 'cache.test', port: 6379 }, { url: 'redis://cache.test' }]) {
       await expect(connect(options as object)).rejects.toThrow("connect('redis://localhost:6379'")
     }
   })
 
-  it('takes a parsed URL, and no client for options', async () => {
+  it('accepts a URL object, and does not mistake a client for options', async () => {
     await using holdfast = await connect(new URL('memory:'))
     expect(holdfast.engine.name).toBe('memory')
-    // Taken for options, it would lead to the file of this machine.
+    // If it were treated as options, the locks would go to the default file.
     const client = { call: () => undefined } as never
     await expect(connect(client)).rejects.toThrow('redis() was given an object of class Object')
     const pool = { execute: () => undefined, hGet: () => undefined, isOpen: true } as never
@@ -157,13 +157,13 @@ describe('connect without a URL', () => {
     expect(own.engine.name).toBe('sqlite')
   })
 
-  it('says what an address without a scheme may mean', async () => {
+  it('suggests a scheme for an address without one', async () => {
     await expect(connect('localhost:6379')).rejects.toThrow('Did you mean redis://localhost:6379?')
   })
 })
 
 describe('connect to memory:', () => {
-  it('gives one store to the whole process, across copies of Holdfast', async () => {
+  it('shares one store in the process, even across copies of the package', async () => {
     await using one = await connect('memory:')
     vi.resetModules()
     const copy = await import('./index.ts')
@@ -176,14 +176,14 @@ describe('connect to memory:', () => {
     const waiting = other.mutex('shared').acquire()
     await lease.release()
     expect((await waiting).fence).toBeGreaterThan(lease.fence)
-    // What a Holdfast held goes with it, and only that.
+    // Closing a Holdfast releases only its own locks.
     await one.mutex('kept').acquire()
     await other.close()
     expect(await one.mutex('shared').tryAcquire()).not.toBeNull()
     expect(await one.mutex('kept').tryAcquire()).toBeNull()
   })
 
-  it('keeps those apart who bring a clock of their own, and every memory()', async () => {
+  it('uses a separate store for each custom clock and each memory()', async () => {
     const clock = new SimulatedClock()
     await using one = await connect('memory:', { clock })
     await using same = await connect('memory:', { clock })
@@ -197,7 +197,7 @@ describe('connect to memory:', () => {
 })
 
 describe('createHoldfast', () => {
-  it('says what an engine is made of, and nothing of a password', () => {
+  it('explains an invalid engine without leaking a password', () => {
     for (const given of [undefined, 'postgres://app:tops3cret@db/shop', memory(), { engine: {} }]) {
       const make = (): unknown => createHoldfast(given as never)
       expect(make).toThrow(
@@ -208,7 +208,7 @@ describe('createHoldfast', () => {
   })
 })
 
-describe('timers that are numbers, as a page has them', () => {
+describe('numeric timer handles, as in a browser', () => {
   const timers = new Map<number, NodeJS.Timeout>()
 
   beforeEach(() => {
@@ -226,7 +226,7 @@ describe('timers that are numbers, as a page has them', () => {
     timers.clear()
   })
 
-  it.each(['memory:', 'sqlite:'])('serve every call on %s', async (scheme) => {
+  it.each(['memory:', 'sqlite:'])('work for every call on %s', async (scheme) => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-page-'))
     const fresh = await import('./index.ts')
     const url = scheme === 'memory:' ? scheme : `${scheme}${join(folder, 'locks.db')}`

@@ -63,7 +63,7 @@ it('throws immediately for a missing or unsupported URL', () => {
   expect(() => createHoldfast({ url: '' })).toThrow('is empty')
 })
 
-it('forwards the options of inspect, also in a namespace', async () => {
+it('forwards the options of inspect, even in a namespace', async () => {
   const { holdfast, clock, inner } = setUp()
   const inspect = vi.spyOn(inner, 'inspect')
   const { engine } = createHoldfast({ engine: holdfast.engine, namespace: 'a' })

@@ -19,7 +19,7 @@ beforeEach(() => {
 })
 afterEach(() => vi.restoreAllMocks())
 
-/** Nobody listens there, and no other machine is asked. */
+/** A Unix socket without a server, so connecting fails without using the network. */
 const postgresUrl = (more = ''): string => `postgres://app@/shop?host=${folder}${more}`
 
 const FOR_REDIS = {
@@ -34,7 +34,7 @@ const FOR_REDIS = {
   tls: {},
 } as const satisfies ConnectOptions
 
-it('tells once of each option that PostgreSQL does not know', async () => {
+it('warns once about each option that PostgreSQL does not support', async () => {
   const options = { ...FOR_REDIS, fenceTtlMs: 5, nodeTimeoutMs: 5 }
   for (const _ of [1, 2]) {
     await expect(connect(postgresUrl(), options)).rejects.toThrow('failed on postgres')
@@ -49,28 +49,28 @@ it('tells once of each option that PostgreSQL does not know', async () => {
   expect(warned.join()).not.toContain('secret')
 })
 
-it('tells of what a PostgreSQL URL asks for in vain', async () => {
-  const vain = '&replicas=1&afterFailover=wait&ca=ca.pem&ttlMs=5000&direct=x'
-  await expect(connect(postgresUrl(vain))).rejects.toThrow('failed on postgres')
+it('warns about unsupported parameters in a PostgreSQL URL', async () => {
+  const unsupported = '&replicas=1&afterFailover=wait&ca=ca.pem&ttlMs=5000&direct=x'
+  await expect(connect(postgresUrl(unsupported))).rejects.toThrow('failed on postgres')
   expect(
     warned.map((text) => /^\w+ does not support the URL parameter "(\w+)"/.exec(text)?.[1]),
   ).toEqual(['replicas', 'afterFailover', 'ca', 'ttlMs', 'direct'])
 })
 
-it('tells of each option that SQLite does not know, and connects', async () => {
+it('warns about each option that SQLite does not support, and connects', async () => {
   await using holdfast = await connect(`sqlite:${folder}/locks.db`, { ...FOR_REDIS, direct: 'x' })
   expect(holdfast.engine.name).toBe('sqlite')
   expect(warned).toHaveLength(Object.keys(FOR_REDIS).length + 1)
   expect(warned[0]).toMatch(/^SQLite does not support the option "prefix"\. .* namespace /)
 })
 
-it('says nothing of them in memory, where tests stand in for a server', async () => {
+it('does not warn for memory:, which replaces a server in tests', async () => {
   await using holdfast = await connect('memory:', FOR_REDIS)
   expect(holdfast.engine.name).toBe('memory')
   expect(warned).toEqual([])
 })
 
-it('tells of what belongs to other engines than Redis', async () => {
+it('warns about each option that Redis does not support', async () => {
   const url = `unix://${folder}/none.sock`
   const options = { direct: false, nodeTimeoutMs: 5, connectTimeoutMs: 50 } as const
   await expect(connect(url, options)).rejects.toThrow('failed on redis')
@@ -80,7 +80,7 @@ it('tells of what belongs to other engines than Redis', async () => {
   ])
 })
 
-it('says nothing where the engine knows each option', async () => {
+it('does not warn if the engine supports every option', async () => {
   const forRedis = { ...FOR_REDIS, tls: undefined, fenceTtlMs: 5000, connectTimeoutMs: 50 }
   const forPostgres = { direct: false, commandTimeoutMs: 100, prefix: undefined } as const
   const given = '&application_name=shop&password=x&sslmode=disable&connect_timeout=1'

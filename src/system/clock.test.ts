@@ -4,7 +4,7 @@ import { systemRandom } from './random.ts'
 
 const HOUR_MS = 3_600_000
 
-/** A machine whose clocks are moved by hand. */
+/** A machine whose clocks are advanced manually. */
 class Machine {
   monotonicMs = 5_000
   wallMs = 1_800_000_000_000
@@ -69,7 +69,7 @@ describe('now', () => {
     expect(Math.abs(clock.now() - start - 13_000)).toBeLessThanOrEqual(50)
   })
 
-  it('never goes back', () => {
+  it('never decreases', () => {
     const machine = new Machine()
     const clock = machine.clock()
     let last = clock.now()
@@ -83,7 +83,7 @@ describe('now', () => {
   })
 })
 
-describe('the clock of a machine whose locks are its own', () => {
+describe('a clock based on steadyWallClock', () => {
   const start = () => {
     const machine = new Machine()
     let asleepMs = 0
@@ -99,7 +99,7 @@ describe('the clock of a machine whose locks are its own', () => {
     return { machine, clock, sleep, startMs: clock.now() }
   }
 
-  it.each([HOUR_MS, -HOUR_MS])('ignores a calendar set by %d ms', (stepMs) => {
+  it.each([HOUR_MS, -HOUR_MS])('ignores a wall clock step of %d ms', (stepMs) => {
     const { machine, clock, startMs } = start()
     machine.run(500)
     machine.wallMs += stepMs
@@ -108,7 +108,7 @@ describe('the clock of a machine whose locks are its own', () => {
     expect(clock.now() - startMs).toBe(5_500)
   })
 
-  it('counts a suspend at once, also when the calendar is set after it', () => {
+  it('counts a suspend immediately, even if the wall clock is stepped after it', () => {
     const { machine, clock, sleep, startMs } = start()
     sleep(HOUR_MS)
     machine.wallMs += HOUR_MS
@@ -117,7 +117,7 @@ describe('the clock of a machine whose locks are its own', () => {
     expect(clock.now() - startMs).toBe(HOUR_MS)
   })
 
-  it('counts a suspend in which the calendar stood still a second later', () => {
+  it('counts a suspend within a second if the wall clock did not advance', () => {
     const { machine, clock, sleep, startMs } = start()
     sleep(HOUR_MS)
     machine.run(1_000)
@@ -125,13 +125,13 @@ describe('the clock of a machine whose locks are its own', () => {
   })
 })
 
-describe('the clock of the program', () => {
+describe('inProcessClock', () => {
   afterEach(() => {
     vi.useRealTimers()
     vi.restoreAllMocks()
   })
 
-  it('ignores a calendar that jumps ahead', () => {
+  it('ignores a wall clock that jumps ahead', () => {
     const startMs = inProcessClock.now()
     const { now } = Date
     vi.spyOn(Date, 'now').mockImplementation(() => now() + HOUR_MS)
@@ -140,8 +140,8 @@ describe('the clock of the program', () => {
 
   it.each([
     ['all clocks', undefined],
-    ['the calendar and the timers', ['Date', 'setTimeout', 'clearTimeout'] as const],
-  ])('goes on with a test that advances %s', (_, toFake) => {
+    ['Date and the timers', ['Date', 'setTimeout', 'clearTimeout'] as const],
+  ])('follows fake timers that advance %s', (_, toFake) => {
     vi.useFakeTimers(toFake && { toFake: [...toFake] })
     const startMs = inProcessClock.now()
     const action = vi.fn()
@@ -188,7 +188,7 @@ describe('setTimer', () => {
   it.each([
     [3_000, 1_000],
     [200_000, 2_000],
-  ])('notices a suspend within a delay of %d ms after %d ms of work', (delayMs, mostMs) => {
+  ])('fires a %d ms timer within %d ms of resuming from a suspend', (delayMs, mostMs) => {
     const action = vi.fn()
     let suspendedMs = 0
     const wall = () => Date.now() + suspendedMs
@@ -198,7 +198,7 @@ describe('setTimer', () => {
     expect(action).toHaveBeenCalledTimes(1)
   })
 
-  it('never fires an endless delay', () => {
+  it('never fires an infinite delay', () => {
     const { action, timer } = start(Number.POSITIVE_INFINITY)
     vi.advanceTimersByTime(2 ** 33)
     expect(action).not.toHaveBeenCalled()
@@ -206,7 +206,7 @@ describe('setTimer', () => {
     expect(vi.getTimerCount()).toBe(0)
   })
 
-  it('stays silent after cancel, in a later stretch of a long delay too', () => {
+  it('does not fire after cancel, even if the delay exceeds 2^31 ms', () => {
     const { action, timer } = start(2 ** 32)
     vi.advanceTimersByTime(2 ** 31 + 5)
     timer.cancel()
@@ -215,7 +215,7 @@ describe('setTimer', () => {
     expect(action).not.toHaveBeenCalled()
   })
 
-  it('is never early by the real clock', async () => {
+  it('never fires early on the real clock', async () => {
     vi.useRealTimers()
     const delays = Array.from({ length: 50 }, (_, index) => 1 + index * 0.37)
     const early = await Promise.all(
@@ -231,13 +231,13 @@ describe('setTimer', () => {
 })
 
 describe('systemRandom', () => {
-  it('makes identities of 128 bits, all different', () => {
+  it('generates unique 128-bit identities', () => {
     const made = Array.from({ length: 5_000 }, () => systemRandom.identity())
     expect(new Set(made).size).toBe(made.length)
     for (const identity of made) expect(identity).toMatch(/^[0-9a-f]{32}$/)
   })
 
-  it('makes fractions from 0 up to 1', () => {
+  it('generates fractions in [0, 1)', () => {
     const made = Array.from({ length: 1_000 }, () => systemRandom.fraction())
     expect(Math.min(...made)).toBeGreaterThanOrEqual(0)
     expect(Math.max(...made)).toBeLessThan(1)
@@ -245,7 +245,7 @@ describe('systemRandom', () => {
 })
 
 describe('wallMicros', () => {
-  it('is a whole number of microseconds since 1970', () => {
+  it('is an integer number of microseconds since the Unix epoch', () => {
     const beforeMs = Date.now()
     const micros = wallMicros()
     expect(Number.isSafeInteger(micros)).toBe(true)
@@ -253,13 +253,13 @@ describe('wallMicros', () => {
     expect(micros).toBeLessThanOrEqual(Date.now() * 1000)
   })
 
-  it('is whole where the clock tells parts of a millisecond', () => {
+  it('is an integer even if Date.now() is fractional', () => {
     const fine = vi.spyOn(Date, 'now').mockReturnValue(1_800_000_000_000.125)
     expect(wallMicros()).toBe(1_800_000_000_000_125)
     fine.mockRestore()
   })
 
-  it('leaves room for fences to grow, however far ahead the clock is', () => {
+  it('leaves room for fencing tokens to increase, even in the year 9999', () => {
     const far = vi.spyOn(Date, 'now').mockReturnValue(Date.UTC(9999, 11, 31))
     const micros = wallMicros()
     far.mockRestore()

@@ -10,20 +10,20 @@ beforeEach(() => {
 })
 afterEach(() => rmSync(root, { recursive: true }))
 
-it('makes what is missing, for this user alone, and tells where it began', () => {
+it('creates missing folders with mode 0700, and returns the first one created', () => {
   expect(createPrivateFolder(join(root, 'a/b/c'))).toBe(join(root, 'a'))
   expect(createPrivateFolder(join(root, 'a/b/d'))).toBe(join(root, 'a/b/d'))
   expect(createPrivateFolder(join(root, 'a/b'))).toBeUndefined()
   if (process.platform !== 'win32') expect(statSync(join(root, 'a/b')).mode & 0o777).toBe(0o700)
 })
 
-it('refuses what cannot be a folder', () => {
+it('throws if a file is in the way', () => {
   writeFileSync(join(root, 'file'), '')
   for (const path of ['file', 'file/a/b']) {
     expect(() => createPrivateFolder(join(root, path))).toThrow(/EEXIST|ENOTDIR/)
   }
 })
 
-it('ends below a folder that takes no others', { tags: ['linux'] }, () => {
+it('throws instead of looping if mkdir fails under /proc', { tags: ['linux'] }, () => {
   expect(() => createPrivateFolder('/proc/nowhere/a')).toThrow('ENOENT')
 })

@@ -5,57 +5,57 @@ import { SimulatedClock } from '../testing/time/simulated-clock.ts'
 import { withLoopMonitor } from './loop-monitor.ts'
 
 function setup() {
-  const world = new SimulatedClock()
-  const loop = new BlockingClock(world)
-  return { world, loop, clock: withLoopMonitor(loop), action: vi.fn() }
+  const simulated = new SimulatedClock()
+  const loop = new BlockingClock(simulated)
+  return { simulated, loop, clock: withLoopMonitor(loop), action: vi.fn() }
 }
 
-it('measures a block before any timer fires, and counts it once', async () => {
-  const { world, loop, clock, action } = setup()
+it('measures a blocked event loop before any timer fires, and counts it once', async () => {
+  const { simulated, loop, clock, action } = setup()
   clock.setTimer(action, 60_000)
-  await world.advance(5000)
+  await simulated.advance(5000)
   expect(blockedTotal(clock)).toBe(0)
   loop.block(3000)
   expect(blockedTotal(clock)).toBe(2950)
-  await world.advance(5000)
+  await simulated.advance(5000)
   expect(blockedTotal(clock)).toBe(2950)
 })
 
-it('leaves no probe behind the last timer', async () => {
-  const { world, clock, action } = setup()
+it('stops its probe timer when the last timer ends', async () => {
+  const { simulated, clock, action } = setup()
   const fired = clock.setTimer(action, 10)
   const cancelled = clock.setTimer(action, 1000)
-  await world.advance(20)
+  await simulated.advance(20)
   fired.cancel()
-  expect(world.timers).toBe(2)
+  expect(simulated.timers).toBe(2)
   cancelled.cancel()
-  expect(world.timers).toBe(0)
+  expect(simulated.timers).toBe(0)
 })
 
 it('extends a timeout by the blocked time', async () => {
-  const { world, loop, clock, action } = setup()
+  const { simulated, loop, clock, action } = setup()
   startTimeout(clock, action, 1000)
   loop.block(5000)
-  await world.advance(5900)
+  await simulated.advance(5900)
   expect(action).not.toHaveBeenCalled()
-  await world.advance(100)
+  await simulated.advance(100)
   expect(action).toHaveBeenCalledOnce()
 })
 
 it('reads a reply that arrived during a block at the very end of the timeout', async () => {
-  const { world, loop, clock, action } = setup()
+  const { simulated, loop, clock, action } = setup()
   const timer = startTimeout(clock, action, 1000)
-  await world.advance(990)
+  await simulated.advance(990)
   loop.block(5000)
   loop.enter(() => timer.cancel())
-  await world.advance(10_000)
+  await simulated.advance(10_000)
   expect(action).not.toHaveBeenCalled()
 })
 
 it('times out in a process that blocks on every turn', async () => {
-  const { world, loop, clock, action } = setup()
+  const { simulated, loop, clock, action } = setup()
   startTimeout(clock, action, 1000)
   loop.onTask = () => loop.block(200)
-  await world.advance(30_000)
+  await simulated.advance(30_000)
   expect(action).toHaveBeenCalledOnce()
 })

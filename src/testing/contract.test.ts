@@ -56,14 +56,14 @@ describe('the contract', () => {
     [{ fence: false }, 'stays the same as long as a lease lasts', 'lacks fence'],
     [{}, 'joins the queue once', 'lacks a way to lose replies'],
     [{}, 'grants a free lock at once', 'ran'],
-  ])('of an engine with %j: %s: %s', async (guarantees, title, note) => {
+  ])('with the guarantees %j, reports "%s" as: %s', async (guarantees, title, note) => {
     const { tests, stopped } = contractOf(guarantees)
     const found = tests.find((test) => test.title === title)
     expect(await found?.run()).toContain(note)
     expect(stopped()).toBe(1)
   })
 
-  it('catches an engine whose processes do not share anything', async () => {
+  it('fails an engine whose instances do not share a store', async () => {
     const { tests, stopped } = contractOf({})
     const found = tests.find(({ title }) => title === 'excludes other callers in any process')
     await expect(found?.run()).rejects.toMatchObject({ code: 'ERR_ASSERTION' })
@@ -72,7 +72,7 @@ describe('the contract', () => {
 })
 
 describe('queueEntry', () => {
-  it('has an identity of its own and takes details', () => {
+  it('generates a unique identity, and accepts overrides', () => {
     const [one, other] = [queueEntry('lock'), queueEntry('lock', { permits: 2, about: 'me' })]
     expect(one.identity).toMatch(/^[0-9a-f]{32}$/)
     expect(one.identity).not.toBe(other.identity)

@@ -5,11 +5,11 @@ import { queueEntry } from './contract/steps.ts'
 import { type Fault, faultyEngine } from './faulty-engine.ts'
 import { SimulatedClock, seededRandom } from './time/simulated-clock.ts'
 
-function world(...plan: Fault[]) {
+function setUp(...plan: Fault[]) {
   const clock = new SimulatedClock()
   const store = new MemoryStore({ clock })
   const faulty = faultyEngine(memory({ store }), { clock, random: seededRandom(1), plan })
-  return { clock, faulty, sound: memory({ store }) }
+  return { clock, faulty, healthy: memory({ store }) }
 }
 
 /** How a call ends, and how long it took in simulated time. */
@@ -31,9 +31,9 @@ const acquire = (engine: Engine, name = 'lock') =>
   engine.acquire({ ...queueEntry(name), wait: true })
 const LOST = 'HOLDFAST_ENGINE_FAILED unknown after 1000'
 
-describe('a faulty engine', () => {
-  it('changes nothing without a plan', async () => {
-    const { clock, faulty } = world()
+describe('faultyEngine', () => {
+  it('forwards every call if the plan is empty', async () => {
+    const { clock, faulty } = setUp()
     const holder = queueEntry('lock')
     expect(await outcome(clock, acquire(faulty))).toBe('answer after 0')
     expect(await faulty.renew([holder])).toMatchObject([{ state: 'absent' }])
@@ -43,41 +43,41 @@ describe('a faulty engine', () => {
     await expect(faulty.inspect('lock')).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
   })
 
-  it('refuses a call and says so', async () => {
-    const { clock, faulty, sound } = world({ refuse: 1 })
+  it('refuse: rejects a call with the outcome "none"', async () => {
+    const { clock, faulty, healthy } = setUp({ refuse: 1 })
     expect(await outcome(clock, acquire(faulty))).toBe('HOLDFAST_ENGINE_FAILED none after 0')
-    expect(await sound.inspect('lock')).toBeNull()
+    expect(await healthy.inspect('lock')).toBeNull()
   })
 
-  it('loses a call on its way', async () => {
-    const { clock, faulty, sound } = world({ loseRequest: 1 })
+  it('loseRequest: times out without running the call', async () => {
+    const { clock, faulty, healthy } = setUp({ loseRequest: 1 })
     expect(await outcome(clock, acquire(faulty))).toBe(LOST)
-    expect(await sound.inspect('lock')).toBeNull()
+    expect(await healthy.inspect('lock')).toBeNull()
   })
 
-  it('loses an answer', async () => {
-    const { clock, faulty, sound } = world({ loseReply: 1, patienceMs: 250 })
+  it('loseReply: runs the call, and then times out', async () => {
+    const { clock, faulty, healthy } = setUp({ loseReply: 1, patienceMs: 250 })
     expect(await outcome(clock, acquire(faulty))).toBe('HOLDFAST_ENGINE_FAILED unknown after 250')
-    expect((await sound.inspect('lock'))?.holders).toHaveLength(1)
+    expect((await healthy.inspect('lock'))?.holders).toHaveLength(1)
   })
 
-  it('lets a call arrive after its caller has given up', async () => {
-    const { clock, faulty, sound } = world({ late: 1, untilMs: 500 })
+  it('late: runs the call after it has timed out', async () => {
+    const { clock, faulty, healthy } = setUp({ late: 1, untilMs: 500 })
     expect(await outcome(clock, acquire(faulty))).toBe(LOST)
-    expect(await sound.inspect('lock')).toBeNull()
+    expect(await healthy.inspect('lock')).toBeNull()
     await clock.advance(1_000)
-    expect((await sound.inspect('lock'))?.holders).toHaveLength(1)
+    expect((await healthy.inspect('lock'))?.holders).toHaveLength(1)
   })
 
-  it('runs a call twice', async () => {
-    const { faulty } = world({ duplicate: 1, operations: ['release'] })
+  it('duplicate: runs the call twice', async () => {
+    const { faulty } = setUp({ duplicate: 1, operations: ['release'] })
     const holder = queueEntry('lock')
     await faulty.acquire({ ...holder, wait: true })
     expect(await faulty.release(holder)).toBe(false)
   })
 
-  it('says of single places that they are unknown', async () => {
-    const { faulty } = world({ unknown: 1 })
+  it('unknown: reports the status of a renewed entry as unknown', async () => {
+    const { faulty } = setUp({ unknown: 1 })
     const holder = queueEntry('lock')
     await faulty.acquire({ ...holder, wait: true })
     expect(await faulty.renew([holder])).toMatchObject([
@@ -85,30 +85,30 @@ describe('a faulty engine', () => {
     ])
   })
 
-  it('takes its time', async () => {
-    const { clock, faulty } = world({ delayMs: 100 })
+  it('delayMs: delays the call', async () => {
+    const { clock, faulty } = setUp({ delayMs: 100 })
     const took = Number((await outcome(clock, acquire(faulty))).split(' ').at(-1))
     expect(took).toBeGreaterThan(0)
     expect(took).toBeLessThanOrEqual(200)
   })
 
-  it('loses a push, so that only a look finds the grant', async () => {
-    const { clock, faulty, sound } = world({ loseRequest: 1, operations: ['push'] })
+  it('drops a notification, so that only a poll discovers the grant', async () => {
+    const { clock, faulty, healthy } = setUp({ loseRequest: 1, operations: ['push'] })
     const [holder, waiter] = [queueEntry('lock'), queueEntry('lock')]
-    await sound.acquire({ ...holder, wait: true })
+    await healthy.acquire({ ...holder, wait: true })
     await faulty.acquire({ ...waiter, wait: true })
     const [enough, over] = [new AbortController(), AbortSignal.abort('over')]
-    const news = faulty.wait(waiter, enough.signal)
-    await sound.release(holder)
-    expect(await outcome(clock, news)).toBe('nothing')
+    const notification = faulty.wait(waiter, enough.signal)
+    await healthy.release(holder)
+    expect(await outcome(clock, notification)).toBe('nothing')
     expect(await faulty.renew([waiter])).toMatchObject([{ state: 'held' }])
     enough.abort('enough')
-    await expect(news).rejects.toBe('enough')
+    await expect(notification).rejects.toBe('enough')
     await expect(faulty.wait(waiter, over)).rejects.toBe('over')
   })
 
-  it('strikes at its time and at its operations only', async () => {
-    const { clock, faulty } = world({
+  it('injects a fault only in its time range and for its operations', async () => {
+    const { clock, faulty } = setUp({
       fromMs: 100,
       untilMs: 200,
       operations: ['acquire'],

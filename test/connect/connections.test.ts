@@ -50,7 +50,7 @@ it('connects over TLS with a round trip of 180 ms and a login of 1.2 s', async (
   expect(await work(holdfast)).toBe('done')
 })
 
-it('waits for a server that needs over 5 s to wake', async () => {
+it('waits for a server that takes over 5 s to accept a connection', async () => {
   const redis = await startRelay((await startRedis()).url, NEVER_MS)
   const relay = await startRelay(postgres.url, 0)
   await using idle = await connect(relay.url, { commandTimeoutMs: 2700 })

@@ -71,22 +71,26 @@ export function capacities({ describe, property }: Suite): void {
       })
     }
 
-    property('does not let others overtake a smaller capacity', needs, async (env) => {
-      const [a, b] = await openEngines(env, 2)
-      const make = shared()
-      const holders = [make(4), make(4)]
-      for (const item of holders) await acquire(a!, item)
-      const small = make(2)
-      const first = await enqueue(b!, small)
-      const large = make(4, { permits: 2 })
-      const second = await enqueue(a!, large)
-      asAbsent(await tryAcquire(a!, make(4)))
-      const both = [waitLikeCaller(env, b!, small, first), waitLikeCaller(env, a!, large, second)]
-      await a!.release(holders[0]!)
-      const [one, two] = await outcome(env, Promise.all(both))
-      assert.ok(two!.fence > one!.fence, 'the later entry was granted first')
-      asAbsent(await tryAcquire(a!, make(4)))
-    })
+    property(
+      'does not let others overtake a waiter with a smaller capacity',
+      needs,
+      async (env) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = shared()
+        const holders = [make(4), make(4)]
+        for (const item of holders) await acquire(a!, item)
+        const small = make(2)
+        const first = await enqueue(b!, small)
+        const large = make(4, { permits: 2 })
+        const second = await enqueue(a!, large)
+        asAbsent(await tryAcquire(a!, make(4)))
+        const both = [waitLikeCaller(env, b!, small, first), waitLikeCaller(env, a!, large, second)]
+        await a!.release(holders[0]!)
+        const [one, two] = await outcome(env, Promise.all(both))
+        assert.ok(two!.fence > one!.fence, 'the later entry was granted first')
+        asAbsent(await tryAcquire(a!, make(4)))
+      },
+    )
 
     property(
       'reports the capacity of the current holder',

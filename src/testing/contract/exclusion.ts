@@ -44,7 +44,7 @@ export function exclusion({ describe, property }: Suite, lock: ExclusiveLock): v
       asHeld(await renew(a!, holder))
     })
 
-    property('grants one of many contenders', needs, async (env) => {
+    property('grants exactly one of many concurrent callers', needs, async (env) => {
       const engines = await openEngines(env, 4)
       const make = entryFactory(lock)
       for (let round = 0; round < 3; round++) {

@@ -150,15 +150,19 @@ function minimumHolds({ describe, property }: Suite, lock: ExclusiveLock): void 
       },
     )
 
-    property('outlasts an expired lease', needs, async (env, { shortMs, openWindow }) => {
-      const [a, b] = await openEngines(env, 2)
-      const make = entryFactory(lock)
-      const sentAt = env.clock.now()
-      const inTime = openWindow(shortMs / 3)
-      await inTime(() => acquire(a!, make({ ttlMs: shortMs / 3, minHoldMs: shortMs })))
-      await untilAcquired(env, b!, make())
-      assert.ok(env.clock.now() >= sentAt + shortMs - ROUNDING_MS)
-    })
+    property(
+      'keeps the lock unavailable after the lease expires',
+      needs,
+      async (env, { shortMs, openWindow }) => {
+        const [a, b] = await openEngines(env, 2)
+        const make = entryFactory(lock)
+        const sentAt = env.clock.now()
+        const inTime = openWindow(shortMs / 3)
+        await inTime(() => acquire(a!, make({ ttlMs: shortMs / 3, minHoldMs: shortMs })))
+        await untilAcquired(env, b!, make())
+        assert.ok(env.clock.now() >= sentAt + shortMs - ROUNDING_MS)
+      },
+    )
 
     property('has no effect after it has passed', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)

@@ -82,7 +82,7 @@ export function sharedFences({ describe, property }: Suite): void {
       assertGrows(fences)
     })
 
-    property('grows when the name becomes another lock', needs, async (env) => {
+    property('grows when the name is reused with another capacity', needs, async (env) => {
       const [a] = await openEngines(env, 1)
       const name = freshName()
       const one = queueEntry(name, { shape: SEMAPHORE_3 })
@@ -105,7 +105,7 @@ function assertGrows(fences: readonly number[]): void {
 /** Only the holder can raise the fencing token. Composite engines and handover rely on this. */
 export function raising({ describe, property }: Suite, lock: ExclusiveLock): void {
   const needs = { kinds: [lock.shape.kind], fence: true } as const
-  describe(`fencing: ${lock.title}: raising`, () => {
+  describe(`fencing: ${lock.title}: raising the token`, () => {
     property('raises the token of the holder and later holders', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
@@ -144,7 +144,7 @@ export function raising({ describe, property }: Suite, lock: ExclusiveLock): voi
       assertGrows([first, second, await acquireWith(second), await acquireWith(1)])
     })
 
-    property('never lowers it', needs, async (env) => {
+    property('never lowers the token', needs, async (env) => {
       const [a] = await openEngines(env, 1)
       const make = entryFactory(lock)
       const holder = make()

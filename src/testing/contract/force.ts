@@ -66,7 +66,7 @@ function forcedRelease({ describe, property }: Suite, lock: ExclusiveLock): void
       asHeld(await outcome(env, notification))
     })
 
-    property('is idempotent and spares the next holder', needs, async (env) => {
+    property('is idempotent and does not affect the next holder', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
       const [holder, next] = [make({ minHoldMs: LONG_MS }), make()]
@@ -109,7 +109,7 @@ function cooldowns({ describe, property }: Suite, lock: ExclusiveLock): void {
     })
 
     property(
-      'ends a lock delay after the holder vanished',
+      'ends a lock delay after the lease expired',
       needs,
       async (env, { shortMs, openWindow }) => {
         const [a, b] = await openEngines(env, 2)
@@ -125,7 +125,7 @@ function cooldowns({ describe, property }: Suite, lock: ExclusiveLock): void {
     )
 
     property(
-      'ends a cooldown by the empty identity',
+      'ends a cooldown if the identity is empty',
       needs,
       async (env, { shortMs, openWindow }) => {
         const [a, b] = await openEngines(env, 2)

@@ -60,7 +60,7 @@ function pushes({ describe, property }: Suite, lock: ExclusiveLock): void {
       asHeld(await outcome(env, notification))
     })
 
-    property('keeps a notification until wait is called', needs, async (env) => {
+    property('buffers a notification until wait is called', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
@@ -201,7 +201,7 @@ export function deadWaiters(suite: Suite, lock: ExclusiveLock): void {
 function deathOnGrant({ describe, property }: Suite, lock: ExclusiveLock): void {
   const needs = { kinds: [lock.shape.kind] } as const
   describe(`handoff: ${lock.title}: a waiter that dies as it is granted`, () => {
-    property('delays the next waiter by its own TTL, after a push', needs, async (env) => {
+    property('delays the next waiter only by its TTL, after a release', needs, async (env) => {
       const [a, b, c] = await openEngines(env, 3)
       const make = entryFactory(lock)
       const [holder, next] = [make(), make({ waitTtlMs: 2 * LONG_MS })]
@@ -213,7 +213,7 @@ function deathOnGrant({ describe, property }: Suite, lock: ExclusiveLock): void 
     })
 
     property(
-      'delays the next waiter by its own TTL, after a poll',
+      'delays the next waiter only by its TTL, after an expiry',
       needs,
       async (env, { shortMs, openWindow }) => {
         const [a, b, c] = await openEngines(env, 3)
@@ -313,8 +313,8 @@ function unresponsive({ describe, property }: Suite, lock: ExclusiveLock): void 
 
 function pushedLeases({ describe, property }: Suite, lock: ExclusiveLock): void {
   const needs = { kinds: [lock.shape.kind], fifo: true } as const
-  describe(`handoff: ${lock.title}: pushed leases`, () => {
-    property('expires a pushed lease that is not renewed', needs, async (env) => {
+  describe(`handoff: ${lock.title}: grantTtlMs`, () => {
+    property('expires the lease if it is not renewed', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
       const [holder, dead, next] = [make(), make({ grantTtlMs: SHORT_MS }), make()]
@@ -327,7 +327,7 @@ function pushedLeases({ describe, property }: Suite, lock: ExclusiveLock): void 
     })
 
     property(
-      'extends a pushed lease to its full TTL on renewal',
+      'extends the lease to its full TTL on renewal',
       needs,
       async (env, { shortMs, openWindow }) => {
         const [a, b] = await openEngines(env, 2)

@@ -71,8 +71,8 @@ function retriedAcquires({ describe, property }: Suite, lock: ExclusiveLock): vo
 
 function retriedReleases({ describe, property }: Suite, lock: ExclusiveLock): void {
   const needs = { kinds: [lock.shape.kind] } as const
-  describe(`idempotency: ${lock.title}: leaving`, () => {
-    property('releases once, and never the successor', needs, async (env) => {
+  describe(`idempotency: ${lock.title}: release`, () => {
+    property('releases once, and never releases the next holder', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
       const [holder, waiter] = [make(), make()]
@@ -114,21 +114,25 @@ function retriedReleases({ describe, property }: Suite, lock: ExclusiveLock): vo
 function lostReplies({ describe, property }: Suite, lock: ExclusiveLock): void {
   const needs = { kinds: [lock.shape.kind], loseReply: true } as const
   describe(`idempotency: ${lock.title}: lost replies`, () => {
-    property('still notifies its own waiter', { ...needs, push: true }, async (env) => {
-      const [a] = await openEngines(env, 1)
-      const make = entryFactory(lock)
-      const [holder, waiter] = [make(), make()]
-      await acquire(a!, holder)
-      await enqueue(a!, waiter)
-      const notification = a!.wait(waiter, new AbortController().signal)
-      await loseOnce(env, a!, () => a!.release(holder))
-      // Either the grant itself or a hint to poll for it.
-      const notified = await outcome(env, notification)
-      assert.ok(
-        notified.state === 'held' || (notified.state === 'waiting' && notified.lookMs === 0),
-      )
-      asHeld(await renew(a!, waiter))
-    })
+    property(
+      'notifies a waiter in the releasing process',
+      { ...needs, push: true },
+      async (env) => {
+        const [a] = await openEngines(env, 1)
+        const make = entryFactory(lock)
+        const [holder, waiter] = [make(), make()]
+        await acquire(a!, holder)
+        await enqueue(a!, waiter)
+        const notification = a!.wait(waiter, new AbortController().signal)
+        await loseOnce(env, a!, () => a!.release(holder))
+        // Either the grant itself or a hint to poll for it.
+        const notified = await outcome(env, notification)
+        assert.ok(
+          notified.state === 'held' || (notified.state === 'waiting' && notified.lookMs === 0),
+        )
+        asHeld(await renew(a!, waiter))
+      },
+    )
 
     property('grants and releases once', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)

@@ -75,8 +75,8 @@ function reports({ describe, property }: Suite, lock: ExclusiveLock): void {
 
 function operators({ describe, property }: Suite, lock: ExclusiveLock): void {
   const needs = { kinds: [lock.shape.kind] } as const
-  describe(`inspection: ${lock.title}: operators`, () => {
-    property('counts more waiters than it shows', needs, async (env) => {
+  describe(`inspection: ${lock.title}: administration`, () => {
+    property('lists 100 waiters, and counts all of them', needs, async (env) => {
       const [a] = await openEngines(env, 1)
       const make = entryFactory(lock)
       const holder = make()
@@ -87,7 +87,7 @@ function operators({ describe, property }: Suite, lock: ExclusiveLock): void {
       assert.deepEqual([state?.waiters.length, state?.waiting], [100, 120])
     })
 
-    property('releases the holder that it shows', needs, async (env) => {
+    property('reports enough detail to release the holder', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
       const [holder, waiter] = [make({ minHoldMs: LONG_MS }), make()]

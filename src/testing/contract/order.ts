@@ -182,7 +182,7 @@ export function weights({ describe, property }: Suite): void {
       },
     )
 
-    property('grants as many as fit in one release', needs, async (env) => {
+    property('grants as many waiters as fit after one release', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const name = freshName()
       const holder = permitEntry(name, 3)

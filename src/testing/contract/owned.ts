@@ -21,24 +21,28 @@ const needs = { owned: true } as const
 /** What `mutex.ownedBy` needs from an engine. */
 export function ownedLocks({ describe, property }: Suite): void {
   describe('an owned lock', () => {
-    property('outlives its engine, and another extends and releases it', needs, async (env) => {
-      const [first, second] = [await env.engine(), await env.engine()]
-      const owned = queueEntry(freshName(), { about })
-      const { fence } = await acquire(first, owned)
-      asHeld(await renew(first, owned))
-      await first.close()
-      const { occupant } = asAbsent(await tryAcquire(second, queueEntry(owned.name)))
-      assert.deepEqual(occupant, { identity: owned.identity, ours: true, about })
-      assert.equal(asHeld(await renew(second, { ...owned, ttlMs: 10 * LONG_MS })).fence, fence)
-      asHeld(await renew(second, owned))
-      const [holder] = await holders(second, owned.name)
-      assert.equal(holder?.about, about)
-      assert.ok(holder.ttlMs > LONG_MS, 'a renewal shortened the lock')
-      assert.equal(await second.release(owned, { force: true }), true)
-      asAbsent(await renew(second, owned))
-    })
+    property(
+      'outlives its engine, and another engine can extend and release it',
+      needs,
+      async (env) => {
+        const [first, second] = [await env.engine(), await env.engine()]
+        const owned = queueEntry(freshName(), { about })
+        const { fence } = await acquire(first, owned)
+        asHeld(await renew(first, owned))
+        await first.close()
+        const { occupant } = asAbsent(await tryAcquire(second, queueEntry(owned.name)))
+        assert.deepEqual(occupant, { identity: owned.identity, ours: true, about })
+        assert.equal(asHeld(await renew(second, { ...owned, ttlMs: 10 * LONG_MS })).fence, fence)
+        asHeld(await renew(second, owned))
+        const [holder] = await holders(second, owned.name)
+        assert.equal(holder?.about, about)
+        assert.ok(holder.ttlMs > LONG_MS, 'a renewal shortened the lock')
+        assert.equal(await second.release(owned, { force: true }), true)
+        asAbsent(await renew(second, owned))
+      },
+    )
 
-    property('expires', needs, async (env, { shortMs }) => {
+    property('expires after its TTL', needs, async (env, { shortMs }) => {
       const engine = await env.engine()
       const owned = queueEntry(freshName(), { about, ttlMs: shortMs })
       await acquire(engine, owned)
@@ -47,18 +51,22 @@ export function ownedLocks({ describe, property }: Suite): void {
       asAbsent(await renew(engine, owned))
     })
 
-    property('follows its placeholder, ahead of other waiters', needs, async (env) => {
-      const engine = await env.engine()
-      const placeholder = queueEntry(freshName())
-      const owned = queueEntry(placeholder.name, { about })
-      await acquire(engine, placeholder)
-      await enqueue(engine, queueEntry(owned.name))
-      assert.equal(asWaiting(await engine.acquire({ ...owned, wait: true, ticket: 0 })).ahead, 0)
-      await engine.release(placeholder)
-      asHeld(await tryAcquire(engine, owned))
-    })
+    property(
+      'is granted right after its placeholder, ahead of other waiters',
+      needs,
+      async (env) => {
+        const engine = await env.engine()
+        const placeholder = queueEntry(freshName())
+        const owned = queueEntry(placeholder.name, { about })
+        await acquire(engine, placeholder)
+        await enqueue(engine, queueEntry(owned.name))
+        assert.equal(asWaiting(await engine.acquire({ ...owned, wait: true, ticket: 0 })).ahead, 0)
+        await engine.release(placeholder)
+        asHeld(await tryAcquire(engine, owned))
+      },
+    )
 
-    property('leaves the queue with a claim that does not wait', needs, async (env) => {
+    property('leaves the queue on a claim with wait: false', needs, async (env) => {
       const engine = await env.engine()
       const owned = queueEntry(freshName(), { about })
       await acquire(engine, queueEntry(owned.name))

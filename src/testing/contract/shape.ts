@@ -38,7 +38,7 @@ export function shape({ describe, property }: Suite): void {
   describe('shape', () => {
     for (const [title, found, wanted] of PAIRS) {
       const needs = { kinds: [found.kind, wanted.kind] }
-      property(`refuses a ${title}, and changes nothing`, needs, async (env) => {
+      property(`refuses to use a held ${title}, and changes nothing`, needs, async (env) => {
         const [a, b] = await openEngines(env, 2)
         const name = freshName()
         const holder = queueEntry(name, { shape: found })
@@ -108,7 +108,7 @@ export function shape({ describe, property }: Suite): void {
       })
     }
 
-    property('keeps the shape during a minimum hold', needs, async (env) => {
+    property('keeps the kind of a lock during a minimum hold', needs, async (env) => {
       const [a] = await openEngines(env, 1)
       const name = freshName()
       const holder = queueEntry(name, { minHoldMs: LONG_MS })

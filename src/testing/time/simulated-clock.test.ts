@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { sleep } from '../../core/contract/clock.ts'
 import { SimulatedClock, seededRandom } from './simulated-clock.ts'
 
-describe('a simulated clock', () => {
-  it('stands still until it is told to go', async () => {
+describe('SimulatedClock', () => {
+  it('moves only when it is advanced', async () => {
     const clock = new SimulatedClock(500)
     await clock.advance(0)
     expect(clock.now()).toBe(500)
@@ -11,7 +11,7 @@ describe('a simulated clock', () => {
     expect(clock.now()).toBe(501.5)
   })
 
-  it('fires timers in order, each at its moment', async () => {
+  it('fires timers in order, each at its due time', async () => {
     const clock = new SimulatedClock()
     const fired: string[] = []
     const set = (name: string, delayMs: number) =>
@@ -30,7 +30,7 @@ describe('a simulated clock', () => {
     expect([clock.timers, clock.nextMs]).toEqual([0, Number.POSITIVE_INFINITY])
   })
 
-  it('lets everything come to rest between two timers', async () => {
+  it('drains microtasks between timers', async () => {
     const clock = new SimulatedClock()
     const seen: string[] = []
     const walk = async (name: string, stepMs: number) => {
@@ -46,7 +46,7 @@ describe('a simulated clock', () => {
     expect(seen).toEqual(['a10', 'b15', 'a20', 'b30', 'a30', 'b45'])
   })
 
-  it('forgets a timer that is cancelled', async () => {
+  it('does not fire a cancelled timer', async () => {
     const clock = new SimulatedClock()
     const fired: number[] = []
     const timers = [0, 1, 2, 3].map((number) => clock.setTimer(() => fired.push(number), 10))
@@ -57,7 +57,7 @@ describe('a simulated clock', () => {
     expect(fired).toEqual([0, 2, 3])
   })
 
-  it('does not hang on timers that set each other', async () => {
+  it('rejects an infinite loop of zero-delay timers', async () => {
     const clock = new SimulatedClock()
     const again = () => void clock.setTimer(again, 0)
     again()
@@ -66,7 +66,7 @@ describe('a simulated clock', () => {
 })
 
 describe('seededRandom', () => {
-  it('repeats itself for a seed', () => {
+  it('is deterministic for a seed', () => {
     const draw = (seed: number) => {
       const random = seededRandom(seed)
       return [random.identity(), random.fraction(), random.identity()]
@@ -76,7 +76,7 @@ describe('seededRandom', () => {
     expect(draw(7)[0]).toMatch(/^[0-9a-f]{32}$/)
   })
 
-  it('spreads', () => {
+  it('generates evenly distributed fractions and unique identities', () => {
     const random = seededRandom(1)
     const fractions = Array.from({ length: 10_000 }, () => random.fraction())
     const mean = fractions.reduce((sum, each) => sum + each) / fractions.length

@@ -18,25 +18,25 @@ function stalled(stallMs: number, rest: (inTime: TimeWindow, scale: number) => P
   return { result, scales }
 }
 
-it('never repeats a failure inside an open window', async () => {
+it('never retries a failure inside an open window', async () => {
   const { result, scales } = stalled(90, (inTime) => inTime(fail))
   await expect(result).rejects.toBe(failure)
   expect(scales).toEqual([1])
 })
 
-it('never repeats a failure outside the steps of a window, even after a stall', async () => {
+it('never retries a failure outside the steps of a window, even after a stall', async () => {
   const { result, scales } = stalled(5000, fail)
   await expect(result).rejects.toBe(failure)
   expect(scales).toEqual([1])
 })
 
-it('does not repeat steps that passed late', async () => {
+it('does not retry steps that passed late', async () => {
   const { result, scales } = stalled(5000, (inTime) => inTime(() => 'passed'))
   expect(await result).toBe('passed')
   expect(scales).toEqual([1])
 })
 
-it('doubles the durations until the window holds', async () => {
+it('doubles the durations until the steps fit in the window', async () => {
   const { result, scales } = stalled(300, (inTime, scale) =>
     inTime(() => (100 * scale > 300 ? 'passed' : fail())),
   )
@@ -44,13 +44,13 @@ it('doubles the durations until the window holds', async () => {
   expect(scales).toEqual([1, 2, 4])
 })
 
-it('reports a real failure as soon as a window holds', async () => {
+it('reports a real failure as soon as the steps fit in the window', async () => {
   const { result, scales } = stalled(150, (inTime) => inTime(fail))
   await expect(result).rejects.toBe(failure)
   expect(scales).toEqual([1, 2])
 })
 
-it('fails with the last cause if no window holds', async () => {
+it('fails with the last cause if every window is missed', async () => {
   const { result, scales } = stalled(5000, (inTime) => inTime(fail))
   await expect(result).rejects.toMatchObject({
     message: expect.stringContaining('in all 4 attempts'),
