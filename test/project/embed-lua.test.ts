@@ -40,7 +40,7 @@ describe('embed-lua', () => {
     expect(generated()).toContain("keys: ['lock'],\n  args: ['holder', 'ttl_ms'],")
   })
 
-  it('puts nested includes in place, each once', () => {
+  it('expands nested includes, each only once', () => {
     const files = {
       'a.lua': `${header}-- @include one\n-- @include two\nreturn two\n`,
       'includes/one.lua': '-- The first.\nlocal one = 1\n',
@@ -61,7 +61,7 @@ describe('embed-lua', () => {
     )
   })
 
-  it('writes what several scripts include once, and sends each of them whole', async () => {
+  it('stores a shared include once, and still builds each script in full', async () => {
     const files = {
       'a.lua': `${header}-- @include two\nreturn two\n`,
       'b.lua': `${header}-- @include one\n-- @include two\nreturn -two\n`,
@@ -92,13 +92,13 @@ describe('embed-lua', () => {
     expect(generated().split('one + 41').length).toBe(2)
   })
 
-  it('reads names over several lines', () => {
+  it('parses argument names that span several lines', () => {
     const long = '-- Does a thing.\n-- KEYS: lock\n-- ARGV: a,\n--   b,\n--   c...\n-- Returns 1.\n'
     embed({ 'a.lua': `${long}return 1\n` })
     expect(generated()).toContain("args: ['a', 'b', 'c...'],")
   })
 
-  it('keeps backslashes, backquotes and braces as they are', () => {
+  it('preserves backslashes, backticks and braces', () => {
     const line = "return '\\\\d`${x}'\n"
     embed({ 'a.lua': header + line })
     const literal = /source: (`(?:\\.|[^\\`])*`)/.exec(generated())?.[1]

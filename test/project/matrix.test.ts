@@ -7,8 +7,8 @@ import { type Combination, combinationsOf, exercises, impossible, rows } from '.
 const root = new URL('../../', import.meta.url)
 const read = (path: string): string => readFileSync(new URL(path, root), 'utf8')
 
-/** The words of a union type in a source. */
-function wordsOf(path: string, union: RegExp): string[] {
+/** The members of a union type in a source file. */
+function unionMembers(path: string, union: RegExp): string[] {
   const found = union.exec(read(path))?.[1] ?? ''
   const words = [...found.matchAll(/'([^']+)'/g)].map(([, word = '']) => word)
   if (words.length === 0) throw new Error(`${path} has no ${union}`)
@@ -33,10 +33,10 @@ function libraries(): string[] {
   })
 }
 
-/** Everything that there is, from the sources themselves. */
+/** Every combination, derived from the sources. */
 function product(): Combination[] {
-  const kinds = wordsOf('src/core/contract/engine.ts', /export type Kind =([^\n]*)\n/)
-  const topologies = wordsOf(
+  const kinds = unionMembers('src/core/contract/engine.ts', /export type Kind =([^\n]*)\n/)
+  const topologies = unionMembers(
     'src/engines/redis/clients/base/transport.ts',
     /readonly topology:([^\n]*)\n/,
   )
@@ -69,20 +69,20 @@ function isImpossible(one: Combination): boolean {
 describe('the matrix of primitive, engine, topology and client', () => {
   const tested = rows.flatMap(combinationsOf).map(textOf)
 
-  it('has a test for every combination, or a reason why there can be none', () => {
+  it('covers every combination that is not listed as impossible', () => {
     const wanted = product().filter((one) => !isImpossible(one))
     expect(wanted.length).toBeGreaterThan(90)
     expect(wanted.map(textOf).filter((one) => !tested.includes(one))).toEqual([])
   })
 
-  it('names nothing twice, nothing impossible and nothing that does not exist', () => {
+  it('has no duplicate, impossible or unknown entries', () => {
     const possible = product().filter((one) => !isImpossible(one))
     expect(new Set(tested).size).toBe(tested.length)
     expect(tested.filter((one) => !possible.map(textOf).includes(one))).toEqual([])
     expect(impossible.filter((rule) => !product().some((one) => excludes(rule, one)))).toEqual([])
   })
 
-  it('is gone through by suites that exist and take their tests from the table', () => {
+  it('names suites that exist and generate their tests from it', () => {
     for (const { suite, engine } of rows) {
       expect(existsSync(new URL(suite, root)) ? suite : `${suite} is missing`).toBe(suite)
       expect(read(suite)).toMatch(new RegExp(`engine === '${engine}'[^]*exercises\\.get\\(`))
@@ -93,7 +93,7 @@ describe('the matrix of primitive, engine, topology and client', () => {
 describe.each(rows.filter(({ engine }) => engine === 'memory').flatMap(combinationsOf))(
   '$primitive on $engine',
   ({ primitive }) => {
-    it('is handed over and leaves nothing behind', async () => {
+    it('is handed off and leaves no state behind', async () => {
       const exercise = exercises.get(primitive)
       expect(exercise).toBeDefined()
       const store = new MemoryStore()

@@ -42,10 +42,10 @@ const pages = [
   ...filesUnder('docs', /^(?!docs\/site\/).*\.md$/),
 ]
 
-/** A word that may not be written, and what to write instead. */
+/** A forbidden pattern, and what to write instead. */
 type Ban = readonly [word: RegExp, instead: string]
 
-function breaches(lines: readonly Line[], bans: readonly Ban[]): string[] {
+function violations(lines: readonly Line[], bans: readonly Ban[]): string[] {
   return lines.flatMap(({ at, text }) =>
     bans
       .filter(([word]) => word.test(text))
@@ -72,21 +72,21 @@ const weakTests: readonly Ban[] = [
 ]
 
 describe('the text of the project', () => {
-  it('holds no reminders', () => {
-    expect(breaches(linesOf(everything), reminders)).toEqual([])
+  it('contains no TODO markers or debugger statements', () => {
+    expect(violations(linesOf(everything), reminders)).toEqual([])
   })
 
   it('gives durations in milliseconds', () => {
-    expect(breaches(linesOf(sources), unclearTime)).toEqual([])
+    expect(violations(linesOf(sources), unclearTime)).toEqual([])
   })
 
-  it('skips no test and singles none out', () => {
+  it('contains no skipped, focused or retried tests', () => {
     const files = [...sources.filter((file) => file.endsWith('.test.ts')), ...tests]
-    expect(breaches(linesOf(files), weakTests)).toEqual([])
+    expect(violations(linesOf(files), weakTests)).toEqual([])
   })
 
-  it('breaks its code lines at 100 columns', () => {
-    // Biome breaks what it can; a long string or address in a line of its own stays.
+  it('has no code line longer than 100 columns', () => {
+    // Lines with a string or a URL are exempt, because Biome cannot wrap those.
     const unbreakable = /^\s*(\/\/|\*|--|import |export )?.*(https?:\/\/|['"`]).*$/
     const long = linesOf([...everything, 'test/project/tidy.test.ts']).filter(
       ({ text }) => text.length > 100 && !unbreakable.test(text),
@@ -94,7 +94,7 @@ describe('the text of the project', () => {
     expect(long.map(({ at, text }) => `${at}: ${text.length} columns, break it`)).toEqual([])
   })
 
-  it('ends every file with one newline and no line with a blank', () => {
+  it('ends every file with one newline, and has no trailing whitespace', () => {
     const loose = [...everything, ...pages].filter((file) => !/[^\n]\n$/.test(read(file)))
     expect(loose.map((file) => `${file}: end it with one newline`)).toEqual([])
     const trailing = linesOf(everything).filter(({ text }) => /[ \t\r]$/.test(text))
@@ -108,7 +108,7 @@ describe('the text of the project', () => {
     expect(wrong.map((file) => `${file}: name it in kebab-case`)).toEqual([])
   })
 
-  it('has nothing in a doc comment that came there by mistake', () => {
+  it('has no doc comment line without a leading asterisk', () => {
     const strays = everything
       .filter((file) => /\.m?ts$/.test(file))
       .flatMap((file) => {
@@ -123,7 +123,7 @@ describe('the text of the project', () => {
     expect(strays).toEqual([])
   })
 
-  it('writes no comment banners', () => {
+  it('contains no comment banners', () => {
     const banner = /^\s*(\/\/|--|\*)\s*[=*#~_-]{4,}/
     const found = linesOf(everything).filter(({ text }) => banner.test(text))
     expect(found.map(({ at }) => `${at}: a banner: split the file instead`)).toEqual([])
@@ -131,7 +131,7 @@ describe('the text of the project', () => {
 })
 
 describe('the modules', () => {
-  it('writes imports of its own files with their real ending', () => {
+  it('use the real file extension in relative imports', () => {
     const found = linesOf([...sources, ...tests].filter((file) => file.endsWith('.ts'))).filter(
       ({ text }) => /\bfrom '\.[^']*'/.test(text) && !/\.(ts|mjs|json)'/.test(text),
     )
@@ -156,7 +156,7 @@ describe('the modules', () => {
   })
 })
 
-/** What a subpath leads to: for bundlers, for `import`, and for everybody else. */
+/** The export conditions of a subpath: for bundlers, for `import`, and the default. */
 interface Conditions {
   readonly module: string
   readonly import: { readonly types: string; readonly default: string }
@@ -192,7 +192,7 @@ function entryPoints(): {
   })
 }
 
-describe('the map of the project', () => {
+describe('the architecture docs', () => {
   const files = [
     ...everything,
     ...pages,
@@ -203,8 +203,8 @@ describe('the map of the project', () => {
     'vitest.config.ts',
   ]
 
-  /** The files that a page means by a path: it may be shortened in front, and hold a `*`. */
-  const meant = (path: string): string[] => {
+  /** The files that match a path in the docs, which may omit leading folders or contain a `*`. */
+  const matchingFiles = (path: string): string[] => {
     const pattern = path.replace(/[.]/g, '\\.').replaceAll('*', '[^/]*')
     return files.filter((file) => new RegExp(`(^|/)${pattern}$`).test(file))
   }
@@ -222,9 +222,9 @@ describe('the map of the project', () => {
     const found = [...read(page).matchAll(reference)]
     expect(found.length).toBeGreaterThan(3)
     const missing = found.flatMap(([, path = '', names = '']) => {
-      if (meant(path).length === 0) return [path]
+      if (matchingFiles(path).length === 0) return [path]
       return [...names.matchAll(/`([^`]+)`/g)]
-        .filter(([, name = '']) => !meant(path).some((file) => declares(file, name)))
+        .filter(([, name = '']) => !matchingFiles(path).some((file) => declares(file, name)))
         .map(([name]) => `${name} in ${path}`)
     })
     expect(missing).toEqual([])
@@ -232,15 +232,15 @@ describe('the map of the project', () => {
 })
 
 describe('the package', () => {
-  it('has a source behind every subpath it exports', () => {
+  it('has a source file for every exported subpath', () => {
     for (const { subpath, source } of entryPoints()) {
       expect(existsSync(join(root, source)), `${subpath} needs ${source}`).toBe(true)
     }
   })
 
-  it('opens every subpath for bundlers, for import, for require and for older resolutions', () => {
+  it('exports every subpath for bundlers, import, require and legacy resolution', () => {
     for (const { subpath, base, conditions } of entryPoints()) {
-      // In this order: the first condition that holds decides.
+      // The order matters: the first matching condition wins.
       expect(JSON.stringify(conditions), subpath).toBe(
         JSON.stringify({
           module: `${base}.module.js`,
@@ -260,8 +260,8 @@ describe('the package', () => {
   it('exports every engine', () => {
     const folders = readdirSync(join(root, 'src/engines'))
     const open = entryPoints().map(({ source }) => source)
-    const shut = folders.filter((engine) => !open.includes(`src/engines/${engine}/index.ts`))
-    expect(shut.map((engine) => `export ./${engine} in package.json`)).toEqual([])
+    const unexported = folders.filter((engine) => !open.includes(`src/engines/${engine}/index.ts`))
+    expect(unexported.map((engine) => `export ./${engine} in package.json`)).toEqual([])
   })
 
   it('resolves the same subpaths for the tests and for the type check', () => {
@@ -280,7 +280,7 @@ describe('the package', () => {
     }
   })
 
-  it('depends on no other package and runs nothing at install', () => {
+  it('has no dependencies and no install scripts', () => {
     expect(manifest.dependencies).toBeUndefined()
     // `prepare` runs only where the package is installed from git.
     expect(manifest.scripts['prepare'], 'after a failed pack, run `npm run postpack`').toBeDefined()
@@ -289,7 +289,7 @@ describe('the package', () => {
     }
   })
 
-  it('stands in the way of no version of a package that a project has', () => {
+  it('accepts any version of its peer dependencies, which are all optional', () => {
     for (const [name, range] of Object.entries(manifest.peerDependencies)) {
       expect(range, `${name}: refuse a version where it is used, not at install`).toBe('*')
       expect(manifest.peerDependenciesMeta[name]).toEqual({ optional: true })
