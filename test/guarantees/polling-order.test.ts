@@ -65,7 +65,7 @@ async function restrictedUrl(server: RunningServer, rule: string): Promise<strin
   return server.url.replace('//', '//app:secret@')
 }
 
-describe('waiters that poll keep their turn', () => {
+describe('waiters that poll are served in FIFO order', () => {
   describe.concurrent('on Redis', { tags: ['redis'] }, () => {
     it.each(['resetchannels', '-subscribe'])('with the ACL rule %s', async (rule) => {
       await using server = await startServer()

@@ -28,7 +28,7 @@ const EXTENDED = [
   'test/engines/sqlite/{container,package-copies,permissions}.test.ts',
   // Models and simulations
   'test/engines/model/**',
-  'test/guarantees/simulation/{mutants,protocol,simulation}.test.ts',
+  'test/guarantees/simulation/{mutants,redis-client,simulation}.test.ts',
   'test/engines/{contract/slow-memory,quorum/simulated/node-lists}.test.ts',
   // Topologies
   'test/connect/**',

@@ -44,7 +44,7 @@ it('sets no timeout on a pool with its own query method, which could discard a t
   await engine.close()
 })
 
-it('handles an error on a connection checked out to replace one that is in a transaction', async () => {
+it('handles an error on a connection that replaces one that is in a transaction', async () => {
   const cut = new Error('cut')
   const releasedWith: unknown[] = []
   const pool = {

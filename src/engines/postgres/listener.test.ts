@@ -74,7 +74,7 @@ it('checks the connection and reconnects only while there are waiters', async ()
   await listener.unsubscribe(subscriber)
 })
 
-it('shares one connection among engines, and closes it when the last one unsubscribes', async () => {
+it('shares one connection among engines, and closes it when the last unsubscribes', async () => {
   const {
     clock,
     connections,

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { range } from '../../support/load.ts'
 import { until } from '../../support/until.ts'
 
-/** More than go straight to the engine, so that some wait in the process. */
+/** More calls than are sent to the engine at once, so that some wait in the process. */
 const CALLS = 1500
 
 const SLOW = { timeoutMs: 120_000, everyMs: 50 }
@@ -12,7 +12,7 @@ const SLOW = { timeoutMs: 120_000, everyMs: 50 }
 export function burstTests(url: () => string): void {
   const open = () => connect(url(), { ttlMs: 120_000, requestTimeoutMs: 60_000 })
 
-  it('serves a burst in call order, ahead of a later call of another process', async () => {
+  it('serves a burst in call order, ahead of a later call from another process', async () => {
     await using holdfast = await open()
     await using other = await open()
     const gate = await other.mutex('burst').acquire()
@@ -38,7 +38,7 @@ export function burstTests(url: () => string): void {
     expect(order).toEqual(range(CALLS + 1))
   })
 
-  it('grants a try that directly follows a cancelled wait and a release', async () => {
+  it('grants a tryAcquire that directly follows a cancelled wait and a release', async () => {
     await using holdfast = await open()
     const mutex = holdfast.mutex('cancelled')
     for (const _ of range(20)) {

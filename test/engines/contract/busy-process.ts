@@ -37,7 +37,7 @@ export function busyProcessTests(url: () => string): void {
     expect(await tick('sent')).toEqual({ ran: false })
   })
 
-  it('keeps extended leases through a block, and reports the loss of another', async () => {
+  it('keeps extended leases through a blocked event loop, and reports a lost one', async () => {
     await using holdfast = await connect(url(), { ttlMs: TTL_MS })
     const extended = [
       await holdfast.mutex('extended').acquire(),

@@ -6,7 +6,7 @@ import { EngineError } from '../../../src/core/contract/errors.ts'
 const STEP_MS = 7
 const LIMIT_MS = 20_000
 
-/** Memory engines in simulated time: a run is the same every time, and takes no time at all. */
+/** Memory engines in simulated time, so that runs are deterministic and instant. */
 export async function memoryWorld(): Promise<ContractEnvironment> {
   const clock = new SimulatedClock(1_000)
   const store = new MemoryStore({ clock, nowMicros: () => 1.8e15 + Math.floor(clock.now()) * 1000 })
@@ -15,7 +15,7 @@ export async function memoryWorld(): Promise<ContractEnvironment> {
   return {
     clock,
     async engine() {
-      const engine = forgetful(memory({ store }), losing)
+      const engine = withLostReplies(memory({ store }), losing)
       engines.push(engine)
       return engine
     },
@@ -38,8 +38,8 @@ export async function memoryWorld(): Promise<ContractEnvironment> {
   }
 }
 
-/** Carries out the next call of an engine that is losing, and forgets the answer. */
-export function forgetful(engine: Engine, losing: Set<Engine>): Engine {
+/** While the engine is in `losing`, its next call runs but the reply is lost. */
+export function withLostReplies(engine: Engine, losing: Set<Engine>): Engine {
   const proxy: Engine = new Proxy(engine, {
     get(target, key) {
       const member: unknown = Reflect.get(target, key)
@@ -54,7 +54,7 @@ export function forgetful(engine: Engine, losing: Set<Engine>): Engine {
           operation: String(key),
           outcome: 'unknown',
           transient: true,
-          problem: 'the answer was lost',
+          problem: 'the reply was lost',
         })
       }
     },

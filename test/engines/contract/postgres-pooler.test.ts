@@ -23,8 +23,8 @@ describe('PostgreSQL behind PgBouncer in transaction mode', {
   })
 
   for (const [title, isDirect] of [
-    ['with a connection of its own to listen', true],
-    ['by looks, since the pooler lets nobody listen', false],
+    ['with a direct LISTEN connection', true],
+    ['with polling, because the pooler does not support LISTEN', false],
   ] as const) {
     describe(title, () => {
       let worlds: ReturnType<typeof postgresWorlds>

@@ -3,10 +3,10 @@ import { postgres } from 'holdfast/postgres'
 import type { ContractEnvironment } from 'holdfast/testing'
 import pg from 'pg'
 import { systemClock } from '../../../src/system/clock.ts'
-import { forgetful } from './memory-world.ts'
+import { withLostReplies } from './memory-world.ts'
 import { realTime } from './real-time.ts'
 
-/** Engines that share a pool; each has a connection of its own to listen on. */
+/** Engines that share a pool. Each has its own LISTEN connection. */
 export function postgresWorlds(
   url: string,
   direct?: string | false,
@@ -21,7 +21,7 @@ export function postgresWorlds(
         async engine() {
           // A busy machine may keep many calls at once waiting for the pool.
           const options = { commandTimeoutMs: 10_000, ...(direct === undefined ? {} : { direct }) }
-          const engine = forgetful(postgres(pool, options), losing)
+          const engine = withLostReplies(postgres(pool, options), losing)
           engines.push(engine)
           return engine
         },

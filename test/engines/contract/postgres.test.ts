@@ -15,7 +15,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     await server[Symbol.asyncDispose]()
   })
 
-  // Most of each is waiting.
+  // The tests spend most of their time waiting, so they run concurrently.
   engineContract({
     records: true,
     describe,

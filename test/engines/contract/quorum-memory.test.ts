@@ -9,12 +9,12 @@ import {
 } from 'holdfast/testing'
 import { describe, it } from 'vitest'
 import type { Engine } from '../../../src/core/contract/engine.ts'
-import { forgetful } from './memory-world.ts'
+import { withLostReplies } from './memory-world.ts'
 
 const STEP_MS = 7
 const LIMIT_MS = 20_000
 
-/** Quorums of three stores whose calendars are far apart, in simulated time. */
+/** Quorums of three stores with widely skewed wall clocks, in simulated time. */
 async function quorumWorld(): Promise<ContractEnvironment> {
   const clock = new SimulatedClock(1_000)
   const stores = [0, 40_000, -3_000_000].map(
@@ -28,7 +28,7 @@ async function quorumWorld(): Promise<ContractEnvironment> {
     clock,
     async engine() {
       const nodes = stores.map((store) => memory({ store }))
-      const engine = forgetful(quorum(nodes, { clock, random }), losing)
+      const engine = withLostReplies(quorum(nodes, { clock, random }), losing)
       engines.push(engine)
       return engine
     },
@@ -53,4 +53,4 @@ async function quorumWorld(): Promise<ContractEnvironment> {
 
 const { guarantees } = quorum([memory(), memory(), memory()])
 
-engineContract({ guarantees, describe, it, name: 'a quorum of memory', start: quorumWorld })
+engineContract({ guarantees, describe, it, name: 'a quorum of memory engines', start: quorumWorld })

@@ -7,7 +7,7 @@ import type { Engine } from '../../../src/core/contract/engine.ts'
 import { openRedis } from '../../../src/engines/redis/index.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
-import { forgetful } from './memory-world.ts'
+import { withLostReplies } from './memory-world.ts'
 import { realTime } from './real-time.ts'
 import { TIMEOUTS } from './redis-world.ts'
 
@@ -19,7 +19,7 @@ async function quorumWorld(servers: readonly RunningServer[]): Promise<ContractE
     ...realTime(systemClock),
     async engine() {
       const nodes = await Promise.all(servers.map(({ url }) => openRedis(url, TIMEOUTS)))
-      const engine = forgetful(quorum(nodes, { nodeTimeoutMs: 5_000 }), losing)
+      const engine = withLostReplies(quorum(nodes, { nodeTimeoutMs: 5_000 }), losing)
       engines.push(engine)
       return engine
     },
@@ -45,7 +45,7 @@ describe('a quorum of three servers', () => {
     guarantees,
     describe,
     it: it.concurrent,
-    name: 'a quorum of redis',
+    name: 'a quorum of Redis servers',
     start: () => quorumWorld(servers),
   })
 })

@@ -5,7 +5,7 @@ import { type RunningServer, startServer } from '../../support/servers.ts'
 import { endFirstPause } from '../redis/recovery/support.ts'
 import { redisWorld } from './redis-world.ts'
 
-describe('the redis engine that waits after a failover', () => {
+describe('the redis engine with failover protection', () => {
   let server: RunningServer
   beforeAll(async () => {
     server = await startServer()

@@ -12,7 +12,7 @@ import { realTime } from './real-time.ts'
 /** The contract does not test timeouts, so a slow machine must not trigger one. */
 export const TIMEOUTS = { commandTimeoutMs: 10_000 }
 
-/** Engines on one real server, each over a proxy of its own that can lose a reply. */
+/** Engines on one real server, each behind its own proxy that can drop a reply. */
 export async function redisWorld(
   server: RunningServer,
   options?: RedisOptions,
@@ -38,7 +38,7 @@ export async function redisWorld(
   }
 }
 
-/** Engines on one real Cluster, each over proxies of its own, one in front of every node. */
+/** Engines on one real Cluster, each with its own proxy in front of every node. */
 export async function redisClusterWorld({ nodes }: RunningCluster): Promise<ContractEnvironment> {
   const engines = new Map<Engine, { client: Cluster; proxies: Proxy[] }>()
   return {
@@ -62,7 +62,7 @@ export async function redisClusterWorld({ nodes }: RunningCluster): Promise<Cont
     },
     async loseReply(engine) {
       let isLost = false
-      // Whichever node it comes from, but only one.
+      // Drop exactly one reply, from whichever node sends it.
       const next = ({ args: [name] }: ProxiedRequest): boolean => {
         if (isLost || name?.toLowerCase() !== 'evalsha') return false
         isLost = true

@@ -5,10 +5,10 @@ import type { Engine } from 'holdfast'
 import { connectSqlite } from 'holdfast/sqlite'
 import type { ContractEnvironment } from 'holdfast/testing'
 import { machineClock } from '../../../src/system/clock.ts'
-import { forgetful } from './memory-world.ts'
+import { withLostReplies } from './memory-world.ts'
 import { realTime } from './real-time.ts'
 
-/** Engines on one file, in real time, each with a connection and a bell of its own. */
+/** Engines on one file, in real time, each with its own connection and wake-up file. */
 export async function sqliteWorld(): Promise<ContractEnvironment> {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-sqlite-'))
   const engines: Engine[] = []
@@ -16,7 +16,7 @@ export async function sqliteWorld(): Promise<ContractEnvironment> {
   return {
     ...realTime(machineClock),
     async engine() {
-      const engine = forgetful(await connectSqlite(join(folder, 'locks.db')), losing)
+      const engine = withLostReplies(await connectSqlite(join(folder, 'locks.db')), losing)
       engines.push(engine)
       return engine
     },

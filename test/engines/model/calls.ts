@@ -4,138 +4,140 @@ import { sleep } from '../../../src/core/contract/clock.ts'
 import type { Shape } from '../../../src/core/contract/engine.ts'
 import { EngineError, ShapeError } from '../../../src/core/contract/errors.ts'
 import { systemClock } from '../../../src/system/clock.ts'
-import { type Actor, picture, type Reference } from './reference.ts'
+import { type Actor, type Reference, snapshotOf } from './reference.ts'
 import type { System } from './system.ts'
 
-/** How a call is made: once, twice in a row, or again because the first answer was lost. */
-export type Manner = 'once' | 'twice' | 'lost'
+/** How a call is delivered: once, twice in a row, or retried after a lost reply. */
+export type Delivery = 'once' | 'twice' | 'lost'
 
-/** Asks for a lock on both sides, and compares. */
+/** Acquires on the reference and the engine, and compares the results. */
 export async function acquire(
   reference: Reference,
   system: System,
   actor: Actor,
-  how: { readonly wait: boolean; readonly ticket: boolean; readonly manner: Manner },
+  how: { readonly wait: boolean; readonly ticket: boolean; readonly delivery: Delivery },
 ): Promise<void> {
   const { wait } = how
   const tickets = how.ticket ? actor.tickets : undefined
   const claim = {
-    ...system.placeOf(actor),
+    ...system.entryOf(actor),
     wait,
     ...(tickets === undefined ? {} : { ticket: tickets.real }),
   }
-  const [expected, standing] = await inManner(
+  const [expected, status] = await deliver(
     system,
     actor,
-    how.manner,
+    how.delivery,
     () => reference.acquire(actor, wait, tickets?.reference),
     () => system.engineOf(actor).acquire(claim).catch(asMismatch),
   )
-  if ('kind' in expected || 'kind' in standing) {
-    const kinds = [expected, standing].map((each) => ('kind' in each ? each.kind : each.state))
-    if (!system.blurred) assert.equal(kinds[1], kinds[0], 'the kind that was found')
+  if ('kind' in expected || 'kind' in status) {
+    const kinds = [expected, status].map((each) => ('kind' in each ? each.kind : each.state))
+    if (!system.inconclusive) assert.equal(kinds[1], kinds[0], 'the kind that was found')
   } else {
-    system.compare(actor, expected, standing)
+    system.compare(actor, expected, status)
   }
 }
 
-/** Renews on both sides, in one call of the process of the first, and compares. */
+/** Renews on both sides, in one call from the first actor's process, and compares. */
 export async function renew(
   reference: Reference,
   system: System,
   actors: readonly Actor[],
-  manner: Manner,
+  delivery: Delivery,
 ): Promise<void> {
   const first = actors[0] as Actor
-  const [expected, standings] = await inManner(
+  const [expected, statuses] = await deliver(
     system,
     first,
-    manner,
+    delivery,
     () => actors.map((actor) => reference.renew(actor)),
-    () => system.engineOf(first).renew(actors.map((actor) => system.placeOf(actor))),
+    () => system.engineOf(first).renew(actors.map((actor) => system.entryOf(actor))),
   )
-  assert.equal(standings.length, actors.length)
+  assert.equal(statuses.length, actors.length)
   for (const [index, actor] of actors.entries()) {
-    const standing = standings[index]
-    const spot = expected[index]
-    if (standing === undefined || spot === undefined) continue
-    if (standing.state === 'unknown') throw standing.error
-    system.compare(actor, spot, standing)
+    const status = statuses[index]
+    const expectedStatus = expected[index]
+    if (status === undefined || expectedStatus === undefined) continue
+    if (status.state === 'unknown') throw status.error
+    system.compare(actor, expectedStatus, status)
   }
 }
 
-/** Leaves on both sides, and compares. */
+/** Releases on both sides, and compares. */
 export async function release(
   reference: Reference,
   system: System,
   actor: Actor,
-  how: { readonly manner: Manner; readonly force: boolean },
+  how: { readonly delivery: Delivery; readonly force: boolean },
 ): Promise<void> {
-  const { manner, force } = how
-  const [expected, released] = await inManner(
+  const { delivery, force } = how
+  const [expected, released] = await deliver(
     system,
     actor,
-    manner,
+    delivery,
     () => reference.release(actor, force),
-    () => system.engineOf(actor).release(system.placeOf(actor), { force }),
+    () => system.engineOf(actor).release(system.entryOf(actor), { force }),
   )
-  if (!system.blurred) assert.equal(released, expected, `actor ${actor.number} was there`)
+  if (!system.inconclusive) assert.equal(released, expected, `actor ${actor.number} was there`)
 }
 
-/** Everybody leaves the engine under test, which must leave nothing. */
-export async function leaveAll(reference: Reference, system: System): Promise<void> {
+/** Releases every entry on the engine under test, which must then be empty. */
+export async function releaseAll(reference: Reference, system: System): Promise<void> {
   for (const actor of reference.actors) {
-    await answered(() => system.engineOf(actor).release(system.placeOf(actor), { force: true }))
+    await withRetries(() => system.engineOf(actor).release(system.entryOf(actor), { force: true }))
   }
   for (const lock of new Set(reference.actors.map((actor) => actor.lock))) {
-    const state = await answered(async () => await system.engines[0]?.inspect(system.nameOf(lock)))
-    assert.equal(state, null, `lock ${lock} is not empty when all have left`)
+    const state = await withRetries(
+      async () => await system.engines[0]?.inspect(system.nameOf(lock)),
+    )
+    assert.equal(state, null, `lock ${lock} is not empty after all releases`)
   }
 }
 
-/** Looks at a lock on both sides, and compares. */
+/** Inspects a lock on both sides, and compares. */
 export async function inspect(reference: Reference, system: System, lock: number): Promise<void> {
   const expected = reference.inspect(lock)
-  // Engines may inspect without granting what has become free; who leaves from nowhere grants it.
+  // An inspect need not grant a freed lock, but the release of an unknown entry does.
   if (expected !== null) {
     await system.engines[0]?.release(queueEntry(system.nameOf(lock), { shape: expected.shape }))
   }
   const state = await system.engines[0]?.inspect(system.nameOf(lock))
   const taken = state?.holders.reduce((sum, { permits }) => sum + permits, 0) ?? 0
   assert.ok(taken <= (state?.capacity ?? 0), `lock ${lock} is held beyond its capacity`)
-  if (system.blurred) return
+  if (system.inconclusive) return
   if (expected === null || !state) {
-    // Where only permits of nobody are left, an engine may see nothing.
-    const seen = state ? picture(state) : null
+    // If only cooldowns are left, an engine may report the lock as free.
+    const seen = state ? snapshotOf(state) : null
     const anybody = [expected, seen].some((each) => each && each.holders.length + each.waiting > 0)
-    assert.equal(anybody, false, `lock ${lock} looks different`)
+    assert.equal(anybody, false, `lock ${lock} differs from the reference`)
     return
   }
-  assert.deepEqual(picture(state), expected, `lock ${lock} looks different`)
+  assert.deepEqual(snapshotOf(state), expected, `lock ${lock} differs from the reference`)
 }
 
-/** Makes one call on both sides, as often as the manner says, and gives the last answers. */
-async function inManner<E, A>(
+/** Makes a call on both sides as `delivery` specifies, and returns the last replies. */
+async function deliver<E, A>(
   system: System,
   actor: Actor,
-  manner: Manner,
+  delivery: Delivery,
   expect: () => E,
   call: () => Promise<A>,
 ): Promise<[E, A]> {
   system.steps++
-  if (manner === 'once') return [expect(), await call()]
+  if (delivery === 'once') return [expect(), await call()]
   expect()
-  if (manner === 'lost') await system.loseReply(actor)
+  if (delivery === 'lost') await system.loseReply(actor)
   try {
     await call()
   } catch (error) {
-    if (!(manner === 'lost' && error instanceof EngineError)) throw error
+    if (!(delivery === 'lost' && error instanceof EngineError)) throw error
   }
-  return [expect(), await answered(call)]
+  return [expect(), await withRetries(call)]
 }
 
-/** Repeats a call over a connection that is being made anew, as core does. */
-async function answered<A>(call: () => Promise<A>): Promise<A> {
+/** Retries a call while the engine reconnects, as the core does. */
+async function withRetries<A>(call: () => Promise<A>): Promise<A> {
   for (let tries = 1; ; tries++) {
     try {
       return await call()

@@ -1,16 +1,19 @@
 import fc from 'fast-check'
 import { ALL, type Kind, type QueueEntry, type Shape } from '../../../src/core/contract/engine.ts'
-import { acquire, inspect, type Manner, release, renew } from './calls.ts'
+import { acquire, type Delivery, inspect, release, renew } from './calls.ts'
 import { recordWrites } from './records.ts'
 import type { Actor, Reference } from './reference.ts'
 import { PROCESSES, type System } from './system.ts'
 
 type Command = fc.AsyncCommand<Reference, System>
 
-type Lives = Pick<QueueEntry, 'ttlMs' | 'waitTtlMs' | 'grantTtlMs' | 'minHoldMs' | 'lockDelayMs'>
+type Durations = Pick<
+  QueueEntry,
+  'ttlMs' | 'waitTtlMs' | 'grantTtlMs' | 'minHoldMs' | 'lockDelayMs'
+>
 
 const LOCKS = 2
-/** How much longer than a short life a long one is: no history has so many pauses. */
+/** The ratio of a long TTL to a short one. No history has enough pauses to end a long one. */
 const LONG = 2000
 const COMMANDS_MAX = 60
 
@@ -21,10 +24,10 @@ const SHAPES: readonly Shape[] = [
   { kind: 'election', capacity: 1 },
 ]
 
-/** A shape that now and then meets a lock of another kind. */
+/** A shape that occasionally conflicts with a lock of another kind. */
 const ODD: Shape = { kind: 'semaphore', capacity: 2 }
 
-/** Capacities of the places of one semaphore: mostly the same, as before and after a change. */
+/** The capacities that a semaphore's callers use: mostly the same, as around a resize. */
 const CAPACITIES = [3, 3, 3, 1, 2, 4]
 
 /** Histories of calls on locks of these kinds. With `concurrent`, some calls share a tick. */
@@ -34,17 +37,17 @@ export function histories(
   concurrent = false,
 ): fc.Arbitrary<Iterable<Command>> {
   const shapes = SHAPES.filter(({ kind }) => kinds.includes(kind))
-  const manner = fc.oneof(
-    { weight: 7, arbitrary: fc.constant<Manner>('once') },
-    { weight: 3, arbitrary: fc.constant<Manner>('twice') },
-    // A connection has to be made anew.
-    { weight: 1, arbitrary: fc.constant<Manner>('lost') },
+  const delivery = fc.oneof(
+    { weight: 7, arbitrary: fc.constant<Delivery>('once') },
+    { weight: 3, arbitrary: fc.constant<Delivery>('twice') },
+    // Rare, because it forces a reconnect.
+    { weight: 1, arbitrary: fc.constant<Delivery>('lost') },
   )
   const actor = fc.nat(999)
   const force = fc.constantFrom(false, false, false, false, true)
   const often = { weight: 4, arbitrary: fc.constant(LONG * shortMs) }
-  const life = fc.oneof(often, { weight: 3, arbitrary: fc.constant(shortMs) })
-  // A lock that stays taken for the rest of the history teaches nothing more.
+  const ttl = fc.oneof(often, { weight: 3, arbitrary: fc.constant(shortMs) })
+  // Mostly zero, because a lock that stays held for the rest of the history tests little.
   const extra = fc.oneof(
     { weight: 30, arbitrary: fc.constant(0) },
     { weight: 4, arbitrary: fc.constant(shortMs) },
@@ -59,14 +62,14 @@ export function histories(
         capacity: fc.constantFrom(...CAPACITIES),
         share: fc.integer({ min: 1, max: 3 }),
         wait: fc.constantFrom(true, true, true, false),
-        lives: fc.record<Lives>({
-          ttlMs: life,
-          waitTtlMs: life,
-          grantTtlMs: life,
+        durations: fc.record<Durations>({
+          ttlMs: ttl,
+          waitTtlMs: ttl,
+          grantTtlMs: ttl,
           minHoldMs: extra,
           lockDelayMs: extra,
         }),
-        manner,
+        delivery,
       })
       .map(({ lock, odd, capacity, ...details }) => {
         const usual = odd ? ODD : (shapes[(firstShape + lock) % shapes.length] as Shape)
@@ -74,19 +77,19 @@ export function histories(
         return new Arrive({ lock, shape, ...details })
       })
   const together = (firstShape: number) => {
-    const once = fc.constant<Manner>('once')
+    const once = fc.constant<Delivery>('once')
     const call = fc.oneof(
-      arrival(firstShape).map(({ details }) => new Arrive({ ...details, manner: 'once' })),
+      arrival(firstShape).map(({ details }) => new Arrive({ ...details, delivery: 'once' })),
       // Equal options share a template in a Redis batch, and take its fast paths.
       arrival(firstShape).map(({ details }) => {
-        const ms = details.lives.ttlMs
-        const lives = { ttlMs: ms, waitTtlMs: ms, grantTtlMs: ms, minHoldMs: 0, lockDelayMs: 0 }
-        return new Arrive({ ...details, lives, manner: 'once' })
+        const ms = details.durations.ttlMs
+        const durations = { ttlMs: ms, waitTtlMs: ms, grantTtlMs: ms, minHoldMs: 0, lockDelayMs: 0 }
+        return new Arrive({ ...details, durations, delivery: 'once' })
       }),
       fc
-        .record({ actor, wait: fc.boolean(), ticket: fc.boolean(), manner: once })
-        .map((details) => new Again(details)),
-      fc.record({ actor, manner: once, force }).map((details) => new Release(details)),
+        .record({ actor, wait: fc.boolean(), ticket: fc.boolean(), delivery: once })
+        .map((details) => new Retry(details)),
+      fc.record({ actor, delivery: once, force }).map((details) => new Release(details)),
     )
     const calls = fc.oneof(
       fc.array(call, { minLength: 3, maxLength: 4 }),
@@ -105,24 +108,24 @@ export function histories(
           arrival(firstShape),
           ...(concurrent ? [together(firstShape)] : []),
           fc
-            .record({ actor, wait: fc.boolean(), ticket: fc.boolean(), manner })
-            .map((details) => new Again(details)),
-          fc.record({ actor, manner }).map((details) => new Renew(details)),
+            .record({ actor, wait: fc.boolean(), ticket: fc.boolean(), delivery })
+            .map((details) => new Retry(details)),
+          fc.record({ actor, delivery }).map((details) => new Renew(details)),
           fc
-            .record({ process: fc.nat(PROCESSES - 1), manner })
+            .record({ process: fc.nat(PROCESSES - 1), delivery })
             .map((details) => new RenewAll(details)),
-          fc.record({ actor, manner, force }).map((details) => new Release(details)),
-          recordWrites(life),
-          actor.map((each) => new Hear(each)),
+          fc.record({ actor, delivery, force }).map((details) => new Release(details)),
+          recordWrites(ttl),
+          actor.map((each) => new Notify(each)),
           fc.nat(LOCKS - 1).map((lock) => new Inspect(lock)),
-          fc.boolean().map((look) => new Pause(shortMs, look)),
+          fc.boolean().map((inspects) => new Pause(shortMs, inspects)),
         ],
         { maxCommands: COMMANDS_MAX, size: 'max' },
       ),
     )
 }
 
-/** A newcomer asks for a lock. */
+/** A new caller requests a lock. */
 class Arrive implements Command {
   readonly details: {
     readonly lock: number
@@ -130,8 +133,8 @@ class Arrive implements Command {
     readonly shape: Shape
     readonly share: number
     readonly wait: boolean
-    readonly lives: Lives
-    readonly manner: Manner
+    readonly durations: Durations
+    readonly delivery: Delivery
   }
 
   constructor(details: Arrive['details']) {
@@ -143,52 +146,52 @@ class Arrive implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
-    const { lock, process, shape, share, wait, lives, manner } = this.details
+    if (system.inconclusive) return
+    const { lock, process, shape, share, wait, durations, delivery } = this.details
     const whole = shape.kind === 'read-write' && share === 3
     const permits = shape.kind === 'read-write' ? 1 : Math.min(share, shape.capacity)
     const number = reference.actors.length
-    const place: QueueEntry = {
+    const entry: QueueEntry = {
       name: String(lock),
       shape,
       permits: whole ? ALL : permits,
       identity: number.toString(16).padStart(32, '0'),
       about: `actor ${number}`,
-      ...lives,
+      ...durations,
     }
     const actor: Actor = {
       number,
       process,
       lock,
-      place,
+      entry,
       tickets: undefined,
       pushed: undefined,
       left: false,
     }
     reference.actors.push(actor)
-    await acquire(reference, system, actor, { wait, ticket: false, manner })
+    await acquire(reference, system, actor, { wait, ticket: false, delivery })
   }
 
   toString(): string {
-    const { lock, process, shape, share, wait, lives, manner } = this.details
-    const { ttlMs, waitTtlMs, grantTtlMs, minHoldMs, lockDelayMs } = lives
+    const { lock, process, shape, share, wait, durations, delivery } = this.details
+    const { ttlMs, waitTtlMs, grantTtlMs, minHoldMs, lockDelayMs } = durations
     const times = [ttlMs, waitTtlMs, grantTtlMs, minHoldMs, lockDelayMs].join('/')
     const verb = wait ? 'acquire' : 'try'
     const what = `${lock} ${shape.kind}(${shape.capacity}) share ${share}`
-    return `p${process} ${verb} ${what}, ${times}, ${manner}`
+    return `p${process} ${verb} ${what}, ${times}, ${delivery}`
   }
 }
 
-/** Somebody who came before asks again. An identity that has released never comes back. */
-class Again implements Command {
+/** An earlier caller retries its acquire. A released identity is never reused. */
+class Retry implements Command {
   readonly details: {
     readonly actor: number
     readonly wait: boolean
     readonly ticket: boolean
-    readonly manner: Manner
+    readonly delivery: Delivery
   }
 
-  constructor(details: Again['details']) {
+  constructor(details: Retry['details']) {
     this.details = details
   }
 
@@ -197,7 +200,7 @@ class Again implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
+    if (system.inconclusive) return
     const actor = pick(
       reference.actors.filter(({ left }) => !left),
       this.details.actor,
@@ -206,18 +209,18 @@ class Again implements Command {
   }
 
   toString(): string {
-    const { actor, wait, ticket, manner } = this.details
-    return `again #${actor}${wait ? '' : ', try'}${ticket ? ' with ticket' : ''}, ${manner}`
+    const { actor, wait, ticket, delivery } = this.details
+    return `retry #${actor}${wait ? '' : ', try'}${ticket ? ' with ticket' : ''}, ${delivery}`
   }
 }
 
 class Renew implements Command {
   readonly actor: number
-  readonly manner: Manner
+  readonly delivery: Delivery
 
-  constructor(details: { actor: number; manner: Manner }) {
+  constructor(details: { actor: number; delivery: Delivery }) {
     this.actor = details.actor
-    this.manner = details.manner
+    this.delivery = details.delivery
   }
 
   check({ actors }: Readonly<Reference>): boolean {
@@ -225,23 +228,23 @@ class Renew implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
-    await renew(reference, system, [pick(reference.actors, this.actor)], this.manner)
+    if (system.inconclusive) return
+    await renew(reference, system, [pick(reference.actors, this.actor)], this.delivery)
   }
 
   toString(): string {
-    return `renew #${this.actor}, ${this.manner}`
+    return `renew #${this.actor}, ${this.delivery}`
   }
 }
 
-/** A process renews all it ever asked for in one call. */
+/** A process renews every entry that it ever requested, in one call. */
 class RenewAll implements Command {
   readonly process: number
-  readonly manner: Manner
+  readonly delivery: Delivery
 
-  constructor(details: { process: number; manner: Manner }) {
+  constructor(details: { process: number; delivery: Delivery }) {
     this.process = details.process
-    this.manner = details.manner
+    this.delivery = details.delivery
   }
 
   check({ actors }: Readonly<Reference>): boolean {
@@ -249,18 +252,18 @@ class RenewAll implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
+    if (system.inconclusive) return
     const all = reference.actors.filter(({ process }) => process === this.process)
-    await renew(reference, system, all, this.manner)
+    await renew(reference, system, all, this.delivery)
   }
 
   toString(): string {
-    return `p${this.process} renew all, ${this.manner}`
+    return `p${this.process} renew all, ${this.delivery}`
   }
 }
 
 class Release implements Command {
-  readonly details: { readonly actor: number; readonly manner: Manner; readonly force: boolean }
+  readonly details: { readonly actor: number; readonly delivery: Delivery; readonly force: boolean }
 
   constructor(details: Release['details']) {
     this.details = details
@@ -271,14 +274,14 @@ class Release implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
+    if (system.inconclusive) return
     const actor = pick(reference.actors, this.details.actor)
     await release(reference, system, actor, this.details)
   }
 
   toString(): string {
-    const { actor, manner, force } = this.details
-    return `release #${actor}${force ? ' by force' : ''}, ${manner}`
+    const { actor, delivery, force } = this.details
+    return `release #${actor}${force ? ' by force' : ''}, ${delivery}`
   }
 }
 
@@ -288,7 +291,7 @@ class Release implements Command {
  */
 class Together implements Command {
   readonly process: number
-  readonly commands: readonly (Arrive | Again | Release)[]
+  readonly commands: readonly (Arrive | Retry | Release)[]
 
   constructor(process: number, commands: Together['commands']) {
     this.process = process
@@ -300,22 +303,22 @@ class Together implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
+    if (system.inconclusive) return
     const { process } = this
     // A conflict between kinds takes several requests, which later calls may overtake.
     const hasOneKind = (lock: number, { kind }: Shape) =>
-      reference.actors.every((actor) => actor.lock !== lock || actor.place.shape.kind === kind)
+      reference.actors.every((actor) => actor.lock !== lock || actor.entry.shape.kind === kind)
     // The core never has two claims of one identity in flight.
     const known = reference.actors.length
     const claimed = new Set<Actor>()
-    const start = async (command: Arrive | Again | Release): Promise<void> => {
+    const start = async (command: Arrive | Retry | Release): Promise<void> => {
       if (command instanceof Arrive) {
         if (!hasOneKind(command.details.lock, command.details.shape)) return
         return await new Arrive({ ...command.details, process }).run(reference, system)
       }
       const own = reference.actors.filter(
         (actor) =>
-          actor.process === process && !actor.left && hasOneKind(actor.lock, actor.place.shape),
+          actor.process === process && !actor.left && hasOneKind(actor.lock, actor.entry.shape),
       )
       if (own.length === 0) return
       const actor = pick(own, command.details.actor)
@@ -333,8 +336,8 @@ class Together implements Command {
   }
 }
 
-/** A waiter that was granted hears of it without asking. */
-class Hear implements Command {
+/** A waiter is notified of its grant without polling. */
+class Notify implements Command {
   readonly actor: number
 
   constructor(actor: number) {
@@ -346,20 +349,20 @@ class Hear implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred || !system.pushes) return
+    if (system.inconclusive || !system.pushes) return
     const granted = reference.actors.filter(({ pushed }) => pushed !== undefined)
     const actor = pick(granted, this.actor)
     const fence = actor.pushed ?? 0
     actor.pushed = undefined
-    const news = await system.news(actor)
-    // An engine that has lost its connection meanwhile may say instead that it is time to look.
-    if (news.state === 'waiting' && news.lookMs === 0)
+    const notification = await system.nextStatus(actor)
+    // An engine that lost its connection in the meantime may prompt a poll instead.
+    if (notification.state === 'waiting' && notification.lookMs === 0)
       await renew(reference, system, [actor], 'once')
-    else system.compare(actor, { state: 'held', fence, ttlMs: 0 }, news)
+    else system.compare(actor, { state: 'held', fence, ttlMs: 0 }, notification)
   }
 
   toString(): string {
-    return `hear #${this.actor}`
+    return `notify #${this.actor}`
   }
 }
 
@@ -375,7 +378,7 @@ class Inspect implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (!system.blurred) await inspect(reference, system, this.lock)
+    if (!system.inconclusive) await inspect(reference, system, this.lock)
   }
 
   toString(): string {
@@ -383,15 +386,15 @@ class Inspect implements Command {
   }
 }
 
-/** Every short life ends, with the delay that may follow it, and no long one. */
+/** Advances time past every short TTL and its lock delay, but past no long TTL. */
 class Pause implements Command {
   readonly shortMs: number
-  /** Whether somebody looks at once; else whatever call comes next finds what has ended. */
-  readonly look: boolean
+  /** Whether to inspect immediately. Otherwise the next call discovers what has expired. */
+  readonly inspects: boolean
 
-  constructor(shortMs: number, look: boolean) {
+  constructor(shortMs: number, inspects: boolean) {
     this.shortMs = shortMs
-    this.look = look
+    this.inspects = inspects
   }
 
   check(): boolean {
@@ -399,14 +402,14 @@ class Pause implements Command {
   }
 
   async run(reference: Reference, system: System): Promise<void> {
-    if (system.blurred) return
+    if (system.inconclusive) return
     reference.advance(3 * this.shortMs)
     await system.pause(3 * this.shortMs)
-    for (let lock = 0; this.look && lock < LOCKS; lock++) await inspect(reference, system, lock)
+    for (let lock = 0; this.inspects && lock < LOCKS; lock++) await inspect(reference, system, lock)
   }
 
   toString(): string {
-    return this.look ? 'pause, look' : 'pause'
+    return this.inspects ? 'pause, inspect' : 'pause'
   }
 }
 

@@ -1,11 +1,11 @@
-/** Who may believe to hold a lock, as a machine with few states of some bytes each. */
+/** A finite state machine that models which clients believe that they hold a lock. */
 export interface LeaseMachine {
   readonly clients: number
   start(): LeaseState
-  /** Everything that can happen next. */
+  /** All possible next steps. */
   steps(state: LeaseState): LeaseStep[]
   key(state: LeaseState): string
-  /** What must never be, where it is so. */
+  /** The invariant that the state violates, if any. */
   flaw(state: LeaseState): LeaseFlaw | undefined
 }
 
@@ -14,21 +14,21 @@ export type LeaseState = Buffer
 export interface LeaseStep {
   readonly label: () => string
   readonly state: LeaseState
-  /** Whether it is one of those that go on happening once faults have stopped. */
+  /** Whether the step can still happen once faults have stopped. */
   readonly fair: boolean
   /** The client that is granted the lock by this step. */
   readonly granted?: number
 }
 
 export type LeaseFlaw =
-  /** Two clients both believe to hold the lock. */
+  /** Two clients both believe that they hold the lock. */
   | 'overlap'
-  /** A client is told that its lease is gone, although nobody took it away. */
+  /** A client's renewal is rejected although no newer grant replaced its lease. */
   | 'refused'
-  /** A client gets no turn any more, although nothing fails any longer. */
+  /** A client can never acquire the lock, even after faults have stopped. */
   | 'stuck'
 
-/** What an exploration or a walk by chance met, with the steps that led there. */
+/** A violation found by an exhaustive search or a random walk, with the steps to reach it. */
 export interface LeaseFinding {
   readonly flaw: LeaseFlaw
   readonly trace: readonly string[]
@@ -39,7 +39,7 @@ export interface LeaseExploration {
   readonly found: LeaseFinding | undefined
 }
 
-/** Visits every state that can be reached, then looks from where each client gets a turn. */
+/** Visits every reachable state, then checks that each client can acquire from each of them. */
 export function exploreLeases(machine: LeaseMachine): LeaseExploration {
   const graph = new Graph(machine)
   for (let at = 0; at < graph.states; at++) {
@@ -54,8 +54,7 @@ export function exploreLeases(machine: LeaseMachine): LeaseExploration {
 }
 
 /**
- * Walks through the states by chance, and then by what goes on when nothing fails any more: every
- * client must get a turn.
+ * Takes random steps, then only fault-free ones, during which every client must acquire the lock.
  */
 export function walkLeases(
   machine: LeaseMachine,
@@ -84,7 +83,7 @@ class Graph {
   readonly #machine: LeaseMachine
   readonly #found = new Map<string, number>()
   readonly #keys: string[] = []
-  /** By which state each was found first. */
+  /** The state from which each state was first reached. */
   readonly #parents: number[] = []
   /** Fair steps, from and to. */
   readonly #from: number[] = []
@@ -115,7 +114,7 @@ class Graph {
     }
   }
 
-  /** The first state from which some client gets no turn by fair steps alone. */
+  /** The first state from which some client cannot acquire the lock by fair steps alone. */
   stuck(clients: number): number | undefined {
     const before = this.#before()
     for (let client = 0; client < clients; client++) {
@@ -138,7 +137,7 @@ class Graph {
     return undefined
   }
 
-  /** Fair steps by where they lead. */
+  /** Fair steps, indexed by their target state. */
   #before(): { first: Uint32Array; edges: Uint32Array } {
     const first = new Uint32Array(this.states + 1)
     for (const to of this.#to) first[to + 1] = (first[to + 1] as number) + 1

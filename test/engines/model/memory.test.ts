@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { memoryWorld } from '../contract/memory-world.ts'
 import { engineModel } from './model.ts'
 
-it('agrees with the line on random histories', async () => {
+it('matches the reference queue on random histories', async () => {
   const report = await engineModel({
     name: 'memory',
     start: memoryWorld,
@@ -10,6 +10,6 @@ it('agrees with the line on random histories', async () => {
     runs: 300,
     file: 'test/engines/model/memory.test.ts',
   })
-  expect(report.blurred).toBe(0)
+  expect(report.inconclusive).toBe(0)
   expect(report.steps).toBeGreaterThan(1_000)
 }, 60_000)

@@ -2,7 +2,7 @@ import { strict as assert } from 'node:assert'
 import fc from 'fast-check'
 import type { ContractEnvironment } from 'holdfast/testing'
 import type { Kind } from '../../../src/core/contract/engine.ts'
-import { leaveAll } from './calls.ts'
+import { releaseAll } from './calls.ts'
 import { histories } from './commands.ts'
 import { Reference } from './reference.ts'
 import { System } from './system.ts'
@@ -16,38 +16,38 @@ export interface ModelOptions {
   readonly kinds: readonly Kind[]
   /** How many histories. */
   readonly runs: number
-  /** The test file, for the command that repeats a run. */
+  /** The test file, for the command that reproduces a run. */
   readonly file: string
   /**
-   * The shorter of the two lives of a place. Histories that take longer than half of it between two
-   * pauses are not compared any further, so that a slow machine never fails a test. Default: 300.
+   * The shorter of the two TTLs that entries use. A history that takes more than half of it between
+   * two pauses is not compared further, so that a slow machine never fails a test. Default: 300.
    */
   readonly shortMs?: number
   /** Whether to include concurrent calls of one process, which must run in call order. */
   readonly concurrent?: boolean
 }
 
-/** What came of a comparison. */
+/** The result of a comparison. */
 export interface ModelReport {
   readonly seed: number
   readonly steps: number
   /** Histories that could not be compared to their end because the machine was too slow. */
-  readonly blurred: number
+  readonly inconclusive: number
 }
 
 /**
- * Runs random histories on an engine and on the memory engine's line at once, and compares what
- * every call says. Throws with the shortest history that it can find to tell the two apart.
+ * Runs random histories on an engine and on the memory engine's queue, and compares every result.
+ * Throws with the shortest history that it can find on which the two differ.
  */
 export async function engineModel(options: ModelOptions): Promise<ModelReport> {
   const { name, start, kinds, runs, file, shortMs = 300, concurrent } = options
   const given = process.env['HOLDFAST_SEED']
   const seed = given === undefined ? Math.floor(Math.random() * 2 ** 31) : Number(given)
-  assert.ok(Number.isInteger(seed), `HOLDFAST_SEED is no whole number: ${given}`)
+  assert.ok(Number.isInteger(seed), `HOLDFAST_SEED is not a whole number: ${given}`)
   const repeat = `HOLDFAST_SEED=${seed} npx vitest run ${file}`
   console.log(`model of ${name}: seed ${seed}, repeat with ${repeat}`)
   let steps = 0
-  let blurred = 0
+  let inconclusive = 0
   const property = fc.asyncProperty(histories(kinds, shortMs, concurrent), async (commands) => {
     const world = await start()
     try {
@@ -55,15 +55,15 @@ export async function engineModel(options: ModelOptions): Promise<ModelReport> {
       const reference = new Reference()
       await fc.asyncModelRun(() => ({ model: reference, real: system }), commands)
       steps += system.steps
-      if (system.blurred) blurred++
-      await leaveAll(reference, system)
+      if (system.inconclusive) inconclusive++
+      await releaseAll(reference, system)
     } catch (error) {
-      // What is left then is no finding of its own.
+      // Leftover state after a failure is not a separate finding.
       await world.stop().catch(() => undefined)
       throw error
     }
     await world.stop()
   })
   await fc.assert(property, { seed, numRuns: runs, endOnFailure: false })
-  return { seed, steps, blurred }
+  return { seed, steps, inconclusive }
 }

@@ -96,7 +96,7 @@ function describeOwnedLocks(
   })
 
   if (!isShared) return
-  it('grants two waiting processes of one owner, and outlives both', async () => {
+  it('grants two waiting processes of one owner, and keeps the lock after both exit', async () => {
     const mutex = other.mutex(freshName())
     const held = await mutex.acquire()
     await using first = new Program(WORKER, [server.url, mutex.name])

@@ -6,7 +6,7 @@ import { ALL, type Shape } from '../../../src/core/contract/engine.ts'
 import { ShapeError } from '../../../src/core/contract/errors.ts'
 import { freshName, queueEntry } from '../../../src/testing/contract/steps.ts'
 import { startPostgres } from '../../support/postgres.ts'
-import { type Actor, picture, Reference } from './reference.ts'
+import { type Actor, Reference, snapshotOf } from './reference.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
 const LOCKS = 6
@@ -51,7 +51,7 @@ function createActor(number: number, name: string, given: Step): Actor {
   const shape = SHAPES[(given.lock + Number(given.hasOtherShape)) % LOCKS] as Shape
   // Nothing expires during a history. Above one minute, a lease is recorded by name.
   const ttlMs = given.isLong ? HOUR_MS : 60_000
-  const place = queueEntry(name, {
+  const entry = queueEntry(name, {
     shape,
     permits: given.isHeavy ? shape.capacity : 1,
     ttlMs,
@@ -59,10 +59,10 @@ function createActor(number: number, name: string, given: Step): Actor {
     minHoldMs: given.hasMinHold ? HOUR_MS : 0,
   })
   const { lock } = given
-  return { number, process: 0, lock, place, tickets: undefined, pushed: undefined, left: false }
+  return { number, process: 0, lock, entry, tickets: undefined, pushed: undefined, left: false }
 }
 
-it('gives concurrent calls the results of the memory engine applying them in order', {
+it('gives concurrent calls the same results as the memory engine applying them in order', {
   tags: ['postgresql'],
   timeout: 60_000 + RUNS * 2000,
 }, async () => {
@@ -96,13 +96,13 @@ it('gives concurrent calls the results of the memory engine applying them in ord
       const earlier = given.action === 'acquire' ? undefined : actors[given.pick % actors.length]
       if (earlier !== undefined && given.action === 'release') {
         const existed = reference.release(earlier, given.force)
-        return expect(await engine.release(earlier.place, { force: given.force })).toBe(existed)
+        return expect(await engine.release(earlier.entry, { force: given.force })).toBe(existed)
       }
       const isRetry = earlier !== undefined && !earlier.left
       const actor = isRetry ? earlier : createActor(actors.length, names[given.lock] ?? '', given)
       if (!isRetry) actors.push(actor)
       const expected = reference.acquire(actor, given.wait, undefined)
-      const reply = engine.acquire({ ...actor.place, wait: given.wait })
+      const reply = engine.acquire({ ...actor.entry, wait: given.wait })
       if (!('state' in expected)) return await expect(reply).rejects.toThrow(ShapeError)
       const status = await reply
       expect(status.state).toBe(expected.state)
@@ -128,14 +128,14 @@ it('gives concurrent calls the results of the memory engine applying them in ord
       await Promise.all(calls)
       for (const [lock, name] of names.entries()) {
         const state = await engine.inspect(name)
-        expect(state && picture(state)).toEqual(reference.inspect(lock))
+        expect(state && snapshotOf(state)).toEqual(reference.inspect(lock))
       }
     }
     for (const pairs of fences) {
       const inOrder = [...pairs].sort(([a], [b]) => a - b).map(([, fence]) => fence)
       expect(inOrder).toEqual([...new Set(inOrder)].sort((a, b) => a - b))
     }
-    await Promise.all(reference.actors.map(({ place }) => engine.release(place, { force: true })))
+    await Promise.all(reference.actors.map(({ entry }) => engine.release(entry, { force: true })))
   })
   const seed = process.env['HOLDFAST_SEED']
   await fc.assert(property, { numRuns: RUNS, ...(seed && { seed: Number(seed) }) })

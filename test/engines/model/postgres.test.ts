@@ -9,10 +9,10 @@ import { engineModel } from './model.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
 
-/** Far longer than any history takes: what ends is what a pause has ended, on any machine. */
+/** Far longer than any history takes, so that only a simulated pause expires an entry. */
 const SHORT_MS = 60_000
 
-/** Moves everything in the database into the past, which is what time does to it. */
+/** Simulates the passage of time by moving every stored timestamp back. */
 const AGE = ['lock', 'holder', 'waiter'].map((table) => {
   const moments = ['ends_us', ...(table === 'waiter' ? [] : ['granted_us'])]
   if (table === 'lock') moments.push('quiet_us')
@@ -29,7 +29,7 @@ describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
   beforeAll(async () => {
     server = await startPostgres()
     pool = new pg.Pool({ connectionString: server.url })
-    // What a pause moves must be there.
+    // Install the schema, so that a pause has tables to update.
     const engine = postgres(pool)
     await engine.inspect('any')
     await engine.close()
@@ -40,7 +40,7 @@ describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
   })
 
   it(
-    'agrees with the line on random histories, and leaves nothing',
+    'matches the reference queue on random histories, and leaves no state behind',
     async () => {
       const worlds = postgresWorlds(server.url)
       const world = await worlds.start()
@@ -67,7 +67,7 @@ describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
         }
       }
       try {
-        const { steps, blurred } = await engineModel({
+        const { steps, inconclusive } = await engineModel({
           name: 'postgres',
           start,
           kinds: ['mutex', 'semaphore', 'read-write', 'election'],
@@ -75,7 +75,7 @@ describe('the PostgreSQL engine', { tags: ['postgresql'] }, () => {
           file: 'test/engines/model/postgres.test.ts',
           shortMs: SHORT_MS,
         })
-        expect(blurred).toBe(0)
+        expect(inconclusive).toBe(0)
         expect(steps).toBeGreaterThan(RUNS * 5)
       } finally {
         await world.stop()

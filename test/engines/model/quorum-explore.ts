@@ -12,7 +12,7 @@ export interface Exploration {
   readonly found: Finding | undefined
 }
 
-/** Visits every state that can be reached, and stops at the first flaw. */
+/** Visits every reachable state, and stops at the first flaw. */
 export function explore(config: Config): Exploration {
   const machine = new Machine(config)
   const start = machine.start()
@@ -38,7 +38,7 @@ export function explore(config: Config): Exploration {
   return { states: seen.size, found: undefined }
 }
 
-/** One walk through the states by chance, until it ends or a flaw shows. */
+/** One random walk through the states, until it ends or finds a flaw. */
 export function walk(config: Config, random: () => number, most: number): Finding | undefined {
   const machine = new Machine(config)
   let state = machine.start()

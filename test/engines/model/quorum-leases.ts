@@ -6,56 +6,55 @@ import {
 import type { LeaseFlaw, LeaseMachine, LeaseState, LeaseStep } from './leases-explore.ts'
 
 /**
- * The life of leases on a quorum as a machine with few states: who may believe to hold, and whether
- * everybody still gets a turn. Fences are left to `quorum-protocol.ts`.
- *
- * Time has no numbers. A client counts on a node from its answer until it thinks the time there is
- * over, and a node frees a lease only after that. Requests travel for as long as they like.
+ * A finite state model of quorum leases: which clients believe that they hold the lock, and whether
+ * every client can still acquire it. `quorum-protocol.ts` models fencing tokens. Time is abstract:
+ * a client counts a node from its reply until it assumes that the lease there has expired, and the
+ * node expires the lease only after that. Requests can be delayed indefinitely.
  */
 export interface LeaseConfig {
   readonly clients: number
   readonly nodes: number
-  /** Identities of each client that may be about at the same time. */
+  /** How many identities of each client can be in use at the same time. */
   readonly identities: number
-  /** How many faults may strike: an answer or request lost, a client that crashes or is slow. */
+  /** How many faults can occur: a lost request or reply, or a client that crashes or is slow. */
   readonly faults: number
-  /** How many nodes may lose everything. */
+  /** How many nodes can lose their data. */
   readonly wipes?: number
   readonly variant: LeaseVariant
 }
 
-/** `holdfast` is the protocol, the others are known to be wrong. */
+/** `holdfast` is the real protocol. The others are known to be incorrect. */
 export type LeaseVariant =
   | 'holdfast'
-  | 'keeps what it was granted'
-  | 'asks again at once'
-  | 'counts what it gives back'
+  | 'the loser keeps its nodes'
+  | 'a retry overtakes its release'
+  | 'a renewal counts a node being released'
   | 'a minority renews'
-  | 'a majority of those that answer'
+  | 'only responding nodes are counted'
 
 const IDLE = 0
-const ASKING = 1
+const ACQUIRING = 1
 const HOLDING = 2
 
 const OPEN = 0
-/** Of a holder: it counts on the node. */
+/** For a holder, this means that it counts the node towards its majority. */
 const GRANTED = 1
 const REFUSED = 2
 const SILENT = 3
 
-/** A question is under way. */
-const ASK = 1
-/** A give-back is owed: sent when no question is under way, and until it is answered. */
-const BACK = 2
-/** A copy of an answered give-back is still under way, as its sender must suppose. */
+/** An acquire is in flight. */
+const ACQUIRE = 1
+/** A release is due. It is sent once no acquire is in flight, and retried until it succeeds. */
+const RELEASE = 2
+/** A duplicate of an acknowledged release may still be in flight. */
 const STRAY = 4
 
-/** 0 up to each length, which are asked for all the time. */
+/** Cached index ranges, which the search uses constantly. */
 const RANGES = Array.from({ length: 10 }, (_, length) => [...Array(length).keys()])
 
 /**
- * Its state has one byte each: holders by node, used faults and wipes, then what is known of each
- * client.
+ * The state has one byte per field: the holder on each node, the faults and wipes used, and then
+ * the state of each client.
  */
 export class QuorumLeases implements LeaseMachine {
   readonly config: LeaseConfig
@@ -78,7 +77,7 @@ export class QuorumLeases implements LeaseMachine {
     return this.config.clients
   }
 
-  /** Where nodes lose everything, two clients may believe to hold the lock. */
+  /** Overlaps are not checked if nodes can lose their data, because they are then possible. */
   flaw(state: LeaseState): LeaseFlaw | undefined {
     if (this.config.wipes !== undefined) return undefined
     const holders = this.#all(this.clients).filter(
@@ -115,7 +114,7 @@ export class QuorumLeases implements LeaseMachine {
       this.#leave(next, client)
       steps.push({ label: () => `client ${client} releases`, state: next, fair: true })
     }
-    if (phase === ASKING) this.#counts(state, client, steps)
+    if (phase === ACQUIRING) this.#counts(state, client, steps)
     if (phase !== IDLE) {
       this.#fault(
         state,
@@ -126,7 +125,7 @@ export class QuorumLeases implements LeaseMachine {
           for (const node of this.#all(this.config.nodes)) {
             next[this.#voteAt(client, node)] = OPEN
             for (const own of this.#all(this.config.identities)) {
-              this.#clear(next, { client, node, own }, BACK)
+              this.#clear(next, { client, node, own }, RELEASE)
             }
           }
         },
@@ -134,7 +133,7 @@ export class QuorumLeases implements LeaseMachine {
     }
   }
 
-  /** Under an identity of which nothing is about any more, as one that is drawn by chance is. */
+  /** Starts with an identity that nothing refers to any more, which models a random one. */
   #starts(state: LeaseState, client: number, label: () => string, steps: LeaseStep[]): void {
     const own = this.#all(this.config.identities).find((each) =>
       this.#all(this.config.nodes).every(
@@ -145,21 +144,21 @@ export class QuorumLeases implements LeaseMachine {
     )
     if (own === undefined) return
     const next = this.#copy(state)
-    next[this.#at(client)] = ASKING
+    next[this.#at(client)] = ACQUIRING
     next[this.#at(client) + 1] = own
     for (const node of this.#all(this.config.nodes)) {
       next[this.#voteAt(client, node)] = OPEN
-      this.#set(next, { client, node, own }, ASK)
+      this.#set(next, { client, node, own }, ACQUIRE)
     }
     steps.push({ label, state: next, fair: true })
   }
 
   #counts(state: LeaseState, client: number, steps: LeaseStep[]): void {
     const votes = this.#votes(state, client)
-    const told = votes.filter((vote) => vote !== SILENT)
-    const lenient = this.config.variant === 'a majority of those that answer'
+    const replies = votes.filter((vote) => vote !== SILENT)
+    const lenient = this.config.variant === 'only responding nodes are counted'
     const all = votes.map(asGrant)
-    const { step } = decideGrant(lenient && told.length > 0 ? told.map(asGrant) : all)
+    const { step } = decideGrant(lenient && replies.length > 0 ? replies.map(asGrant) : all)
     if (step === 'report') {
       const next = this.#copy(state)
       next[this.#at(client)] = HOLDING
@@ -173,33 +172,39 @@ export class QuorumLeases implements LeaseMachine {
         granted: client,
       })
     }
-    if (step === 'denied') this.#isBeaten(state, client, votes, steps)
+    if (step === 'denied') this.#losesVote(state, client, votes, steps)
   }
 
-  /** Gives back all but the grant of the first node that answers, then asks again. */
-  #isBeaten(state: LeaseState, client: number, votes: readonly number[], steps: LeaseStep[]): void {
+  /** Releases every grant except that of the first node that replied, then retries. */
+  #losesVote(
+    state: LeaseState,
+    client: number,
+    votes: readonly number[],
+    steps: LeaseStep[],
+  ): void {
     const own = this.#own(state, client)
     const lead = votes.findIndex((vote) => vote === GRANTED || vote === REFUSED)
     const keeps = (node: number) =>
       votes[node] === GRANTED &&
-      (node === lead || this.config.variant === 'keeps what it was granted')
+      (node === lead || this.config.variant === 'the loser keeps its nodes')
     const back = this.#copy(state)
     for (const [node, vote] of votes.entries()) {
       const cell = { client, node, own }
       if (keeps(node)) continue
-      if (vote !== REFUSED || this.#has(state, cell, ASK)) this.#set(back, cell, BACK)
+      if (vote !== REFUSED || this.#has(state, cell, ACQUIRE)) this.#set(back, cell, RELEASE)
       back[this.#voteAt(client, node)] = SILENT
     }
-    // Told apart from the next round, so that give-backs may be answered in between.
+    // A separate step from the next round, so that releases can complete in between.
     const waiting = votes.every((vote, node) => keeps(node) || vote === SILENT)
     if (!waiting) {
-      steps.push({ label: () => `client ${client} is beaten`, state: back, fair: true })
+      steps.push({ label: () => `client ${client} loses the vote`, state: back, fair: true })
       return
     }
     this.#again(state, { client, own, keeps }, steps)
-    if (this.config.variant === 'keeps what it was granted') return
+    if (this.config.variant === 'the loser keeps its nodes') return
     const afresh = this.#copy(back)
-    for (const node of votes.keys()) if (keeps(node)) this.#set(afresh, { client, node, own }, BACK)
+    for (const node of votes.keys())
+      if (keeps(node)) this.#set(afresh, { client, node, own }, RELEASE)
     this.#starts(afresh, client, () => `client ${client} starts afresh`, steps)
   }
 
@@ -213,27 +218,26 @@ export class QuorumLeases implements LeaseMachine {
     for (const node of this.#all(this.config.nodes)) {
       const cell = { client, node, own }
       const dirty = next[this.#cellAt(cell)] !== 0
-      if (dirty && this.config.variant !== 'asks again at once') continue
-      if (!keeps(node) || this.config.variant !== 'keeps what it was granted') {
+      if (dirty && this.config.variant !== 'a retry overtakes its release') continue
+      if (!keeps(node) || this.config.variant !== 'the loser keeps its nodes') {
         next[this.#voteAt(client, node)] = OPEN
-        this.#set(next, cell, ASK)
+        this.#set(next, cell, ACQUIRE)
         asked++
       }
     }
-    if (asked > 0)
-      steps.push({ label: () => `client ${client} asks again`, state: next, fair: true })
+    if (asked > 0) steps.push({ label: () => `client ${client} retries`, state: next, fair: true })
   }
 
-  /** What a client counts on ends for it before it ends on the node. */
+  /** A lease expires for the client before it expires on the node. */
   #runsOut(state: LeaseState, client: number, node: number, steps: LeaseStep[]): void {
     const at = this.#voteAt(client, node)
     const phase = this.#phase(state, client)
     const own = this.#own(state, client)
-    if (phase === ASKING && state[at] === OPEN) {
+    if (phase === ACQUIRING && state[at] === OPEN) {
       const next = this.#copy(state)
       next[at] = SILENT
-      const label = () => `client ${client} waits no longer for ${node}`
-      if (this.#has(state, { client, node, own }, ASK)) {
+      const label = () => `client ${client} stops waiting for ${node}`
+      if (this.#has(state, { client, node, own }, ACQUIRE)) {
         this.#fault(state, steps, label, (late) => {
           late[at] = SILENT
         })
@@ -243,9 +247,9 @@ export class QuorumLeases implements LeaseMachine {
       this.#fault(
         state,
         steps,
-        () => `client ${client} counts no more on ${node}`,
+        () => `client ${client} stops counting ${node}`,
         (next) => {
-          next[at] = phase === ASKING ? SILENT : OPEN
+          next[at] = phase === ACQUIRING ? SILENT : OPEN
           if (phase === HOLDING && !this.#stillHolds(next, client)) this.#leave(next, client)
         },
       )
@@ -256,7 +260,7 @@ export class QuorumLeases implements LeaseMachine {
       if (current && state[at] === GRANTED) return
       const next = this.#copy(state)
       next[node] = 0
-      // A client that is still there keeps its leases alive.
+      // A live client keeps renewing its leases.
       steps.push({ label: () => `${node} frees ${holder}`, state: next, fair: !current })
     }
   }
@@ -266,69 +270,79 @@ export class QuorumLeases implements LeaseMachine {
     return counted >= (this.config.variant === 'a minority renews' ? 1 : this.#majority)
   }
 
-  /** A renewal that is heard, and the question that follows where the lease was lost. */
+  /** A successful renewal, or the acquire that follows on a node that lost the lease. */
   #renews(state: LeaseState, client: number, node: number, steps: LeaseStep[]): void {
     const own = this.#own(state, client)
     if (state[node] === this.#idOf(client, own)) {
-      const counts = this.config.variant === 'counts what it gives back'
+      const counts = this.config.variant === 'a renewal counts a node being released'
       if (state[this.#voteAt(client, node)] === GRANTED) return
-      if (!counts && this.#has(state, { client, node, own }, BACK | STRAY)) return
+      if (!counts && this.#has(state, { client, node, own }, RELEASE | STRAY)) return
       const next = this.#copy(state)
       next[this.#voteAt(client, node)] = GRANTED
       steps.push({ label: () => `client ${client} renews on ${node}`, state: next, fair: true })
     } else if (state[this.#cellAt({ client, node, own })] === 0) {
       const next = this.#copy(state)
-      this.#set(next, { client, node, own }, ASK)
+      this.#set(next, { client, node, own }, ACQUIRE)
       steps.push({ label: () => `client ${client} takes ${node} again`, state: next, fair: true })
     }
   }
 
   #arrives(state: LeaseState, cell: Cell, steps: LeaseStep[]): void {
-    if (this.#has(state, cell, ASK)) this.#isAsked(state, cell, steps)
-    else if (this.#has(state, cell, BACK)) this.#getsBack(state, cell, steps)
+    if (this.#has(state, cell, ACQUIRE)) this.#receivesAcquire(state, cell, steps)
+    else if (this.#has(state, cell, RELEASE)) this.#receivesRelease(state, cell, steps)
     if (this.#has(state, cell, STRAY)) {
       const next = this.#copy(state)
       this.#clear(next, cell, STRAY)
       this.#free(next, cell)
-      steps.push({ label: () => `a stray give-back of ${name(cell)}`, state: next, fair: true })
+      steps.push({ label: () => `a stray release of ${name(cell)}`, state: next, fair: true })
     }
   }
 
-  #isAsked(state: LeaseState, cell: Cell, steps: LeaseStep[]): void {
+  #receivesAcquire(state: LeaseState, cell: Cell, steps: LeaseStep[]): void {
     const { client, node, own } = cell
     const id = this.#idOf(client, own)
     const next = this.#copy(state)
-    this.#clear(next, cell, ASK)
+    this.#clear(next, cell, ACQUIRE)
     const granted = state[node] === 0 || state[node] === id
     if (granted) next[node] = id
     const waits =
-      this.#phase(state, client) === ASKING &&
+      this.#phase(state, client) === ACQUIRING &&
       this.#own(state, client) === own &&
       state[this.#voteAt(client, node)] === OPEN
     const label = () => `${name(cell)} is ${granted ? 'granted' : 'refused'}`
     if (waits) {
-      const heard = this.#copy(next)
-      heard[this.#voteAt(client, node)] = granted ? GRANTED : REFUSED
-      steps.push({ label, state: heard, fair: true })
-      this.#spend(state, steps, () => `${label()} unheard`, next)
+      const replied = this.#copy(next)
+      replied[this.#voteAt(client, node)] = granted ? GRANTED : REFUSED
+      steps.push({ label, state: replied, fair: true })
+      this.#spend(state, steps, () => `${label()}, but the reply is lost`, next)
     } else steps.push({ label: () => `${label()} too late`, state: next, fair: true })
     this.#fault(
       state,
       steps,
-      () => `${name(cell)} is never asked`,
-      (lost) => this.#clear(lost, cell, ASK),
+      () => `${name(cell)} is lost in transit`,
+      (lost) => this.#clear(lost, cell, ACQUIRE),
     )
   }
 
-  #getsBack(state: LeaseState, cell: Cell, steps: LeaseStep[]): void {
+  #receivesRelease(state: LeaseState, cell: Cell, steps: LeaseStep[]): void {
     const next = this.#copy(state)
     this.#free(next, cell)
-    this.#spend(state, steps, () => `${name(cell)} is given back unheard`, this.#copy(next))
-    this.#clear(next, cell, BACK)
-    steps.push({ label: () => `${name(cell)} is given back`, state: next, fair: true })
+    this.#spend(
+      state,
+      steps,
+      () => `${name(cell)} is released, but the reply is lost`,
+      this.#copy(next),
+    )
+    this.#clear(next, cell, RELEASE)
+    steps.push({ label: () => `${name(cell)} is released`, state: next, fair: true })
     const stray = this.#copy(next)
     this.#set(stray, cell, STRAY)
-    this.#spend(state, steps, () => `${name(cell)} is given back, a copy is under way`, stray)
+    this.#spend(
+      state,
+      steps,
+      () => `${name(cell)} is released, and a duplicate is in flight`,
+      stray,
+    )
   }
 
   #wipes(state: LeaseState, steps: LeaseStep[]): void {
@@ -361,13 +375,13 @@ export class QuorumLeases implements LeaseMachine {
     steps.push({ label, state: next, fair: false })
   }
 
-  /** Gives everything back, whatever came of it. */
+  /** Releases the lock on every node, whatever each node replied. */
   #leave(state: LeaseState, client: number): void {
     const own = this.#own(state, client)
     state[this.#at(client)] = IDLE
     for (const node of this.#all(this.config.nodes)) {
       state[this.#voteAt(client, node)] = OPEN
-      this.#set(state, { client, node, own }, BACK)
+      this.#set(state, { client, node, own }, RELEASE)
     }
   }
 
@@ -428,7 +442,7 @@ export class QuorumLeases implements LeaseMachine {
   }
 }
 
-/** What is under way between one identity of a client and a node. */
+/** The messages in flight between one identity of a client and one node. */
 interface Cell {
   readonly client: number
   readonly node: number

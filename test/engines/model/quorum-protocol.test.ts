@@ -5,20 +5,20 @@ import type { Config, Variant } from './quorum-protocol.ts'
 
 const TWO = { clients: 2, attempts: 1, proposals: [0, 0] } as const
 
-/** What is explored to the end. RECORD.md names these and their counts. */
+/** The exhaustively explored cases. README.md lists their state counts. */
 const CASES: Readonly<Record<string, Omit<Config, 'variant'>>> = {
-  'two grants each, counters that agree': { ...TWO, attempts: 2, counters: [1, 1, 1], late: false },
-  'one grant each, counters apart': { ...TWO, counters: [1, 2, 4] },
-  'one grant each, one proposes a fence': { ...TWO, counters: [1, 2, 4], proposals: [0, 6] },
-  'one grant each, a request twice or a node taken again': {
+  'two grants each, equal counters': { ...TWO, attempts: 2, counters: [1, 1, 1], late: false },
+  'one grant each, different counters': { ...TWO, counters: [1, 2, 4] },
+  'one grant each, one proposed token': { ...TWO, counters: [1, 2, 4], proposals: [0, 6] },
+  'one grant each, a duplicate request or a reacquired node': {
     ...TWO,
     counters: [1, 1, 1],
     repeats: 1,
   },
-  'one grant each, a node loses everything': { ...TWO, counters: [1, 1, 1], wipes: 1 },
+  'one grant each, a node that loses its data': { ...TWO, counters: [1, 1, 1], wipes: 1 },
 }
 
-describe('the protocol of the quorum, explored to the end', () => {
+describe("the quorum's fencing token protocol, explored exhaustively", () => {
   it.each(Object.entries(CASES))('has no flaw with %s', { timeout: 300_000 }, (title, config) => {
     const { states, found } = explore({ ...config, variant: 'holdfast' })
     console.log(`${title}: ${states} states`)
@@ -27,7 +27,7 @@ describe('the protocol of the quorum, explored to the end', () => {
   })
 
   const wrong: readonly Variant[] = ['no second phase', 'unconditional']
-  it.each(wrong)('finds the flaws of the protocol with %s', { timeout: 120_000 }, (variant) => {
+  it.each(wrong)('finds a flaw in the incorrect variant "%s"', { timeout: 120_000 }, (variant) => {
     for (const [title, config] of Object.entries(CASES)) {
       const { states, found } = explore({ ...config, variant })
       console.log(`${variant}, ${title}: ${found?.flaw} after ${states} states`)
@@ -35,7 +35,7 @@ describe('the protocol of the quorum, explored to the end', () => {
     }
   })
 
-  it('finds that a lost counter must not begin again', { timeout: 120_000 }, () => {
+  it('finds a flaw if a node that lost its counter restarts from 1', { timeout: 120_000 }, () => {
     const config = { ...TWO, counters: [3, 3, 3], wipes: 1 }
     const { states, found } = explore({ ...config, variant: 'counted from 1' })
     console.log(`counted from 1: ${found?.flaw} after ${states} states`)
@@ -43,7 +43,7 @@ describe('the protocol of the quorum, explored to the end', () => {
   })
 })
 
-describe('the protocol of the quorum, walked by chance', () => {
+describe("the quorum's fencing token protocol, on random walks", () => {
   const WALKS = Number(process.env['HOLDFAST_QUORUM_WALKS'] ?? 1_000)
   const FIVE = { clients: 3, attempts: 3, counters: [1, 1, 1, 1, 1], proposals: [0, 0, 0] } as const
 
@@ -62,9 +62,9 @@ describe('the protocol of the quorum, walked by chance', () => {
     console.log(`${3 * WALKS} walks`)
   })
 
-  it('meets the flaws of the others', { timeout: 300_000 }, () => {
+  it('finds the flaws of the incorrect variants', { timeout: 300_000 }, () => {
     for (const variant of ['no second phase', 'unconditional'] as const) {
-      // Always the same walks: how many are needed is known.
+      // A fixed seed, for which the number of walks needed is known.
       const random = randomFrom(1)
       const config = { ...FIVE, counters: [1, 5, 2, 9, 4], variant }
       let walks = 1

@@ -6,49 +6,46 @@ import {
 } from '../../../src/engines/quorum/voting/tally.ts'
 
 /**
- * The protocol of the quorum engine as a machine with few states. Clients decide by the engine's
- * own functions; nodes do what the contract says; anything else may happen at any moment: a request
- * arrives late or twice, its answer is lost, a lock ends early, a client pauses or gives up.
- *
- * A lock ends when the next request finds it over, and a refusal is a request without an answer:
- * neither needs a step of its own, and everything that could follow from one still can.
+ * A finite state model of the quorum's fencing token protocol. Clients decide with the engine's own
+ * functions, and nodes follow the contract. At any time, a request can arrive late or twice, a
+ * reply can be lost, a lease can expire early, and a client can pause or give up. Expiry and denial
+ * need no steps of their own: a lease expires when the next request replaces it, and a denial
+ * equals a lost reply.
  */
 export interface Config {
   readonly clients: number
-  /** Grants that each client asks for, each under an identity of its own. */
+  /** How many grants each client requests, each under a new identity. */
   readonly attempts: number
-  /** Fence counters that the nodes start with; their number is the number of nodes. */
+  /** The initial token counter of each node. */
   readonly counters: readonly number[]
-  /** The fence that each client proposes: 0 for none. */
+  /** The fencing token that each client proposes, or 0 for none. */
   readonly proposals: readonly number[]
   readonly variant: Variant
-  /** How many nodes may lose all they have, and how many times. */
+  /** How many times a node can lose its data. */
   readonly wipes?: number
   /**
-   * How often a request is sent again after its answer was lost, a holder takes the lock again on a
-   * node that lost it, and a client gives a node back and asks it again. Without a bound the fences
-   * would have none.
+   * How often a request can be resent after a lost reply, a holder can reacquire a node, or a
+   * client can release a node and retry. Without this bound, tokens would grow without limit.
    */
   readonly repeats?: number
-  /** Whether requests of an attempt may still arrive when its client has gone on to the next. */
+  /** Whether an attempt's requests can still arrive after its client has started the next. */
   readonly late?: boolean
 }
 
 /**
- * `holdfast` is the protocol. The others are known to be wrong: the largest fence is reported
- * without being written anywhere, is written without a look at who holds the lock, or a node
- * that lost its counter begins again at 1.
+ * `holdfast` is the real protocol. The others are known to be incorrect: the largest token is
+ * reported without being stored, or is stored without checking the holder, or a node that lost its
+ * counter restarts from 1.
  */
 export type Variant = 'holdfast' | 'no second phase' | 'unconditional' | 'counted from 1'
 
-/** What must never be seen. */
+/** The violations that must never occur. */
 export type Flaw = 'duplicate fence' | 'smaller than an earlier one' | 'stale and larger'
 
 /**
- * Three bytes for each node (who holds it, under which fence, its counter); for each client its
- * attempt, phase, fence and votes; for each identity the nodes it is still asking and raising, the
- * fence it raises to and the one it reported; and what was used up of repeats and wipes, and the
- * largest fence so far.
+ * Per node: its holder, that holder's token and its counter. Per client: its attempt, phase, token
+ * and votes. Per identity: the nodes with a pending acquire or raise, the token it raises to and
+ * the one it reported. Finally: the repeats and wipes used, and the largest token so far.
  */
 export type State = Buffer
 
@@ -58,11 +55,11 @@ export interface Step {
   readonly flaw?: Flaw
 }
 
-const ASKING = 0
+const ACQUIRING = 0
 const RAISING = 1
 const HOLDING = 2
 
-/** The protocol with everything that can happen to it. */
+/** The protocol with all of its possible transitions. */
 export class Machine {
   readonly config: Config
   readonly #nodes: number
@@ -89,12 +86,12 @@ export class Machine {
     })
     state[this.#size - 1] = Math.max(...this.config.counters)
     for (let client = 0; client < this.config.clients; client++) {
-      state[this.#idAt(1 + client * this.config.attempts)] = this.#everybody
+      state[this.#idAt(1 + client * this.config.attempts)] = this.#allNodes
     }
     return state
   }
 
-  /** Everything that can happen next. */
+  /** All possible next steps. */
   steps(state: State): Step[] {
     const steps: Step[] = []
     for (let client = 0; client < this.config.clients; client++) this.#moves(state, client, steps)
@@ -110,19 +107,19 @@ export class Machine {
     return steps
   }
 
-  get #everybody(): number {
+  get #allNodes(): number {
     return (1 << this.#nodes) - 1
   }
 
-  /** What a client decides by what it knows. */
+  /** The decisions that a client can make from what it knows. */
   #moves(state: State, client: number, steps: Step[]): void {
     const own = this.#clientsAt + client * this.#clientSize
     const attempt = at(state, own)
     const phase = at(state, own + 1)
     const id = 1 + client * this.config.attempts + attempt
-    if (phase === ASKING) this.#count(state, own, client, id, steps)
+    if (phase === ACQUIRING) this.#count(state, own, client, id, steps)
     if (phase === RAISING) this.#confirm(state, own, client, id, steps)
-    if (phase === ASKING) this.#giveBack(state, own, id, steps)
+    if (phase === ACQUIRING) this.#releaseAndRetry(state, own, id, steps)
     if (phase === HOLDING) this.#renew(state, id, steps)
     if (attempt + 1 < this.config.attempts) {
       const next = Buffer.from(state)
@@ -130,13 +127,13 @@ export class Machine {
       next[own] = attempt + 1
       this.#forget(next, id)
       if (this.config.late === false) next.fill(0, this.#idAt(id), this.#idAt(id) + 3)
-      next[this.#idAt(id + 1)] = this.#everybody
+      next[this.#idAt(id + 1)] = this.#allNodes
       steps.push({ label: `client ${client} ends attempt ${attempt}`, state: next })
     }
   }
 
-  /** A client with fewer than a majority gives it back, and asks again for the same place. */
-  #giveBack(state: State, own: number, id: number, steps: Step[]): void {
+  /** A client without a majority releases a node, and retries under the same identity. */
+  #releaseAndRetry(state: State, own: number, id: number, steps: Step[]): void {
     if (at(state, this.#size - 3) >= (this.config.repeats ?? 0)) return
     for (let node = 0; node < this.#nodes; node++) {
       const asked = (at(state, this.#idAt(id)) & (1 << node)) !== 0
@@ -146,11 +143,11 @@ export class Machine {
       next[own + 3 + node] = 0
       next[this.#idAt(id)] = at(next, this.#idAt(id)) | (1 << node)
       add(next, this.#size - 3)
-      steps.push({ label: `${id} gives ${node} back and asks again`, state: next })
+      steps.push({ label: `${id} releases ${node} and retries`, state: next })
     }
   }
 
-  /** A renewal raises the node to the fence that was reported, where the lease is still there. */
+  /** A renewal raises each node that still has the lease to the reported token. */
   #renew(state: State, id: number, steps: Step[]): void {
     const fence = at(state, this.#idAt(id) + 3)
     for (let node = 0; node < this.#nodes; node++) {
@@ -202,7 +199,7 @@ export class Machine {
     return flaw === undefined ? { label, state: next } : { label, state: next, flaw }
   }
 
-  /** What would be wrong about reporting this fence now. */
+  /** The flaw that reporting this token now would cause, if any. */
   #flaw(state: State, id: number, fence: number): Flaw | undefined {
     const holds = this.#holds(state, id, fence)
     for (let other = 1; other <= this.#ids; other++) {
@@ -215,7 +212,7 @@ export class Machine {
     return undefined
   }
 
-  /** Whether a majority of the nodes hold for an identity, under the fence that it reports. */
+  /** Whether an identity holds a majority of the nodes under the token that it reports. */
   #holds(state: State, id: number, fence: number): boolean {
     let count = 0
     for (let node = 0; node < this.#nodes; node++) {
@@ -224,7 +221,7 @@ export class Machine {
     return count >= majorityOf(this.#nodes)
   }
 
-  /** Requests that reach a node and are granted, each with its answer or without. */
+  /** Requests that a node grants, each with its reply delivered or lost. */
   #arrivals(state: State, id: number, steps: Step[]): void {
     const client = Math.floor((id - 1) / this.config.attempts)
     const own = this.#clientsAt + client * this.#clientSize
@@ -257,12 +254,12 @@ export class Machine {
       }
       if (asked) next[mask] = at(next, mask) & ~(1 << node)
       else add(next, this.#size - 3)
-      const unheard = phase === ASKING ? ', which is not heard' : ''
-      steps.push({ label: `${node} grants ${id} ${fence}${unheard}`, state: next })
-      if (phase !== ASKING) return
-      const heard = Buffer.from(next)
-      heard[own + 3 + node] = fence
-      steps.push({ label: `${node} grants ${id} ${fence}`, state: heard })
+      const lostReply = phase === ACQUIRING ? ', but the reply is lost' : ''
+      steps.push({ label: `${node} grants ${id} ${fence}${lostReply}`, state: next })
+      if (phase !== ACQUIRING) return
+      const replied = Buffer.from(next)
+      replied[own + 3 + node] = fence
+      steps.push({ label: `${node} grants ${id} ${fence}`, state: replied })
     }
   }
 
@@ -276,27 +273,27 @@ export class Machine {
     next[3 * node + 2] = Math.max(at(state, 3 * node + 2), raised)
     if (ours) next[3 * node + 1] = Math.max(at(state, 3 * node + 1), raised)
     next[mask] = at(state, mask) & ~(1 << node)
-    const unheard = phase === RAISING ? ', which is not heard' : ''
-    steps.push({ label: `${id} raises ${node} to ${raised}${unheard}`, state: next })
+    const lostReply = phase === RAISING ? ', but the reply is lost' : ''
+    steps.push({ label: `${id} raises ${node} to ${raised}${lostReply}`, state: next })
     if (phase !== RAISING) return
-    const heard = Buffer.from(next)
-    heard[own + 3 + node] = ours ? at(next, 3 * node + 1) : raised
-    steps.push({ label: `${id} raises ${node} to ${raised}`, state: heard })
+    const replied = Buffer.from(next)
+    replied[own + 3 + node] = ours ? at(next, 3 * node + 1) : raised
+    steps.push({ label: `${id} raises ${node} to ${raised}`, state: replied })
   }
 
-  /** Who has gone on holds nothing any more, whatever nodes still keep for it. */
+  /** A finished attempt holds nothing, whatever the nodes still store for it. */
   #forget(state: State, id: number): void {
     for (let node = 0; node < this.#nodes; node++) {
       if (state[3 * node] === id) state[3 * node] = state[3 * node + 1] = 0
     }
   }
 
-  /** A node grants what is free or over, under a fence larger than all it knows. */
+  /** A node grants a free or expired lock, with a token above all that it knows. */
   #acquire(state: State, node: number, id: number, least: number): number {
     if (state[3 * node] === id) return at(state, 3 * node + 1)
     const counter = at(state, 3 * node + 2)
     const top = at(state, this.#size - 1)
-    // A counter that is lost is taken from the clock, which no counter is ahead of.
+    // A lost counter restarts from the clock, which no counter is ahead of.
     const lost = counter === 0 && this.config.variant !== 'counted from 1'
     const fence = Math.max((lost ? top : counter) + 1, least)
     state[3 * node] = id
@@ -314,8 +311,8 @@ export class Machine {
   }
 
   /**
-   * The same text for states that differ only in the numbering of the nodes or by how much all
-   * fences are shifted: what can follow from them is the same.
+   * Returns the same key for equivalent states, which differ only in node numbering or by a
+   * constant added to all tokens.
    */
   key(state: State): string {
     const { clients, attempts, proposals } = this.config
@@ -348,7 +345,7 @@ export class Machine {
     return columns.sort().join('') + String.fromCharCode(...rest)
   }
 
-  /** No fence that is drawn or reported from now on is smaller than this. */
+  /** A lower bound for every token that is issued or reported from now on. */
   #lowest(state: State): number {
     let lowest = 255
     for (let node = 0; node < this.#nodes; node++) {
@@ -379,7 +376,7 @@ export class Machine {
   }
 }
 
-/** A request of an identity that reaches a node; the phase of its client, if that still waits. */
+/** A request that reaches a node. `phase` is set if its client is still on that attempt. */
 interface Arrival {
   readonly id: number
   readonly client: number

@@ -39,7 +39,7 @@ async function compareWrite(
   const { records } = system.engineOf(actor)
   if (records === undefined) return
   const own = { ...record, value: `[${actor.number},${record.value}]` }
-  const written = await records.write(system.placeOf(actor), own)
+  const written = await records.write(system.entryOf(actor), own)
   const { value } = await records.read(record.kind, system.nameOf(actor.lock))
-  if (!system.blurred) assert.deepEqual({ written, value }, reference.writeRecord(actor, own))
+  if (!system.inconclusive) assert.deepEqual({ written, value }, reference.writeRecord(actor, own))
 }

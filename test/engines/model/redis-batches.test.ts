@@ -7,7 +7,7 @@ import { enableBatching, endContention, loadScripts } from '../../support/holdfa
 import { startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
 import { subscribed } from './redis-world.ts'
-import { type Actor, picture, Reference } from './reference.ts'
+import { type Actor, Reference, snapshotOf } from './reference.ts'
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
 const LOCKS = 8
@@ -30,7 +30,7 @@ const burst = fc.oneof(
 )
 
 describeServers('batches of mutex calls', (name) => {
-  it('have the results of the memory engine applying them in order', {
+  it('have the same results as the memory engine applying them in order', {
     timeout: 60_000 + RUNS * 2000,
   }, async () => {
     await using server = await startServer({ server: name })
@@ -52,12 +52,12 @@ describeServers('batches of mutex calls', (name) => {
         const leaving = action === 'toggle' ? holder : former
         if (leaving !== undefined) {
           const existed = reference.release(leaving, false)
-          return expect(await engine.release(leaving.place)).toBe(existed)
+          return expect(await engine.release(leaving.entry)).toBe(existed)
         }
         const actor = (action === 'retry' && holder) || createActor(lock)
         const wait = action !== 'try'
         const expected = reference.acquire(actor, wait, undefined)
-        const status = await engine.acquire({ ...actor.place, wait })
+        const status = await engine.acquire({ ...actor.entry, wait })
         if (!('state' in expected)) throw new Error('all locks are mutexes')
         expect(status.state).toBe(expected.state)
         if (expected.state !== 'held' || status.state !== 'held') return
@@ -66,13 +66,13 @@ describeServers('batches of mutex calls', (name) => {
       }
 
       function createActor(lock: number): Actor {
-        const place = queueEntry(names[lock] as string)
+        const entry = queueEntry(names[lock] as string)
         const number = reference.actors.length
         const actor = {
           number,
           process: 0,
           lock,
-          place,
+          entry,
           tickets: undefined,
           pushed: undefined,
           left: false,
@@ -86,14 +86,14 @@ describeServers('batches of mutex calls', (name) => {
         await Promise.all(steps.map(compare))
         for (const [lock, lockName] of names.entries()) {
           const state = await engine.inspect(lockName)
-          expect(state && picture(state)).toEqual(reference.inspect(lock))
+          expect(state && snapshotOf(state)).toEqual(reference.inspect(lock))
         }
       }
       for (const pairs of fences) {
         const inOrder = [...pairs].sort(([a], [b]) => a - b).map(([, fence]) => fence)
         expect(inOrder).toEqual([...new Set(inOrder)].sort((a, b) => a - b))
       }
-      await Promise.all(reference.actors.map(({ place }) => engine.release(place)))
+      await Promise.all(reference.actors.map(({ entry }) => engine.release(entry)))
     })
     const seed = process.env['HOLDFAST_SEED']
     await fc.assert(property, { numRuns: RUNS, ...(seed && { seed: Number(seed) }) })

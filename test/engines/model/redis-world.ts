@@ -13,8 +13,8 @@ import { until } from '../../support/until.ts'
 import { redisWorld } from '../contract/redis-world.ts'
 
 /**
- * Moves everything on the server into the past, which is what time does to it. The line's own keys
- * keep their time to live: it only cleans up after processes that are gone.
+ * Simulates the passage of time by moving every stored timestamp back. The queue's keys keep their
+ * TTL, which only cleans up after dead processes.
  */
 const AGE = `
 local ms = tonumber(ARGV[1])
@@ -53,7 +53,7 @@ export async function subscribed(engine: Engine): Promise<Engine> {
   const [holder, waiter] = [queueEntry(name), queueEntry(name)]
   await acquire(engine, holder)
   await enqueue(engine, waiter)
-  // A waiter without a subscription is told to poll soon.
+  // A waiter without a subscription gets a short poll interval.
   await until(async () => ((await renew(engine, waiter)) as Waiting).lookMs > 1000, {
     what: 'the subscription',
   })
@@ -62,21 +62,21 @@ export async function subscribed(engine: Engine): Promise<Engine> {
   return engine
 }
 
-/** A world whose processes serve one history after another. */
+/** An environment whose engines are reused from one history to the next. */
 export interface AgingWorld {
-  /** The world of the next history, which throws at its end when that left more than fences. */
+  /** The environment for the next history. Its `stop` throws if lock state is left behind. */
   start(): Promise<ContractEnvironment>
-  /** Ends the processes; throws when one of them leaves a subscription behind. */
+  /** Closes the engines, and throws if a subscription remains. */
   stop(): Promise<void>
 }
 
 /**
- * A real server and real connections in a time of their own: a pause takes no time, so that lives
- * can be far longer than a slow machine may need for a whole history.
+ * A real server and real connections, in simulated time. A pause is instant, so TTLs can be far
+ * longer than a slow machine needs for a whole history.
  */
 export async function agingWorld(server: RunningServer): Promise<AgingWorld> {
   const world = await redisWorld(server)
-  // An answer that is lost must be the script's own, and not that the server does not know it yet.
+  // A lost reply must be the script's result, not a NOSCRIPT error.
   for (const { source } of Object.values(scripts)) await server.call('script', 'load', source)
   const engines: Engine[] = []
   return {

@@ -5,10 +5,10 @@ import { describeServers } from '../../support/servers-under-test.ts'
 import { engineModel } from './model.ts'
 import { type AgingWorld, agingWorld } from './redis-world.ts'
 
-/** How many histories for each server; a longer run asks for more. */
+/** The number of histories per server. */
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 60)
 
-/** Far longer than any history takes: what ends is what a pause has ended, on any machine. */
+/** Far longer than any history takes, so that only a simulated pause expires an entry. */
 const SHORT_MS = 60_000
 
 describeServers('the redis engine', (name) => {
@@ -23,9 +23,9 @@ describeServers('the redis engine', (name) => {
   })
 
   it(
-    'agrees with the line on random histories, and leaves nothing',
+    'matches the reference queue on random histories, and leaves no state behind',
     async () => {
-      const { seed, steps, blurred } = await engineModel({
+      const { seed, steps, inconclusive } = await engineModel({
         name: `redis (${name})`,
         start: () => world.start(),
         kinds: ['mutex', 'semaphore', 'read-write', 'election'],
@@ -36,7 +36,7 @@ describeServers('the redis engine', (name) => {
       })
       await world.stop()
       console.log(`${name}: seed ${seed}, ${RUNS} histories, ${steps} steps compared`)
-      expect(blurred).toBe(0)
+      expect(inconclusive).toBe(0)
       expect(steps).toBeGreaterThan(RUNS * 5)
     },
     60_000 + RUNS * 2000,

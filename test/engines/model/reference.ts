@@ -10,28 +10,28 @@ import type { QueueStatus } from '../../../src/engines/shared/queue-status.ts'
 /** One acquisition of a history, in the reference and in the engine. */
 export interface Actor {
   readonly number: number
-  /** Which of the processes it lives in. */
+  /** The process that it runs in. */
   readonly process: number
   readonly lock: number
-  /** The place as the reference knows it; the engine's has the same identity and a longer name. */
-  readonly place: QueueEntry
-  /** The last ticket that each side gave. */
+  /** The reference's queue entry. The engine's has the same identity and a longer lock name. */
+  readonly entry: QueueEntry
+  /** The last ticket that each side returned. */
   tickets: { reference: number; real: number } | undefined
-  /** The fence of a grant that was pushed and not heard of yet. */
+  /** The fencing token of a handoff whose notification has not been received yet. */
   pushed: number | undefined
   /** Whether it was released: such an identity is not used again. */
   left: boolean
 }
 
-/** What must be equal of a lock as both sides inspect it. */
-export interface Picture {
+/** The parts of an inspected lock that must be equal on both sides. */
+export interface Snapshot {
   readonly shape: Shape
   readonly holders: readonly string[]
   readonly waiters: readonly string[]
   readonly waiting: number
 }
 
-/** Names of locks are numbers here: each history has names of its own. */
+/** Locks are numbered here, because each history uses its own names on the engine. */
 export class Reference {
   readonly actors: Actor[] = []
   readonly #queues = new Map<number, LockQueue>()
@@ -41,7 +41,7 @@ export class Reference {
   #micros = 0
 
   acquire(actor: Actor, wait: boolean, ticket: number | undefined): QueueStatus | Shape {
-    const { shape } = actor.place
+    const { shape } = actor.entry
     let queue = this.#queues.get(actor.lock)
     if (queue !== undefined && queue.kind !== shape.kind) {
       this.#operate(actor.lock, (found, context) => found.advance(context))
@@ -50,13 +50,13 @@ export class Reference {
     }
     if (queue === undefined)
       this.#queues.set(actor.lock, new LockQueue(shape.kind, this.#fences.get(actor.lock)))
-    const claim = { ...actor.place, wait, ...(ticket === undefined ? {} : { ticket }) }
+    const claim = { ...actor.entry, wait, ...(ticket === undefined ? {} : { ticket }) }
     const status = this.#operate(actor.lock, (found, context) => found.acquire(claim, context))
     return this.#noted(actor, status ?? { state: 'absent' })
   }
 
   renew(actor: Actor): QueueStatus {
-    const status = this.#operate(actor.lock, (queue, context) => queue.renew(actor.place, context))
+    const status = this.#operate(actor.lock, (queue, context) => queue.renew(actor.entry, context))
     return this.#noted(actor, status ?? { state: 'absent' })
   }
 
@@ -64,7 +64,7 @@ export class Reference {
     actor.pushed = undefined
     actor.left = true
     const released = this.#operate(actor.lock, (queue, context) =>
-      queue.release(actor.place, context, force),
+      queue.release(actor.entry, context, force),
     )
     return released ?? false
   }
@@ -78,30 +78,30 @@ export class Reference {
       return { written: true, value: stored.value }
     }
     const lock = this.inspect(actor.lock)
-    if (lock?.shape.kind !== 'mutex' || !lock.holders.includes(`${actor.place.identity} 1`)) {
+    if (lock?.shape.kind !== 'mutex' || !lock.holders.includes(`${actor.entry.identity} 1`)) {
       return { written: false, value: stored?.value ?? null }
     }
     this.#records.set(key, { ...record, actor, expiresAt: this.#nowMs + record.keepMs })
     return { written: true, value: record.value }
   }
 
-  inspect(lock: number): Picture | null {
+  inspect(lock: number): Snapshot | null {
     const state = this.#operate(lock, (queue, context) => {
       queue.advance(context)
       return queue.inspect('', context.nowMs)
     })
-    return state ? picture(state) : null
+    return state ? snapshotOf(state) : null
   }
 
   /**
-   * Lets time go by without looking at anything. News that nobody heard in time count for nothing.
+   * Advances time without touching any lock. Undelivered notifications are discarded.
    */
   advance(ms: number): void {
     this.#nowMs += ms
     for (const actor of this.actors) actor.pushed = undefined
   }
 
-  /** A standing overtakes the news: a client that knows it waits for nothing else. */
+  /** A reply supersedes a pending notification, because the client stops waiting for it. */
   #noted(actor: Actor, status: QueueStatus): QueueStatus {
     actor.pushed = undefined
     return status
@@ -115,8 +115,8 @@ export class Reference {
     if (queue === undefined) return undefined
     const context = { nowMs: this.#nowMs, nowMicros: ++this.#micros, isReachable: () => true }
     const result = operation(queue, context)
-    for (const { place, grant } of queue.drainNotifications()) {
-      const actor = this.actors.find((each) => each.place.identity === place.identity)
+    for (const { place: entry, grant } of queue.drainNotifications()) {
+      const actor = this.actors.find((each) => each.entry.identity === entry.identity)
       if (actor !== undefined) actor.pushed = grant?.fence
     }
     this.#fences.set(lock, queue.lastFence)
@@ -125,10 +125,10 @@ export class Reference {
   }
 }
 
-export function picture(state: LockState): Picture {
+export function snapshotOf(state: LockState): Snapshot {
   return {
     shape: { kind: state.kind, capacity: state.capacity },
-    // What stays taken by nobody has no identity and may be shown or not.
+    // A cooldown has no identity, and engines may omit it.
     holders: state.holders
       .filter(({ identity }) => identity !== '')
       .map(({ identity, permits }) => `${identity} ${permits}`)

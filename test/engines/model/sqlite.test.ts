@@ -7,15 +7,15 @@ import { loadBinding } from '../../../src/engines/sqlite/driver/binding.ts'
 import { SqliteEngine } from '../../../src/engines/sqlite/engine.ts'
 import { MachineClock } from '../../../src/engines/sqlite/platform/machine-clock.ts'
 import { until } from '../../support/until.ts'
-import { forgetful } from '../contract/memory-world.ts'
+import { withLostReplies } from '../contract/memory-world.ts'
 import { engineModel } from './model.ts'
 
 const runs = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 150)
 
-/** A real file and real bells in simulated time: lives end at once, however slow the machine is. */
+/** A real file and wake-up files in simulated time, so expiry is instant on any machine. */
 async function simulatedWorld(path: string, clock: SimulatedClock): Promise<ContractEnvironment> {
   const engines: SqliteEngine[] = []
-  const losing = new Set<ReturnType<typeof forgetful>>()
+  const losing = new Set<ReturnType<typeof withLostReplies>>()
   return {
     clock,
     async engine() {
@@ -36,11 +36,11 @@ async function simulatedWorld(path: string, clock: SimulatedClock): Promise<Cont
       })
       await engine.open()
       engines.push(engine)
-      return forgetful(engine, losing)
+      return withLostReplies(engine, losing)
     },
     advance: (ms) => clock.advance(ms),
     async settle(condition) {
-      await until(condition, { what: 'the news of a grant' })
+      await until(condition, { what: 'a grant notification' })
     },
     async loseReply(engine) {
       losing.add(engine)
@@ -52,10 +52,10 @@ async function simulatedWorld(path: string, clock: SimulatedClock): Promise<Cont
 }
 
 it(
-  'agrees with the line on random histories',
+  'matches the reference queue on random histories',
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-model-'))
-    // One file for all histories, and one time: names are what keeps them apart.
+    // All histories share one file and one clock, and use different lock names.
     const clock = new SimulatedClock(1_000)
     try {
       const report = await engineModel({
@@ -65,7 +65,7 @@ it(
         runs,
         file: 'test/engines/model/sqlite.test.ts',
       })
-      expect(report.blurred).toBe(0)
+      expect(report.inconclusive).toBe(0)
       expect(report.steps).toBeGreaterThan(runs * 5)
     } finally {
       rmSync(folder, { recursive: true, force: true })

@@ -8,17 +8,17 @@ import type { Actor } from './reference.ts'
 /** How many processes call the engine. */
 export const PROCESSES = 3
 
-/** The engine under test: a few processes of it, and what they have said so far. */
+/** The engine under test: its instances, and the results that they have returned so far. */
 export class System {
   readonly engines: readonly Engine[]
   steps = 0
   readonly #world: ContractEnvironment
   readonly #shortMs: number
   readonly #history = randomBytes(6).toString('hex')
-  /** Per lock, pairs of fences: the reference's and the engine's for the same grant. */
+  /** Per lock, the engine's fencing token for each token of the reference. */
   readonly #fences = new Map<number, Map<number, number>>()
   #startedMs: number
-  #blurred = false
+  #inconclusive = false
 
   private constructor(world: ContractEnvironment, engines: readonly Engine[], shortMs: number) {
     this.#world = world
@@ -33,15 +33,15 @@ export class System {
   }
 
   /**
-   * Whether so much time went by since the last pause that a short life may have ended, which the
-   * reference does not know of.
+   * Whether so much real time has passed since the last pause that a short TTL may have expired
+   * without the reference knowing.
    */
-  get blurred(): boolean {
-    this.#blurred ||= this.#world.clock.now() - this.#startedMs > this.#shortMs / 2
-    return this.#blurred
+  get inconclusive(): boolean {
+    this.#inconclusive ||= this.#world.clock.now() - this.#startedMs > this.#shortMs / 2
+    return this.#inconclusive
   }
 
-  /** Whether grants are told to the waiters. */
+  /** Whether waiters are notified of their grants. */
   get pushes(): boolean {
     return this.engines.every(({ guarantees }) => guarantees.push)
   }
@@ -54,50 +54,50 @@ export class System {
     return `model:${this.#history}:${lock}`
   }
 
-  placeOf(actor: Actor): QueueEntry {
-    return { ...actor.place, name: this.nameOf(actor.lock) }
+  entryOf(actor: Actor): QueueEntry {
+    return { ...actor.entry, name: this.nameOf(actor.lock) }
   }
 
-  /** The answer to the actor's next call is lost, where that can be done. */
+  /** Drops the reply to the actor's next call, if the environment supports it. */
   async loseReply(actor: Actor): Promise<void> {
     await this.#world.loseReply?.(this.engineOf(actor))
   }
 
-  /** Lets time go by and starts to measure anew. */
+  /** Advances time, and restarts the measurement of real time. */
   async pause(ms: number): Promise<void> {
-    if (this.blurred) return
+    if (this.inconclusive) return
     await this.#world.advance(ms)
     this.#startedMs = this.#world.clock.now()
   }
 
-  /** The next standing that a waiter hears of, which must come by itself. */
-  async news(actor: Actor): Promise<EntryStatus> {
+  /** The next status that a waiter receives without polling. */
+  async nextStatus(actor: Actor): Promise<EntryStatus> {
     const giveUp = new AbortController()
-    const news = this.engineOf(actor).wait(this.placeOf(actor), giveUp.signal)
+    const notification = this.engineOf(actor).wait(this.entryOf(actor), giveUp.signal)
     let over = false
     const done = () => {
       over = true
     }
-    news.then(done, done)
+    notification.then(done, done)
     await this.#world.settle(() => over)
-    return await news
+    return await notification
   }
 
-  /** Compares where both sides say that an actor stands, unless too much time went by meanwhile. */
-  compare(actor: Actor, expected: QueueStatus, standing: EntryStatus): void {
-    if (this.blurred) return
+  /** Compares an actor's status on both sides, unless too much real time has passed. */
+  compare(actor: Actor, expected: QueueStatus, status: EntryStatus): void {
+    if (this.inconclusive) return
     const who = `actor ${actor.number}`
-    assert.equal(standing.state, expected.state, `${who} is ${standing.state}`)
-    if (expected.state === 'held' && standing.state === 'held') {
-      this.#compareFence(actor.lock, expected.fence, standing.fence)
+    assert.equal(status.state, expected.state, `${who} is ${status.state}`)
+    if (expected.state === 'held' && status.state === 'held') {
+      this.#compareFence(actor.lock, expected.fence, status.fence)
     }
-    if (expected.state === 'waiting' && standing.state === 'waiting') {
-      assert.equal(standing.ahead, expected.ahead, `${who} has ${standing.ahead} ahead`)
-      actor.tickets = { reference: expected.ticket, real: standing.ticket }
+    if (expected.state === 'waiting' && status.state === 'waiting') {
+      assert.equal(status.ahead, expected.ahead, `${who} has ${status.ahead} ahead`)
+      actor.tickets = { reference: expected.ticket, real: status.ticket }
     }
   }
 
-  /** One grant has one fence, and a later one a larger fence, in whatever order clients hear it. */
+  /** A grant keeps its token, and later grants have larger ones, in any order of delivery. */
   #compareFence(lock: number, expected: number, fence: number): void {
     const fences = this.#fences.get(lock) ?? new Map<number, number>()
     this.#fences.set(lock, fences)

@@ -13,7 +13,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
   const cluster = databases()
   const { database } = cluster
 
-  it('does not acquire the lock for a first call that timed out waiting for a connection', async () => {
+  it('acquires nothing for a first call that timed out waiting for a connection', async () => {
     const url = await database('late')
     const pool = new pg.Pool({ connectionString: url() })
     const waiting: (() => Promise<unknown>)[] = []
@@ -36,7 +36,7 @@ describe('blocked and late calls on PostgreSQL', { tags: ['postgresql'] }, () =>
     await pool.end()
   })
 
-  it('leaves a new lock free if the call timed out while the server waited for the disk', async () => {
+  it('leaves a new lock free if the call timed out during a slow disk write', async () => {
     const url = await database('disk')
     const pool = new pg.Pool({ connectionString: url() })
     await pool.query(`${postgresSchema()} SELECT holdfast.verify_1()`)

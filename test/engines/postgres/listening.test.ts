@@ -86,7 +86,7 @@ describe('grant notifications on PostgreSQL', { tags: ['postgresql'] }, () => {
     await pool.end()
   })
 
-  it('keeps the queue position of a waiter that listens on the wrong database, and reports it', async () => {
+  it('keeps FIFO order for a waiter that listens on the wrong database, and warns', async () => {
     const [target, elsewhere] = [await database('here'), await database('elsewhere')]
     const right = await connect(target())
     const astray = await connect(target(), { direct: elsewhere() })

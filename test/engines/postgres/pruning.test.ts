@@ -99,7 +99,7 @@ describe('unused lock names', { tags: ['postgresql'] }, () => {
   })
 
   describe.each(EXCLUSIVE_LOCKS)('$title', (form) => {
-    it('is pruned after five minutes, and its fencing tokens still increase after a clock step', async () => {
+    it('is pruned after five minutes, and its tokens increase despite a clock step', async () => {
       const { shape, permits } = form
       const use = async (name: string, options: object = {}) => {
         const entry = queueEntry(name, { shape, permits, ...options })

@@ -141,7 +141,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await holdfast.close()
   })
 
-  it('works with a schema that was copied without its rows, and after a reinstallation', async () => {
+  it('works with a schema that was copied without its rows, and when reinstalled', async () => {
     const url = await database('copied')
     const holdfast = await connect(url())
     await holdfast.mutex('a').run(() => undefined)
@@ -171,7 +171,7 @@ describe('the schema in PostgreSQL', { tags: ['postgresql'] }, () => {
     await client.end()
   })
 
-  it('recreates its tables if a tool dropped all of them, and reports a partial schema', async () => {
+  it('recreates its tables if all were dropped, and reports a partial schema', async () => {
     const url = await database('dropped')
     const holdfast = await connect(url())
     const lease = await holdfast.mutex('a').acquire()

@@ -45,7 +45,7 @@ describe('PostgreSQL', { tags: ['postgresql'] }, () => {
     expect((refused as Error).message).not.toContain('DROP SCHEMA')
   })
 
-  it('uses the PostgreSQL engine when connect() is given a pg pool or a postgres.js client', async () => {
+  it('is the engine that connect() uses for a pg pool or a postgres.js client', async () => {
     const pool = new pg.Pool({ connectionString: cluster.server.url })
     const sql = postgresJs(cluster.server.url)
     for (const client of [pool, sql]) {

@@ -135,7 +135,7 @@ describe('while a minority of five nodes fails under load', () => {
 })
 
 describe('while a majority of five nodes is unreachable', () => {
-  it('reports which nodes did not reply, notifies holders, and recovers automatically', async () => {
+  it('reports which nodes did not reply, notifies holders, and recovers by itself', async () => {
     const a = await openUnchecked(nodes, { requestTimeoutMs: 500 })
     opened.push(a)
     await until(() => a.inspect('gone').then(() => true), { what: 'the connections' })

@@ -46,7 +46,7 @@ async function age(server: RunningServer, byMs: number): Promise<void> {
 }
 
 describe('processes that use a quorum of real servers', () => {
-  it('get a warning at connect if their node lists differ, but not if only the order does', async () => {
+  it('get a warning at connect if their node lists differ, unless only in order', async () => {
     // Give every node an ID, and backdate the IDs.
     for (const list of [
       [0, 1, 2],

@@ -21,7 +21,7 @@ async function start(primary?: RunningServer): Promise<RunningServer> {
 
 onceAcrossProcesses(async () => (await start()).url)
 
-it('needs only the ACL of earlier releases, and keeps the value out of a permission error', async () => {
+it('needs only the ACL of earlier releases, and keeps the value out of ACL errors', async () => {
   const server = await start()
   await server.call('acl', 'setuser', 'app', 'on', '>pw', ...RELEASED_ACL)
   const { engine } = await open(server.url.replace('//', '//app:pw@'))

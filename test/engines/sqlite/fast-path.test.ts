@@ -70,7 +70,7 @@ async function warmUp(
 }
 
 describe('a lock that one process acquires repeatedly', () => {
-  it('is acquired and released with one statement each, with increasing fencing tokens', async () => {
+  it('needs one statement per acquire and release, and its fencing tokens increase', async () => {
     using files = scratch()
     const { one, counts } = setUp(files.path)
     await warmUp(one, counts)

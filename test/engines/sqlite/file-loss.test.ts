@@ -47,7 +47,7 @@ function replace(path: string): void {
 }
 
 describe.each(faults)('a file that is %s', (_, inject, expected) => {
-  it('loses its leases immediately, renewed or not, and continues with larger fencing tokens', async () => {
+  it('loses its leases at once, renewed or not, and continues with larger tokens', async () => {
     using files = scratch()
     const folder = join(files.folder, 'own')
     const path = join(folder, 'locks.db')

@@ -28,7 +28,7 @@ const attempt = (engine: Engine, name: string) =>
 const never = () => new AbortController().signal
 
 describe('the file', () => {
-  it('is created with owner-only permissions, as are its folder and the wake-up folder', async () => {
+  it('is created with owner-only permissions, like its folder and wake-up folder', async () => {
     using files = scratch()
     const path = join(files.folder, 'deep', 'er', 'locks.db')
     await attempt(await open(path), 'a')

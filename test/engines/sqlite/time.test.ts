@@ -49,7 +49,7 @@ describe('a lease on SQLite', () => {
     expect(next.fence).toBeGreaterThan(fence)
   })
 
-  it('expires for a process that cannot detect suspends, once another process records one', async () => {
+  it('expires for a process that cannot detect suspends, once another records one', async () => {
     using files = scratch()
     const machine = new Machine()
     const uptimeUs = () => {
@@ -71,7 +71,7 @@ describe('a lease on SQLite', () => {
     expect((await attempt(other, 'a')).state).toBe('held')
   })
 
-  it('does not expire early if its holder runs in a container with a different uptime', async () => {
+  it('does not expire early if its holder is in a container with its own uptime', async () => {
     using files = scratch()
     const machine = new Machine()
     await machine.clock.advance(600_000)
@@ -92,7 +92,7 @@ describe('a lease on SQLite', () => {
     expect((await attempt(other, 'a')).state).toBe('held')
   })
 
-  it('never lasts longer for its holder than for others, whenever the machine is suspended', async () => {
+  it('never lasts longer for its holder than for others, despite system suspends', async () => {
     using files = scratch()
     const machine = new Machine()
     const [one, other] = [open(machine, files.path), open(machine, files.path)]
@@ -209,7 +209,7 @@ describe('a lease on SQLite', () => {
     expect(await next()).toEqual(['held', 'held'])
   })
 
-  it('ends its minHoldMs on time after a reboot, even if the wall clock was once ahead', async () => {
+  it('ends its minHoldMs on time after a reboot, even if the clock was once ahead', async () => {
     using files = scratch()
     const before = new Machine()
     const first = open(before, files.path)

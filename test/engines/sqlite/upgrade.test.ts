@@ -81,7 +81,7 @@ it.each(['first boot', ''])('keeps the entries of version 2, with boot ID %j', a
   }
 })
 
-it('keeps the leases of a version that stored no capacity if callers use another capacity', async () => {
+it('keeps leases stored without a capacity when callers use a different capacity', async () => {
   using files = scratch()
   const machine = new Machine()
   const of = (name: string, capacity: number) =>

@@ -4,8 +4,8 @@ import { quorum } from 'holdfast/quorum'
 import { SimulatedClock, seededRandom } from 'holdfast/testing'
 import { withLoopMonitor } from '../../../src/system/loop-monitor.ts'
 import { BlockingClock } from './blocking-clock.ts'
-import { Chance } from './chance.ts'
 import { Network, Server, Wire } from './network.ts'
+import { Rng } from './rng.ts'
 
 /** A process whose event loop can be blocked. */
 export interface BusyProcess {
@@ -17,14 +17,14 @@ export interface BusyProcess {
 /** Healthy servers, 1 ms away from processes that block. More than one server is a quorum. */
 export class BusyWorld {
   readonly clock = new SimulatedClock()
-  readonly chance: Chance
+  readonly rng: Rng
   readonly network: Network
   readonly servers: readonly Server[]
 
   constructor({ seed = 1, nodes = 1 } = {}) {
     const { clock } = this
-    this.chance = new Chance(seededRandom(seed))
-    this.network = new Network(clock, this.chance, { delayMs: [1, 1] })
+    this.rng = new Rng(seededRandom(seed))
+    this.network = new Network(clock, this.rng, { delayMs: [1, 1] })
     const nowMicros = () => 1.7e15 + Math.floor(clock.now() * 1000)
     this.servers = Array.from(
       { length: nodes },
@@ -35,7 +35,7 @@ export class BusyWorld {
   process(options: HoldfastOptions = {}): BusyProcess {
     const loop = new BlockingClock(this.clock)
     const clock = withLoopMonitor(loop)
-    const { random } = this.chance
+    const { random } = this.rng
     const wires = this.servers.map(
       (server) => new Wire(server, this.network, loop, (engine) => engine, clock),
     )

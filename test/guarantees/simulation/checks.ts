@@ -1,20 +1,20 @@
-/** What a simulation looks for. Each has a wrong engine in `mutants.ts` that it catches. */
+/** The properties that a simulation checks. Each must catch a faulty engine in `mutants.ts`. */
 export const CHECKS = [
   'exclusion',
-  'line order',
-  'fences grow',
-  'resource never goes back',
+  'queue order',
+  'fencing tokens increase',
+  'no stale write',
   'no waiter forgotten',
   'served in time',
   'everything converges',
   'nothing leaked',
-  'no wrong warning',
+  'no false warning',
 ] as const
 
 export type Check = (typeof CHECKS)[number]
 
-/** A promise that was broken. */
-export interface Breach {
+/** A violated guarantee. */
+export interface Violation {
   readonly check: Check
   readonly atMs: number
   readonly what: string

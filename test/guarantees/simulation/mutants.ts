@@ -1,38 +1,38 @@
 import type { Engine } from 'holdfast'
 import type { Check } from './checks.ts'
-import type { Spoil } from './simulation.ts'
+import type { Mutation } from './simulation.ts'
 
-/** An engine that is wrong in one way, which one check must notice. */
+/** An engine with one deliberate bug, which one check must catch. */
 export interface Mutant {
   readonly wrong: string
   readonly check: Check
-  /** A scenario in which it shows. */
+  /** A scenario that exposes the bug. */
   readonly scenario: string
-  readonly spoil: Spoil
+  readonly mutation: Mutation
 }
 
 export const MUTANTS: readonly Mutant[] = [
   {
-    wrong: 'ends leases before their time',
+    wrong: 'expires leases early',
     check: 'exclusion',
-    scenario: 'one server, storm',
-    spoil: changed((inner, clock) => ({
+    scenario: 'one server, very lossy network',
+    mutation: changed((inner, clock) => ({
       acquire: async (claim) => {
         const ttlMs = Math.ceil(claim.ttlMs / 4)
         return longer(await inner.acquire({ ...claim, ttlMs }), clock.now() + claim.ttlMs)
       },
-      renew: async (places) => {
-        const shorter = places.map((place) => ({ ...place, ttlMs: Math.ceil(place.ttlMs / 4) }))
-        const standings = await inner.renew(shorter)
-        return standings.map((each, at) => longer(each, clock.now() + (places[at]?.ttlMs ?? 0)))
+      renew: async (entries) => {
+        const shorter = entries.map((entry) => ({ ...entry, ttlMs: Math.ceil(entry.ttlMs / 4) }))
+        const statuses = await inner.renew(shorter)
+        return statuses.map((each, at) => longer(each, clock.now() + (entries[at]?.ttlMs ?? 0)))
       },
     })),
   },
   {
-    wrong: 'ends leases before their time, on a quorum',
+    wrong: 'expires leases early, on a quorum',
     check: 'exclusion',
-    scenario: 'three servers, storm',
-    spoil: changed((inner, clock) => ({
+    scenario: 'three servers, very lossy network',
+    mutation: changed((inner, clock) => ({
       acquire: async (claim) => {
         const ttlMs = Math.ceil(claim.ttlMs / 4)
         return longer(await inner.acquire({ ...claim, ttlMs }), clock.now() + claim.ttlMs)
@@ -40,41 +40,41 @@ export const MUTANTS: readonly Mutant[] = [
     })),
   },
   {
-    wrong: 'puts newcomers in front',
-    check: 'line order',
+    wrong: 'puts new waiters first',
+    check: 'queue order',
     scenario: 'one server, many waiters of all kinds',
-    spoil: changed((inner) => ({
+    mutation: changed((inner) => ({
       acquire: (claim) => inner.acquire({ ...claim, ticket: -++newcomers }),
     })),
   },
   {
-    wrong: 'draws smaller and smaller fences',
-    check: 'fences grow',
-    scenario: 'one server, calm',
-    spoil: changed((inner) => fenced(inner, (fence) => 9e15 - fence)),
+    wrong: 'issues decreasing fencing tokens',
+    check: 'fencing tokens increase',
+    scenario: 'one server, no faults',
+    mutation: changed((inner) => fenced(inner, (fence) => 9e15 - fence)),
   },
   {
-    wrong: 'gives the same fence for a while',
-    check: 'resource never goes back',
-    scenario: 'one server, storm',
-    spoil: changed((inner) => fenced(inner, (fence) => fence - (fence % 10_000_000))),
+    wrong: 'reuses fencing tokens',
+    check: 'no stale write',
+    scenario: 'one server, very lossy network',
+    mutation: changed((inner) => fenced(inner, (fence) => fence - (fence % 10_000_000))),
   },
   {
-    wrong: 'tells no waiter of its grant, and lets none in when it looks',
+    wrong: 'never reports a grant to a waiter',
     check: 'no waiter forgotten',
     scenario: 'one server, many waiters of all kinds',
-    spoil: changed((inner) => ({
-      renew: async (places) =>
-        (await inner.renew(places)).map((standing, at) =>
-          standing.state === 'held' && waiting.has(places[at]?.identity ?? '')
+    mutation: changed((inner) => ({
+      renew: async (entries) =>
+        (await inner.renew(entries)).map((status, at) =>
+          status.state === 'held' && waiting.has(entries[at]?.identity ?? '')
             ? { state: 'waiting', ahead: 0, ticket: 1, lookMs: 1_000 }
-            : standing,
+            : status,
         ),
       acquire: async (claim) => {
-        if (waiting.has(claim.identity)) return STILL
-        const standing = await inner.acquire(claim)
-        if (standing.state === 'waiting') waiting.add(claim.identity)
-        return standing
+        if (waiting.has(claim.identity)) return STILL_WAITING
+        const status = await inner.acquire(claim)
+        if (status.state === 'waiting') waiting.add(claim.identity)
+        return status
       },
       wait: (_, signal) =>
         new Promise((_resolve, reject) => {
@@ -83,13 +83,13 @@ export const MUTANTS: readonly Mutant[] = [
     })),
   },
   {
-    wrong: 'frees a lock a quarter of a minute after its release',
+    wrong: 'frees a lock 15 s after its release',
     check: 'served in time',
-    scenario: 'one server, calm',
-    spoil: changed((inner, clock) => ({
+    scenario: 'one server, no faults',
+    mutation: changed((inner, clock) => ({
       acquire: (claim) => inner.acquire({ ...claim, ttlMs: claim.ttlMs + LATE_MS }),
-      renew: (places) =>
-        inner.renew(places.map((place) => ({ ...place, ttlMs: place.ttlMs + LATE_MS }))),
+      renew: (entries) =>
+        inner.renew(entries.map((entry) => ({ ...entry, ttlMs: entry.ttlMs + LATE_MS }))),
       release: async (...args) => {
         clock.setTimer(() => void inner.release(...args), LATE_MS)
         return true
@@ -97,19 +97,19 @@ export const MUTANTS: readonly Mutant[] = [
     })),
   },
   {
-    wrong: 'never ends the lease of a process that is gone',
+    wrong: 'never expires the lease of a dead process',
     check: 'everything converges',
     scenario: 'one server, restarts and crashes',
-    spoil: changed((inner) => ({
+    mutation: changed((inner) => ({
       acquire: (claim) => inner.acquire({ ...claim, ttlMs: 1e9, grantTtlMs: 1e9 }),
-      renew: (places) => inner.renew(places.map((place) => ({ ...place, ttlMs: 1e9 }))),
+      renew: (entries) => inner.renew(entries.map((entry) => ({ ...entry, ttlMs: 1e9 }))),
     })),
   },
   {
-    wrong: 'keeps a timer for each release',
+    wrong: 'leaks a timer on each release',
     check: 'nothing leaked',
-    scenario: 'one server, calm',
-    spoil: changed((inner, clock) => ({
+    scenario: 'one server, no faults',
+    mutation: changed((inner, clock) => ({
       release: (...args) => {
         clock.setTimer(() => undefined, 1e9)
         return inner.release(...args)
@@ -117,25 +117,26 @@ export const MUTANTS: readonly Mutant[] = [
     })),
   },
   {
-    wrong: 'does not carry out a part of the releases',
+    wrong: 'ignores some releases',
     check: 'nothing leaked',
-    scenario: 'three servers, calm',
-    spoil: changed((inner) => ({
-      release: async (place, options) =>
-        place.identity.charCodeAt(0) % 2 === 0 ? true : await inner.release(place, options),
+    scenario: 'three servers, no faults',
+    mutation: changed((inner) => ({
+      release: async (entry, options) =>
+        entry.identity.charCodeAt(0) % 2 === 0 ? true : await inner.release(entry, options),
       acquire: (claim) => inner.acquire({ ...claim, ttlMs: claim.ttlMs * 100 }),
-      renew: (places) => inner.renew(places.map((each) => ({ ...each, ttlMs: each.ttlMs * 100 }))),
+      renew: (entries) =>
+        inner.renew(entries.map((each) => ({ ...each, ttlMs: each.ttlMs * 100 }))),
     })),
   },
   {
-    wrong: 'tells of another list of nodes',
-    check: 'no wrong warning',
-    scenario: 'three servers, calm',
-    spoil: changed((inner) => ({
+    wrong: 'reports a nonexistent node list',
+    check: 'no false warning',
+    scenario: 'three servers, no faults',
+    mutation: changed((inner) => ({
       enlist: async (entry) => {
-        const told = await inner.enlist!(entry)
+        const reply = await inner.enlist!(entry)
         const other = { list: 'x y z', by: 'somebody', agoMs: 1 }
-        return { ...told, nodeMs: 60_000, others: [...told.others, other] }
+        return { ...reply, nodeMs: 60_000, others: [...reply.others, other] }
       },
     })),
   },
@@ -143,18 +144,18 @@ export const MUTANTS: readonly Mutant[] = [
 
 const LATE_MS = 15_000
 
-/** Places that were told to wait, by the engine that never lets them in. */
+/** The waiters of the mutant that never grants them the lock. */
 const waiting = new Set<string>()
 
-/** How many have come to the engine that lets them in first. */
+/** The number of callers that the queue-jumping mutant has seen. */
 let newcomers = 0
 
-const STILL = { state: 'waiting', ahead: 0, ticket: 1, lookMs: 1_000 } as const
+const STILL_WAITING = { state: 'waiting', ahead: 0, ticket: 1, lookMs: 1_000 } as const
 
 type Parts = Partial<Engine>
 
 /** An engine with some of its calls replaced. */
-function changed(parts: (inner: Engine, clock: Parameters<Spoil>[1]) => Parts): Spoil {
+function changed(parts: (inner: Engine, clock: Parameters<Mutation>[1]) => Parts): Mutation {
   return (inner, clock) => {
     const own = parts(inner, clock)
     return new Proxy(inner, {
@@ -166,18 +167,18 @@ function changed(parts: (inner: Engine, clock: Parameters<Spoil>[1]) => Parts): 
   }
 }
 
-function longer<S extends { readonly state: string }>(standing: S, deadline: number): S {
-  return standing.state === 'held' ? { ...standing, deadline } : standing
+function longer<S extends { readonly state: string }>(status: S, deadline: number): S {
+  return status.state === 'held' ? { ...status, deadline } : status
 }
 
 function fenced(inner: Engine, change: (fence: number) => number): Parts {
-  const alter = <S extends { readonly state: string }>(standing: S): S =>
-    standing.state === 'held'
-      ? { ...standing, fence: change((standing as unknown as { fence: number }).fence) }
-      : standing
+  const alter = <S extends { readonly state: string }>(status: S): S =>
+    status.state === 'held'
+      ? { ...status, fence: change((status as unknown as { fence: number }).fence) }
+      : status
   return {
     acquire: async (claim) => alter(await inner.acquire(claim)),
-    renew: async (places) => (await inner.renew(places)).map(alter),
-    wait: async (place, signal) => alter(await inner.wait(place, signal)),
+    renew: async (entries) => (await inner.renew(entries)).map(alter),
+    wait: async (entry, signal) => alter(await inner.wait(entry, signal)),
   }
 }

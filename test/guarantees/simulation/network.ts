@@ -9,29 +9,29 @@ import {
 import { MemoryStore, memory } from 'holdfast/memory'
 import type { SimulatedClock } from 'holdfast/testing'
 import { startTimeout } from '../../../src/core/timing/timeout.ts'
-import type { Chance } from './chance.ts'
 import type { ProcessClock } from './process-clock.ts'
+import type { Rng } from './rng.ts'
 
-/** What messages meet on their way, at all times. */
-export interface Weather {
+/** The delays and faults that apply to every message. */
+export interface NetworkConditions {
   readonly delayMs: readonly [number, number]
-  /** Chance for each message, requests and answers alike. */
+  /** The probability that a request or reply is lost. */
   readonly lose?: number
-  /** Chance that a request arrives twice. */
+  /** The probability that a request arrives twice. */
   readonly duplicate?: number
-  /** Chance that a message takes much longer than others, and is overtaken. */
+  /** The probability that a message is delayed so long that others overtake it. */
   readonly straggle?: number
 }
 
-/** How long a caller waits for an answer. */
+/** How long a caller waits for a reply. */
 export const COMMAND_TIMEOUT_MS = 1_000
 
 const STRAGGLER_MS = [100, 3_000] as const
 
-/** What the server's side of every connection is wrapped in: checks, and engines that are wrong. */
+/** Wraps the server side of each connection, to add checks or a deliberate bug. */
 export type Wrap = (engine: Engine, store: MemoryStore, clock: ProcessClock) => Engine
 
-/** A server: its locks, and whether anybody reaches it. */
+/** A server's locks, and whether it is reachable. */
 export class Server {
   readonly name: string
   store: MemoryStore
@@ -45,7 +45,7 @@ export class Server {
     this.store = make()
   }
 
-  /** Calls back whenever connections to the server have broken and are there again. */
+  /** Calls the listener whenever the server is reachable again after an outage. */
   onBack(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -60,17 +60,17 @@ export class Server {
     for (const listener of this.#listeners) listener()
   }
 
-  /** Loses all it has. */
+  /** Discards all data. */
   wipe(): void {
     this.store = this.#make()
   }
 }
 
-/** One way between a process and a server: messages may be lost in either direction. */
+/** Carries messages between processes and servers, and can lose them in either direction. */
 export class Network {
   readonly world: SimulatedClock
-  readonly chance: Chance
-  weather: Weather
+  readonly rng: Rng
+  weather: NetworkConditions
   /** Messages that were lost, sent twice or overtaken. */
   readonly counts = {
     messages: 0,
@@ -78,23 +78,23 @@ export class Network {
     'messages twice': 0,
     'messages overtaken': 0,
   }
-  /** Messages under way. */
+  /** The number of messages in flight. */
   flying = 0
 
-  constructor(world: SimulatedClock, chance: Chance, weather: Weather) {
+  constructor(world: SimulatedClock, rng: Rng, weather: NetworkConditions) {
     this.world = world
-    this.chance = chance
+    this.rng = rng
     this.weather = weather
   }
 
   send(cut: boolean, arrive: () => void, afterMs = 0): void {
     const { delayMs, lose = 0, straggle = 0 } = this.weather
     this.counts.messages++
-    if (cut || this.chance.happens(lose)) {
+    if (cut || this.rng.happens(lose)) {
       this.counts['messages lost']++
       return
     }
-    const straggles = this.chance.happens(straggle)
+    const straggles = this.rng.happens(straggle)
     if (straggles) this.counts['messages overtaken']++
     this.flying++
     this.world.setTimer(
@@ -102,12 +102,12 @@ export class Network {
         this.flying--
         arrive()
       },
-      afterMs + this.chance.between(straggles ? STRAGGLER_MS : delayMs),
+      afterMs + this.rng.between(straggles ? STRAGGLER_MS : delayMs),
     )
   }
 
   copies(): number {
-    const twice = this.chance.happens(this.weather.duplicate ?? 0)
+    const twice = this.rng.happens(this.weather.duplicate ?? 0)
     if (twice) this.counts['messages twice']++
     return twice ? 2 : 1
   }
@@ -128,8 +128,8 @@ export class Wire implements Engine {
   readonly #wrap: Wrap
   #store: MemoryStore
   #engine: Engine
-  /** The server's calendar as told by its last answer, and when that question was sent. */
-  #told: { readonly micros: number; readonly atMs: number } | undefined
+  /** The server's wall clock in its last reply, and when that request was sent. */
+  #clockSample: { readonly micros: number; readonly atMs: number } | undefined
 
   constructor(
     server: Server,
@@ -158,7 +158,7 @@ export class Wire implements Engine {
 
   async acquire(claim: Claim): Promise<EntryStatus> {
     const sentAt = this.#clock.now()
-    // A server refuses what comes after its sender gave up.
+    // A server rejects a request that arrives after its sender has timed out.
     const lastAt = sentAt + COMMAND_TIMEOUT_MS
     const call = async (engine: Engine) =>
       this.#serverSide.now() > lastAt
@@ -167,11 +167,11 @@ export class Wire implements Engine {
     return await this.#call('acquire', call, claim.name)
   }
 
-  async renew(places: readonly QueueEntry[]): ReturnType<Engine['renew']> {
+  async renew(entries: readonly QueueEntry[]): ReturnType<Engine['renew']> {
     const sentAt = this.#clock.now()
     const call = async (engine: Engine) => {
-      const standings = await engine.renew(places)
-      return standings.map((standing, at) => asSent(standing, places[at] as QueueEntry, sentAt))
+      const statuses = await engine.renew(entries)
+      return statuses.map((status, at) => asSent(status, entries[at] as QueueEntry, sentAt))
     }
     return await this.#call('renew', call)
   }
@@ -199,34 +199,37 @@ export class Wire implements Engine {
   }
 
   fenceMicros(): number | undefined {
-    return this.#told && this.#told.micros + (this.#clock.now() - this.#told.atMs) * 1000
+    return (
+      this.#clockSample &&
+      this.#clockSample.micros + (this.#clock.now() - this.#clockSample.atMs) * 1000
+    )
   }
 
-  wait(place: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+  wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
     return new Promise((resolve, reject) => {
       const inner = new AbortController()
       const end = () => {
         off()
         signal.removeEventListener('abort', onAbort)
-        inner.abort(new Error('no more news are wanted'))
+        inner.abort(new Error('the wait has ended'))
       }
-      const tell = (news: EntryStatus) =>
+      const notify = (notification: EntryStatus) =>
         this.#network.send(this.cut.answers || !this.#server.up, () =>
           this.#clock.enter(() => {
             if (inner.signal.aborted) return
             end()
-            resolve(news)
+            resolve(notification)
           }),
         )
       const onAbort = () => {
         end()
         reject(signal.reason as Error)
       }
-      const look = () => tell({ state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 })
-      const off = this.#server.onBack(look)
+      const promptPoll = () => notify({ state: 'waiting', ahead: 0, ticket: 0, lookMs: 0 })
+      const off = this.#server.onBack(promptPoll)
       signal.addEventListener('abort', onAbort)
       if (signal.aborted) return onAbort()
-      this.#current.wait(place, inner.signal).then(tell, () => undefined)
+      this.#current.wait(entry, inner.signal).then(notify, () => undefined)
     })
   }
 
@@ -266,11 +269,11 @@ export class Wire implements Engine {
         () => settle(() => reject(this.#failure(operation, 'unknown', lock))),
         COMMAND_TIMEOUT_MS,
       )
-      const answer = (settled: () => void) => {
+      const reply = (settled: () => void) => {
         const micros = this.#server.store.nowMicros()
         network.send(this.cut.answers || !this.#server.up, () =>
           settle(() => {
-            this.#told = { micros, atMs: sentAt }
+            this.#clockSample = { micros, atMs: sentAt }
             settled()
           }),
         )
@@ -279,9 +282,9 @@ export class Wire implements Engine {
         if (!this.#server.up) return
         run(this.#current).then(
           (value) => {
-            if (value !== undefined) answer(() => resolve(value))
+            if (value !== undefined) reply(() => resolve(value))
           },
-          (error: unknown) => answer(() => reject(error as Error)),
+          (error: unknown) => reply(() => reject(error as Error)),
         )
       }
       if (!this.#server.up && !this.cut.requests) {
@@ -295,19 +298,19 @@ export class Wire implements Engine {
   }
 
   #failure(operation: string, outcome: 'none' | 'unknown', lock: string | undefined): EngineError {
-    const problem = outcome === 'none' ? 'the server is down' : 'no answer in time'
+    const problem = outcome === 'none' ? 'the server is down' : 'no reply in time'
     const engine = this.#server.name
     return new EngineError({ engine, operation, outcome, transient: true, problem, lock })
   }
 }
 
-/** A lease counts from before it was asked for, as a server far away cannot be relied on more. */
+/** Counts a lease from when it was requested, which is all that a remote server guarantees. */
 function asSent<S extends { readonly state: string }>(
-  standing: S,
-  place: QueueEntry,
+  status: S,
+  entry: QueueEntry,
   sentAt: number,
 ): S {
-  if (standing.state !== 'held') return standing
-  const { deadline } = standing as unknown as { deadline: number }
-  return { ...standing, deadline: Math.min(deadline, sentAt + place.ttlMs) }
+  if (status.state !== 'held') return status
+  const { deadline } = status as unknown as { deadline: number }
+  return { ...status, deadline: Math.min(deadline, sentAt + entry.ttlMs) }
 }

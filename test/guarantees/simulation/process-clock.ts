@@ -2,8 +2,8 @@ import type { Clock, Timer } from 'holdfast'
 import type { SimulatedClock } from 'holdfast/testing'
 
 /**
- * The clock of one simulated process, which runs a little fast or slow. While the process is paused
- * nothing happens in it: timers and messages that come due wait until it goes on.
+ * The clock of one simulated process, which runs slightly fast or slow. While the process is
+ * paused, its timers and messages are deferred until it resumes.
  */
 export class ProcessClock implements Clock {
   readonly #world: SimulatedClock
@@ -50,7 +50,7 @@ export class ProcessClock implements Clock {
     return own
   }
 
-  /** Lets something happen in the process, as soon as it runs. */
+  /** Runs an action in the process, as soon as the process is running. */
   enter(action: () => void): void {
     if (this.#dead) return
     if (this.#paused) this.#missed.push(action)
@@ -61,7 +61,7 @@ export class ProcessClock implements Clock {
     return !this.#dead && !this.#paused
   }
 
-  /** Timers that are set. */
+  /** The number of pending timers. */
   get timers(): number {
     return this.#timers.size
   }
@@ -76,7 +76,7 @@ export class ProcessClock implements Clock {
     for (const action of this.#missed.splice(0)) action()
   }
 
-  /** The process is no more. */
+  /** Terminates the process. */
   kill(): void {
     this.#dead = true
     for (const timer of this.#timers) timer.cancel()

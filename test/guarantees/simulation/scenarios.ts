@@ -1,6 +1,6 @@
-import type { Weather } from './network.ts'
+import type { NetworkConditions } from './network.ts'
 
-/** Something that happens to a process, a server or the way between them, again and again. */
+/** A recurring fault of a process, a server or the network between them. */
 export interface Fault {
   readonly kind:
     | 'pause'
@@ -8,15 +8,15 @@ export interface Fault {
     /** The process closes its Holdfast and another one starts. */
     | 'restart'
     | 'cut requests'
-    | 'cut answers'
+    | 'cut replies'
     | 'cut off'
     | 'server down'
     | 'data loss'
-  /** Time until it strikes again. */
+  /** The time between occurrences. */
   readonly everyMs: readonly [number, number]
   /** How long it lasts. */
   readonly forMs: readonly [number, number]
-  /** How many servers at one time, at most. */
+  /** The most servers that are affected at once. */
   readonly most?: number
 }
 
@@ -30,35 +30,40 @@ export interface Workload {
   readonly ttlMs: readonly [number, number]
   readonly holdMs: readonly [number, number]
   readonly thinkMs: readonly [number, number]
-  /** Chance that a call has a time limit, is cancelled, or only tries. */
+  /** The probabilities that a call has a timeout, is cancelled, or is a tryAcquire. */
   readonly timeout: number
   readonly cancel: number
   readonly tries: number
-  /** Chance that a call breaks the lock instead. */
+  /** The probability that a call force-releases the lock instead. */
   readonly force: number
-  /** Chance that a lease is not renewed. */
+  /** The probability that a lease is not renewed. */
   readonly lapses: number
-  /** Chance that a lease has a minimum hold, and that it keeps others out after its loss. */
+  /** The probability that a lease has a minimum hold and a lock delay. */
   readonly rests: number
-  /** Chance that a mutex is handed over within its process. */
+  /** The probability that a mutex uses in-process handover. */
   readonly handover: number
 }
 
 export interface Scenario {
   readonly title: string
-  /** 0 for one memory engine, else how many of them make the quorum. */
+  /** The number of quorum nodes, or 0 for a single memory engine. */
   readonly nodes: 0 | 3 | 5
   readonly workload: Workload
-  readonly weather: Weather
+  readonly weather: NetworkConditions
   readonly faults: readonly Fault[]
-  /** By how much clocks may run fast or slow. */
+  /** The largest relative clock drift. */
   readonly drift: number
   readonly forMs: number
 }
 
-const CALM: Weather = { delayMs: [0.2, 4] }
-const ROUGH: Weather = { delayMs: [0.2, 40], lose: 0.02, duplicate: 0.05, straggle: 0.02 }
-const STORM: Weather = { delayMs: [1, 200], lose: 0.1, duplicate: 0.1, straggle: 0.05 }
+const RELIABLE: NetworkConditions = { delayMs: [0.2, 4] }
+const LOSSY: NetworkConditions = { delayMs: [0.2, 40], lose: 0.02, duplicate: 0.05, straggle: 0.02 }
+const VERY_LOSSY: NetworkConditions = {
+  delayMs: [1, 200],
+  lose: 0.1,
+  duplicate: 0.1,
+  straggle: 0.05,
+}
 
 const BUSY: Workload = {
   processes: 4,
@@ -77,8 +82,8 @@ const BUSY: Workload = {
   handover: 0,
 }
 
-/** So many want one lock that there is always a line. */
-const CROWD: Workload = {
+/** Enough contention that the lock always has a queue. */
+const CONTENDED: Workload = {
   ...BUSY,
   processes: 8,
   workers: 3,
@@ -99,18 +104,18 @@ const RESTARTS: Fault = { kind: 'server down', everyMs: [2_000, 8_000], forMs: [
 const CUTS: readonly [Fault, Fault, Fault] = [
   { kind: 'cut off', everyMs: [1_000, 6_000], forMs: [100, 4_000] },
   { kind: 'cut requests', everyMs: [1_000, 6_000], forMs: [100, 3_000] },
-  { kind: 'cut answers', everyMs: [1_000, 6_000], forMs: [100, 3_000] },
+  { kind: 'cut replies', everyMs: [1_000, 6_000], forMs: [100, 3_000] },
 ]
 const LOSSES: Fault = { kind: 'data loss', everyMs: [3_000, 9_000], forMs: [100, 2_000] }
 
-/** Away for longer than any lease lasts, as docs/engines/quorum.md asks. */
+/** The server stays down for longer than any lease, as docs/engines/quorum.md requires. */
 const LONG_LOSSES: Fault = { kind: 'data loss', everyMs: [6_000, 12_000], forMs: [5_500, 8_000] }
 
-const base = { weather: ROUGH, drift: 0.004, forMs: 40_000, workload: BUSY } as const
+const base = { weather: LOSSY, drift: 0.004, forMs: 40_000, workload: BUSY } as const
 
-/** Every way in which things are tried; a run goes through them one after the other. */
+/** A run cycles through these scenarios. */
 export const SCENARIOS: readonly Scenario[] = [
-  { ...base, title: 'one server, calm', nodes: 0, weather: CALM, drift: 0, faults: [] },
+  { ...base, title: 'one server, no faults', nodes: 0, weather: RELIABLE, drift: 0, faults: [] },
   {
     ...base,
     title: 'one server, many waiters of all kinds',
@@ -118,7 +123,13 @@ export const SCENARIOS: readonly Scenario[] = [
     workload: { ...BUSY, processes: 6, workers: 4, kinds: ALL_KINDS },
     faults: [PAUSES],
   },
-  { ...base, title: 'one server, storm', nodes: 0, weather: STORM, faults: [PAUSES, ...CUTS] },
+  {
+    ...base,
+    title: 'one server, very lossy network',
+    nodes: 0,
+    weather: VERY_LOSSY,
+    faults: [PAUSES, ...CUTS],
+  },
   {
     ...base,
     title: 'one server, restarts and crashes',
@@ -128,23 +139,23 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     ...base,
-    title: 'one server, broken locks and lost data',
+    title: 'one server, forced releases and lost data',
     nodes: 0,
     workload: { ...BUSY, kinds: ALL_KINDS, force: 0.05 },
     faults: [LOSSES, PAUSES, CRASHES],
   },
   {
     ...base,
-    title: 'one server, a crowd',
+    title: 'one server, high contention',
     nodes: 0,
-    workload: CROWD,
+    workload: CONTENDED,
     faults: [PAUSES, CRASHES, LEAVES, CUTS[0]],
   },
   {
     ...base,
     title: 'one server, minimum holds, lock delays and handovers',
     nodes: 0,
-    workload: { ...CROWD, names: 2, rests: 0.3, handover: 0.5 },
+    workload: { ...CONTENDED, names: 2, rests: 0.3, handover: 0.5 },
     faults: [PAUSES, CRASHES, LEAVES],
   },
   {
@@ -156,16 +167,16 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     ...base,
-    title: 'three servers, a crowd',
+    title: 'three servers, high contention',
     nodes: 3,
-    workload: { ...CROWD, kinds: QUORUM_KINDS },
+    workload: { ...CONTENDED, kinds: QUORUM_KINDS },
     faults: [PAUSES, CRASHES, LEAVES, CUTS[0]],
   },
   {
     ...base,
     title: 'three servers, minimum holds, lock delays and handovers',
     nodes: 3,
-    workload: { ...CROWD, rests: 0.3, handover: 0.5 },
+    workload: { ...CONTENDED, rests: 0.3, handover: 0.5 },
     faults: [PAUSES, LEAVES, ...CUTS],
   },
   {
@@ -177,18 +188,18 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     ...base,
-    title: 'three servers, calm',
+    title: 'three servers, no faults',
     nodes: 3,
-    weather: CALM,
+    weather: RELIABLE,
     drift: 0,
     workload: { ...BUSY, kinds: QUORUM_KINDS },
     faults: [],
   },
   {
     ...base,
-    title: 'three servers, storm',
+    title: 'three servers, very lossy network',
     nodes: 3,
-    weather: STORM,
+    weather: VERY_LOSSY,
     workload: { ...BUSY, names: 1, kinds: QUORUM_KINDS },
     faults: [PAUSES, ...CUTS],
   },
@@ -208,17 +219,17 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     ...base,
-    title: 'five servers, broken locks and lost data',
+    title: 'five servers, forced releases and lost data',
     nodes: 5,
     workload: { ...BUSY, kinds: QUORUM_KINDS, force: 0.03 },
     faults: [{ ...LOSSES, most: 2 }, CRASHES, PAUSES, ...CUTS],
   },
 ]
 
-/** Whether everything is given that exclusion rests on. */
+/** Whether the scenario meets the assumptions that mutual exclusion depends on. */
 export function isExclusive({ faults, workload }: Scenario): boolean {
   const [, longestMs] = workload.ttlMs
-  const isBorne = ({ kind, forMs, most = 1 }: Fault) =>
+  const isTolerated = ({ kind, forMs, most = 1 }: Fault) =>
     kind !== 'data loss' || (most === 1 && forMs[0] > longestMs)
-  return workload.force === 0 && faults.every(isBorne)
+  return workload.force === 0 && faults.every(isTolerated)
 }

@@ -285,7 +285,7 @@ async function simulate(scenario: Scenario, start: number, boundary: number, mic
   return scenario.check(world, report) || violationOfAny(world, report)
 }
 
-it.each(Object.keys(SCENARIOS))('accounts for every tick through %s', async (name) => {
+it.each(Object.keys(SCENARIOS))('accounts for every tick after %s', async (name) => {
   const random = randomFrom(seed(import.meta.url))
   const violations: string[] = []
   let histories = 0

@@ -7,9 +7,9 @@ import { play } from './simulation.ts'
 const STEPS = Number(process.env['HOLDFAST_SIMULATION_STEPS'] ?? 20_000)
 const ONLY = process.env['HOLDFAST_SIMULATION_SCENARIO']
 
-describe('everything together, in simulated time', () => {
-  it('keeps its promises', { timeout: 3_600_000 }, async () => {
-    // The short run repeats one series: it judges a change, and finds no new faults by chance.
+describe('the core and engines under simulated faults', () => {
+  it('violate no safety or liveness check in any scenario', { timeout: 3_600_000 }, async () => {
+    // The short run uses fixed seeds, so that it fails only because of a change.
     if (process.env['HOLDFAST_SIMULATION_STEPS'] === undefined) {
       process.env['HOLDFAST_SEED'] ??= '9000'
     }
@@ -28,12 +28,12 @@ describe('everything together, in simulated time', () => {
       }
       const repeat = `HOLDFAST_SEED=${own} HOLDFAST_SIMULATION_SCENARIO='${scenario.title}'`
       const command = `${repeat} HOLDFAST_SIMULATION_STEPS=1 npx vitest run test/guarantees/simulation`
-      expect(history.breaches.slice(0, 5), `repeat with ${command}`).toEqual([])
+      expect(history.violations.slice(0, 5), `repeat with ${command}`).toEqual([])
     }
     console.log(`${histories} histories, ${steps} steps: ${JSON.stringify(totals)}`)
   })
 
-  it('is decided by its seed alone', { timeout: 60_000 }, async () => {
+  it('produce the same history from the same seed', { timeout: 60_000 }, async () => {
     const scenario = SCENARIOS.at(-1)!
     const short = { ...scenario, forMs: 10_000 }
     const [once, again, other] = [await play(short, 7), await play(short, 7), await play(short, 8)]

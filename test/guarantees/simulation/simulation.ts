@@ -2,18 +2,18 @@ import { createHoldfast, type Engine, type Holdfast } from 'holdfast'
 import { MemoryStore } from 'holdfast/memory'
 import { quorum } from 'holdfast/quorum'
 import { SimulatedClock, seededRandom } from 'holdfast/testing'
-import { Chance } from './chance.ts'
-import type { Breach } from './checks.ts'
-import { Judge } from './judge.ts'
-import { LineOrder } from './line-order.ts'
+import { Checker } from './checker.ts'
+import type { Violation } from './checks.ts'
 import { Network, Server, Wire, type Wrap } from './network.ts'
 import { ProcessClock } from './process-clock.ts'
+import { QueueOrder } from './queue-order.ts'
+import { Rng } from './rng.ts'
 import { type Fault, isExclusive, type Scenario } from './scenarios.ts'
 import { work } from './worker.ts'
 
-/** How one history came out. */
+/** The result of one history. */
 export interface History {
-  readonly breaches: readonly Breach[]
+  readonly violations: readonly Violation[]
   /** Timers and messages that came due. */
   readonly steps: number
   readonly counts: Readonly<Record<string, number>>
@@ -26,31 +26,35 @@ interface Process {
   readonly wires: readonly Wire[]
   readonly holdfast: Holdfast
   readonly doing: Map<symbol, string>
-  /** Its workers, each until it has ended. */
+  /** One promise per worker, which settles when the worker ends. */
   readonly working: Promise<void>[]
   dead: boolean
-  /** It closes, or has. */
+  /** Whether it is closing or closed. */
   leaving: boolean
 }
 
-/** Patience with what must come to an end once nothing fails any more. */
-const PATIENCE_MS = 60_000
-/** The time that a look at a lock which is free again may come late. */
-const LOOK_MS = 2_000
-/** Messages of a quiet network. */
+/** How long pending work may take to finish once faults have stopped. */
+const SETTLE_TIMEOUT_MS = 60_000
+/** How late a waiter may poll a lock that has become free. */
+const POLL_MS = 2_000
+/** The conditions of a fault-free network. */
 const QUIET = { delayMs: [0.2, 4] } as const
 
-/** Engines of processes are made wrong by this, to see that it is noticed. */
-export type Spoil = (engine: Engine, clock: ProcessClock, world: SimulatedClock) => Engine
+/** Injects a deliberate bug into each engine, to verify that the checks catch it. */
+export type Mutation = (engine: Engine, clock: ProcessClock, world: SimulatedClock) => Engine
 
 const lockNames = (kind: string, count: number): string[] =>
   Array.from({ length: count }, (_, at) => `${kind} ${at}`)
 
 /** Plays a scenario. The seed decides everything. */
-export async function play(scenario: Scenario, seed: number, spoil?: Spoil): Promise<History> {
-  const world = new World(scenario, seed, spoil)
+export async function play(
+  scenario: Scenario,
+  seed: number,
+  mutation?: Mutation,
+): Promise<History> {
+  const world = new World(scenario, seed, mutation)
   await world.live()
-  await world.calm()
+  await world.drain()
   await world.probe()
   await world.end()
   return world.history
@@ -59,29 +63,29 @@ export async function play(scenario: Scenario, seed: number, spoil?: Spoil): Pro
 class World {
   readonly #scenario: Scenario
   readonly #clock = new SimulatedClock(1_000)
-  readonly #chance: Chance
-  readonly #judge: Judge
-  readonly #order: LineOrder
+  readonly #rng: Rng
+  readonly #checker: Checker
+  readonly #order: QueueOrder
   readonly #network: Network
   readonly #servers: readonly Server[]
   readonly #processes: Process[] = []
   readonly #strikes: Record<string, number> = {}
-  readonly #spoil: Spoil | undefined
+  readonly #mutation: Mutation | undefined
   #over = false
   #born = 0
   #steps = 0
 
-  constructor(scenario: Scenario, seed: number, spoil?: Spoil) {
+  constructor(scenario: Scenario, seed: number, mutation?: Mutation) {
     this.#scenario = scenario
-    this.#spoil = spoil
+    this.#mutation = mutation
     const clock = this.#clock
-    this.#chance = new Chance(seededRandom(seed))
-    this.#judge = new Judge(clock, isExclusive(scenario))
-    this.#order = new LineOrder(this.#judge)
-    this.#network = new Network(clock, this.#chance, scenario.weather)
+    this.#rng = new Rng(seededRandom(seed))
+    this.#checker = new Checker(clock, isExclusive(scenario))
+    this.#order = new QueueOrder(this.#checker)
+    this.#network = new Network(clock, this.#rng, scenario.weather)
     this.#servers = Array.from({ length: Math.max(1, scenario.nodes) }, (_, at) => {
       const own = new ProcessClock(clock, this.#rate())
-      const skewUs = Math.floor(this.#chance.between([0, 5_000]))
+      const skewUs = Math.floor(this.#rng.between([0, 5_000]))
       const nowMicros = () => 1.7e15 + skewUs + Math.floor(clock.now() * 1000)
       return new Server(`server ${at}`, () => new MemoryStore({ clock: own, nowMicros }))
     })
@@ -89,12 +93,12 @@ class World {
   }
 
   get history(): History {
-    const { counts, breaches } = this.#judge
+    const { counts, violations } = this.#checker
     const steps = this.#steps
-    return { breaches, steps, counts: { ...counts, ...this.#network.counts, ...this.#strikes } }
+    return { violations, steps, counts: { ...counts, ...this.#network.counts, ...this.#strikes } }
   }
 
-  /** Lets everybody work while faults strike. */
+  /** Runs the workload while faults are injected. */
   async live(): Promise<void> {
     const { faults, forMs } = this.#scenario
     for (const fault of faults) this.#plan(fault)
@@ -102,8 +106,8 @@ class World {
     this.#over = true
   }
 
-  /** Nothing fails any more: whatever was begun must come to an end. */
-  async calm(): Promise<void> {
+  /** Stops all faults. Every pending call must then finish. */
+  async drain(): Promise<void> {
     this.#network.weather = QUIET
     for (const server of this.#servers) if (!server.up) server.start()
     for (const process of this.#living) {
@@ -116,32 +120,32 @@ class World {
       return this.#living.every(({ doing }) => doing.size === 0)
     })
     for (const { doing } of this.#living) {
-      for (const what of doing.values()) this.#judge.note('no waiter forgotten', what)
+      for (const what of doing.values()) this.#checker.note('no waiter forgotten', what)
     }
   }
 
   /**
-   * Notes a lock that somebody waits for while nobody holds it, for longer than what faults left
-   * behind may last: the lease of a dead holder, the place of a waiter that died with it, a look.
+   * Reports a lock that has waiters but no holder for longer than faults can explain: a dead
+   * holder's lease, a dead waiter's queue entry, and one poll interval.
    */
   #watchIdle(idle: Map<string, number>): void {
     const now = this.#clock.now()
     const asked = this.#living.flatMap(({ doing }) => [...doing.values()])
     const { names, kinds, ttlMs } = this.#scenario.workload
-    const mostMs = 2 * ttlMs[1] + LOOK_MS
+    const mostMs = 2 * ttlMs[1] + POLL_MS
     for (const name of kinds.flatMap((kind) => lockNames(kind, names))) {
       const wanted = asked.some((what) => what.endsWith(`asks for ${name}`))
       const since = idle.get(name) ?? now
-      if (!wanted || this.#judge.isHeld(name)) idle.delete(name)
+      if (!wanted || this.#checker.isHeld(name)) idle.delete(name)
       else if (now - since <= mostMs) idle.set(name, since)
       else {
-        this.#judge.note('served in time', `${name}: wanted and free for ${mostMs} ms`)
+        this.#checker.note('served in time', `${name}: wanted and free for ${mostMs} ms`)
         idle.delete(name)
       }
     }
   }
 
-  /** A process that comes now is served at once. */
+  /** Checks that a new process can acquire every lock. */
   async probe(): Promise<void> {
     const { names, kinds } = this.#scenario.workload
     const { holdfast, clock } = this.#start()
@@ -149,30 +153,30 @@ class World {
       for (const name of lockNames(kind, names)) {
         const asked = this.#ask(holdfast, kind, name)
         const failed = await this.#finish(asked, 2 * this.#scenario.workload.ttlMs[1] + 10_000)
-        if (failed !== undefined) this.#judge.note('everything converges', `${name}: ${failed}`)
+        if (failed !== undefined) this.#checker.note('everything converges', `${name}: ${failed}`)
       }
     }
-    if (!clock.runs) this.#judge.note('everything converges', 'the probe does not run')
+    if (!clock.runs) this.#checker.note('everything converges', 'the probe does not run')
   }
 
-  /** Closes everything and looks what is left. */
+  /** Closes everything, and checks for leaks. */
   async end(): Promise<void> {
     const closing = Promise.all(this.#living.map(({ holdfast }) => holdfast.close()))
-    const failed = await this.#finish(closing, PATIENCE_MS)
-    if (failed !== undefined) this.#judge.note('nothing leaked', `close: ${failed}`)
+    const failed = await this.#finish(closing, SETTLE_TIMEOUT_MS)
+    if (failed !== undefined) this.#checker.note('nothing leaked', `close: ${failed}`)
     const done = Promise.all(this.#living.flatMap(({ working }) => working))
-    const working = await this.#finish(done, PATIENCE_MS)
-    if (working !== undefined) this.#judge.note('nothing leaked', `workers: ${working}`)
+    const working = await this.#finish(done, SETTLE_TIMEOUT_MS)
+    if (working !== undefined) this.#checker.note('nothing leaked', `workers: ${working}`)
     await this.#advance(10_000)
     for (const { name, clock } of this.#living) {
-      if (clock.timers > 0) this.#judge.note('nothing leaked', `${name}: ${clock.timers} timers`)
+      if (clock.timers > 0) this.#checker.note('nothing leaked', `${name}: ${clock.timers} timers`)
     }
-    if (this.#network.flying > 0) this.#judge.note('nothing leaked', 'messages that never arrive')
+    if (this.#network.flying > 0) this.#checker.note('nothing leaked', 'messages that never arrive')
     const { names, kinds } = this.#scenario.workload
     for (const { store, name: server } of this.#servers) {
       for (const name of kinds.flatMap((kind) => lockNames(kind, names))) {
         if (store.inspect(name) === null) continue
-        this.#judge.note('nothing leaked', `${server}: ${name} is taken or waited for`)
+        this.#checker.note('nothing leaked', `${server}: ${name} is taken or waited for`)
       }
     }
   }
@@ -183,16 +187,16 @@ class World {
 
   #rate(): number {
     const { drift } = this.#scenario
-    return 1 + this.#chance.between([-drift, drift])
+    return 1 + this.#rng.between([-drift, drift])
   }
 
   #start(): Process {
     const name = `process ${++this.#born}`
     const clock = new ProcessClock(this.#clock, this.#rate())
-    const { random } = this.#chance
+    const { random } = this.#rng
     const wrap = this.#wrap
     const wires = this.#servers.map((server) => new Wire(server, this.#network, clock, wrap))
-    const warn = ({ seen }: { seen: string }) => this.#judge.note('no wrong warning', seen)
+    const warn = ({ seen }: { seen: string }) => this.#checker.note('no false warning', seen)
     const engine =
       this.#scenario.nodes === 0
         ? (wires[0] as Engine)
@@ -201,7 +205,7 @@ class World {
     const doing = new Map<symbol, string>()
     const { workload } = this.#scenario
     const over = () => this.#over || process.leaving
-    const around = { name, holdfast, clock, chance: this.#chance, judge: this.#judge }
+    const around = { name, holdfast, clock, rng: this.#rng, checker: this.#checker }
     const workers = this.#over ? 0 : workload.workers
     const process: Process = {
       name,
@@ -220,21 +224,21 @@ class World {
     return process
   }
 
-  /** The server's side of a connection, with its line watched. */
+  /** Wraps the server side of a connection to check its queue order. */
   get #wrap(): Wrap {
     return (engine, store, clock) => {
-      const inner = this.#spoil?.(engine, clock, this.#clock) ?? engine
+      const inner = this.#mutation?.(engine, clock, this.#clock) ?? engine
       if (this.#scenario.nodes > 0) return inner
       const order = this.#order
       const watched = Object.create(inner) as Engine
       watched.acquire = (claim) =>
         order.around(store, [claim.name], () => inner.acquire(claim), claim)
-      watched.renew = (places) => {
-        const names = [...new Set(places.map(({ name }) => name))]
-        return order.around(store, names, () => inner.renew(places))
+      watched.renew = (entries) => {
+        const names = [...new Set(entries.map(({ name }) => name))]
+        return order.around(store, names, () => inner.renew(entries))
       }
-      watched.release = (place, options) =>
-        order.around(store, [place.name], () => inner.release(place, options))
+      watched.release = (entry, options) =>
+        order.around(store, [entry.name], () => inner.release(entry, options))
       for (const call of ['wait', 'inspect', 'list', 'enlist', 'origin', 'close'] as const) {
         const member = inner[call] as ((...args: unknown[]) => unknown) | undefined
         if (member !== undefined) Object.assign(watched, { [call]: member.bind(inner) })
@@ -248,22 +252,22 @@ class World {
       if (this.#over) return
       this.#strike(fault)
       this.#plan(fault)
-    }, this.#chance.between(fault.everyMs))
+    }, this.#rng.between(fault.everyMs))
   }
 
   #strike(fault: Fault): void {
-    const lastsMs = this.#chance.between(fault.forMs)
+    const lastsMs = this.#rng.between(fault.forMs)
     const heal = this.#hit(fault)
     if (heal === undefined) return
     this.#strikes[fault.kind] = (this.#strikes[fault.kind] ?? 0) + 1
     this.#clock.setTimer(heal, lastsMs)
   }
 
-  /** Lets a fault happen, where it can; gives back what ends it. */
+  /** Injects a fault if possible, and returns the function that ends it. */
   #hit({ kind, most = 1 }: Fault): (() => void) | undefined {
     const running = this.#living.filter(({ clock, leaving }) => clock.runs && !leaving)
-    const process = running.length === 0 ? undefined : this.#chance.of(running)
-    const server = this.#chance.of(this.#servers)
+    const process = running.length === 0 ? undefined : this.#rng.of(running)
+    const server = this.#rng.of(this.#servers)
     switch (kind) {
       case 'pause':
         process?.clock.pause()
@@ -278,7 +282,7 @@ class World {
         if (!server.up || down >= most) return undefined
         server.stop()
         return () => {
-          // The calm at the end brought it back before, with what it had.
+          // The end of the fault phase has already restarted it, with its data.
           if (server.up) return
           if (kind === 'data loss') {
             server.wipe()
@@ -289,8 +293,8 @@ class World {
       }
       default: {
         if (process === undefined) return undefined
-        const { cut } = this.#chance.of(process.wires)
-        if (kind !== 'cut answers') cut.requests = true
+        const { cut } = this.#rng.of(process.wires)
+        if (kind !== 'cut replies') cut.requests = true
         if (kind !== 'cut requests') cut.answers = true
         return () => {
           cut.requests = cut.answers = false
@@ -307,11 +311,11 @@ class World {
     }
   }
 
-  /** Closes as a program does that ends, and starts another. */
+  /** Closes a process gracefully, and starts a replacement. */
   #restart(process: Process): () => void {
     process.leaving = true
     process.holdfast.close().catch((error: unknown) => {
-      this.#judge.note('nothing leaked', `${process.name} does not close: ${String(error)}`)
+      this.#checker.note('nothing leaked', `${process.name} does not close: ${String(error)}`)
     })
     return () => {
       if (!this.#over) this.#start()
@@ -332,7 +336,7 @@ class World {
     await (await lock.acquire()).release()
   }
 
-  /** Why a promise did not come to a good end in time; `undefined` where it did. */
+  /** Why the promise did not fulfill in time, or `undefined` if it did. */
   async #finish(promise: Promise<unknown>, mostMs: number): Promise<string | undefined> {
     let outcome: string | undefined = `nothing for ${mostMs} ms`
     let open = true
@@ -350,7 +354,7 @@ class World {
     return outcome
   }
 
-  async #until(condition: () => boolean, mostMs = PATIENCE_MS): Promise<void> {
+  async #until(condition: () => boolean, mostMs = SETTLE_TIMEOUT_MS): Promise<void> {
     const endMs = this.#clock.now() + mostMs
     while (!condition() && this.#clock.now() < endMs) await this.#advance(25)
   }

@@ -65,7 +65,7 @@ describe('recovery after a crash', () => {
     }
   })
 
-  it('pauses for one TTL from the restart, regardless of later denied requests or crashes', async () => {
+  it('pauses for one TTL from the restart, despite later denials or crashes', async () => {
     const engine = openEngine(server.url)
     await acquire(engine, queueEntry('job', { ttlMs: 40_000, lockDelayMs: 5000 }))
     await acquire(engine, queueEntry('long', { ttlMs: HOUR_MS }))

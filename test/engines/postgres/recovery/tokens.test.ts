@@ -52,7 +52,7 @@ describe('fencing tokens', () => {
     await expectRising(replica.url)
   })
 
-  it('never run ahead of the clock, so they increase even after the schema is dropped', async () => {
+  it('never run ahead of the clock, so they increase even if the schema is dropped', async () => {
     const expectRising = tokenChecker()
     const url = (await cluster.database('tokens'))()
     for (const _ of [1, 2, 3, 4, 5]) {

@@ -1,27 +1,27 @@
 import type { Socket } from 'node:net'
 import type { SimulatedClock } from 'holdfast/testing'
-import type { Chance } from './chance.ts'
-import { type Answer, ProtocolNetwork, Refusal, type Session } from './protocol-network.ts'
-import type { Execution } from './protocol-world.ts'
+import type { Execution } from './redis-cluster.ts'
+import { ErrorReply, RedisNetwork, type RespValue, type Session } from './redis-network.ts'
+import type { Rng } from './rng.ts'
 
 const SERVERS = 2
 
 /**
- * One address in front of a primary and its replica, whose roles are switched with nothing lost.
- * The old primary cuts no connection, and the address leads to the new one at once or a little
- * later.
+ * One address in front of a primary and its replica, which switch roles without data loss. The old
+ * primary may keep its connections open, and the address moves to the new one immediately or
+ * shortly afterwards.
  */
-export class ProtocolAddress {
+export class SimulatedEndpoint {
   readonly executions = new Map<string, Execution[]>()
-  readonly #chance: Chance
-  readonly #network: ProtocolNetwork
+  readonly #rng: Rng
+  readonly #network: RedisNetwork
   readonly #lists = new Map<string, number>()
   #primary = 0
   #leadsTo = 0
 
-  constructor(clock: SimulatedClock, chance: Chance) {
-    this.#chance = chance
-    this.#network = new ProtocolNetwork(clock, chance, (...request) => this.#run(...request))
+  constructor(clock: SimulatedClock, rng: Rng) {
+    this.#rng = rng
+    this.#network = new RedisNetwork(clock, rng, (...request) => this.#run(...request))
   }
 
   connect(): Promise<Socket> {
@@ -33,11 +33,11 @@ export class ProtocolAddress {
   }
 
   strike(): void {
-    if (this.#chance.happens(0.5)) this.#network.strike(SERVERS)
+    if (this.#rng.happens(0.5)) this.#network.strike(SERVERS)
     else this.#switchRoles()
   }
 
-  /** The last thing that happens is a switch that cuts nobody off: who stays behind is found. */
+  /** Ends with a switchover that closes no connection, to expose clients that do not follow. */
   heal(): void {
     this.#primary = 1 - this.#primary
     this.#leadsTo = this.#primary
@@ -47,8 +47,8 @@ export class ProtocolAddress {
   #switchRoles(): void {
     const old = this.#primary
     this.#primary = 1 - old
-    const lateMs = this.#chance.happens(0.5) ? 0 : this.#chance.between([0, 500])
-    const cuts = this.#chance.happens(0.3)
+    const lateMs = this.#rng.happens(0.5) ? 0 : this.#rng.between([0, 500])
+    const cuts = this.#rng.happens(0.3)
     this.#network.later(lateMs, () => {
       this.#leadsTo = this.#primary
       if (!cuts) return
@@ -58,7 +58,7 @@ export class ProtocolAddress {
     })
   }
 
-  #run(session: Session, [name = '', ...args]: readonly string[]): Answer | Refusal {
+  #run(session: Session, [name = '', ...args]: readonly string[]): RespValue | ErrorReply {
     const isPrimary = session.node === this.#primary
     const [key = '', text = ''] = args
     switch (name) {
@@ -70,15 +70,15 @@ export class ProtocolAddress {
         session.channels.add(key)
         return ['subscribe', key, 1]
       case 'publish':
-        // What the primary says goes on to the listeners of its replica, and is not counted there.
+        // The primary's messages also reach the replica's subscribers, but are not counted.
         if (isPrimary) this.#network.later(1, () => this.#publish(1 - session.node, key, text))
         return this.#publish(session.node, key, text)
       case 'rpush':
         return isPrimary
           ? this.#push(key, text)
-          : new Refusal("READONLY You can't write against a read only replica.")
+          : new ErrorReply("READONLY You can't write against a read only replica.")
       default:
-        return new Refusal(`ERR unknown command '${name}'`)
+        return new ErrorReply(`ERR unknown command '${name}'`)
     }
   }
 

@@ -1,15 +1,15 @@
 import type { Random } from 'holdfast'
 
-/** Everything that is left to chance in a simulation, from one seed. */
-export class Chance {
+/** The source of all randomness in a simulation, derived from one seed. */
+export class Rng {
   readonly random: Random
 
   constructor(random: Random) {
     this.random = random
   }
 
-  happens(chance: number): boolean {
-    return chance > 0 && this.random.fraction() < chance
+  happens(probability: number): boolean {
+    return probability > 0 && this.random.fraction() < probability
   }
 
   between([least, most]: readonly [number, number]): number {

@@ -13,27 +13,27 @@ import type { Dial } from '../../../src/engines/redis/clients/protocol/connectio
 import { NotSent } from '../../../src/engines/redis/clients/protocol/failure.ts'
 import { createDial } from '../../../src/engines/redis/clients/protocol/resp-connection.ts'
 import { seed } from '../../support/until.ts'
-import { Chance } from './chance.ts'
-import { ProtocolAddress } from './protocol-address.ts'
-import { ProtocolWorld } from './protocol-world.ts'
+import { SimulatedCluster } from './redis-cluster.ts'
+import { SimulatedEndpoint } from './redis-endpoint.ts'
+import { Rng } from './rng.ts'
 
 const CLIENTS = 3
 const TIMEOUT_MS = 400
-/** Keys in every part of the slots. */
+/** Keys in every slot range. */
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 
-/** How long faults go on, and how long after that everybody may take to be served again. */
+/** How long faults are injected, and how long the clients then have to recover. */
 const FAULTS_MS = 20_000
 const CALM_MS = 5000
-/** A connection that only listens may have fallen silent: it is asked every 5 s. */
-const DEAF_MS = 7000
+/** The time to detect a dead subscriber connection, which is pinged every 5 s. */
+const DETECTION_MS = 7000
 
-/** Makes connections that break a promise. */
-type Spoil = (dial: Dial) => Dial
+/** Wraps connections so that they violate a guarantee. */
+type Mutation = (dial: Dial) => Dial
 
 interface Call {
   readonly id: string
-  readonly askedAt: number
+  readonly sentAt: number
   settledAt?: number
   reply?: unknown
   failure?: RedisFailure
@@ -43,26 +43,26 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-/** What strikes, and how a client is made there. */
-interface Ground {
-  readonly world: ProtocolWorld | ProtocolAddress
+/** The simulated servers, and a factory for their clients. */
+interface Topology {
+  readonly world: SimulatedCluster | SimulatedEndpoint
   readonly port: () => Transport
 }
 
 type Purpose = 'commands' | 'subscriptions' | 'shard'
 
-const GROUNDS = {
-  'a Cluster'(clock: SimulatedClock, chance: Chance, spoil: Spoil): Ground {
-    const world = new ProtocolWorld(clock, chance)
+const TOPOLOGIES = {
+  'a Cluster'(clock: SimulatedClock, rng: Rng, mutation: Mutation): Topology {
+    const world = new SimulatedCluster(clock, rng)
     const profile = {
       client: 'simulated',
       keyPrefix: '',
       seeds: () => world.addresses,
       translate: (address: Address) => address,
       dial: (node: Address, purpose: Purpose) =>
-        spoil(
+        mutation(
           createDial(
-            finding(() => world.connect(node)),
+            endpointOf(() => world.connect(node)),
             purpose,
           ),
         ),
@@ -71,14 +71,14 @@ const GROUNDS = {
   },
   'one address whose servers switch roles'(
     clock: SimulatedClock,
-    chance: Chance,
-    spoil: Spoil,
-  ): Ground {
-    const world = new ProtocolAddress(clock, chance)
+    rng: Rng,
+    mutation: Mutation,
+  ): Topology {
+    const world = new SimulatedEndpoint(clock, rng)
     const dial = (purpose: Purpose) =>
-      spoil(
+      mutation(
         createDial(
-          finding(() => world.connect()),
+          endpointOf(() => world.connect()),
           purpose,
         ),
       )
@@ -93,30 +93,30 @@ const GROUNDS = {
   },
 }
 
-type GroundName = keyof typeof GROUNDS
+type TopologyName = keyof typeof TOPOLOGIES
 
-const finding = (makeSocket: () => Promise<Socket>) => () => ({
+const endpointOf = (makeSocket: () => Promise<Socket>) => () => ({
   socket: {},
   tls: false,
   createSocket: makeSocket,
 })
 
-/** Plays one history, and returns the promises that were broken in it. */
-async function play(own: number, ground: GroundName, spoil: Spoil = (dial) => dial) {
+/** Plays one history, and returns its violations. */
+async function play(own: number, topology: TopologyName, mutation: Mutation = (dial) => dial) {
   const clock = new SimulatedClock()
-  const chance = new Chance(seededRandom(own))
-  // Pauses between two tries are jittered.
-  vi.spyOn(Math, 'random').mockImplementation(() => chance.random.fraction())
-  const { world, port: makePort } = GROUNDS[ground](clock, chance, spoil)
+  const rng = new Rng(seededRandom(own))
+  // Retry delays are jittered.
+  vi.spyOn(Math, 'random').mockImplementation(() => rng.random.fraction())
+  const { world, port: makePort } = TOPOLOGIES[topology](clock, rng, mutation)
   const ports = Array.from({ length: CLIENTS }, makePort)
-  const heard = world instanceof ProtocolAddress ? new Set<string>() : undefined
-  for (const [index, port] of heard === undefined ? [] : ports.entries()) {
-    const message = (text: string) => void heard?.add(text)
+  const received = world instanceof SimulatedEndpoint ? new Set<string>() : undefined
+  for (const [index, port] of received === undefined ? [] : ports.entries()) {
+    const message = (text: string) => void received?.add(text)
     port.subscribe(`client ${index}`, { message, ready() {}, broken() {} })
   }
   const calls: Call[] = []
-  const call = (port: Transport, key = chance.of(KEYS)): Call => {
-    const made: Call = { id: `${calls.length}`, askedAt: clock.now() }
+  const call = (port: Transport, key = rng.of(KEYS)): Call => {
+    const made: Call = { id: `${calls.length}`, sentAt: clock.now() }
     calls.push(made)
     port.command('rpush', [key, made.id], { key, timeoutMs: TIMEOUT_MS }).then(
       (reply) => Object.assign(made, { reply, settledAt: clock.now() }),
@@ -127,83 +127,86 @@ async function play(own: number, ground: GroundName, spoil: Spoil = (dial) => di
   for (let faultAt = 0; clock.now() < FAULTS_MS; ) {
     if (clock.now() >= faultAt) {
       world.strike()
-      faultAt = clock.now() + chance.between([50, 800])
+      faultAt = clock.now() + rng.between([50, 800])
     }
-    for (let burst = Math.floor(chance.between([0, 4])); burst > 0; burst -= 1) {
-      call(chance.of(ports))
+    for (let burst = Math.floor(rng.between([0, 4])); burst > 0; burst -= 1) {
+      call(rng.of(ports))
     }
-    await clock.advance(chance.between([0, 30]))
+    await clock.advance(rng.between([0, 30]))
   }
   world.heal()
-  await clock.advance(CALM_MS + (heard === undefined ? 0 : DEAF_MS))
+  await clock.advance(CALM_MS + (received === undefined ? 0 : DETECTION_MS))
   const last = ports.flatMap((port) => KEYS.map((key) => call(port, key)))
   const listening = ports.map(async (port, index) => {
-    if (heard === undefined) return []
+    if (received === undefined) return []
     const text = `for ${index}`
     try {
       const count = await port.command('publish', [`client ${index}`, text], { timeoutMs: 400 })
       await new Promise<void>((resolve) => void clock.setTimer(resolve, 50))
-      return count === 1 && heard.has(text) ? [] : [`deaf: client ${index} of ${String(count)}`]
+      return count === 1 && received.has(text)
+        ? []
+        : [`missed message: client ${index} of ${String(count)}`]
     } catch (error) {
-      return [`deaf: client ${index}: ${String(error)}`]
+      return [`missed message: client ${index}: ${String(error)}`]
     }
   })
   await clock.advance(2 * TIMEOUT_MS)
-  const deaf = (await Promise.all(listening)).flat()
+  const missed = (await Promise.all(listening)).flat()
   await Promise.all(ports.map((port) => port.close()))
   await clock.advance(CALM_MS)
 
-  const breaches = [...deaf, ...calls.flatMap((made) => problemsOf(made, world))]
+  const violations = [...missed, ...calls.flatMap((made) => problemsOf(made, world))]
   for (const { id, failure } of last) {
-    if (failure) breaches.push(`not back: ${id} failed in calm times: ${failure.message}`)
+    if (failure)
+      violations.push(`no recovery: ${id} failed after the faults ended: ${failure.message}`)
   }
-  if (clock.timers > 0) breaches.push(`left behind: ${clock.timers} timers`)
-  return { breaches, calls: calls.length, connections: world.connections }
+  if (clock.timers > 0) violations.push(`left behind: ${clock.timers} timers`)
+  return { violations, calls: calls.length, connections: world.connections }
 }
 
-function problemsOf({ id, askedAt, settledAt, reply, failure }: Call, world: Ground['world']) {
+function problemsOf({ id, sentAt, settledAt, reply, failure }: Call, world: Topology['world']) {
   const runs = world.executions.get(id) ?? []
   const found: string[] = []
   if (settledAt === undefined) return [`never settled: ${id}`]
-  const tookMs = settledAt - askedAt
+  const tookMs = settledAt - sentAt
   if (tookMs > TIMEOUT_MS + 1) found.push(`late: ${id} settled after ${tookMs} ms`)
-  if (runs.length > 1) found.push(`twice: ${id} was run ${runs.length} times`)
+  if (runs.length > 1) found.push(`duplicate execution: ${id} was run ${runs.length} times`)
   if (failure === undefined && reply !== runs[0]?.reply) {
-    found.push(`another's answer: ${id} got ${String(reply)} and not ${runs[0]?.reply}`)
+    found.push(`wrong reply: ${id} got ${String(reply)} and not ${runs[0]?.reply}`)
   }
   if (failure?.mayHaveRun === false && runs.length > 0) {
-    found.push(`denied: ${id} was run, and is said not to have: ${failure.message}`)
+    found.push(`false "not sent": ${id} was run, and is said not to have: ${failure.message}`)
   }
   return found
 }
 
-describe('the client of the protocol, in simulated time', () => {
+describe('the Redis client, in simulated time', () => {
   const HISTORIES = Number(process.env['HOLDFAST_PROTOCOL_HISTORIES'] ?? 10)
 
-  it.each(Object.keys(GROUNDS) as GroundName[])(
-    'keeps its promises on %s',
-    async (ground) => {
-      // The short run repeats one series: it judges a change, and finds no new faults by chance.
+  it.each(Object.keys(TOPOLOGIES) as TopologyName[])(
+    'runs each command at most once, reports it correctly and recovers on %s',
+    async (topology) => {
+      // The short run uses fixed seeds, so that it fails only because of a change.
       if (process.env['HOLDFAST_PROTOCOL_HISTORIES'] === undefined) {
         process.env['HOLDFAST_SEED'] ??= '9000'
       }
       const first = seed(import.meta.url)
       const totals = { calls: 0, connections: 0 }
       for (let own = first; own < first + HISTORIES; own += 1) {
-        const { breaches, calls, connections } = await play(own, ground)
+        const { violations, calls, connections } = await play(own, topology)
         const again = `HOLDFAST_SEED=${own} HOLDFAST_PROTOCOL_HISTORIES=1`
-        const command = `${again} npx vitest run test/guarantees/simulation/protocol.test.ts`
-        expect(breaches.slice(0, 5), `repeat with ${command}`).toEqual([])
+        const command = `${again} npx vitest run test/guarantees/simulation/redis-client.test.ts`
+        expect(violations.slice(0, 5), `repeat with ${command}`).toEqual([])
         totals.calls += calls
         totals.connections += connections
       }
-      console.log(`${HISTORIES} histories on ${ground}: ${JSON.stringify(totals)}`)
+      console.log(`${HISTORIES} histories on ${topology}: ${JSON.stringify(totals)}`)
     },
     3_600_000,
   )
 
-  const spoils: Readonly<Record<string, Spoil>> = {
-    'twice: ': (dial) => (watcher) => {
+  const mutations: Readonly<Record<string, Mutation>> = {
+    'duplicate execution: ': (dial) => (watcher) => {
       const connection = dial(watcher)
       const send = connection.send.bind(connection)
       connection.send = (command) => {
@@ -212,7 +215,7 @@ describe('the client of the protocol, in simulated time', () => {
       }
       return connection
     },
-    'denied: ': (dial) => (watcher) => {
+    'false "not sent": ': (dial) => (watcher) => {
       const connection = dial(watcher)
       const send = connection.send.bind(connection)
       connection.send = (command) => {
@@ -222,7 +225,7 @@ describe('the client of the protocol, in simulated time', () => {
       }
       return connection
     },
-    "another's answer: ": (dial) => (watcher) => {
+    'wrong reply: ': (dial) => (watcher) => {
       const connection = dial(watcher)
       const send = connection.send.bind(connection)
       connection.send = (command) => {
@@ -236,13 +239,13 @@ describe('the client of the protocol, in simulated time', () => {
       return connection
     },
   }
-  it.each(Object.keys(spoils))('is caught where it breaks one: %s', async (what) => {
-    const { breaches } = await play(1, 'a Cluster', spoils[what])
-    expect(breaches.some((breach) => breach.startsWith(what))).toBe(true)
+  it.each(Object.keys(mutations))('is caught by the checker if it has the bug %s', async (what) => {
+    const { violations } = await play(1, 'a Cluster', mutations[what])
+    expect(violations.some((violation) => violation.startsWith(what))).toBe(true)
   })
 
-  it('is caught where it stays with a server that is a replica now', async () => {
-    const stays: Spoil = (dial) => (watcher) => {
+  it('is caught by the checker if it stays connected to a demoted primary', async () => {
+    const stays: Mutation = (dial) => (watcher) => {
       const connection = dial(watcher)
       const send = connection.send.bind(connection)
       connection.send = (command) => {
@@ -253,9 +256,9 @@ describe('the client of the protocol, in simulated time', () => {
       }
       return connection
     }
-    const ground = 'one address whose servers switch roles'
-    const histories = await Promise.all([1, 2, 3].map((own) => play(own, ground, stays)))
-    const breaches = histories.flatMap((history) => history.breaches)
-    expect(breaches.some((breach) => breach.startsWith('not back: '))).toBe(true)
+    const topology = 'one address whose servers switch roles'
+    const histories = await Promise.all([1, 2, 3].map((own) => play(own, topology, stays)))
+    const violations = histories.flatMap((history) => history.violations)
+    expect(violations.some((violation) => violation.startsWith('no recovery: '))).toBe(true)
   })
 })

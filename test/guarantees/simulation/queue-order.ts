@@ -1,25 +1,25 @@
 import type { Claim, LockState } from 'holdfast'
 import type { MemoryStore } from 'holdfast/memory'
-import type { Judge } from './judge.ts'
+import type { Checker } from './checker.ts'
 
 /**
- * Looks at a line right before and right after each step on it. A place that holds after a step
- * and did not before must have stood in front of all that still wait; a waiter keeps its place, and
- * one that comes without a ticket stands behind.
+ * Checks FIFO order before and after each operation on a queue. A new holder must have been ahead
+ * of all remaining waiters, waiters keep their order, and a new waiter without a ticket joins at
+ * the back.
  */
-export class LineOrder {
-  readonly #judge: Judge
+export class QueueOrder {
+  readonly #checker: Checker
   readonly #last = new Map<string, LockState | null>()
 
-  constructor(judge: Judge) {
-    this.#judge = judge
+  constructor(checker: Checker) {
+    this.#checker = checker
   }
 
-  /** Runs a step on the lines of these names. */
+  /** Runs an operation, and checks the queues of these locks. */
   around<T>(store: MemoryStore, names: readonly string[], step: () => T, claim?: Claim): T {
     const before = names.map((name) => {
       const state = store.inspect(name)
-      // What time alone has done since the last step.
+      // Check the changes caused by expiry since the last operation.
       this.#compare(name, this.#last.get(name) ?? null, state)
       return state
     })
@@ -32,7 +32,7 @@ export class LineOrder {
     return result
   }
 
-  /** The server lost its data: nobody waits any more. */
+  /** Resets the expected order after the server has lost its data. */
   forget(): void {
     this.#last.clear()
   }
@@ -41,25 +41,26 @@ export class LineOrder {
     if (before === null || after === null) return
     const waited = before.waiters.map(({ identity }) => identity)
     const waits = new Set(after.waiters.map(({ identity }) => identity))
-    const stood = waited.filter((identity) => waits.has(identity))
-    const stands = after.waiters.map(({ identity }) => identity)
-    const kept = stands.filter((identity) => waited.includes(identity))
-    if (stood.join() !== kept.join()) this.#judge.note('line order', `${name}: places changed`)
+    const orderBefore = waited.filter((identity) => waits.has(identity))
+    const waitersAfter = after.waiters.map(({ identity }) => identity)
+    const orderAfter = waitersAfter.filter((identity) => waited.includes(identity))
+    if (orderBefore.join() !== orderAfter.join())
+      this.#checker.note('queue order', `${name}: waiters were reordered`)
     if (claim !== undefined && claim.ticket === undefined && !waited.includes(claim.identity)) {
-      const at = stands.indexOf(claim.identity)
-      if (at !== -1 && at < stood.length) {
-        this.#judge.note('line order', `${name}: ${claim.identity} came in front of others`)
+      const at = waitersAfter.indexOf(claim.identity)
+      if (at !== -1 && at < orderBefore.length) {
+        this.#checker.note('queue order', `${name}: ${claim.identity} jumped the queue`)
       }
     }
     const held = new Set(before.holders.map(({ identity }) => identity))
     for (const { identity } of after.holders) {
       if (held.has(identity) || identity === '') continue
-      // A waiter with a ticket comes back to where it stood, which may be the front.
+      // A waiter with a ticket regains its position, which may be the front.
       if (identity === claim?.identity && claim.ticket !== undefined) continue
       const at = waited.indexOf(identity)
       const passed = (at === -1 ? waited : waited.slice(0, at)).find((each) => waits.has(each))
       if (passed !== undefined) {
-        this.#judge.note('line order', `${name}: ${identity} was let in before ${passed}`)
+        this.#checker.note('queue order', `${name}: ${identity} was granted before ${passed}`)
       }
     }
   }

@@ -3,39 +3,39 @@ import type { SimulatedClock } from 'holdfast/testing'
 import { formatAddress } from '../../../src/engines/redis/clients/base/address.ts'
 import { slotOfKey } from '../../../src/engines/redis/clients/base/slots.ts'
 import type { Address } from '../../../src/engines/redis/clients/base/transport.ts'
-import type { Chance } from './chance.ts'
-import { type Answer, ProtocolNetwork, Refusal, type Session } from './protocol-network.ts'
+import { ErrorReply, RedisNetwork, type RespValue, type Session } from './redis-network.ts'
+import type { Rng } from './rng.ts'
 
 const NODES = 4
-/** Slots move in parts of this many, each with all its keys. */
+/** Slots move in ranges of this size, each with all its keys. */
 const PART = 4096
 
-/** A part of the slots on its way to another node. */
+/** A slot range that is being migrated to another node. */
 interface Migration {
   readonly to: number
-  /** Keys that are there already. */
+  /** The keys that have already moved. */
   readonly moved: Set<string>
 }
 
-/** One request that was run: for which key, by whom, and what was answered. */
+/** One execution of a request, with its reply. */
 export interface Execution {
   readonly id: string
   readonly reply: number
 }
 
-/** The nodes of a Cluster: slots move, and with them who is a primary. */
-export class ProtocolWorld {
+/** The nodes of a Cluster. Slots move between them, which changes which nodes are primaries. */
+export class SimulatedCluster {
   readonly executions = new Map<string, Execution[]>()
-  readonly #chance: Chance
-  readonly #network: ProtocolNetwork
-  /** By part of the slots. */
+  readonly #rng: Rng
+  readonly #network: RedisNetwork
+  /** The owner of each slot range. */
   readonly #owners = [0, 1, 2, 0]
   readonly #migrations = new Map<number, Migration>()
   readonly #lists = new Map<string, number>()
 
-  constructor(clock: SimulatedClock, chance: Chance) {
-    this.#chance = chance
-    this.#network = new ProtocolNetwork(clock, chance, (...request) => this.#run(...request))
+  constructor(clock: SimulatedClock, rng: Rng) {
+    this.#rng = rng
+    this.#network = new RedisNetwork(clock, rng, (...request) => this.#run(...request))
   }
 
   get addresses(): Address[] {
@@ -50,10 +50,10 @@ export class ProtocolWorld {
     return this.#network.connections
   }
 
-  /** One thing that happens to a Cluster. */
+  /** Injects one random Cluster fault. */
   strike(): void {
-    const part = Math.floor(this.#chance.between([0, this.#owners.length]))
-    const to = Math.floor(this.#chance.between([0, NODES]))
+    const part = Math.floor(this.#rng.between([0, this.#owners.length]))
+    const to = Math.floor(this.#rng.between([0, NODES]))
     const strikes: readonly (() => void)[] = [
       () => this.#switchTo(part, to),
       () => this.#migrate(part, to),
@@ -61,10 +61,10 @@ export class ProtocolWorld {
       () => this.#network.strike(NODES),
       () => this.#network.strike(NODES),
     ]
-    this.#chance.of(strikes)()
+    this.#rng.of(strikes)()
   }
 
-  /** Nothing is on its way to another place, and nobody is silent. */
+  /** Completes all migrations, and ends all stalls. */
   heal(): void {
     for (const [part, { to }] of this.#migrations) this.#switchTo(part, to)
     this.#network.heal()
@@ -81,7 +81,7 @@ export class ProtocolWorld {
     else if (to !== this.#owners[part]) this.#migrations.set(part, { to, moved: new Set() })
   }
 
-  #run(session: Session, [name = '', ...args]: readonly string[]): Answer | Refusal {
+  #run(session: Session, [name = '', ...args]: readonly string[]): RespValue | ErrorReply {
     const { node } = session
     const isAsking = session.asking
     session.asking = name === 'asking'
@@ -110,22 +110,28 @@ export class ProtocolWorld {
       case 'rpush':
         return this.#push(node, args, isAsking)
       default:
-        return new Refusal(`ERR unknown command '${name}'`)
+        return new ErrorReply(`ERR unknown command '${name}'`)
     }
   }
 
-  #push(node: number, [key = '', id = '']: readonly string[], isAsking: boolean): Answer | Refusal {
+  #push(
+    node: number,
+    [key = '', id = '']: readonly string[],
+    isAsking: boolean,
+  ): RespValue | ErrorReply {
     const slot = slotOfKey(key)
     const part = Math.floor(slot / PART)
     const owner = this.#owners[part] ?? 0
     const migration = this.#migrations.get(part)
     if (node !== owner && !(isAsking && node === migration?.to)) {
-      return new Refusal(`MOVED ${slot} ${formatAddress({ host: 'node', port: owner + 1 })}`)
+      return new ErrorReply(`MOVED ${slot} ${formatAddress({ host: 'node', port: owner + 1 })}`)
     }
     if (node === owner && migration !== undefined) {
-      if (this.#chance.happens(0.3)) migration.moved.add(key)
+      if (this.#rng.happens(0.3)) migration.moved.add(key)
       if (migration.moved.has(key)) {
-        return new Refusal(`ASK ${slot} ${formatAddress({ host: 'node', port: migration.to + 1 })}`)
+        return new ErrorReply(
+          `ASK ${slot} ${formatAddress({ host: 'node', port: migration.to + 1 })}`,
+        )
       }
     }
     const reply = (this.#lists.get(key) ?? 0) + 1

@@ -1,8 +1,8 @@
 import type { Lease } from 'holdfast'
 import type { SimulatedClock } from 'holdfast/testing'
-import type { Breach, Check } from './checks.ts'
+import type { Check, Violation } from './checks.ts'
 
-/** What is locked, and what a holder writes to: it refuses a fence smaller than one it has seen. */
+/** The protected resource. It rejects a fencing token smaller than one that it has seen. */
 interface Resource {
   readonly capacity: number
   readonly leases: Set<Held>
@@ -11,24 +11,24 @@ interface Resource {
   seenFence: number
   value: number
   writes: number
-  /** The order of the grant that wrote last. */
+  /** The number of the grant that wrote last. */
   lastGrant: number
 }
 
-/** A lease that its holder was told of. */
+/** A lease that its holder has received. */
 export interface Held {
   readonly lease: Lease
   readonly by: string
   readonly permits: number
-  /** Grants are numbered in the order in which their holders came to know of them. */
+  /** Grants are numbered in the order in which their holders received them. */
   readonly grant: number
-  /** Not held any more, as its holder could have seen. */
+  /** Whether the lease has been observed as no longer held. */
   over: boolean
 }
 
-/** Looks at every process at once, by the true time, and notes what must not be. */
-export class Judge {
-  readonly breaches: Breach[] = []
+/** Observes all processes in true time, and records violations. */
+export class Checker {
+  readonly violations: Violation[] = []
   readonly counts: Record<string, number> = {}
   readonly #world: SimulatedClock
   readonly #resources = new Map<string, Resource>()
@@ -45,36 +45,36 @@ export class Judge {
   }
 
   note(check: Check, what: string): void {
-    this.breaches.push({ check, atMs: Math.round(this.#world.now()), what })
+    this.violations.push({ check, atMs: Math.round(this.#world.now()), what })
   }
 
-  /** A process was handed a lease. */
+  /** Records that a process received a lease. */
   granted(lease: Lease, by: string, capacity: number): Held {
     const resource = this.#resource(lease.name, capacity)
     const held = { lease, by, permits: lease.permits, grant: ++this.#grants, over: false }
     this.count('granted')
     resource.leases.add(held)
     this.#fences(resource, held)
-    this.look(lease.name)
+    this.checkExclusion(lease.name)
     return held
   }
 
-  /** Whether all who believe to hold may do so together. */
-  look(name: string): void {
+  /** Checks that the leases that are believed to be held fit within the capacity. */
+  checkExclusion(name: string): void {
     const resource = this.#resources.get(name)
     if (resource === undefined) return
     const now: Held[] = []
     for (const held of resource.leases) {
       if (!held.lease.held) held.over = true
-      else if (held.over) this.note('exclusion', `${name}: ${held.by} holds again what was over`)
+      else if (held.over) this.note('exclusion', `${name}: ${held.by} holds a lease that had ended`)
       else now.push(held)
     }
     const taken = now.reduce((sum, { permits }) => sum + permits, 0)
     if (taken <= resource.capacity || !this.#exclusive) return
-    this.note('exclusion', `${name}: held by ${now.map(told).join(' and ')}`)
+    this.note('exclusion', `${name}: held by ${now.map(describeLease).join(' and ')}`)
   }
 
-  /** Whether anybody believes to hold it. */
+  /** Whether any process believes that it holds the lock. */
   isHeld(name: string): boolean {
     const leases = this.#resources.get(name)?.leases ?? []
     return [...leases].some(({ lease }) => lease.held)
@@ -86,17 +86,21 @@ export class Judge {
 
   #fences(resource: Resource, { lease, by }: Held): void {
     const { fence, name, held } = lease
-    if (resource.fences.has(fence)) this.note('fences grow', `${name}: ${fence} twice, ${by}`)
+    if (resource.fences.has(fence))
+      this.note('fencing tokens increase', `${name}: ${fence} twice, ${by}`)
     resource.fences.add(fence)
-    // A grant whose news came late may be older than one that is known. It holds no more then.
+    // A grant that was delivered late may be older than a known one, but is then no longer held.
     const alone = lease.permits === resource.capacity
     if (alone && held && fence < resource.latestFence && this.#exclusive) {
-      this.note('fences grow', `${name}: ${by} got ${fence} after ${resource.latestFence}`)
+      this.note(
+        'fencing tokens increase',
+        `${name}: ${by} got ${fence} after ${resource.latestFence}`,
+      )
     }
     resource.latestFence = Math.max(resource.latestFence, fence)
   }
 
-  /** Reads under a fence; `undefined` where it is refused. */
+  /** Reads with a fencing token. Returns `undefined` if the token is rejected. */
   read({ lease }: Held): number | undefined {
     const resource = this.#resource(lease.name, 1)
     if (lease.fence < resource.seenFence) return undefined
@@ -104,7 +108,7 @@ export class Judge {
     return resource.value
   }
 
-  /** Writes under a fence, whether the lease is still held or not: the resource cannot tell. */
+  /** Writes with a fencing token. The resource cannot know whether the lease is still held. */
   write({ lease, grant, by }: Held, value: number): void {
     const resource = this.#resource(lease.name, 1)
     if (lease.fence < resource.seenFence) {
@@ -117,11 +121,11 @@ export class Judge {
     this.count('written')
     const { name, fence } = lease
     if (resource.value !== resource.writes) {
-      this.note('resource never goes back', `${name}: ${by} overwrote a write, fence ${fence}`)
+      this.note('no stale write', `${name}: ${by} overwrote a write, fence ${fence}`)
       resource.writes = resource.value
     }
     if (grant < resource.lastGrant && lease.held && this.#exclusive) {
-      this.note('resource never goes back', `${name}: ${by} wrote after a later grant`)
+      this.note('no stale write', `${name}: ${by} wrote after a later grant`)
     }
     resource.lastGrant = Math.max(resource.lastGrant, grant)
   }
@@ -144,6 +148,6 @@ export class Judge {
   }
 }
 
-function told({ by, lease }: Held): string {
+function describeLease({ by, lease }: Held): string {
   return `${by} (${lease.kind} ${lease.permits}, fence ${lease.fence}, ${lease.state})`
 }

@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { SimulatedClock } from 'holdfast/testing'
-import type { Chance } from './chance.ts'
+import type { Rng } from './rng.ts'
 
-export type Answer = string | number | null | readonly Answer[]
+export type RespValue = string | number | null | readonly RespValue[]
 
-/** What a server refuses, in its words. */
-export class Refusal {
+/** An error reply. */
+export class ErrorReply {
   readonly text: string
 
   constructor(text: string) {
@@ -54,39 +54,39 @@ export interface Session {
   readonly channels: Set<string>
   text: string
   asking: boolean
-  /** Nothing gets through any more, in this direction and in that. */
-  deaf: boolean
-  mute: boolean
-  /** When the last piece arrives that is on its way. */
+  /** Whether requests (`dropsRequests`) and replies (`dropsReplies`) are silently dropped. */
+  dropsRequests: boolean
+  dropsReplies: boolean
+  /** When the last chunk in flight arrives, in each direction. */
   inAt: number
   outAt: number
 }
 
-/** What a server makes of a request. */
-export type Serve = (session: Session, words: readonly string[]) => Answer | Refusal
+/** Computes a server's reply to a request. */
+export type Serve = (session: Session, words: readonly string[]) => RespValue | ErrorReply
 
 /**
- * The way to some servers, in simulated time. What is sent arrives in pieces, late, or not at all;
- * connections are cut, and servers fall silent.
+ * A simulated network to several servers. Data arrives in chunks, late or not at all, connections
+ * are reset, and servers stop responding.
  */
-export class ProtocolNetwork {
+export class RedisNetwork {
   readonly sessions = new Set<Session>()
-  /** How many were made. */
+  /** The number of connections opened so far. */
   connections = 0
   readonly #clock: SimulatedClock
-  readonly #chance: Chance
+  readonly #rng: Rng
   readonly #serve: Serve
   readonly #stalledUntil = new Map<number, number>()
 
-  constructor(clock: SimulatedClock, chance: Chance, serve: Serve) {
+  constructor(clock: SimulatedClock, rng: Rng, serve: Serve) {
     this.#clock = clock
-    this.#chance = chance
+    this.#rng = rng
     this.#serve = serve
   }
 
-  /** Takes a while, like everything else here; only then is it asked which server it leads to. */
+  /** Connects after a delay, and resolves the target server only then. */
   async connect(where: () => number): Promise<Socket> {
-    await this.#wait(this.#chance.between([0.1, 20]))
+    await this.#wait(this.#rng.between([0.1, 20]))
     const session: Session = {
       node: where(),
       link: new Link(
@@ -96,8 +96,8 @@ export class ProtocolNetwork {
       channels: new Set(),
       text: '',
       asking: false,
-      deaf: false,
-      mute: false,
+      dropsRequests: false,
+      dropsReplies: false,
       inAt: 0,
       outAt: 0,
     }
@@ -106,86 +106,86 @@ export class ProtocolNetwork {
     return session.link as unknown as Socket
   }
 
-  /** One thing that happens to any network. */
+  /** Injects one random network fault. */
   strike(nodes: number): void {
-    const node = Math.floor(this.#chance.between([0, nodes]))
-    const session = this.#chance.of([...this.sessions])
+    const node = Math.floor(this.#rng.between([0, nodes]))
+    const session = this.#rng.of([...this.sessions])
     const strikes: readonly (() => void)[] = [
       () => this.#stall(node),
       () => session && this.cut(session),
       () => session && this.#silence(session),
     ]
-    this.#chance.of(strikes)()
+    this.#rng.of(strikes)()
   }
 
-  /** Nobody is silent any more. */
+  /** Ends all server stalls. */
   heal(): void {
     this.#stalledUntil.clear()
   }
 
-  /** Something that nobody asked for, such as a message. */
-  push(session: Session, answer: Answer): void {
-    this.#carryOut(session, encode(answer))
+  /** Sends an unsolicited reply, such as a Pub/Sub message. */
+  push(session: Session, reply: RespValue): void {
+    this.#carryOut(session, encode(reply))
   }
 
-  /** Does something after this time. */
+  /** Runs an action after a delay. */
   later(ms: number, action: () => void): void {
     this.#clock.setTimer(action, ms)
   }
 
   #stall(node: number): void {
-    this.#stalledUntil.set(node, this.#clock.now() + this.#chance.between([10, 1500]))
+    this.#stalledUntil.set(node, this.#clock.now() + this.#rng.between([10, 1500]))
   }
 
   cut(session: Session): void {
-    // What was written just before may arrive all the same.
-    session.deaf = this.#chance.happens(0.5)
-    session.mute = true
+    // Data that was just written may still arrive.
+    session.dropsRequests = this.#rng.happens(0.5)
+    session.dropsReplies = true
     const error = Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' })
-    this.later(this.#chance.between([0, 30]), () => {
-      if (this.#chance.happens(0.5)) session.link.destroy(error)
+    this.later(this.#rng.between([0, 30]), () => {
+      if (this.#rng.happens(0.5)) session.link.destroy(error)
       else session.link.push(null)
     })
   }
 
-  /** Neither side is told. */
+  /** Drops traffic without notifying either side. */
   #silence(session: Session): void {
-    session.deaf = this.#chance.happens(0.5)
-    session.mute = true
+    session.dropsRequests = this.#rng.happens(0.5)
+    session.dropsReplies = true
   }
 
   #leave(session: Session): void {
     this.sessions.delete(session)
-    session.mute = true
+    session.dropsReplies = true
   }
 
   #carryIn(session: Session, bytes: Buffer): void {
     for (const piece of this.#pieces(bytes.toString('latin1'))) {
-      session.inAt = Math.max(session.inAt, this.#clock.now() + this.#chance.between([0.05, 3]))
+      session.inAt = Math.max(session.inAt, this.#clock.now() + this.#rng.between([0.05, 3]))
       this.#at(session.inAt, () => {
-        if (!session.deaf) this.#receive(session, piece)
+        if (!session.dropsRequests) this.#receive(session, piece)
       })
     }
   }
 
-  #carryOut(session: Session, answer: string): void {
-    for (const piece of this.#pieces(answer)) {
-      session.outAt = Math.max(session.outAt, this.#clock.now() + this.#chance.between([0.05, 3]))
+  #carryOut(session: Session, reply: string): void {
+    for (const piece of this.#pieces(reply)) {
+      session.outAt = Math.max(session.outAt, this.#clock.now() + this.#rng.between([0.05, 3]))
       this.#at(session.outAt, () => {
-        if (!session.mute) session.link.push(Buffer.from(piece, 'latin1'))
+        if (!session.dropsReplies) session.link.push(Buffer.from(piece, 'latin1'))
       })
     }
   }
 
   #pieces(text: string): string[] {
-    if (text.length < 2 || this.#chance.happens(0.5)) return [text]
-    const at = 1 + Math.floor(this.#chance.between([0, text.length - 1]))
+    if (text.length < 2 || this.#rng.happens(0.5)) return [text]
+    const at = 1 + Math.floor(this.#rng.between([0, text.length - 1]))
     return [text.slice(0, at), ...this.#pieces(text.slice(at))]
   }
 
   #receive(session: Session, piece: string): void {
     const until = this.#stalledUntil.get(session.node) ?? 0
-    // Who is stalled reads later, and in order.
+    // A stalled server reads the data later, in order.
     if (until > this.#clock.now()) {
       session.inAt = Math.max(session.inAt, until)
       this.#at(until, () => this.#receive(session, piece))
@@ -197,7 +197,7 @@ export class ProtocolNetwork {
     }
   }
 
-  /** The next whole request. */
+  /** Parses the next complete request. */
   #next(session: Session): string[] | undefined {
     const { text } = session
     const head = /^\*(\d+)\r\n/.exec(text)
@@ -225,10 +225,10 @@ export class ProtocolNetwork {
   }
 }
 
-function encode(answer: Answer | Refusal): string {
-  if (answer instanceof Refusal) return `-${answer.text}\r\n`
-  if (answer === null) return '$-1\r\n'
-  if (typeof answer === 'number') return `:${answer}\r\n`
-  if (typeof answer === 'string') return `$${answer.length}\r\n${answer}\r\n`
-  return `*${answer.length}\r\n${answer.map(encode).join('')}`
+function encode(reply: RespValue | ErrorReply): string {
+  if (reply instanceof ErrorReply) return `-${reply.text}\r\n`
+  if (reply === null) return '$-1\r\n'
+  if (typeof reply === 'number') return `:${reply}\r\n`
+  if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`
+  return `*${reply.length}\r\n${reply.map(encode).join('')}`
 }
