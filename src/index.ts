@@ -74,5 +74,6 @@ export type {
 export type { OwnedAcquireOptions, OwnedLock, OwnedOptions } from './core/owned/owned-lock.ts'
 export type { Ownership } from './core/owned/owner-entries.ts'
 export type { ContendedLock, RootBlocker, WaitEdge } from './core/status/blockers.ts'
+export type { Problem } from './core/status/problems.ts'
 export type { StatusReport } from './core/status/status.ts'
 export type { About, Enlisted, Place, RenewedPlace, Standing, Tell } from './deprecated.ts'

@@ -289,8 +289,8 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Returns the data of `holdfast status`: all locks, their root blockers, deadlocks, jobs and
-   * the recovery state. The locks are not read atomically. Rejects like `deadlocks`.
+   * Returns the data of `holdfast status`: problems, all locks, their root blockers, deadlocks,
+   * jobs and the recovery state. The locks are not read atomically. Rejects like `deadlocks`.
    */
   async status(options: StatusOptions = {}): Promise<StatusReport> {
     this.#runtime.warnUnknownOptions(options, OPTIONS.status)

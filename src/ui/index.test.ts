@@ -103,8 +103,18 @@ describe('views', () => {
     await clock.advance(9000)
     expect((await view('overview')).meta.counts?.problems).toBe(0)
     await clock.advance(1000)
-    expect((await view('overview')).data.longWaits.items).toMatchObject([
-      { name: 'slow', longestWaitMs: 10_000, rootBlocker: { holder: { label: 'first' } } },
+    expect((await view('overview')).data.problems).toMatchObject([
+      {
+        items: [
+          {
+            lock: {
+              name: 'slow',
+              longestWaitMs: 10_000,
+              rootBlocker: { holder: { label: 'first' } },
+            },
+          },
+        ],
+      },
     ])
     expect(await events()).toEqual(['started', 'long-wait'])
   })
@@ -116,7 +126,8 @@ describe('views', () => {
     await holdfast.mutex('slow').acquire()
     void holdfast.mutex('slow').acquire()
     await clock.advance(10_000)
-    const [lock] = (await view('overview')).data.longWaits.items
+    const [lock] = (await view('locks')).data.locks.items
+    expect(lock?.state).toBe('long-wait')
     expect([lock?.name, lock?.longestWaitMs]).toEqual(['slow', undefined])
   })
 
@@ -125,7 +136,7 @@ describe('views', () => {
     const recovery = { scope: 'server', remainingMs: 5000 }
     Object.assign(engine, { recovery: () => Promise.resolve(recovery) })
     expect(await view('overview')).toMatchObject({
-      data: { recovery },
+      data: { problems: [{ items: [recovery] }] },
       meta: { counts: { problems: 1 } },
     })
     expect(await events()).toEqual(['started', 'recovering'])

@@ -1,8 +1,10 @@
 import { formatLocation } from '../../core/contract/location.ts'
+import { jobProblem } from '../../core/status/problems.ts'
+import { redactReport } from '../../core/status/redact.ts'
 import type { Holdfast } from '../../index.ts'
 import {
+  durationOption,
   parseArguments,
-  readDurationMs,
   readPositionals,
   stringOption,
 } from '../common/arguments.ts'
@@ -19,8 +21,7 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
   const parsed = parseArguments(JOBS, args)
   const [prefix = ''] = readPositionals(JOBS, parsed, 1)
   const json = parsed.options['json'] === true
-  const grace = stringOption(parsed, 'grace')
-  const graceMs = grace === undefined ? undefined : readDurationMs('--grace', grace, 0)
+  const graceMs = durationOption(parsed, 'grace')
   const name = stringOption(parsed, 'forget')
   if (name !== undefined && prefix !== '')
     throw usageError('--forget takes one name and no prefix.')
@@ -35,7 +36,7 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
       ])
       return EXIT.ok
     }
-    const reports = await holdfast.jobs({ prefix, graceMs })
+    const reports = redactReport(await holdfast.jobs({ prefix, graceMs }))
     // A check for a job that never ran, or whose history was lost, must not pass.
     if (reports.length === 0 && prefix !== '') {
       throw new CliError(
@@ -47,7 +48,7 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
     if (json) print(reports.map((report) => jsonLine(report)))
     else if (reports.length === 0) print([`No jobs are recorded in ${where}.`])
     else print(format(reports, tableOptionsFor(io)))
-    return reports.some(({ failed, overdue }) => failed || overdue) ? EXIT.failed : EXIT.ok
+    return reports.some(jobProblem) ? EXIT.failed : EXIT.ok
   })
 }
 

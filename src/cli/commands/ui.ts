@@ -1,4 +1,5 @@
 import {
+  durationOption,
   parseArguments,
   readDurationMs,
   readInteger,
@@ -25,7 +26,7 @@ export async function ui(
     allowForceRelease: parsed.options['allow-force-release'] === true,
     prefix,
     intervalMs: readDurationMs('--interval', stringOption(parsed, 'interval') ?? '1s', 50, 60_000),
-    longWaitMs: readDurationMs('--long-wait', stringOption(parsed, 'long-wait') ?? '10s', 0),
+    longWaitMs: durationOption(parsed, 'long-wait'),
   }
   const url = resolveUrl(parsed, env)
   const json = parsed.options['json'] === true

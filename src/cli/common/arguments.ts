@@ -156,6 +156,11 @@ export function stringOption({ options }: Arguments, name: string): string | und
   return typeof value === 'string' ? value : undefined
 }
 
+export function durationOption(args: Arguments, name: string): number | undefined {
+  const text = stringOption(args, name)
+  return text === undefined ? undefined : readDurationMs(`--${name}`, text, 0)
+}
+
 /** Returns the positional arguments, including those after `--`. Throws if they exceed `max`. */
 export function readPositionals(spec: CommandSpec, args: Arguments, max: number): string[] {
   const values = [...args.positionals, ...(args.rest ?? [])]
@@ -204,7 +209,9 @@ export function readDurationMs(
   min: number,
   max: number = MAX_DURATION_MS,
 ): number {
-  const terms = DURATION.test(text) ? [...text.matchAll(DURATION_TERM)] : []
+  // An env file from Windows ends its values with CR. A capital M could mean months.
+  const plain = text.replace(/\r$/, '').replace(/MS|MIN|[DHS]/g, (unit) => unit.toLowerCase())
+  const terms = DURATION.test(plain) ? [...plain.matchAll(DURATION_TERM)] : []
   const value = terms.reduce((sum, [, number, unit = '']) => {
     return sum + Number(number) * ((Object.hasOwn(UNIT_MS, unit) && UNIT_MS[unit]) || Number.NaN)
   }, 0)

@@ -40,7 +40,8 @@ const MESSAGE_REWRITES: readonly (readonly [RegExp, (message: string, url: strin
       `${/^This Node \([^)]*\)/.exec(message)?.[0] ?? 'This Node'} has no built-in SQLite. ` +
       'Upgrade to Node 22.13 or newer, or set HOLDFAST_URL to a server such as ' +
       'redis://host:6379 or postgres://user:password@host/database. If holdfast is installed ' +
-      `globally, you can also run: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}.`,
+      `globally, you can also run: npm install --global ${/npm install (\S+)/.exec(message)?.[1]}. ` +
+      'In a project, omit --global.',
   ],
   [
     /^connect failed on sqlite: .*(cannot be created|\b(ENOENT|EACCES|EROFS|EPERM|ENOTDIR)\b)/,

@@ -1,3 +1,4 @@
+import { redact, redactReport } from '../../core/status/redact.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
@@ -20,7 +21,7 @@ export function lockToJson(name: string, report: LockReport | null): object {
     ...(hasEntries(report) && { kind, capacity }),
     holders: holders.map(holderToJson),
     waiters: waiters.map(({ identity, permits, about, waitedMs, holds }) => ({
-      ...about,
+      ...redactReport(about),
       holder: identity,
       permits,
       waitedMs,
@@ -39,7 +40,7 @@ function hasEntries({ holders, waiting }: LockReport): boolean {
 export function holderToJson(holder: HolderReport): object {
   const { identity, ours, permits, fence, ttlMs, heldMs, about } = holder
   return {
-    ...about,
+    ...redactReport(about),
     holder: identity,
     ours,
     permits,
@@ -48,6 +49,10 @@ export function holderToJson(holder: HolderReport): object {
     ttlMs: Number.isFinite(ttlMs) ? Math.round(ttlMs) : null,
     heldMs: Math.round(heldMs),
   }
+}
+
+function freeText(text = ''): string {
+  return visible(redact(text))
 }
 
 export function describeKind({ kind, capacity }: Pick<LockReport, 'kind' | 'capacity'>): string {
@@ -59,7 +64,7 @@ export function describeOwner({ about, ...entry }: HolderReport | WaiterReport):
   const { host, pid, label } = about
   if ('ours' in entry && !entry.ours) return 'another program'
   const hostSuffix = host === undefined ? '' : ` on ${host}`
-  const labelSuffix = label === undefined ? '' : ` (${label})`
+  const labelSuffix = label === undefined ? '' : ` (${redact(label)})`
   const holder = about.owner === undefined ? entry.identity : `owner ${about.owner}`
   const owner = visible(
     `${pid === undefined ? holder : `process ${pid}`}${hostSuffix}${labelSuffix}`,
@@ -123,7 +128,7 @@ export function formatLockTable(reports: readonly LockReport[], style: TableOpti
       describeKind(report),
       first === undefined ? '' : hostCell(first),
       `${first === undefined ? '' : pidCell(first)}${others}`,
-      visible(first?.about.label ?? ''),
+      freeText(first?.about.label),
       first === undefined || first.heldMs === 0 ? '' : duration(first.heldMs),
       first === undefined ? '' : duration(first.ttlMs),
       String(waiting),
@@ -192,8 +197,8 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
     return [
       hostCell(holder),
       pidCell(holder),
-      visible(about.label ?? ''),
-      visible(about.note ?? ''),
+      freeText(about.label),
+      freeText(about.note),
       formatStartTime(heldMs),
       duration(ttlMs),
       ...permits(holder.permits),
@@ -204,8 +209,8 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
     String(index + 1),
     visible(about.host ?? '?'),
     String(about.pid ?? ''),
-    visible(about.label ?? ''),
-    visible(about.note ?? ''),
+    freeText(about.label),
+    freeText(about.note),
     ...permits(requested),
     waitCell(waitedMs),
     visible(holds.map(({ name }) => name).join(', ')),

@@ -57,6 +57,20 @@ export const CONNECTION_OPTIONS: readonly OptionSpec[] = [
   })),
 ]
 
+export const LONG_WAIT_OPTION: OptionSpec = {
+  name: 'long-wait',
+  value: 'time',
+  text: 'List waits of this length as problems; 10 seconds by default.',
+}
+
+export const OVERDUE_GRACE_OPTION: OptionSpec = {
+  name: 'grace',
+  value: 'time',
+  text:
+    'How late a tick may start before its job is overdue. The default is 1 minute, or half ' +
+    'of a --once-per period if that is longer.',
+}
+
 export const HELP_OPTION: OptionSpec = { name: 'help', short: 'h', text: 'Show this help.' }
 
 export function jsonOption(subject: string): OptionSpec {

@@ -1,4 +1,10 @@
-import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
+import {
+  CONNECTION_OPTIONS,
+  type CommandSpec,
+  HELP_OPTION,
+  jsonOption,
+  OVERDUE_GRACE_OPTION,
+} from '../common/spec.ts'
 
 export const JOBS: CommandSpec = {
   name: 'jobs',
@@ -10,13 +16,7 @@ export const JOBS: CommandSpec = {
   ],
   options: [
     { name: 'runs', text: 'Print the last 20 runs of each job, and its skipped ticks.' },
-    {
-      name: 'grace',
-      value: 'time',
-      text:
-        'How late a tick may start before its job is overdue. The default is 1 minute, or half ' +
-        'of a --once-per period if that is longer.',
-    },
+    OVERDUE_GRACE_OPTION,
     { name: 'forget', value: 'name', text: 'Delete the history of a job that was retired.' },
     ...CONNECTION_OPTIONS,
     jsonOption('each job'),

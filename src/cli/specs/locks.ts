@@ -1,21 +1,38 @@
-import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
+import {
+  CONNECTION_OPTIONS,
+  type CommandSpec,
+  HELP_OPTION,
+  jsonOption,
+  LONG_WAIT_OPTION,
+  OVERDUE_GRACE_OPTION,
+} from '../common/spec.ts'
 
 export const STATUS: CommandSpec = {
   name: 'status',
   summary: 'Show what is stuck and why.',
   usage: ['status [prefix] [options]'],
   description: [
-    'Prints the engine and namespace, the recovery state, deadlocks, the longest waits with their ' +
-      'root blockers, the oldest holds, and failed or overdue jobs. It changes nothing.',
+    'Prints the engine and namespace, and its problems: a recovery pause, deadlocks, long waits ' +
+      'with their root blockers, and failed, interrupted or overdue jobs. Shorter waits and the ' +
+      'oldest holds follow. It changes nothing.',
   ],
-  options: [...CONNECTION_OPTIONS, jsonOption('the report'), HELP_OPTION],
+  options: [
+    { name: 'check', text: 'Exit with 1 if there is a problem.' },
+    LONG_WAIT_OPTION,
+    OVERDUE_GRACE_OPTION,
+    ...CONNECTION_OPTIONS,
+    jsonOption('the report'),
+    HELP_OPTION,
+  ],
   examples: [
     { text: 'Find out why calls are waiting.', line: 'holdfast status' },
+    { text: 'Monitor locks and jobs.', line: 'holdfast status --check --long-wait 1m' },
     {
       text: 'Count deadlocks in a script.',
       line: "holdfast status --json | jq '.deadlocks | length'",
     },
   ],
+  exitCodes: [['1', 'With --check: there is a problem.']],
   firstArgument: 'lock',
 }
 

@@ -1,4 +1,10 @@
-import { CONNECTION_OPTIONS, type CommandSpec, HELP_OPTION, jsonOption } from '../common/spec.ts'
+import {
+  CONNECTION_OPTIONS,
+  type CommandSpec,
+  HELP_OPTION,
+  jsonOption,
+  LONG_WAIT_OPTION,
+} from '../common/spec.ts'
 
 export const UI: CommandSpec = {
   name: 'ui',
@@ -21,11 +27,7 @@ export const UI: CommandSpec = {
       value: 'time',
       text: 'The shortest pause between two samples: 0.05 to 60 seconds, 1 by default.',
     },
-    {
-      name: 'long-wait',
-      value: 'time',
-      text: 'List waits of this length as problems; 10 seconds by default.',
-    },
+    LONG_WAIT_OPTION,
     ...CONNECTION_OPTIONS,
     jsonOption('the link'),
     HELP_OPTION,

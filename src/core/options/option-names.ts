@@ -128,7 +128,12 @@ export const OPTIONS: Readonly<Record<CallName, OptionNames>> = {
     lock: true,
     permits: true,
   }),
-  status: optionNames<StatusOptions>('status and deadlocks', { prefix: true, signal: true }),
+  status: optionNames<StatusOptions>('status and deadlocks', {
+    prefix: true,
+    signal: true,
+    longWaitMs: true,
+    graceMs: true,
+  }),
   close: optionNames<CloseOptions>('close', { finishMs: true }),
   release: optionNames<object>('release', {}),
   inspect: optionNames<object>('inspect', {}),

@@ -163,6 +163,10 @@ export interface StatusOptions {
   readonly prefix?: string | undefined
   /** Cancels the scan of the locks between requests; the call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
+  /** For `status`: the waiting time from which a lock is a problem. Default: 10000. */
+  readonly longWaitMs?: number | undefined
+  /** For `status`: how late a tick may start before its job is overdue. Default: as in `jobs`. */
+  readonly graceMs?: number | undefined
 }
 
 /** Options of `holdfast.forceRelease`. */

@@ -24,6 +24,7 @@ export type RootBlocker =
 /** A lock that has waiters. */
 export interface ContendedLock {
   readonly name: string
+  readonly kind: LockReport['kind']
   readonly waiting: number
   /** `null` if the engine does not report waiting times. */
   readonly longestWaitMs: number | null
@@ -70,6 +71,7 @@ export function findBlockers(
 
   const contended = queued.map((lock) => ({
     name: lock.name,
+    kind: lock.kind,
     waiting: lock.waiting,
     longestWaitMs: longestWaitMs(lock),
     rootBlocker: roots.get(lock.name) ?? null,

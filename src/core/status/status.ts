@@ -2,16 +2,24 @@ import { readRecovery } from '../admin/recovery.ts'
 import { scan } from '../admin/scan.ts'
 import type { Deadlock } from '../contract/deadlock.ts'
 import type { Recovery } from '../contract/engine.ts'
+import { UnsupportedError } from '../contract/errors.ts'
 import type { StorageLocation } from '../contract/location.ts'
 import type { LockReport } from '../contract/report.ts'
-import { type JobReport, listJobs } from '../jobs/reports.ts'
+import { type JobReport, type JobsOptions, listJobs } from '../jobs/reports.ts'
+import { MAX_KEEP_MS } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { StatusOptions } from '../options/options.ts'
+import { checkObject, parseDuration } from '../options/validation.ts'
 import { type ContendedLock, findBlockers, type WaitEdge } from './blockers.ts'
+import { jobProblem, lockProblems, type Problem } from './problems.ts'
+
+export const DEFAULT_LONG_WAIT_MS = 10_000
 
 /** The result of `holdfast.status`. */
 export interface StatusReport {
   readonly location: StorageLocation
+  /** What needs attention: a recovery pause, deadlocks, long waits, then jobs. */
+  readonly problems: readonly Problem[]
   readonly recovery: Recovery | null
   /** The locks in use, sorted by name, each with its whole queue. */
   readonly locks: readonly LockReport[]
@@ -31,27 +39,39 @@ export async function readStatus(
   location: () => StorageLocation,
   options: StatusOptions,
 ): Promise<StatusReport> {
+  checkObject('options', options)
+  const { prefix, longWaitMs = DEFAULT_LONG_WAIT_MS, graceMs } = options
+  parseDuration('longWaitMs', longWaitMs, 0, MAX_KEEP_MS)
+  if (graceMs !== undefined) parseDuration('graceMs', graceMs, 0, MAX_KEEP_MS)
   const { locks, deadlocks } = await scan(runtime, options)
-  return {
+  const seen = {
     // A lazy engine knows its address only after the first call.
     location: location(),
     recovery: await readRecovery(runtime),
     locks,
     deadlocks,
     ...findBlockers(locks, deadlocks, runtime.engine.guarantees.fifo),
-    ...(await readJobs(runtime, options)),
   }
+  const { problems, ...jobs } = await readJobs(runtime, { prefix, graceMs })
+  return { ...seen, ...jobs, problems: [...lockProblems(seen, longWaitMs), ...problems] }
 }
 
 /** The locks are still worth reporting if the job history is unavailable. */
 async function readJobs(
   runtime: Runtime,
-  { prefix }: StatusOptions,
-): Promise<Pick<StatusReport, 'jobs' | 'jobsError'>> {
+  options: JobsOptions,
+): Promise<Pick<StatusReport, 'jobs' | 'jobsError' | 'problems'>> {
   try {
-    return { jobs: await listJobs(runtime, { prefix }) }
-  } catch (error) {
+    const jobs = await listJobs(runtime, options)
+    return { jobs, problems: jobs.flatMap((job) => jobProblem(job) ?? []) }
+  } catch (failure) {
     runtime.assertOpen()
-    return { jobs: [], jobsError: (error as Error).message }
+    const error = (failure as Error).message
+    // An engine without records has no jobs. Any other failure may be hiding a failed job.
+    const problems: Problem[] =
+      failure instanceof UnsupportedError
+        ? []
+        : [{ type: 'jobs-unreadable', title: 'Jobs not checked', names: [], error }]
+    return { jobs: [], jobsError: error, problems }
   }
 }

@@ -1,5 +1,8 @@
 /** The JSON that the server sends to the browser. Times named `at` are Unix milliseconds. */
 
+/** Marks the page's own requests. Another origin cannot send it without a CORS preflight. */
+export const PAGE_HEADER = 'x-holdfast-ui'
+
 /** The states of a lock, most urgent first. */
 export const LOCK_STATES = [
   'deadlocked',
@@ -15,7 +18,11 @@ export type LockState = (typeof LOCK_STATES)[number]
 export interface Owner {
   /** `host:pid`, if the entry recorded them. */
   readonly process: string | undefined
+  /** Set instead of `process` for a lock that belongs to a user or workflow. */
+  readonly owner: string | undefined
   readonly label: string | undefined
+  /** The note of an election's candidate. */
+  readonly note: string | undefined
   readonly callSite: string | undefined
 }
 
@@ -46,6 +53,8 @@ export interface LockSummary {
   readonly kind: string
   readonly capacity: number
   readonly state: LockState
+  /** The title of the lock's problem, which replaces the name of its state. */
+  readonly problem: string | undefined
   readonly oldestHolder: Holder | undefined
   readonly holderCount: number
   readonly waiting: number
@@ -88,6 +97,15 @@ export interface Job {
   }[]
 }
 
+/** The core's `Problem`, with only what a browser may see. */
+export type Problem = { readonly title: string; readonly advice: string | undefined } & (
+  | { readonly type: 'recovery'; readonly remainingMs: number; readonly scope: string }
+  | { readonly type: 'deadlock'; readonly steps: readonly DeadlockStep[]; readonly total: number }
+  | { readonly type: 'long-wait'; readonly lock: LockSummary }
+  | { readonly type: 'job-failed' | 'job-interrupted' | 'job-overdue'; readonly job: Job }
+  | { readonly type: 'jobs-unreadable'; readonly error: string }
+)
+
 export interface ProcessSummary {
   readonly process: string
   readonly labels: readonly string[]
@@ -96,7 +114,8 @@ export interface ProcessSummary {
   /** The number of waiters for the locks that this process holds. */
   readonly blocking: number
   readonly oldestHoldMs: number | undefined
-  readonly isDeadlocked: boolean
+  /** The title of a deadlock that this process is part of. */
+  readonly deadlock: string | undefined
 }
 
 /** Locks that are connected by waits. */
@@ -137,6 +156,8 @@ export interface TimelineEvent {
   readonly id: number
   readonly at: number
   readonly type: EventType
+  /** Replaces the name of the type. */
+  readonly title?: string | undefined
   readonly lock?: string | undefined
   readonly holder?: Holder | undefined
   readonly detail?: string | undefined
@@ -167,10 +188,8 @@ export interface Risk {
 /** The data of each page. */
 export interface Views {
   readonly overview: {
-    readonly deadlocks: Page<Page<DeadlockStep>>
-    readonly longWaits: Page<LockSummary>
-    readonly jobs: Page<Job>
-    readonly recovery: { readonly remainingMs: number; readonly scope: string } | null
+    /** The first few problems of each kind. */
+    readonly problems: readonly Page<Problem>[]
     readonly risks: readonly Risk[]
     readonly queues: readonly LockSummary[]
     readonly oldest: readonly LockSummary[]
@@ -190,8 +209,7 @@ export interface Views {
   readonly blocking: Page<Graph>
   readonly processes: Page<ProcessSummary>
   readonly process: Page<{
-    readonly lock: string
-    readonly state: LockState
+    readonly lock: LockSummary
     readonly entry: Holder | Waiter
   }>
   readonly timeline: {

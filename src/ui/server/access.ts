@@ -1,5 +1,6 @@
 import { timingSafeEqual } from 'node:crypto'
 import type { HonoRequest, MiddlewareHandler } from 'hono'
+import { PAGE_HEADER } from '../protocol/views.ts'
 
 export interface Access {
   readonly token?: string
@@ -36,7 +37,9 @@ function isSameOrigin(request: HonoRequest, host: string): boolean {
   // Scripts cannot set this header, and it is still correct if a proxy has rewritten Host.
   const site = request.header('sec-fetch-site')
   if (site !== undefined) return site === 'same-origin'
-  return origin === `http://${host}` || origin === `https://${host}`
+  // Browsers omit that header on plain HTTP, and nginx's `Host $host` drops the port.
+  const candidates = request.header(PAGE_HEADER) ? [origin, origin.replace(/:\d+$/, '')] : [origin]
+  return candidates.some((each) => each === `http://${host}` || each === `https://${host}`)
 }
 
 function isEqual(given: string, expected: string): boolean {

@@ -1,6 +1,6 @@
 import { groupBy } from '../../core/util/graph.ts'
 import type { Graph, Wait } from '../protocol/views.ts'
-import { hasBlockedWaiters, type Lock, type Snapshot } from './snapshot.ts'
+import { deadlockSteps, hasBlockedWaiters, type Lock, type Snapshot } from './snapshot.ts'
 
 /** Larger drawings are unreadable, and their layout would block the browser. */
 const MAX_LOCKS = 16
@@ -57,7 +57,7 @@ export class Graphs {
 
   #waitsFor({ summary, waiters }: Lock, drawn: readonly string[]): Wait[] {
     const to = summary.name
-    const steps = this.#snapshot.deadlocks.flat().filter(({ waitsFor }) => waitsFor === to)
+    const steps = deadlockSteps(this.#snapshot).filter(({ waitsFor }) => waitsFor === to)
     const bySource = groupBy(waiters, ({ holds }): (string | undefined)[] => {
       const sources = holds.filter((name) => drawn.includes(name))
       return sources.length > 0 ? sources : [undefined]

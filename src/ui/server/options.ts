@@ -7,6 +7,7 @@ import {
   checkString,
   formatValue,
 } from '../../core/options/validation.ts'
+import { DEFAULT_LONG_WAIT_MS } from '../../core/status/status.ts'
 
 /** Options of both `createUi` and `serveUi`. */
 export interface UiOptions {
@@ -55,7 +56,8 @@ export const SERVE_OPTIONS: OptionNames = optionNames<ServeUiOptions>('serveUi',
 
 export function parseSettings(options: UiOptions): UiSettings {
   checkObject('options', options)
-  const { allowForceRelease = false, prefix = '', intervalMs = 1000, longWaitMs = 10_000 } = options
+  const { prefix = '', intervalMs = 1000, longWaitMs = DEFAULT_LONG_WAIT_MS } = options
+  const { allowForceRelease = false } = options
   checkOptionalBoolean('allowForceRelease', allowForceRelease)
   checkString('prefix', prefix)
   checkInteger('intervalMs', intervalMs, 50, 60_000)

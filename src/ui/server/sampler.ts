@@ -92,8 +92,8 @@ export class Sampler {
   async #sample(): Promise<void> {
     const { prefix, longWaitMs } = this.#settings
     try {
-      const status = await this.#holdfast.status({ prefix, signal: this.#closing.signal })
-      this.snapshot = toSnapshot(status, longWaitMs)
+      const { signal } = this.#closing
+      this.snapshot = toSnapshot(await this.#holdfast.status({ prefix, longWaitMs, signal }))
       this.#sampledAt = this.#clock.now()
       if (this.error !== undefined) this.timeline.add({ type: 'reconnected' })
       this.error = undefined

@@ -2,10 +2,12 @@
  * Converts a status report into what the browser may see. Fields are copied by name: an identity
  * lets its bearer release the lease, and a foreign key's value may be a secret.
  */
+import { isElection, jobProblem } from '../../core/status/problems.ts'
+import { redact } from '../../core/status/redact.ts'
 import { groupBy } from '../../core/util/graph.ts'
 import type {
   ContendedLock,
-  Deadlock,
+  Problem as CoreProblem,
   HolderReport,
   JobReport,
   LockReport,
@@ -21,6 +23,7 @@ import {
   type LockState,
   type LockSummary,
   type Owner,
+  type Problem,
   type Views,
   type Waiter,
 } from '../protocol/views.ts'
@@ -37,15 +40,14 @@ export interface Snapshot {
   /** By name, most urgent first. */
   readonly locks: ReadonlyMap<string, Lock>
   readonly processes: ReadonlyMap<string, readonly ProcessEntry[]>
-  readonly deadlocks: readonly (readonly DeadlockStep[])[]
-  readonly recovery: Views['overview']['recovery']
-  /** Failed and overdue jobs first. */
+  readonly problems: readonly Problem[]
+  /** Jobs with a problem first. */
   readonly jobs: readonly Job[]
   readonly jobsError: string | undefined
 }
 
-export function toSnapshot(status: StatusReport, longWaitMs: number): Snapshot {
-  const deadlocked = new Set(status.deadlocks.flatMap(({ locks }) => locks))
+export function toSnapshot(status: StatusReport): Snapshot {
+  const problemsOf = groupBy(status.problems, (problem) => ('job' in problem ? [] : problem.names))
   const contended = new Map(status.contended.map((lock) => [lock.name, lock]))
   // Unlike a waiter's own record, the edges omit leases that have ended since it began to wait.
   const edges = groupBy(status.edges, ({ waiter }) => [waiter])
@@ -56,48 +58,43 @@ export function toSnapshot(status: StatusReport, longWaitMs: number): Snapshot {
   const locks = status.locks.map((report): Lock => {
     const queue = contended.get(report.name)
     const holders = report.holders.toSorted((a, b) => b.heldMs - a.heldMs).map(toHolder)
-    const state = deadlocked.has(report.name)
-      ? 'deadlocked'
-      : stateOf(report, holders, queue, longWaitMs)
     return {
-      summary: summarize(report, state, holders, queue),
+      summary: summarize(report, holders, queue, problemsOf.get(report.name)?.[0]),
       holders,
       waiters: report.waiters.map(toWaiter),
     }
   })
   locks.sort((a, b) => LOCK_STATES.indexOf(a.summary.state) - LOCK_STATES.indexOf(b.summary.state))
-  const entries = locks.flatMap(({ summary: { name, state }, holders, waiters }) =>
-    [...holders, ...waiters].map((entry) => ({ lock: name, state, entry })),
+  const entries = locks.flatMap(({ summary, holders, waiters }) =>
+    [...holders, ...waiters].map((entry) => ({ lock: summary, entry })),
   )
+  const byName = new Map(locks.map((lock) => [lock.summary.name, lock]))
+  const rank = (job: JobReport): number => (jobProblem(job) ? 0 : 1)
   return {
-    locks: new Map(locks.map((lock) => [lock.summary.name, lock])),
+    locks: byName,
     processes: groupBy(entries, ({ entry }) =>
       entry.process === undefined ? [] : [entry.process],
     ),
-    deadlocks: status.deadlocks.map(toSteps),
-    recovery: status.recovery,
-    jobs: status.jobs.map(toJob).sort((a, b) => Number(isUnhealthy(b)) - Number(isUnhealthy(a))),
+    problems: status.problems.map((problem) => toProblem(problem, byName)),
+    jobs: status.jobs.toSorted((a, b) => rank(a) - rank(b)).map(toJob),
     jobsError: status.jobsError && safeMessage(status.jobsError),
   }
 }
 
-export function isUnhealthy({ failed, overdue }: Job): boolean {
-  return failed || overdue
+export function hasBlockedWaiters(lock: Pick<LockSummary, 'kind' | 'waiting'>): boolean {
+  return lock.waiting > 0 && !isElection(lock)
 }
 
-/** The candidates of an election are meant to wait indefinitely. */
-export function hasBlockedWaiters({
-  kind,
-  waiting,
-}: Pick<LockSummary, 'kind' | 'waiting'>): boolean {
-  return waiting > 0 && kind !== 'election'
+/** The steps of all deadlocks, each with the title of its problem. */
+export function deadlockSteps({ problems }: Snapshot): (DeadlockStep & { title: string })[] {
+  return problems.flatMap(({ title, ...problem }) =>
+    problem.type === 'deadlock' ? problem.steps.map((step) => ({ ...step, title })) : [],
+  )
 }
 
 /** A custom engine or a user's client may put its connection string into an error. */
 export function safeMessage(error: unknown): string {
-  return (error instanceof Error ? error.message : String(error))
-    .replace(/:\/\/\S*@/g, '://…@')
-    .replace(/(password|auth|token)=('[^']*'|[^\s&]+)/gi, '$1=…')
+  return redact(error instanceof Error ? error.message : String(error))
 }
 
 export function toHolder({
@@ -120,38 +117,36 @@ export function toHolder({
   }
 }
 
-function toOwner({ host = 'unknown', pid, label, callSite, owner }: OwnerInfo): Owner {
-  if (owner !== undefined) return { process: `owner ${owner}`, label, callSite }
-  return { process: pid === undefined ? undefined : `${host}:${pid}`, label, callSite }
+function toOwner({ host = 'unknown', pid, label, note, callSite, owner }: OwnerInfo): Owner {
+  const process = pid === undefined ? undefined : `${host}:${pid}`
+  return { process, owner, callSite, label: label && redact(label), note: note && redact(note) }
 }
 
 function stateOf(
   report: LockReport,
   holders: readonly Holder[],
-  queue: ContendedLock | undefined,
-  longWaitMs: number,
+  problem: CoreProblem | undefined,
 ): LockState {
+  if (problem) return problem.type === 'deadlock' ? 'deadlocked' : 'long-wait'
   if (report.recovery) return 'recovering'
-  if (hasBlockedWaiters(report)) {
-    // If the engine reports no waiting times, the age of the latest grant shows a stalled queue.
-    const sinceGrantMs = holders.at(-1)?.heldMs ?? 0
-    return (queue?.longestWaitMs ?? sinceGrantMs) >= longWaitMs ? 'long-wait' : 'contended'
-  }
+  if (hasBlockedWaiters(report)) return 'contended'
   return holders.every(({ type }) => type === 'cooldown') ? 'cooldown' : 'held'
 }
 
 function summarize(
-  { name, kind, capacity, waiting, recovery }: LockReport,
-  state: LockState,
+  report: LockReport,
   holders: readonly Holder[],
   queue: ContendedLock | undefined,
+  problem: CoreProblem | undefined,
 ): LockSummary {
+  const { name, kind, capacity, waiting, recovery } = report
   const root = queue?.rootBlocker ?? undefined
   return {
     name,
     kind,
     capacity,
-    state,
+    state: stateOf(report, holders, problem),
+    problem: problem?.title,
     waiting,
     oldestHolder: holders[0],
     holderCount: holders.length,
@@ -161,8 +156,28 @@ function summarize(
   }
 }
 
-function toSteps({ participants }: Deadlock): DeadlockStep[] {
-  return participants.map(({ about, holds, waitsFor }) => ({ holds, waitsFor, ...toOwner(about) }))
+function toProblem(problem: CoreProblem, locks: Snapshot['locks']): Problem {
+  const { title, advice } = problem
+  switch (problem.type) {
+    case 'recovery':
+      return { type: problem.type, title, advice, ...problem.recovery }
+    case 'deadlock': {
+      const steps = problem.deadlock.participants.map(({ about, holds, waitsFor }) => ({
+        holds,
+        waitsFor,
+        ...toOwner(about),
+      }))
+      return { type: problem.type, title, advice, steps, total: steps.length }
+    }
+    case 'long-wait': {
+      const { summary } = locks.get(problem.lock.name) as Lock
+      return { type: problem.type, title, advice, lock: summary }
+    }
+    case 'jobs-unreadable':
+      return { type: problem.type, title, advice, error: redact(problem.error) }
+    default:
+      return { type: problem.type, title, advice, job: toJob(problem.job) }
+  }
 }
 
 function toJob({

@@ -69,21 +69,25 @@ export class Timeline {
   }
 
   #compareProblems(before: Snapshot | undefined, after: Snapshot): void {
-    if (Boolean(before?.recovery) !== Boolean(after.recovery)) {
-      this.add({ type: after.recovery ? 'recovering' : 'recovered' })
+    if (isRecovering(before) !== isRecovering(after)) {
+      this.add({ type: isRecovering(after) ? 'recovering' : 'recovered' })
     }
     for (const [lock, { summary }] of before?.locks ?? []) {
       if (summary.state === 'deadlocked' && after.locks.get(lock)?.summary.state !== 'deadlocked') {
-        this.add({ type: 'deadlock-ended', lock })
+        this.add({ type: 'deadlock-ended', title: `${summary.problem} ended`, lock })
       }
     }
     for (const [lock, { summary }] of after.locks) {
-      const { state, oldestHolder: holder } = summary
+      const { state, problem: title, oldestHolder: holder } = summary
       if (state === before?.locks.get(lock)?.summary.state) continue
-      if (state === 'deadlocked') this.add({ type: 'deadlock', lock, holder })
+      if (state === 'deadlocked') this.add({ type: 'deadlock', title, lock, holder })
       if (state === 'long-wait') this.add({ type: 'long-wait', lock, holder })
     }
   }
+}
+
+function isRecovering(snapshot: Snapshot | undefined): boolean {
+  return snapshot?.problems.some(({ type }) => type === 'recovery') ?? false
 }
 
 function onlyIn(lock: Lock | undefined, other: Lock | undefined): Holder[] {

@@ -1,17 +1,19 @@
 /** Searches, sorts and pages on the server, so that a reply's size does not grow with the locks. */
+import { isElection } from '../../core/status/problems.ts'
 import { groupBy } from '../../core/util/graph.ts'
 import type {
   Counts,
   LockSummary,
   Owner,
   Page,
+  Problem,
   ProcessSummary,
   Query,
   Risk,
   Views,
 } from '../protocol/views.ts'
 import { Graphs } from './graphs.ts'
-import { hasBlockedWaiters, isUnhealthy, type Snapshot } from './snapshot.ts'
+import { deadlockSteps, hasBlockedWaiters, type ProcessEntry, type Snapshot } from './snapshot.ts'
 import type { Timeline } from './timeline.ts'
 
 interface Source {
@@ -38,18 +40,13 @@ export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query
   overview({ snapshot, risks }) {
     const locks = summaries(snapshot)
     const queues = locks.filter(hasBlockedWaiters).sort(byWait)
-    const held = locks.filter(
-      ({ kind, oldestHolder }) => kind !== 'election' && oldestHolder?.type === 'lease',
-    )
+    const held = locks.filter((lock) => !isElection(lock) && lock.oldestHolder?.type === 'lease')
+    const kinds = groupBy(snapshot.problems, ({ title }) => [title])
     return {
-      recovery: snapshot.recovery,
-      deadlocks: page(
-        snapshot.deadlocks.map((steps) => page(steps, '0', OVERVIEW_SIZE)),
-        '0',
-        OVERVIEW_SIZE,
-      ),
-      longWaits: page(queues.filter(isLongWait), '0', OVERVIEW_SIZE),
-      jobs: page(snapshot.jobs.filter(isUnhealthy), '0', OVERVIEW_SIZE),
+      problems: [...kinds.values()].map((group) => {
+        const first = page(group, '0', OVERVIEW_SIZE)
+        return { ...first, items: first.items.map(shorten) }
+      }),
       queues: queues.slice(0, OVERVIEW_SIZE),
       oldest: held.sort(byHold).slice(0, OVERVIEW_SIZE),
       risks,
@@ -100,12 +97,12 @@ export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query
 
   processes({ snapshot }, { search, offset }) {
     const matches = matcher(search)
+    const deadlocks = new Map(deadlockSteps(snapshot).map(({ process, title }) => [process, title]))
     const found = [...snapshot.processes]
       .filter(([process, entries]) => entries.some(({ entry }) => matches(process, [entry])))
-      .map(([process]) => summarizeProcess(snapshot, process))
+      .map(([process, entries]) => summarizeProcess(process, entries, deadlocks.get(process)))
       .sort(
-        (a, b) =>
-          Number(b.isDeadlocked) - Number(a.isDeadlocked) || a.process.localeCompare(b.process),
+        (a, b) => Number(!a.deadlock) - Number(!b.deadlock) || a.process.localeCompare(b.process),
       )
     return page(found, offset)
   },
@@ -132,11 +129,10 @@ export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query
 }
 
 export function countsOf(snapshot: Snapshot): Counts {
-  const { deadlocks, jobs, processes, recovery } = snapshot
+  const { problems, jobs, processes } = snapshot
   const locks = summaries(snapshot)
-  const problems = [deadlocks, locks.filter(isLongWait), jobs.filter(isUnhealthy)]
   return {
-    problems: problems.reduce((sum, { length }) => sum + length, recovery ? 1 : 0),
+    problems: problems.length,
     locks: locks.length,
     waiting: locks.reduce((sum, { waiting }) => sum + waiting, 0),
     processes: processes.size,
@@ -148,8 +144,9 @@ function summaries({ locks }: Snapshot): LockSummary[] {
   return Array.from(locks.values(), ({ summary }) => summary)
 }
 
-function isLongWait({ state }: LockSummary): boolean {
-  return state === 'long-wait'
+function shorten(problem: Problem): Problem {
+  if (problem.type !== 'deadlock') return problem
+  return { ...problem, steps: problem.steps.slice(0, OVERVIEW_SIZE) }
 }
 
 /** A name up to its first separator, or else up to its first digit: `order:*`, `shard-*`. */
@@ -163,7 +160,9 @@ function matcher(search = ''): (name: string, ...owners: (readonly Owner[])[]) =
   const has = (text = ''): boolean => text.toLowerCase().includes(wanted)
   return (name, ...owners) =>
     has(name) ||
-    owners.some((list) => list.some(({ label, process }) => has(label) || has(process)))
+    owners.some((list) =>
+      list.some(({ label, process, owner }) => [label, process, owner].some(has)),
+    )
 }
 
 /** Clamps the offset, because a list may shrink while its last page is open. */
@@ -174,21 +173,21 @@ function page<T>(all: readonly T[], wanted = '0', size = PAGE_SIZE): Page<T> {
 }
 
 function summarizeProcess(
-  { processes, locks, deadlocks }: Snapshot,
   process: string,
+  entries: readonly ProcessEntry[],
+  deadlock: string | undefined,
 ): ProcessSummary {
-  const entries = processes.get(process) ?? []
   const holds = entries.flatMap(({ lock, entry }) => ('fence' in entry ? { lock, entry } : []))
-  const names = [...new Set(holds.map(({ lock }) => lock))]
+  const locks = [...new Set(holds.map(({ lock }) => lock))]
   const labels = [...new Set(entries.flatMap(({ entry }) => entry.label ?? []))].sort()
   return {
     process,
     labels: labels.length > MAX_LABELS ? [...labels.slice(0, MAX_LABELS), '…'] : labels,
     holding: holds.length,
     waiting: entries.length - holds.length,
-    blocking: names.reduce((sum, name) => sum + (locks.get(name)?.summary.waiting ?? 0), 0),
+    blocking: locks.reduce((sum, { waiting }) => sum + waiting, 0),
     oldestHoldMs:
       holds.reduce((max, { entry }) => Math.max(max, entry.heldMs ?? 0), 0) || undefined,
-    isDeadlocked: deadlocks.some((steps) => steps.some((step) => step.process === process)),
+    deadlock,
   }
 }

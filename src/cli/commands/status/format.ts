@@ -1,9 +1,12 @@
+import { isElection, jobProblem } from '../../../core/status/problems.ts'
+import { groupBy } from '../../../core/util/graph.ts'
 import type {
   ContendedLock,
   Deadlock,
   HolderReport,
   JobReport,
   OwnerInfo,
+  Problem,
   StatusReport,
 } from '../../../index.ts'
 import { describeOwner, holderToJson } from '../../common/lock-format.ts'
@@ -26,6 +29,11 @@ export function statusToJson(report: StatusReport): object {
   const { location, recovery, locks, deadlocks, contended, jobs, jobsError } = report
   return {
     location,
+    problems: report.problems.map((problem) => {
+      const { type, title, names, advice } = problem
+      const lines = formatProblem(problem, report).map((line) => line.trim())
+      return { type, title, names, message: lines.join('; '), advice }
+    }),
     recovery: recovery && recoveryToJson(recovery),
     locks: locks.length,
     waiting: totalWaiting(report),
@@ -37,13 +45,13 @@ export function statusToJson(report: StatusReport): object {
     oldestHolds: oldestHolds(report)
       .slice(0, MAX_JSON_HOLDS)
       .map(({ name, holder }) => ({ name, ...holderToJson(holder) })),
-    jobs: jobs.filter(isUnhealthy),
+    jobs: jobs.filter(jobProblem),
     jobsError,
   }
 }
 
 export function formatStatus(report: StatusReport, location: string, io: CommandStreams): string[] {
-  const { recovery, locks, deadlocks, contended, jobs, jobsError } = report
+  const { problems, locks, contended, jobs, jobsError } = report
   const style = styleFor(io)
   const wrap = (line: string): string[] => {
     const margin = ' '.repeat(Math.min(4, line.length - line.trimStart().length))
@@ -58,30 +66,24 @@ export function formatStatus(report: StatusReport, location: string, io: Command
     items.length === 0
       ? []
       : ['', title, ...firstFew(items, format, more).map(indent).flatMap(wrap)]
-  const unhealthy = jobs.filter(isUnhealthy)
-  // A deadlock has its own section, and must not crowd out the other queues.
-  const deadlocked = new Set(deadlocks.flatMap((deadlock) => deadlock.locks))
-  const waits = contended.filter(({ name }) => !deadlocked.has(name))
-  const queueOf = new Map(contended.map((lock) => [lock.name, lock]))
+  const listed = new Set(problems.flatMap(({ names }) => names))
+  const waits = contended.filter((lock) => !isElection(lock) && !listed.has(lock.name))
+  const holds = oldestHolds({ locks: locks.filter((lock) => !isElection(lock)) })
   const summary = [
     `Engine    ${location}`,
-    `Recovery  ${recovery === null ? 'no pause' : summarizeRecovery(recovery)}`,
-    `Locks     ${locks.length} in use, ${count(totalWaiting(report), 'waiter')}, ${count(deadlocks.length, 'deadlock')}`,
-    jobsError === undefined
-      ? `Jobs      ${jobs.length} recorded, ${unhealthy.length} failed or overdue`
-      : `Jobs      not checked: ${jobsError}`,
+    `Problems  ${problems.length || 'none found'}`,
+    `Locks     ${locks.length} in use, ${count(totalWaiting(report), 'waiter')}`,
+    `Jobs      ${jobsError === undefined ? `${jobs.length} recorded` : `not checked: ${jobsError}`}`,
   ]
   return [
     ...summary.flatMap(wrap),
-    ...section(
-      style.bad('Deadlocks'),
-      deadlocks,
-      (deadlock) => formatDeadlock(deadlock, queueOf),
-      'status --json',
-    ),
-    ...section(style.bold('Longest waits'), waits, formatWait, 'list --waiting --sort wait'),
-    ...section(style.bold('Oldest holds'), oldestHolds(report), formatHold, 'list --sort held'),
-    ...section(style.bad('Failed or overdue jobs'), unhealthy, formatJob, 'jobs'),
+    // Each kind has its own section, so that one cannot crowd out another.
+    ...[...groupBy(problems, ({ title }) => [title])].flatMap(([title, group]) => [
+      ...section(style.bad(title), group, (each) => formatProblem(each, report), 'status --json'),
+      ...(group[0]?.advice ? wrap(indent(group[0].advice)) : []),
+    ]),
+    ...section(style.bold('Short waits'), waits, formatWait, 'list --waiting --sort wait'),
+    ...section(style.bold('Oldest holds'), holds, formatHold, 'list --sort held'),
   ]
 }
 
@@ -103,12 +105,8 @@ function totalWaiting({ contended }: Pick<StatusReport, 'contended'>): number {
   return contended.reduce((sum, { waiting }) => sum + waiting, 0)
 }
 
-function isUnhealthy({ failed, overdue }: JobReport): boolean {
-  return failed || overdue
-}
-
 /** Omits cooldowns, which have no holder. */
-function oldestHolds({ locks }: StatusReport): Hold[] {
+function oldestHolds({ locks }: Pick<StatusReport, 'locks'>): Hold[] {
   return locks
     .flatMap(({ name, holders }) => holders.map((holder) => ({ name, holder })))
     .filter(({ holder }) => holder.identity !== '')
@@ -123,11 +121,18 @@ function describeQueue(waiting: number, longestMs: number | null): string {
   return `${count(waiting, 'waiter')}${longestMs ? `, longest ${duration(longestMs)}` : ''}`
 }
 
+function formatProblem(problem: Problem, { contended }: StatusReport): string[] {
+  if ('recovery' in problem) return [summarizeRecovery(problem.recovery)]
+  if ('deadlock' in problem) return formatDeadlock(problem.deadlock, contended)
+  if ('lock' in problem) return formatWait(problem.lock)
+  return 'job' in problem ? formatJob(problem.job) : [problem.error]
+}
+
 function formatDeadlock(
   { locks, participants }: Deadlock,
-  queueOf: ReadonlyMap<string, ContendedLock>,
+  queues: readonly ContendedLock[],
 ): string[] {
-  const contended = locks.flatMap((name) => queueOf.get(name) ?? [])
+  const contended = queues.filter(({ name }) => locks.includes(name))
   const longestMs = Math.max(0, ...contended.map(({ longestWaitMs }) => longestWaitMs ?? 0))
   const owner = (about: OwnerInfo): string =>
     describeOwner({ about, identity: 'a process', permits: 1 })
@@ -162,7 +167,7 @@ function formatWait({ name, waiting, longestWaitMs, rootBlocker: root }: Contend
   const blocker =
     root.type === 'holder'
       ? describeHold({ name: root.lock, holder: root.holder })
-      : `${root.lock}, which is ${root.type === 'deadlock' ? 'deadlocked' : 'recovering'}`
+      : `the ${root.type === 'deadlock' ? 'cycle of waits' : 'recovery pause'} at ${root.lock}`
   return [queue, indent(`root blocker: ${blocker}`)]
 }
 
@@ -170,6 +175,9 @@ function formatJob({ name, failed, overdue, nextTick, checkedAt, runs }: JobRepo
   const run = runs.find(({ outcome }) => outcome !== 'running')
   const problems: string[] = []
   if (overdue && nextTick !== null) problems.push(`overdue by ${duration(checkedAt - nextTick)}`)
+  if (runs[0]?.outcome === 'running') {
+    problems.push(`running for ${duration(Math.max(0, checkedAt - runs[0].startedAt))}`)
+  }
   if (failed && run)
     problems.push(`${run.outcome} on ${run.host}${run.error ? `: ${run.error}` : ''}`)
   return [`${name}: ${problems.join(', ')}`]

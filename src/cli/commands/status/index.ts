@@ -1,5 +1,6 @@
 import { formatLocation } from '../../../core/contract/location.ts'
-import { parseArguments, readPositionals } from '../../common/arguments.ts'
+import { redactReport } from '../../../core/status/redact.ts'
+import { durationOption, parseArguments, readPositionals } from '../../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../../common/connection.ts'
 import { EXIT } from '../../common/exit.ts'
 import { STATUS } from '../../specs/locks.ts'
@@ -11,13 +12,15 @@ import { formatStatus, statusToJson } from './format.ts'
 export async function status(args: readonly string[], io: CommandStreams): Promise<number> {
   const parsed = parseArguments(STATUS, args)
   const [prefix = ''] = readPositionals(STATUS, parsed, 1)
+  const longWaitMs = durationOption(parsed, 'long-wait')
+  const graceMs = durationOption(parsed, 'grace')
   return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
-    const report = await holdfast.status({ prefix })
+    const report = redactReport(await holdfast.status({ prefix, longWaitMs, graceMs }))
     const filter = prefix === '' ? '' : `, names starting with ${JSON.stringify(prefix)}`
     const lines = parsed.options['json']
       ? [jsonLine(statusToJson(report))]
       : formatStatus(report, formatLocation(holdfast.location) + filter, io)
     io.stdout.write(`${lines.join('\n')}\n`)
-    return EXIT.ok
+    return parsed.options['check'] && report.problems.length > 0 ? EXIT.failed : EXIT.ok
   })
 }

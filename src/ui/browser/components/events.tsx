@@ -1,18 +1,18 @@
 import type { VNode } from 'preact'
 import type { EventType, TimelineEvent } from '../../protocol/views.ts'
-import { time, visible } from '../lib/format.ts'
+import { oneLine, time } from '../lib/format.ts'
 import { Badge, Empty, type Tone } from './layout.tsx'
 import { LockLink, OwnerLink } from './locks.tsx'
 
-const EVENTS: Readonly<Record<EventType, readonly [Tone, string]>> = {
+const EVENTS: Readonly<Record<EventType, readonly [Tone, string?]>> = {
   started: ['neutral', 'Sampling started'],
   paused: ['neutral', 'Sampling paused'],
   unreachable: ['danger', 'Engine unreachable'],
   reconnected: ['success', 'Engine reachable'],
   recovering: ['warning', 'Recovery started'],
   recovered: ['success', 'Recovery ended'],
-  deadlock: ['danger', 'Deadlock'],
-  'deadlock-ended': ['success', 'Deadlock ended'],
+  deadlock: ['danger'],
+  'deadlock-ended': ['success'],
   'long-wait': ['warning', 'Long wait'],
   'force-released': ['danger', 'Force released'],
   'job-failed': ['danger', 'Job failed'],
@@ -26,14 +26,14 @@ export function Events({ events }: { events: readonly TimelineEvent[] }): VNode 
   if (events.length === 0) return <Empty title="No events observed" />
   return (
     <ol class="events" aria-label="Events">
-      {events.map(({ id, at, type, lock, holder, detail }) => (
+      {events.map(({ id, at, type, title, lock, holder, detail }) => (
         <li key={id}>
           <time class="muted">{time(at)}</time>
-          <Badge tone={EVENTS[type][0]}>{EVENTS[type][1]}</Badge>
+          <Badge tone={EVENTS[type][0]}>{title ?? EVENTS[type][1]}</Badge>
           <div>
             {lock !== undefined && <LockLink name={lock} />}
             {holder && <OwnerLink owner={holder} />}
-            {detail && <span class="muted">{visible(detail)}</span>}
+            {detail && <span class="muted">{oneLine(detail)}</span>}
           </div>
         </li>
       ))}

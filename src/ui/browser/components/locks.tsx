@@ -5,18 +5,18 @@ import { linkTo } from '../lib/routes.ts'
 import { Badge, type Tone } from './layout.tsx'
 import type { Column } from './table.tsx'
 
-const STATES: Readonly<Record<LockState, readonly [Tone, string]>> = {
-  deadlocked: ['danger', 'Deadlocked'],
-  'long-wait': ['warning', 'Long wait'],
+const STATES: Readonly<Record<LockState, readonly [Tone, string?]>> = {
+  deadlocked: ['danger'],
+  'long-wait': ['warning'],
   recovering: ['warning', 'Recovering'],
   contended: ['info', 'Contended'],
   held: ['success', 'Held'],
   cooldown: ['neutral', 'Cooldown'],
 }
 
-export function StateBadge({ state }: { state: LockState }): VNode {
-  const [tone, text] = STATES[state]
-  return <Badge tone={tone}>{text}</Badge>
+export function StateBadge({ lock }: { lock: LockSummary }): VNode {
+  const [tone, text] = STATES[lock.state]
+  return <Badge tone={tone}>{lock.problem ?? text}</Badge>
 }
 
 export function LockLink({ name }: { name: string }): VNode {
@@ -54,7 +54,7 @@ export const LOCK_COLUMNS = {
       </>
     ),
   },
-  state: { title: 'State', cell: ({ state }) => <StateBadge state={state} /> },
+  state: { title: 'State', cell: (lock) => <StateBadge lock={lock} /> },
   holder: {
     title: 'Holder',
     cell: ({ oldestHolder, holderCount }) => (

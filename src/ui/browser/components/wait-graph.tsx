@@ -103,7 +103,7 @@ function LockNode({
   const { name, state, oldestHolder: holder, holderCount } = lock
   const [tone, tag] =
     state === 'deadlocked'
-      ? ['danger', 'Deadlocked']
+      ? ['danger', lock.problem]
       : isRoot
         ? ['warning', 'Root blocker']
         : ['neutral']

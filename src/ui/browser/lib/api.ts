@@ -1,6 +1,6 @@
 import { createContext } from 'preact'
 import { useContext, useEffect, useState } from 'preact/hooks'
-import type { Meta, Query, Reply, Views } from '../../protocol/views.ts'
+import { type Meta, PAGE_HEADER, type Query, type Reply, type Views } from '../../protocol/views.ts'
 
 const REQUEST_TIMEOUT_MS = 15_000
 const MAX_POLL_INTERVAL_MS = 2000
@@ -29,7 +29,8 @@ export async function request<T>(resource: string, query: object, method = 'GET'
     url.searchParams.set(key, value)
   }
   const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS)
-  const response = await fetch(url, { method, signal, redirect: 'manual' }).catch(() => {
+  const headers = { [PAGE_HEADER]: '1' }
+  const response = await fetch(url, { method, headers, signal, redirect: 'manual' }).catch(() => {
     throw new Error('The server of this page does not respond.')
   })
   if (response.status === 401 || response.type === 'opaqueredirect') {

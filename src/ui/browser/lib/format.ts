@@ -11,7 +11,7 @@ const UNITS = [
 export function duration(ms: number | undefined): string {
   if (ms === undefined) return '–'
   const [large, small] = UNITS.filter(([, size]) => ms >= size)
-  if (large === undefined) return `${Math.floor(ms)}ms`
+  if (large === undefined) return `${Math.max(0, Math.floor(ms))}ms`
   const rest = small ? Math.floor((ms % large[1]) / small[1]) : 0
   return `${Math.floor(ms / large[1])}${large[0]}${rest > 0 ? ` ${rest}${small?.[0]}` : ''}`
 }
@@ -39,9 +39,21 @@ export function visible(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}]/gu, (char) => `\\u{${char.codePointAt(0)?.toString(16)}}`)
 }
 
+/** For the text of an error, whose line breaks and tabs cannot disguise a name. */
+export function multiline(text: string): string {
+  return text.replaceAll('\r\n', '\n').replace(/[^\n\t]+/g, visible)
+}
+
+export function oneLine(text: string): string {
+  return multiline(text).replace(/\s+/g, ' ')
+}
+
 export function ownerName(owner: Owner | Holder): string {
   if ('type' in owner && owner.type === 'foreign') return 'Another program'
   if ('type' in owner && owner.type === 'cooldown') return 'Minimum hold or lock delay'
+  if (owner.owner !== undefined) {
+    return visible(`Owner ${owner.owner}${owner.label ? ` (${owner.label})` : ''}`)
+  }
   return visible(owner.label || owner.process || 'Unknown process')
 }
 

@@ -4,7 +4,15 @@ import { Pager, Search } from '../components/controls.tsx'
 import { Badge, Card, Empty, Screen, type Tone } from '../components/layout.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
-import { count, duration, relativeTime, scheduleName, time, visible } from '../lib/format.ts'
+import {
+  count,
+  duration,
+  oneLine,
+  relativeTime,
+  scheduleName,
+  time,
+  visible,
+} from '../lib/format.ts'
 import { linkTo } from '../lib/routes.ts'
 
 const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>> = {
@@ -74,7 +82,7 @@ const RUN_COLUMNS: readonly Column<Run>[] = [
     title: 'Outcome',
     cell: ({ outcome, error }) => (
       <>
-        <Outcome outcome={outcome} /> {error && visible(error)}
+        <Outcome outcome={outcome} /> {error && oneLine(error)}
       </>
     ),
   },

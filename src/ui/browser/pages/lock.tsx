@@ -9,7 +9,7 @@ import { ReleaseDialog } from '../components/release-dialog.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { WaitGraph } from '../components/wait-graph.tsx'
 import { ConnectionContext, useQuery, useView } from '../lib/api.ts'
-import { count, duration, kindName } from '../lib/format.ts'
+import { count, duration, kindName, visible } from '../lib/format.ts'
 
 export function Lock({ name }: { name: string }): VNode {
   const [query, setQuery] = useQuery()
@@ -19,7 +19,7 @@ export function Lock({ name }: { name: string }): VNode {
   const lock = data?.summary
   const subtitle = lock && (
     <>
-      <StateBadge state={lock.state} /> {kindName(lock)}
+      <StateBadge lock={lock} /> {kindName(lock)}
       {lock.recoveryMs !== undefined && ` · recovery pause ends in ${duration(lock.recoveryMs)}`}
     </>
   )
@@ -147,6 +147,7 @@ function ownerCell(owner: Owner): VNode {
   return (
     <>
       <OwnerLink owner={owner} />
+      {owner.note && <small class="line">Note: {visible(owner.note)}</small>}
       <CallSite owner={owner} />
     </>
   )

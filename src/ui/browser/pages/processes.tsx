@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import type { ProcessSummary, Views } from '../../protocol/views.ts'
 import { Pager, Search } from '../components/controls.tsx'
-import { Empty, Screen } from '../components/layout.tsx'
+import { Badge, Empty, Screen } from '../components/layout.tsx'
 import { CallSite, LockLink, StateBadge } from '../components/locks.tsx'
 import { type Column, Table } from '../components/table.tsx'
 import { useQuery, useView } from '../lib/api.ts'
@@ -11,12 +11,12 @@ import { linkTo } from '../lib/routes.ts'
 const PROCESS_COLUMNS: readonly Column<ProcessSummary>[] = [
   {
     title: 'Process',
-    cell: ({ process, isDeadlocked }) => (
+    cell: ({ process, deadlock }) => (
       <>
         <a class="name" href={linkTo('processes', process)}>
           {visible(process)}
         </a>{' '}
-        {isDeadlocked && <StateBadge state="deadlocked" />}
+        {deadlock && <Badge tone="danger">{deadlock}</Badge>}
       </>
     ),
   },
@@ -63,12 +63,12 @@ const ENTRY_COLUMNS: readonly Column<Views['process']['items'][number]>[] = [
     title: 'Lock',
     cell: ({ lock, entry }) => (
       <>
-        <LockLink name={lock} />
+        <LockLink name={lock.name} />
         <CallSite owner={entry} />
       </>
     ),
   },
-  { title: 'State', cell: ({ state }) => <StateBadge state={state} /> },
+  { title: 'State', cell: ({ lock }) => <StateBadge lock={lock} /> },
   { title: 'Role', cell: ({ entry }) => ('fence' in entry ? 'Holder' : 'Waiter') },
   { title: 'Label', cell: ({ entry }) => visible(entry.label ?? '–') },
   {

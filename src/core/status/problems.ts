@@ -1,0 +1,82 @@
+import type { Deadlock } from '../contract/deadlock.ts'
+import type { Recovery } from '../contract/engine.ts'
+import type { LockReport } from '../contract/report.ts'
+import type { JobReport } from '../jobs/reports.ts'
+import type { ContendedLock } from './blockers.ts'
+
+/** Something that needs an operator's attention. Later versions may add types. */
+export type Problem = {
+  /** A heading, such as "Deadlock". Programs should compare `type` instead. */
+  readonly title: string
+  /** The locks or the job concerned. Empty for `recovery` and `jobs-unreadable`. */
+  readonly names: readonly string[]
+  /** What to do about it, if the problem itself does not say. */
+  readonly advice?: string
+} & (
+  | { readonly type: 'recovery'; readonly recovery: Recovery }
+  | { readonly type: 'deadlock'; readonly deadlock: Deadlock }
+  | { readonly type: 'long-wait'; readonly lock: ContendedLock }
+  | { readonly type: 'job-failed' | 'job-interrupted' | 'job-overdue'; readonly job: JobReport }
+  | { readonly type: 'jobs-unreadable'; readonly error: string }
+)
+
+interface Observations {
+  readonly recovery: Recovery | null
+  readonly locks: readonly LockReport[]
+  readonly deadlocks: readonly Deadlock[]
+  readonly contended: readonly ContendedLock[]
+}
+
+/** The leader and the candidates of a healthy election hold and wait indefinitely. */
+export function isElection({ kind }: { readonly kind: string }): boolean {
+  return kind === 'election'
+}
+
+/** Causes come first. A lock that a recovery pause or a deadlock explains is not listed again. */
+export function lockProblems(seen: Observations, longWaitMs: number): Problem[] {
+  // The pause may have ended between the reads of the locks and of the server.
+  const recovery = seen.recovery ?? seen.locks.find((lock) => lock.recovery)?.recovery
+  const deadlocked = new Set(seen.deadlocks.flatMap(({ locks }) => locks))
+  const reports = new Map(seen.locks.map((report) => [report.name, report]))
+  const longWaits = seen.contended.filter(({ name, longestWaitMs }) => {
+    const report = reports.get(name) as LockReport
+    if (isElection(report) || report.recovery || deadlocked.has(name)) return false
+    return (longestWaitMs ?? sinceLastGrantMs(report)) >= longWaitMs
+  })
+  return [
+    ...(recovery
+      ? [{ type: 'recovery', title: 'Recovery pause', names: [], recovery } as const]
+      : []),
+    ...seen.deadlocks.map(deadlockProblem),
+    ...longWaits.map(
+      (lock): Problem => ({ type: 'long-wait', title: 'Long wait', names: [lock.name], lock }),
+    ),
+  ]
+}
+
+/** Shows a stalled queue on an engine that reports no waiting times. */
+function sinceLastGrantMs({ holders }: LockReport): number {
+  return holders.map(({ heldMs }) => heldMs).sort((a, b) => a - b)[0] ?? 0
+}
+
+/** Every heading, badge and event of `holdfast status` and the UI takes its words from here. */
+function deadlockProblem(deadlock: Deadlock): Problem {
+  return {
+    type: 'deadlock',
+    title: 'Deadlock',
+    names: deadlock.locks,
+    advice: 'If the nested calls are awaited, stop one participant, then fix the lock order.',
+    deadlock,
+  }
+}
+
+/** A job has at most one problem. A failure takes precedence over being overdue. */
+export function jobProblem(job: JobReport): Problem | undefined {
+  const subject = { names: [job.name], job }
+  if (job.failed) {
+    return job.runs.find(({ outcome }) => outcome !== 'running')?.outcome === 'interrupted'
+      ? { type: 'job-interrupted', title: 'Job interrupted', ...subject }
+      : { type: 'job-failed', title: 'Job failed', ...subject }
+  }
+  return job.overdue ? { type: 'job-overdue', title: 'Job overdue', ...subject } : undefined
+}

@@ -1,0 +1,46 @@
+import { expect, it } from 'vitest'
+import { redact, redactReport } from './redact.ts'
+
+it.each([
+  ['postgres://me:hunter2@db/app failed', 'postgres://…@db/app failed'],
+  ['redis://:hun/ter@2#x@db:6379', 'redis://…@db:6379'],
+  ['postgres://me:123/abc@db', 'postgres://…@db'],
+  ['redis://a:b@one,redis://c:d@two', 'redis://…@one,redis://…@two'],
+  ['https://ghp_abc@git.example/@scope/x?to=a@b', 'https://…@git.example/@scope/x?to=a@b'],
+  ['https://me:hun/ter2@api.example/v1', 'https://…@api.example/v1'],
+  ["host=db password='a b' PGPASSWORD=c", 'host=db password=… PGPASSWORD=…'],
+  ['GET /v1?api_key=abc&page=2&access_token=def', 'GET /v1?api_key=…&page=2&access_token=…'],
+  ['{"user":"me","clientSecret":"a\\"b"}', '{"user":"me","clientSecret":…}'],
+  ["{ apiKey: 'abc' }", '{ apiKey: … }'],
+  ['mysqldump -uroot -pSECRET shop', 'mysqldump -uroot -p… shop'],
+  ["mysql -p'a b' shop", 'mysql -p… shop'],
+  ['deploy --api-key abc --force', 'deploy --api-key … --force'],
+  ['Authorization: Bearer abc.def', 'Authorization: Bearer …'],
+])('redacts %s', (text, expected) => {
+  expect(redact(text)).toBe(expected)
+  expect(redact(expected)).toBe(expected)
+})
+
+it.each([
+  'https://api.example.com/users?email=a@b.example',
+  'http://localhost:3000/@me',
+  'http://[::1]:80/a@b',
+  'wss://chat.example#a@b',
+  'postgres://db:5432/app?application_name=a@b',
+  's3://bucket/a@b.png',
+  '    at run (file:///app/node_modules/@nestjs/core/index.js:1:2)',
+  '{"url":"http://localhost:80","by":"a@b.example"}',
+  'Invalid token: expired, author=me',
+  'mkdir -p /srv && find . -print0 -path x --port 80',
+])('keeps %s', (text) => expect(redact(text)).toBe(text))
+
+it('redacts the free text of a report at any depth, and nothing else', () => {
+  const report = (secret: string) => ({
+    name: 'token=7',
+    ttlMs: Number.POSITIVE_INFINITY,
+    recovery: null,
+    about: { label: secret, note: secret },
+    runs: [{ error: secret, failure: { stack: secret, errors: [{ cause: { message: secret } }] } }],
+  })
+  expect(redactReport(report('token=abc'))).toEqual(report('token=…'))
+})

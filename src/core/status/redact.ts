@@ -1,0 +1,39 @@
+const SECRET_NAME =
+  /(?:passw(?:or)?d|pwd|secret|token|auth|signature|\bsig|(?:api|access|private|secret)[_-]?key)/
+const QUOTED = /'[^'\n]*'|"(?:\\.|[^"\\\n])*"/
+/** In a web address, an @ after the host belongs to the path or the query. */
+const WEB_HOST = /(?:…@|(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?[/?#])/
+/** Its password may contain an unescaped / or @, so it ends only at a query or the next URL. */
+const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/)[^\s"])+/
+
+/** Each pattern captures the text to keep, and matches the secret that follows it. */
+const SECRETS: readonly RegExp[] = [
+  new RegExp(`(\\b(?:http|ws)s?://)[^\\s"/?#]+(?=@)`, 'gi'),
+  new RegExp(`(?!(?<=\\b(?:http|ws)s?)://${WEB_HOST.source})(://)${USERINFO.source}(?=@)`, 'gi'),
+  new RegExp(`(${SECRET_NAME.source}=)(?:${QUOTED.source}|[^\\s&"']+)`, 'gi'),
+  // Requires quotes, because "Invalid token: expired" has no secret.
+  new RegExp(`(${SECRET_NAME.source}["']?: ?)(?:${QUOTED.source})`, 'gi'),
+  new RegExp(`(--[\\w-]{0,20}${SECRET_NAME.source} )(?:${QUOTED.source}|[^\\s-]\\S*)`, 'gi'),
+  /(\b(?:authorization|x-api-key)["']?[:=] ?["']?(?:basic |bearer |token )?)[^\s"']+/gi,
+  // The password flag of mysql, but not the options of find.
+  new RegExp(`((?:^|[\\s"'])-p)(?!rint|ath\\b|rune\\b|erm\\b)(?:${QUOTED.source}|\\S{3,})`, 'g'),
+]
+
+/** The fields of reports that hold an application's free text. */
+const FREE_TEXT = new Set(['label', 'note', 'error', 'message', 'stack', 'jobsError'])
+
+/** Hides what looks like a credential. It cannot recognize a secret that nothing announces. */
+export function redact(text: string): string {
+  return SECRETS.reduce((redacted, pattern) => redacted.replace(pattern, '$1…'), text)
+}
+
+/** Copies a report for display, with its free text redacted. Names stay usable in commands. */
+export function redactReport<T>(report: T): T {
+  if (Array.isArray(report)) return report.map(redactReport) as T
+  if (typeof report !== 'object' || report === null) return report
+  const entries = Object.entries(report).map(([key, value]: [string, unknown]) => [
+    key,
+    typeof value === 'string' && FREE_TEXT.has(key) ? redact(value) : redactReport(value),
+  ])
+  return Object.fromEntries(entries) as T
+}

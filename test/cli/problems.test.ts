@@ -1,0 +1,67 @@
+import { connect, type Holdfast, oncePer } from 'holdfast'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { watch } from '../support/rig.ts'
+import { Desk, until } from './support.ts'
+
+let desk: Desk
+let holdfast: Holdfast
+
+beforeEach(async () => {
+  desk = new Desk()
+  desk.url = `sqlite:${desk.state}/locks.db`
+  holdfast = await connect(desk.url, { ttlMs: 120_000 })
+})
+afterEach(async () => {
+  await holdfast.close()
+  desk.clear()
+})
+
+const queued = (name: string) =>
+  until(async () => (await holdfast.inspect(name))?.waiting === 1, { what: 'a waiter' })
+
+it('reports a stuck mutex beside healthy elections, and fails only with --check', async () => {
+  for (const name of ['scheduler', 'outbox', 'indexer']) {
+    await holdfast.election(name).campaign()
+    watch(holdfast.election(name).campaign())
+    await queued(name)
+  }
+  const check = (...flags: string[]) => desk.ask(['status', '--check', ...flags])
+  expect(await check('--long-wait=0')).toMatchObject({
+    code: 0,
+    out: expect.stringContaining('none found'),
+  })
+
+  await holdfast.mutex('checkout').acquire()
+  watch(holdfast.mutex('checkout').acquire())
+  await queued('checkout')
+  const short = await check('--long-wait=1H\r')
+  expect(short.code).toBe(0)
+  expect(short.out).toMatch(/Short waits\n +checkout: 1 waiter/)
+  const { code, out } = await desk.ask(['status', '--long-wait=0'])
+  expect(code).toBe(0)
+  expect(out).toMatch(/Long wait\n +checkout: 1 waiter.*\n +root blocker: checkout/)
+  expect(out).not.toContain('scheduler')
+
+  const json = await check('--long-wait=0', '--json')
+  expect(json.code).toBe(1)
+  expect(JSON.parse(json.out)).toMatchObject({
+    problems: [{ type: 'long-wait', title: 'Long wait', names: ['checkout'] }],
+    longestWaits: { length: 4 },
+  })
+})
+
+it('prints no secret of a job error or a label', async () => {
+  const url = 'https://api.example.com/users?email=a@b.example'
+  const message = `${url} password=hunter2 -phunter2 api_key=hunter2`
+  await oncePer(holdfast.mutex('export'), 3_600_000, () => {
+    throw new Error(message)
+  }).catch(() => {})
+  await holdfast.mutex('held').acquire({ label: 'token=hunter2' })
+  for (const command of ['status', 'jobs', 'jobs --runs', 'list', 'show held']) {
+    for (const flags of [[], ['--json']]) {
+      const { out } = await desk.ask([...command.split(' '), ...flags])
+      expect(out).toContain(/^(list|show)/.test(command) ? 'token=…' : url)
+      expect(out).not.toContain('hunter2')
+    }
+  }
+})
