@@ -7,10 +7,10 @@ import { basename, join, relative } from 'node:path'
 function readLua(path) {
   const text = readFileSync(path, 'utf8').replaceAll('\r\n', '\n')
   const file = relative(process.cwd(), path)
-  // Only lines are looked at below, so nothing may span lines: a comment-like line inside a long
+  // Files are processed line by line, so nothing may span lines: a comment-like line inside a long
   // string would be dropped.
-  if (/\[=*\[/.test(text)) throw new Error(`${file}: write no [[ ]] strings or comments.`)
-  if (/\\$/m.test(text)) throw new Error(`${file}: end no line with a backslash.`)
+  if (/\[=*\[/.test(text)) throw new Error(`${file}: [[ ]] strings and comments are not supported.`)
+  if (/\\$/m.test(text)) throw new Error(`${file}: a line must not end with a backslash.`)
   return { file, lines: text.split('\n') }
 }
 
@@ -31,11 +31,11 @@ function sentenceOf(lua) {
   if (!sentence) {
     throw new Error(`${lua.file}: begin with a comment of one sentence that ends in a full stop.`)
   }
-  if (sentence.includes('*/')) throw new Error(`${lua.file}: write no */ in the first sentence.`)
+  if (sentence.includes('*/')) throw new Error(`${lua.file}: the first sentence must not contain */.`)
   return sentence
 }
 
-/** The names after "KEYS:" or "ARGV:"; a line that ends with a comma goes on in the next. */
+/** The names after "KEYS:" or "ARGV:"; a line that ends with a comma continues on the next. */
 function namesOf(lua, table) {
   const header = headerOf(lua)
   const first = header.findIndex((line) => line.startsWith(`${table}:`))
@@ -54,75 +54,69 @@ function namesOf(lua, table) {
     const last = at === names.length - 1
     if (!/^[a-z][a-z0-9_]*(\.\.\.)?$/i.test(name) || (name.endsWith('...') && !last)) {
       throw new Error(
-        `${lua.file}: "${name}" in ${table} is no plain name (only the last may end in "...").`,
+        `${lua.file}: "${name}" in ${table} is not a plain name (only the last may end in "...").`,
       )
     }
   })
   if (new Set(names).size !== names.length) {
-    throw new Error(`${lua.file}: ${table} names one thing twice.`)
+    throw new Error(`${lua.file}: ${table} repeats a name.`)
   }
   return names
 }
 
-/** The numbers that includes give a name to, `local LINE_TTL = 60000`, and who declares them. */
+const CONSTANT = /^local ([A-Z][A-Z_]+) = (\d+)$/
+
+/** The numbers that includes declare, as in `local QUEUE_TTL = 60000`. */
 function constantsIn(includes) {
   const constants = new Map()
-  for (const from of luaFiles(includes)) {
-    for (const line of readLua(join(includes, `${from}.lua`)).lines) {
-      const [, name, value] = /^local ([A-Z][A-Z_]+) = (\d+)$/.exec(line) ?? []
-      if (name !== undefined) constants.set(name, { value, from })
+  for (const include of luaFiles(includes)) {
+    const { file, lines } = readLua(join(includes, `${include}.lua`))
+    for (const [, name, value] of lines.map((line) => CONSTANT.exec(line)).filter(Boolean)) {
+      if (constants.has(name)) throw new Error(`${file}: another include declares ${name}.`)
+      constants.set(name, value)
     }
   }
   return constants
 }
 
 /**
- * What stands in front of an include may name its numbers: a short form of the general code does
- * without the time that it takes to declare them.
+ * The pieces of a file, without comments, indentation and blank lines. `from` is the file that a
+ * piece comes from. Constants are replaced by their values, so they cost nothing at run time.
+ *
+ * `-- @include name` inserts an include unless it is `inScope`. An indented one is local to its
+ * block. `-- @script name` inserts another script exactly as it is sent on its own.
  */
-function withNumbers(line, constants, done) {
-  return line.replace(/\b[A-Z][A-Z_]+\b/g, (name) => {
-    const constant = constants.get(name)
-    return constant === undefined || done.has(constant.from) ? name : constant.value
-  })
-}
-
-/**
- * The pieces of a file, each include in place and once, without comments, indentation and blank
- * lines. `from` is the file that a piece is a part of. `-- @script name` inserts another script
- * exactly as it is sent on its own, with its includes.
- */
-function piecesOf(lua, includes, done, open = [], constants = constantsIn(includes)) {
+function piecesOf(lua, context, inScope = new Set(), open = []) {
+  const { includes, constants, used } = context
   const pieces = []
   let piece
   for (const line of lua.lines) {
-    const script = /^\s*--\s*@script\s+(\S+)\s*$/.exec(line)?.[1]
-    if (script !== undefined) {
-      const path = join(includes, '..', `${script}.lua`)
-      if (!existsSync(path)) throw new Error(`${lua.file}: there is no script "${script}".`)
-      pieces.push(...piecesOf(readLua(path), includes, new Set(), [], constants))
-      piece = undefined
-      continue
-    }
-    const name = /^\s*--\s*@include\s+(\S+)\s*$/.exec(line)?.[1]
+    const [, indent, kind, name] = /^(\s*)--\s*@(include|script)\s+(\S+)\s*$/.exec(line) ?? []
     if (name === undefined) {
       if (line.trim() === '' || /^\s*--/.test(line)) continue
+      if (constants.has(CONSTANT.exec(line)?.[1]) && open.length > 0) continue
       if (!piece) pieces.push((piece = { from: basename(lua.file, '.lua'), text: '' }))
-      piece.text += `${withNumbers(line.trim(), constants, done)}\n`
+      const code = line.trim().replace(/\b[A-Z][A-Z_]+\b/g, (word) => constants.get(word) ?? word)
+      piece.text += `${code}\n`
       continue
     }
-    // Also where the include came before: the pieces are to be the same in every script.
+    // Even a skipped include ends the piece, so that pieces are the same in every script.
     piece = undefined
-    const path = join(includes, `${name}.lua`)
-    if (!existsSync(path)) throw new Error(`${lua.file}: there is no include "${name}".`)
-    if (open.includes(name)) {
-      throw new Error(`${lua.file}: includes go round: ${[...open, name].join(' -> ')}.`)
+    const path = join(includes, kind === 'script' ? '..' : '.', `${name}.lua`)
+    if (!existsSync(path)) throw new Error(`${lua.file}: there is no ${kind} "${name}".`)
+    if (kind === 'script') {
+      pieces.push(...piecesOf(readLua(path), context))
+      continue
     }
-    if (done.has(name)) continue
-    done.add(name)
+    if (open.includes(name)) {
+      throw new Error(`${lua.file}: include cycle: ${[...open, name].join(' -> ')}.`)
+    }
+    if (inScope.has(name)) continue
+    used.add(name)
     const included = readLua(path)
     sentenceOf(included)
-    pieces.push(...piecesOf(included, includes, done, [...open, name], constants))
+    const scope = (indent ? new Set(inScope) : inScope).add(name)
+    pieces.push(...piecesOf(included, context, scope, [...open, name]))
   }
   return pieces
 }
@@ -137,14 +131,12 @@ function checkArguments(file, body, table, names) {
   }
 }
 
-function readScript(lua, name, includes, used) {
+function readScript(lua, name, context) {
   const sentence = sentenceOf(lua)
   const keys = namesOf(lua, 'KEYS')
   const args = namesOf(lua, 'ARGV')
-  const done = new Set()
-  const pieces = piecesOf(lua, includes, done)
+  const pieces = piecesOf(lua, context)
   const source = pieces.map(({ text }) => text).join('')
-  for (const include of done) used.add(include)
   checkArguments(lua.file, source, 'KEYS', keys)
   checkArguments(lua.file, source, 'ARGV', args)
   return { name, sentence, keys, args, source, pieces }
@@ -168,7 +160,7 @@ function luaFiles(folder) {
 const quoted = (name) => `'${name}'`
 const escaped = (text) => text.replace(/[\\`]|\$(?=\{)/g, '\\$&')
 
-/** The constants of the pieces that several scripts have: by text, so that each stands once. */
+/** Names the pieces that several scripts contain, by their text, so that each is stored once. */
 function sharedPieces(scripts) {
   const uses = new Map()
   for (const { text, from } of scripts.flatMap(({ pieces }) => pieces)) {
@@ -185,7 +177,7 @@ function sharedPieces(scripts) {
   return shared
 }
 
-/** What a script puts together is what is sent, and what its SHA-1 was computed from. */
+/** A template literal that yields exactly the text from which the SHA-1 was computed. */
 function template(pieces, shared) {
   const parts = pieces.map(({ text }) =>
     shared.has(text) ? `\${${shared.get(text)}}` : escaped(text),
@@ -212,11 +204,11 @@ export function embedLua(lua) {
   const includes = join(lua, 'includes')
   const names = luaFiles(lua)
   if (names.length === 0) throw new Error(`${relative(process.cwd(), lua)}: no .lua files.`)
-  const used = new Set()
+  const context = { includes, constants: constantsIn(includes), used: new Set() }
   const scripts = names.map((name) =>
-    readScript(readLua(join(lua, `${name}.lua`)), name, includes, used),
+    readScript(readLua(join(lua, `${name}.lua`)), name, context),
   )
-  const unused = luaFiles(includes).filter((name) => !used.has(name))
+  const unused = luaFiles(includes).filter((name) => !context.used.has(name))
   if (unused.length > 0) throw new Error(`No script includes ${unused.join(', ')}: delete it.`)
   const shared = sharedPieces(scripts)
   return [

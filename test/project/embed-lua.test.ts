@@ -50,15 +50,22 @@ describe('embed-lua', () => {
     expect(generated()).toContain('`local one = 1\nlocal two = one + 1\nreturn two\n`')
   })
 
-  it('puts the numbers of an include in front of it, and leaves their names behind it', () => {
-    const files = {
-      'a.lua': `${header}if a then return 'LIFE', LIFE end\n-- @include one\nreturn LIFE, LIFETIME\n`,
-      'includes/one.lua': '-- The first.\nlocal LIFE = 250\n',
-    }
-    embed(files)
-    expect(generated()).toContain(
-      "`if a then return '250', 250 end\nlocal LIFE = 250\nreturn LIFE, LIFETIME\n`",
-    )
+  it('replaces the constants of includes with their values', () => {
+    embed({
+      'a.lua': `${header}if a then return 'TTL' end\n-- @include one\nreturn TTL, TTL_MS\n`,
+      'includes/one.lua': '-- The first.\nlocal TTL = 250\n',
+    })
+    expect(generated()).toContain("`if a then return '250' end\nreturn 250, TTL_MS\n`")
+  })
+
+  it('repeats an include whose first use was local to a block', async () => {
+    const block = 'do\n  -- @include one\nend\n'
+    embed({
+      'a.lua': `${header}${block}-- @include one\n${block}`,
+      'includes/one.lua': '-- The first.\nlocal one\n',
+    })
+    const { a } = await import(generatedFile())
+    expect(a.source).toBe('do\nlocal one\nend\nlocal one\ndo\nend\n')
   })
 
   it('stores a shared include once, and still builds each script in full', async () => {
@@ -109,22 +116,27 @@ describe('embed-lua', () => {
     ['no sentence', { 'a.lua': '-- KEYS: a\n-- ARGV:\nreturn 1\n' }, 'begin with a comment'],
     ['no KEYS', { 'a.lua': '-- Does it.\n-- ARGV:\nreturn 1\n' }, 'one line "-- KEYS:'],
     ['no ARGV', { 'a.lua': '-- Does it.\n-- KEYS:\nreturn 1\n' }, 'one line "-- ARGV:'],
-    ['a strange name', { 'a.lua': '-- Do.\n-- KEYS: a b\n-- ARGV:\n' }, 'is no plain name'],
+    ['a strange name', { 'a.lua': '-- Do.\n-- KEYS: a b\n-- ARGV:\n' }, 'is not a plain name'],
     ['an early repetition', { 'a.lua': '-- Do.\n-- KEYS: a..., b\n-- ARGV:\n' }, 'only the last'],
-    ['a name twice', { 'a.lua': '-- Do.\n-- KEYS: a, a\n-- ARGV:\n' }, 'one thing twice'],
+    ['a name twice', { 'a.lua': '-- Do.\n-- KEYS: a, a\n-- ARGV:\n' }, 'repeats a name'],
     ['an unnamed argument', { 'a.lua': `${header}return ARGV[3]\n` }, 'header names 2 ARGV'],
-    ['a long string', { 'a.lua': `${header}return [[\n-- x\n]]\n` }, 'no [[ ]]'],
+    ['a long string', { 'a.lua': `${header}return [[\n-- x\n]]\n` }, '[[ ]] strings'],
     ['an unknown include', { 'a.lua': `${header}-- @include now\n` }, 'no include "now"'],
     ['an unknown script', { 'a.lua': `${header}-- @script b\n` }, 'no script "b"'],
     ['camelCase', { 'aB.lua': `${header}return 1\n` }, 'kebab-case'],
+    [
+      'a constant that two includes declare',
+      { 'a.lua': header, 'includes/b.lua': 'local TTL = 1', 'includes/c.lua': 'local TTL = 2' },
+      'another include declares TTL',
+    ],
     ['no scripts', { 'a.txt': '' }, 'no .lua files'],
     [
-      'includes that go round',
+      'an include cycle',
       { 'a.lua': `${header}-- @include b\n`, 'includes/b.lua': '-- B.\n-- @include b\n' },
-      'go round: b -> b',
+      'cycle: b -> b',
     ],
     [
-      'an include nobody wants',
+      'an unused include',
       { 'a.lua': `${header}return 1\n`, 'includes/b.lua': '-- B.\nlocal b = 1\n' },
       'includes b: delete it',
     ],

@@ -18,38 +18,34 @@
 --   occupied, key type       (the lock key is not a string)
 --   history                  (the replication ID changed since the handshake)
 -- `pause ms` is present only if a recovery pause prevents the grant.
--- @include now
--- @include advance-mark
--- @include free-mutex
+-- @include fast-grant
 
 -- The caller has timed out and would never release this grant.
 if now > tonumber(ARGV[2]) then return { 'late', now_us } end
 
 -- The fast paths precede the other includes, because every run pays for the functions it defines.
-local now_text = time[1] .. string.sub('00000' .. time[2], -6)
--- A composite engine proposes a token so that all its nodes issue the same one.
-local min_text = ARGV[8] or ''
-local is_free = redis.call('EXISTS', KEYS[1], KEYS[3]) == 0
-local is_plain = is_plain_claim(ARGV)
-if is_free and is_plain and #min_text <= #now_text
-  and (not KEYS[6] or advance_mark(KEYS[6], now_text))
-then
-  local fence = now_text
-  if #min_text == #fence and min_text > fence then fence = min_text end
-  local granted = grant_free(KEYS[1], KEYS[2], ARGV, fence, string.sub(now_text, 1, -4))
-  if granted == true then
-    return fence == min_text and { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } or now_us
-  end
-  if granted then return granted end
+local existing = redis.call('EXISTS', KEYS[1], KEYS[3])
+local is_free, is_fast = existing == 0, true
+if ARGV[9] then
+  -- @include is-plain
+  is_fast = is_plain(ARGV[9], ARGV[10])
+end
+if is_free and is_fast then
+  local fence, failure =
+    fast_grant(KEYS[1], KEYS[2], KEYS[6], ARGV[1], ARGV[4], ARGV[5], ARGV[6], ARGV[8])
+  if fence == now_text then return now_us end
+  if fence then return { 'held', tonumber(fence), tonumber(ARGV[3]), now_us } end
+  if failure then return failure end
 end
 
 -- Fast path for a new waiter behind a lease without a cooldown: inlined `enqueue` and `keep_alive`.
 local grant_ttl, wait_ttl, ticket, entry = string.match(ARGV[7], '^(%d+) (%d+) 1 ([%d-]+) (%S+)$')
-if grant_ttl and not is_free and is_plain then
+if grant_ttl and not is_free and is_fast then
   local has_ticket = ticket ~= '-'
   local holder, holder_info =
     string.match(redis.call('GET', KEYS[2]) or '', '^%d+ (%S+) %d+ 0 0 (.*)$')
-  local last = redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
+  -- If only one key exists, it is the lock key, or the check of the holder fails below.
+  local last = existing == 2 and redis.call('ZRANGE', KEYS[3], '-1', '-1', 'WITHSCORES')[2]
   -- Check the earliest expiry. If there are waiters but no expiry, the key was evicted.
   local all_alive = not last
     or (redis.call('ZRANGE', KEYS[4], '0', '0', 'WITHSCORES')[2] or 0) - now > 0
@@ -85,7 +81,7 @@ mark_key = KEYS[6]
 if replid_changed(ARGV[10]) then return { 'history' } end
 
 local identity, ttl, fence_ttl = ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[5])
-local min_fence, min_hold = tonumber(min_text) or 0, tonumber(ARGV[9] or 0)
+local min_fence, min_hold = tonumber(ARGV[8] or 0), tonumber(ARGV[9] or 0)
 local delay, owner_info = string.match(ARGV[6], '^(%d+) (.*)$')
 delay = tonumber(delay)
 local grant_ttl, wait_ttl, wait_flag, ticket, channel =

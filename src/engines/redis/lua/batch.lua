@@ -30,8 +30,7 @@ scripts['release-permits'] = function(KEYS, ARGV)
   -- @script release-permits
 end
 
--- @include advance-mark
--- @include free-mutex
+-- @include is-plain
 
 -- Globals cost a table lookup.
 local KEYS, ARGV, pcall, byte = KEYS, ARGV, pcall, string.byte
@@ -53,19 +52,15 @@ local key_total = 0
 for i = 1, #plan do key_total = key_total + templates[byte(plan, i)].key_count end
 local mark_key = KEYS[key_total + 1]
 
--- Free mutexes share one reading of the clock as their token, and one update of the mark.
-local now_us, now_text, granted_at, is_covered
+-- Free mutexes share one reading of the clock as their token, taken when the first needs it.
+local shared_us, shared_ms, shared_grant
 
 local function can_share_token(args)
-  if not now_us then
-    local time = redis.call('TIME')
-    now_us = time[1] * 1000000 + time[2]
-    now_text = time[1] .. string.sub('00000' .. time[2], -6)
-    granted_at = string.sub(now_text, 1, -4)
-    is_covered = not mark_key or advance_mark(mark_key, now_text)
+  if not shared_us then
+    -- @include fast-grant
+    shared_us, shared_ms, shared_grant = now_us, now, fast_grant
   end
-  local is_late = tonumber(granted_at) > tonumber(args[2])
-  return is_covered and not is_late and is_plain_claim(args) or false
+  return shared_ms <= tonumber(args[2]) and is_plain(args[9], args[10])
 end
 
 local keys, replies, base = {}, {}, 0
@@ -76,9 +71,11 @@ local function run(i, template)
   args[1] = ARGV[i + 1]
   if template.acquires and redis.call('EXISTS', lock_key, KEYS[base + 3]) == 0 then
     if template.shares_token == nil then template.shares_token = can_share_token(args) end
-    local granted = template.shares_token
-      and grant_free(lock_key, KEYS[base + 2], args, now_text, granted_at)
-    if granted then return granted == true and now_us or granted end
+    if template.shares_token then
+      local fence, failure =
+        shared_grant(lock_key, KEYS[base + 2], mark_key, args[1], args[4], args[5], args[6])
+      if fence or failure then return fence and shared_us or failure end
+    end
   end
   local key_count = template.key_count
   for k = 1, key_count do keys[k] = KEYS[base + k] end

@@ -14,84 +14,69 @@
 
 local identity = ARGV[1]
 local holder = redis.pcall('GET', KEYS[1])
+-- Neither force nor a cooldown.
+local is_simple = holder == identity
+  and (not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0')
+
+-- Fast path without waiters. It precedes TIME, which would double its cost.
+if is_simple and redis.call('EXISTS', KEYS[3]) == 0 then
+  redis.call('DEL', KEYS[1])
+  return 1
+end
+
+-- @include now
+-- @include store-token
+-- @include fence-ttl
+-- @include publish
+
 -- Set if the fast path finds no subscriber, so that `advance` does not probe again.
 local dead_channel
--- Neither force nor a cooldown.
-local is_plain = not ARGV[4] or ARGV[3] ~= '1' and ARGV[4] == '0' and ARGV[5] == '0'
 
-if holder == identity and is_plain then
-  -- Fast path without waiters. It skips TIME, which would double its cost.
-  if redis.call('EXISTS', KEYS[3]) == 0 then
-    redis.call('DEL', KEYS[1])
-    return 1
+-- Fast path for the common handoff: an inlined `advance`. Returns the reply, or nil to fall back.
+-- test/engines/redis/handoff.test.ts and test/engines/model/redis.test.ts compare the two paths.
+local function fast_handoff()
+  if ARGV[7] then
+    -- @include is-plain
+    if not is_plain('0', ARGV[7]) then return nil end
   end
-  -- @include advance-mark
-  -- Fast path for the common handoff: an inlined `advance`. Returns the time, and the message if it
-  -- belongs in the reply. Returns nil to fall back, having at most used up a fencing token.
-  -- test/engines/redis/handoff.test.ts and test/engines/model/redis.test.ts compare the two paths.
-  local function fast_handoff()
-    -- Matches only if `recovery` is this server's replication ID, without a pause.
-    local info = ARGV[7] and redis.call('INFO', 'replication')
-    if info and not string.find(info, 'master_replid:' .. ARGV[7], 1, true) then return nil end
-    local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
-    -- Matches only waiters without a lock delay or minimum hold.
-    local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
-      '^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
-    if not ttl then return nil end
-    local time = redis.call('TIME')
-    local now_us = time[1] * 1000000 + time[2]
-    local fence = time[1] .. string.sub('00000' .. time[2], -6)
-    local alive_until = redis.call('ZSCORE', KEYS[4], head) or '0'
-    if alive_until * 1000 <= now_us then return nil end
-    -- Mirrors `is_reachable` for a subscribed waiter.
-    local command = string.find(channel, '{', 1, true) and 'SPUBLISH' or 'PUBLISH'
-    if channel ~= ARGV[3] then
-      local listeners = string.sub(channel, -1) ~= '?' and redis.pcall(command, channel, '')
-      if listeners == 0 then dead_channel = channel end
-      if dead_channel or type(listeners) ~= 'number' then return nil end
-    end
-    -- Mirrors `wake_head_if_late`. Waiters poll at least every 10/3 s, so 5-digit TTLs are safe.
-    if second and #ttl < 5 then
-      local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
-      if tonumber(ttl) < (until_ms * 1000 - now_us) / 3000 then return nil end
-    end
-    local grant = ' ' .. head .. ' ' .. string.sub(fence, 1, -4) .. ' 0 0 ' .. owner_info
-    -- Mirrors `issue_fence`.
-    local fence_ttl = string.match(owner_info, '^{"ms":%[%d+,(%d+)') or ARGV[2]
-    if tonumber(ttl) > tonumber(fence_ttl) then fence_ttl = ttl end
-    if KEYS[6] and not advance_mark(KEYS[6], fence) then return nil end
-    -- On OOM, this fails before the lock changes.
-    local last
-    if redis.REDIS_VERSION_NUM then
-      last = redis.pcall('SET', KEYS[2], fence .. grant, 'PX', fence_ttl, 'GET')
-    else
-      last = redis.call('GET', KEYS[2])
-      redis.call('SET', KEYS[2], fence .. grant, 'PX', fence_ttl)
-    end
-    if last and (last.err or (tonumber(string.match(last, '^%d+')) or 0) >= now_us) then
-      -- The clock went backwards or the token was raised. Undo, and use the general path.
-      if KEYS[6] then fence_ttl = math.max(tonumber(fence_ttl), MARK_TTL) end
-      if not last.err then redis.call('SET', KEYS[2], last, 'PX', fence_ttl) end
-      return nil
-    end
-    redis.call('SET', KEYS[1], head, 'PX', ttl)
-    if second then
-      redis.call('HDEL', KEYS[5], head)
-      redis.call('ZREM', KEYS[4], head)
-      redis.call('ZREM', KEYS[3], head)
-    else
-      redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
-    end
-    -- Publish only after the grant is stored.
-    local message = head .. ' ' .. fence .. ' ' .. fence .. ' ' .. ttl .. ' ' .. alive_until
-    if channel == ARGV[3] then return now_us, message end
-    redis.pcall(command, channel, message)
-    return now_us
+  local head, second = unpack(redis.call('ZRANGE', KEYS[3], '0', '1'))
+  -- Matches only waiters without a lock delay or minimum hold.
+  local ttl, channel, owner_info = string.match(redis.call('HGET', KEYS[5], head) or '',
+    '^mutex 1 1 (%d+) 0 0 (%S+) (.*)$')
+  local alive_until = ttl and redis.call('ZSCORE', KEYS[4], head)
+  if not alive_until or tonumber(alive_until) <= now then return nil end
+  if channel ~= ARGV[3] and not publish(channel, '') then
+    dead_channel = channel
+    return nil
   end
+  -- Mirrors `wake_head_if_late`. Waiters poll at least every 10/3 s, so 5-digit TTLs are safe.
+  if second and #ttl < 5 then
+    local until_ms = redis.call('ZSCORE', KEYS[4], second) or 0
+    if tonumber(ttl) < (until_ms - now) / 3 then return nil end
+  end
+  -- @include fast-grant
+  local fence_ttl = grant_fence_ttl(owner_info, ttl, ARGV[2])
+  if not fast_grant(KEYS[1], KEYS[2], KEYS[6], head, ttl, fence_ttl, '0 ' .. owner_info) then
+    return nil
+  end
+  if second then
+    redis.call('HDEL', KEYS[5], head)
+    redis.call('ZREM', KEYS[4], head)
+    redis.call('ZREM', KEYS[3], head)
+  else
+    redis.call('DEL', KEYS[3], KEYS[4], KEYS[5])
+  end
+  -- Publish only after the grant is stored.
+  local message = head .. ' ' .. now_text .. ' ' .. now_text .. ' ' .. ttl .. ' ' .. alive_until
+  if channel == ARGV[3] then return { 1, now_us, message } end
+  publish(channel, message)
+  return { 1, now_us }
+end
 
+if is_simple then
   -- The release must succeed even if a queue key was overwritten with another type.
-  local ok, now_us, message = pcall(fast_handoff)
-  if ok and now_us then return { 1, now_us, message } end
+  local ok, reply = pcall(fast_handoff)
+  if ok and reply then return reply end
 end
 
 -- @include mutex

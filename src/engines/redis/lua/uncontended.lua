@@ -11,14 +11,12 @@
 -- Returns: fence (also the time in us), acquired, released
 -- The counts say how many acquires and releases, from the first, have succeeded. The others have
 -- changed nothing, and batch.lua must determine their outcome.
--- @include advance-mark
--- @include free-mutex
 
 -- Globals cost a table lookup.
 local KEYS, ARGV, call = KEYS, ARGV, redis.call
 local acquires, releases = tonumber(ARGV[1]), tonumber(ARGV[3])
 local last_queue = 2 * (acquires + releases)
-local now_us, acquired, released = 0, 0, 0
+local fence, acquired, released = 0, 0, 0
 
 local function is_uncontended()
   if call('EXISTS', unpack(KEYS, releases + 1, last_queue)) > 0 then return false end
@@ -29,17 +27,15 @@ local function is_uncontended()
 end
 
 local function acquire_all()
-  local time = call('TIME')
-  now_us = time[1] * 1000000 + time[2]
-  local fence = time[1] .. string.sub('00000' .. time[2], -6)
-  local granted_at, mark_key = string.sub(fence, 1, -4), KEYS[last_queue + acquires + 1]
-  if tonumber(granted_at) > tonumber(ARGV[2]) then return end
-  if mark_key and not advance_mark(mark_key, fence) then return end
+  -- @include fast-grant
+  fence = now_us
+  if now > tonumber(ARGV[2]) then return end
+  local mark_key = KEYS[last_queue + acquires + 1]
   for i = 1, acquires do
-    -- `grant_free` expects the identity first, as in acquire.lua.
-    ARGV[1] = ARGV[6 + i]
-    local lock_key, fence_key = KEYS[releases + i], KEYS[last_queue + i]
-    if grant_free(lock_key, fence_key, ARGV, fence, granted_at) ~= true then return end
+    local lock_key, fence_key, identity = KEYS[releases + i], KEYS[last_queue + i], ARGV[6 + i]
+    if not fast_grant(lock_key, fence_key, mark_key, identity, ARGV[4], ARGV[5], ARGV[6]) then
+      return
+    end
     acquired = i
   end
 end
@@ -50,4 +46,4 @@ pcall(function()
   if acquires > 0 then acquire_all() end
   if releases > 0 then released = call('DEL', unpack(KEYS, 1, releases)) end
 end)
-return { now_us, acquired, released }
+return { fence, acquired, released }

@@ -3,8 +3,6 @@
 -- fence key has expired and the clock then goes backwards.
 -- @include now
 
--- TTL of the mark, and of a fence key that the mark does not cover.
-local MARK_TTL = 86400000
 -- A token further ahead of the clock stays out of the mark. It would push the tokens of all other
 -- locks ahead too, and those would then decrease after data loss.
 local MAX_LEAD_US = 1000

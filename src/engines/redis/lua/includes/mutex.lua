@@ -7,6 +7,8 @@
 --          {"ms":[<lock TTL>,<fence TTL>], the TTLs that each renewal sets, unless an earlier
 --          version wrote it.
 -- @include queue
+-- @include store-token
+-- @include fence-ttl
 
 local SHAPE = 'mutex 1'
 -- Poll interval behind a foreign holder, which releases without a notification.
@@ -23,6 +25,30 @@ local function read_grant(key)
     expires_at = tonumber(expires_at) or 0, delay = tonumber(delay) or 0,
     owner_info = owner_info or '',
   }
+end
+
+-- The TTLs that each renewal gives the lock key and the fence key. Earlier versions omit them.
+local function stored_ttls(owner_info)
+  return string.match(owner_info, '^{"ms":%[(%d+),(%d+)%]')
+end
+
+-- Records a grant under the next fencing token, at least `min_fence`. Returns the token and the TTL
+-- for the lock key, or nil and an error reply. As the first write of a grant, it fails on OOM
+-- before anything changes.
+local function issue_fence(key, identity, ttl, delay, min_hold, owner_info, fence_ttl, min_fence)
+  local key_ttl, expires_at = lock_ttl(ttl, delay, min_hold), min_hold > 0 and now + ttl or 0
+  fence_ttl = tonumber(grant_fence_ttl(owner_info, key_ttl, fence_ttl))
+  local fence = math.max(lowest_fence(), min_fence or 0)
+  local grant = string.format(' %s %.0f %.0f %.0f ', identity, now, expires_at, delay) .. owner_info
+  -- The second attempt follows the stored token, if that was ahead.
+  for _ = 1, 2 do
+    local token = string.format('%.0f', fence)
+    local is_stored, last = store_token(key, token, token .. grant, retain_fence(fence, fence_ttl))
+    if is_stored then return fence, key_ttl end
+    if is_stored == nil then return nil, last end
+    fence = last + 1
+  end
+  return nil, redis.error_reply('ERR the fencing token in ' .. key .. ' cannot be increased')
 end
 
 -- Time left on the lease without its cooldown, given the lock key's PTTL.
@@ -91,7 +117,7 @@ end
 local function extend(keys, fence_ttl, grant, ttl, delay, min_hold)
   local remaining = lease_remaining(grant, redis.call('PTTL', keys.lock))
   if remaining >= ttl and not grant.is_estimated then return remaining end
-  local key_ttl = math.max(ttl + delay, grant.granted_at + min_hold - now)
+  local key_ttl = lock_ttl(ttl, delay, grant.granted_at + min_hold - now)
   redis.call('PEXPIRE', keys.lock, key_ttl)
   -- Another process may extend an owned lock, and `recover_ttl` relies on the stored TTL.
   local _, stored_ttl = stored_ttls(grant.owner_info)
@@ -127,7 +153,7 @@ local function advance(keys, fence_ttl, caller, caller_ttl, dead_channel)
       local head, entry = read_head(keys)
       if not head or entry and entry.shape ~= SHAPE then return nil end
       local channel = entry and head ~= caller and entry.channel
-      if channel and not skipped[channel] and not is_reachable(channel) then
+      if channel and not skipped[channel] and not publish(channel, '') then
         skipped[channel] = {}
       end
       if channel and skipped[channel] then

@@ -201,7 +201,7 @@ local function filter_reachable(batch, caller, channels, skipped)
   local found = {}
   for _, waiter in ipairs(batch) do
     local channel = waiter.entry and waiter.identity ~= caller and waiter.entry.channel
-    if channel and channels[channel] == nil then channels[channel] = is_reachable(channel) end
+    if channel and channels[channel] == nil then channels[channel] = publish(channel, '') end
     if channel and not channels[channel] then
       skipped[channel] = skipped[channel] or {}
       table.insert(skipped[channel], waiter.identity)

@@ -3,7 +3,8 @@
 --   alive    sorted set (~alive): the same identities, scored by expiry time in ms;
 --   entries  hash (~places): identity -> "<kind> <capacity> <permits> <grant ttl> <lock delay>
 --            <min hold> <channel> <owner info>". The channel ends in ? while the waiter polls.
--- @include issue-fence
+-- @include clock-mark
+-- @include publish
 -- @include recovery
 
 -- The three keys expire this many ms after the last waiter joined or renewed.
@@ -43,26 +44,6 @@ end
 local function read_head(keys)
   local head = redis.call('ZRANGE', keys.queue, 0, 0)[1]
   return head, head and parse_entry(redis.call('HGET', keys.entries, head))
-end
-
--- Returns false if the waiter seems to be gone: it relies on a subscription, and this server counts
--- no subscriber. Subscribers on replicas receive the message without being counted, so it must be
--- true in either case. A hash tag marks a Cluster channel: SPUBLISH (since Redis 7.0) does not
--- broadcast to other shards.
-local function publish(channel, message)
-  local polls = string.sub(channel, -1) == '?'
-  if polls then channel = string.sub(channel, 1, -2) end
-  local listeners = string.find(channel, '{', 1, true) and redis.pcall('SPUBLISH', channel, message)
-  if not listeners or type(listeners) == 'table' and string.find(listeners.err, 'Unknown') then
-    listeners = redis.pcall('PUBLISH', channel, message)
-  end
-  -- An error, such as the caller's ACL forbidding the channel, says nothing about the waiter.
-  return polls or listeners ~= 0
-end
-
--- Probes with an empty message, which subscribers ignore.
-local function is_reachable(channel)
-  return publish(channel, '')
 end
 
 -- The notification for a grant. `alive_until` echoes the waiter's expiry time, which proves to the
