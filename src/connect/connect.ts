@@ -1,4 +1,3 @@
-import type { Clock } from '../core/contract/clock.ts'
 import type { Engine } from '../core/contract/engine.ts'
 import type { Finding } from '../core/contract/finding.ts'
 import { Holdfast } from '../core/holdfast.ts'
@@ -9,9 +8,9 @@ import type { PostgresClient } from '../engines/postgres/index.ts'
 import type { RedisClient } from '../engines/redis/index.ts'
 import { connected } from '../engines/shared/connected.ts'
 import { splitSettings, withDefaults } from '../engines/shared/url-settings.ts'
-import { machineClock, programClock, systemClock } from '../system/clock.ts'
 import { warn } from '../system/warnings.ts'
 import { requestGuard } from '../system/workers.ts'
+import { CAPABILITIES, clockOf } from './capabilities.ts'
 import { lazyEngine } from './lazy-engine.ts'
 import { withNamespace } from './namespaced-engine.ts'
 import { connectClient, openEngine } from './open-engine.ts'
@@ -129,11 +128,11 @@ function createLazy(target: unknown, given: ConnectOptions): Holdfast {
   warnUnknownOptions(given, LAZY_OPTIONS, warn)
   const name = engineNameOf(url)
   if (name === 'memory') return assemble(sharedMemory(options.clock), settings, options)
-  const { clock = name === 'sqlite' ? machineClock : systemClock } = options
   const checked = asChecked(options)
   const engine = lazyEngine({
+    ...CAPABILITIES[name],
     name,
-    clock,
+    clock: options.clock ?? CAPABILITIES[name].clock,
     maxWaitMs: options.requestTimeoutMs,
     load: () => openEngine(url, checked),
     onConnect: (loaded) => warnOfDangers(loaded, { ...settings.defaults, ...settings }),
@@ -153,11 +152,10 @@ function assemble(
   settings: ReturnType<typeof resolveOptions>,
   options: HoldfastOptions,
 ): Holdfast {
-  const clock = clockFor(engine, options)
   return new Holdfast({
     ...settings,
     engine: withNamespace(engine, options.namespace),
-    clock,
+    clock: options.clock ?? clockOf(engine),
     connectRemainingMs:
       options.requestTimeoutMs === undefined ? engine.connectRemainingMs?.bind(engine) : undefined,
     usageError: requestGuard(engine),
@@ -175,13 +173,4 @@ function warnOfDangers(
   }
   // A failure is ignored, because the first lock call reports the same cause.
   diagnosis?.then(report, () => undefined)
-}
-
-/** A single-machine engine may have its own `clock`, which the core must then share. */
-function clockFor(engine: Engine, { clock }: HoldfastOptions): Clock {
-  const { clock: own } = engine as { readonly clock?: Partial<Clock> }
-  if (clock !== undefined) return clock
-  // A custom engine may have an unrelated property with this name.
-  if (typeof own?.now === 'function' && typeof own.setTimer === 'function') return own as Clock
-  return engine.name === 'memory' ? programClock : systemClock
 }

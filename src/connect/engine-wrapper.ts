@@ -10,6 +10,6 @@ type Member = Exclude<
 >
 
 export type EngineWrapper = { readonly [Key in Member]: Engine[Key] } & {
-  /** The wrapped engine's own clock, if any, which the core must share. */
+  /** See `EngineWithClock`. */
   readonly clock: unknown
 }

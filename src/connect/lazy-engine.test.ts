@@ -4,6 +4,7 @@ import type { Engine } from '../core/contract/engine.ts'
 import { EngineError } from '../core/contract/errors.ts'
 import { memory } from '../engines/memory/index.ts'
 import { SimulatedClock } from '../testing/index.ts'
+import { CAPABILITIES } from './capabilities.ts'
 import { createHoldfast } from './connect.ts'
 import { lazyEngine } from './lazy-engine.ts'
 
@@ -16,7 +17,14 @@ function setUp(maxWaitMs?: number) {
     whenConnected: () => sleep(clock, 8000),
   })
   const load = vi.fn(async () => inner)
-  const engine = lazyEngine({ name: 'redis', clock, maxWaitMs, load, onConnect() {} })
+  const engine = lazyEngine({
+    ...CAPABILITIES.redis,
+    name: 'redis',
+    clock,
+    maxWaitMs,
+    load,
+    onConnect() {},
+  })
   return { clock, inner, load, onLoss, holdfast: createHoldfast({ engine }) }
 }
 

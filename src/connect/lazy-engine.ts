@@ -1,13 +1,11 @@
-import type { Clock } from '../core/contract/clock.ts'
 import type { Engine, EntryStatus, Records } from '../core/contract/engine.ts'
 import { closedError, type EngineError } from '../core/contract/errors.ts'
 import { startTimeout } from '../core/timing/timeout.ts'
-import { FULL_GUARANTEES, QUORUM_GUARANTEES } from '../engines/shared/guarantees.ts'
+import type { Capabilities } from './capabilities.ts'
 import type { EngineWrapper } from './engine-wrapper.ts'
 
-interface LazyOptions {
+interface LazyOptions extends Capabilities {
   readonly name: string
-  readonly clock: Clock
   /** How long a call waits for the first connection before it is sent anyway. */
   readonly maxWaitMs: number | undefined
   readonly load: () => Promise<Engine>
@@ -16,7 +14,7 @@ interface LazyOptions {
 
 /** An engine that loads and connects on first use. After a failure, the next call tries again. */
 export function lazyEngine(options: LazyOptions): Engine {
-  const { name, clock } = options
+  const { name, clock, guarantees, detectsDeadHolders, hasRecords } = options
   const lazy = new LazyConnection(options)
   const recordsOf = (engine: Engine): Records => engine.records as Records
   const records: Records = {
@@ -27,11 +25,12 @@ export function lazyEngine(options: LazyOptions): Engine {
   const wrapper: EngineWrapper = {
     name,
     clock,
-    guarantees: name === 'quorum' ? QUORUM_GUARANTEES : FULL_GUARANTEES,
+    guarantees,
+    detectsDeadHolders,
     get storageLocation() {
       return lazy.engine?.storageLocation
     },
-    records: name === 'quorum' ? undefined : records,
+    records: hasRecords ? records : undefined,
     acquire: (claim) =>
       lazy.use<EntryStatus>((engine) =>
         // The caller may have given up while the connection was being established.

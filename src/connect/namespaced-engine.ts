@@ -38,6 +38,7 @@ export function withNamespace(engine: Engine, namespace: string | undefined): En
     name: engine.name,
     clock: Reflect.get(engine, 'clock'),
     guarantees: engine.guarantees,
+    detectsDeadHolders: engine.detectsDeadHolders,
     get storageLocation() {
       return { ...engine.storageLocation, namespace }
     },

@@ -1,10 +1,13 @@
 // @module-tag redis
 // @module-tag postgresql
+
 import { connect, createHoldfast, type Holdfast, oncePer } from 'holdfast'
 import { guard } from 'holdfast/postgres'
 import pg from 'pg'
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { COMMAND_SPECS } from '../../src/cli/specs/index.ts'
+import { clockOf } from '../../src/connect/capabilities.ts'
+import { freshName, queueEntry } from '../../src/testing/contract/steps.ts'
 import { Desk, main } from '../cli/support.ts'
 import { exercises } from '../support/matrix.ts'
 import { startPostgres } from '../support/postgres.ts'
@@ -46,6 +49,28 @@ async function namesOf(holdfast: Holdfast): Promise<string[]> {
   return names.sort()
 }
 
+it.each(['memory', 'sqlite', 'redis', 'postgres'] as const)(
+  '%s accepts either form of a front claim',
+  async (engine) => {
+    const holdfast = open(engine, 'front')
+    for (const kind of ['mutex', 'semaphore'] as const) {
+      for (const form of [{ front: true }, { ticket: 0 }]) {
+        const name = freshName()
+        const claim = (more = {}) =>
+          holdfast.engine.acquire({
+            ...queueEntry(name, { shape: { kind, capacity: 1 } }),
+            wait: true,
+            ...more,
+          })
+        await claim()
+        await claim()
+        expect(await claim(form)).toMatchObject({ state: 'waiting', ahead: 0 })
+        expect(await claim()).toMatchObject({ state: 'waiting', ahead: 2 })
+      }
+    }
+  },
+)
+
 describe.each(['memory', 'sqlite', 'redis', 'postgres', 'quorum'] as const)('%s', (engine) => {
   it('separates locks, even if namespace and name concatenate to the same text', async () => {
     const users = [undefined, 'a', 'a:b', 'é'.repeat(50)].map((name) => open(engine, name))
@@ -65,6 +90,9 @@ describe.each(['memory', 'sqlite', 'redis', 'postgres', 'quorum'] as const)('%s'
     const lazy = open(engine, 'handoff')
     await using eager = await connect(urls[engine], { ...optionsFor(engine), namespace: 'handoff' })
     expect(lazy.engine.guarantees).toEqual(eager.engine.guarantees)
+    expect(lazy.engine.detectsDeadHolders).toBe(engine === 'sqlite' || undefined)
+    expect(eager.engine.detectsDeadHolders).toBe(lazy.engine.detectsDeadHolders)
+    expect(clockOf(lazy.engine)).toBe(clockOf(eager.engine))
     expect(typeof lazy.engine.records).toBe(typeof eager.engine.records)
     expect((await lazy.status()).location).toEqual(eager.location)
     for (const [kind, exercise] of exercises) {

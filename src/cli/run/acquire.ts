@@ -126,7 +126,7 @@ export function effectiveLockDelayMs(
   { engine }: Holdfast,
   { lockDelayMs, graceMs }: RunOptions,
 ): number {
-  return engine.name === 'sqlite' ? Math.max(lockDelayMs, graceMs + 1000) : lockDelayMs
+  return engine.detectsDeadHolders ? Math.max(lockDelayMs, graceMs + 1000) : lockDelayMs
 }
 
 function isTimeout(error: unknown): error is AcquireTimeoutError {

@@ -1,3 +1,4 @@
+import { FRONT_TICKET } from '../contract/compatibility.ts'
 import type { Claim, QueueEntry } from '../contract/engine.ts'
 
 interface ClaimOptions {
@@ -29,8 +30,10 @@ export function createClaim(entry: QueueEntry, options: ClaimOptions): Claim {
     wait,
   }
   if (entry.intendedTtlMs !== undefined) claim.intendedTtlMs = entry.intendedTtlMs
+  if (entry.owner !== undefined) claim.owner = entry.owner
   if (fence !== undefined) claim.fence = fence
   if (ticket !== undefined) claim.ticket = ticket
+  if (ticket === FRONT_TICKET) claim.front = true
   if (queued !== undefined) claim.queued = queued
   if (isOver !== undefined) claim.isOver = isOver
   return claim

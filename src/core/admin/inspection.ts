@@ -1,6 +1,6 @@
+import { ownerFields } from '../contract/compatibility.ts'
 import type { LockPage, QueueEntry, Recovery } from '../contract/engine.ts'
 import { withoutNamespaced } from '../contract/namespace.ts'
-import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import { type HolderReport, type LockReport, toReport } from '../contract/report.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import {
@@ -128,7 +128,7 @@ export async function evictHolder(
     minHoldMs: 0,
     lockDelayMs: 0,
     // An engine repeats the release of an owned lock after data loss, so it must recognize one.
-    ...(owner !== undefined && { about: serializeOwnerInfo({ owner }) }),
+    ...(owner !== undefined && ownerFields(owner)),
     // A cooldown has no identity, so its fencing token selects it.
     ...(identity === '' && fence > 0 ? { fence } : {}),
   }

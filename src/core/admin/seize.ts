@@ -1,13 +1,11 @@
 import { acquire } from '../acquire/acquire.ts'
 import { sleep } from '../contract/clock.ts'
+import { FRONT_TICKET } from '../contract/compatibility.ts'
 import type { QueueEntry } from '../contract/engine.ts'
 import type { HoldPolicy } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { endLockRecovery, evictHolder, inspect } from './inspection.ts'
-
-/** Smaller than every ticket that an engine issues. */
-export const FRONT_TICKET = 0
 
 const POLL_MS = 50
 

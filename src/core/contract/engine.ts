@@ -1,3 +1,4 @@
+import type { Clock } from './clock.ts'
 import type { EngineError } from './errors.ts'
 import type { Expectations, Finding } from './finding.ts'
 import type { StorageLocation } from './location.ts'
@@ -44,8 +45,16 @@ export interface QueueEntry {
   readonly minHoldMs: number
   /** The lock stays taken this long after the lease expires unreleased. 0 disables it. */
   readonly lockDelayMs: number
-  /** `OwnerInfo` as JSON. The engine stores it as opaque text and returns it from `inspect`. */
+  /**
+   * `OwnerInfo` as JSON, which the engine stores and returns unchanged, as in `inspect`. It need
+   * not parse the text: whatever affects locking is also in another field.
+   */
   readonly about: string
+  /**
+   * Set if the entry belongs to this owner instead of a process: see `Guarantees.owned`. `about`
+   * then starts with `{"owner":`, which is the only sign that older callers send.
+   */
+  readonly owner?: string
   /**
    * A fencing token, used by three calls and ignored by the others. `renew` raises the lease's
    * token and the lock's counter to at least this value if the identity still holds the lock;
@@ -65,6 +74,12 @@ export interface Claim extends QueueEntry {
    * queue dropped, for example after data loss or an undeliverable notification.
    */
   readonly ticket?: number
+  /**
+   * Queues the entry ahead of all waiters that did not ask for this. Only an engine with `fifo`
+   * must support it. `ticket` is then 0, which is the only sign that older callers send, so an
+   * engine that sorts by ticket and issues positive ones can ignore this field.
+   */
+  readonly front?: boolean
   /**
    * The engine calls this if the entry is queued but `acquire` cannot resolve yet, for example
    * while it subscribes to notifications. It must not throw.
@@ -139,7 +154,10 @@ export interface Unknown {
 /** Receives the status of the entry at `index` in a `renew` batch. */
 export type StatusListener = (index: number, status: EntryStatus | Unknown) => void
 
-/** What an engine guarantees. These flags alone decide which contract tests are skipped. */
+/**
+ * What an engine guarantees. The contract suite skips the tests of other guarantees, and those
+ * that need `ContractOptions.records` or `ContractEnvironment.loseReply` if these are not given.
+ */
 export interface Guarantees {
   /** Each fencing token is larger than all earlier ones of the same lock. */
   readonly fence: boolean
@@ -151,7 +169,7 @@ export interface Guarantees {
   readonly shared: boolean
   /**
    * Supports `mutex.ownedBy`, which also needs `fifo`. Any process can renew or release a holder
-   * whose `about` starts with `{"owner":`, and once renewed, that holder outlives its process.
+   * that has an `owner`, and once renewed, that holder outlives its process.
    */
   readonly owned?: boolean
   /** The supported kinds of lock. */
@@ -321,6 +339,11 @@ export interface Engine {
   /** Short name for messages, such as `redis` or `memory`. */
   readonly name: string
   readonly guarantees: Guarantees
+  /**
+   * Set if a lease ends when its process dies, before its TTL. Work that can outlive the process,
+   * such as a child process, then needs a lock delay.
+   */
+  readonly detectsDeadHolders?: boolean | undefined
   /** Needed by `once` and `schedule`, which otherwise fail with `UnsupportedError`. */
   readonly records?: Records | undefined
   /** Where the locks are stored, for display. It must not contain credentials. */
@@ -414,4 +437,12 @@ export interface Engine {
    * other processes must be sent within `withinMs`.
    */
   close(withinMs?: number): Promise<void>
+}
+
+/**
+ * An engine that measures deadlines on its own clock. A Holdfast adopts that clock, unless it was
+ * given one. This is not a member of `Engine`, since an engine may use the name for something else.
+ */
+export interface EngineWithClock extends Engine {
+  readonly clock: Clock
 }

@@ -38,31 +38,6 @@ export function parseOwnerInfo(text: string): OwnerInfo {
   }
 }
 
-/** Whether a `QueueEntry.about` is that of an owned lock. See `Guarantees.owned`. */
-export function isOwned(about: string): boolean {
-  return about.startsWith('{"owner":')
-}
-
-const CAPACITY_PREFIX = /^\{"of":(\d+)([,}]) ?/
-
-/**
- * Embeds an entry's capacity in its owner info, for engines that have no other field that older
- * versions preserve. Serialized `OwnerInfo` remains valid JSON.
- */
-export function withCapacity(about: string, capacity: number): string {
-  const prefix = `{"of":${capacity}`
-  return about.startsWith('{"') ? `${prefix},${about.slice(1)}` : `${prefix}} ${about}`
-}
-
-/** Reverses `withCapacity`. Entries written by older versions have no capacity. */
-export function splitCapacity(text: string): { about: string; capacity: number | undefined } {
-  const match = CAPACITY_PREFIX.exec(text)
-  if (match === null) return { about: text, capacity: undefined }
-  const [prefix, capacity, separator] = match
-  const rest = text.slice(prefix.length)
-  return { about: separator === ',' ? `{${rest}` : rest, capacity: Number(capacity) }
-}
-
 export function describeOccupant(occupant: Occupant): string {
   if (!occupant.ours) return 'a program that does not use Holdfast'
   if (occupant.identity === '') {

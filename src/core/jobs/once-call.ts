@@ -1,9 +1,9 @@
 import { acquire } from '../acquire/acquire.ts'
 import { markCompleted, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
-import { FRONT_TICKET } from '../admin/seize.ts'
 import { overloadTimeout } from '../backpressure/request-limiter.ts'
 import { sleep } from '../contract/clock.ts'
+import { FRONT_TICKET } from '../contract/compatibility.ts'
 import {
   AcquireTimeoutError,
   EngineError,

@@ -2,10 +2,9 @@ import type { AcquireRequest } from '../acquire/caller.ts'
 import { renewAfterRecovery, renewEntry } from '../admin/adopt.ts'
 import { inspect } from '../admin/inspection.ts'
 import { readRecovery } from '../admin/recovery.ts'
-import { FRONT_TICKET } from '../admin/seize.ts'
 import { sleep } from '../contract/clock.ts'
+import { FRONT_TICKET, ownerFields } from '../contract/compatibility.ts'
 import type { Absent, EntryStatus, QueueEntry, Recovery, Shape } from '../contract/engine.ts'
-import { serializeOwnerInfo } from '../contract/owner-info.ts'
 import type { LockReport } from '../contract/report.ts'
 import { safeDeadline } from '../lease/keep-alive.ts'
 import type { Lease } from '../lease/lease.ts'
@@ -172,7 +171,7 @@ export class OwnerEntries {
   #claim(entry: QueueEntry, wait: boolean): Promise<EntryStatus> {
     const runtime = this.#runtime
     return runtime.requests.withRetry(
-      () => runtime.engine.acquire({ ...entry, wait, ticket: FRONT_TICKET }),
+      () => runtime.engine.acquire({ ...entry, wait, front: true, ticket: FRONT_TICKET }),
       // Urgent, because a placeholder is holding the lock meanwhile.
       { operation: 'write', lock: entry.name },
     )
@@ -197,7 +196,6 @@ export class OwnerEntries {
 
   /** It names no process, because the lock belongs to none. */
   #entry(identity: string, ttlMs: number): QueueEntry {
-    const { label } = this.#settings
     return {
       name: this.#name,
       shape: SHAPE,
@@ -208,7 +206,7 @@ export class OwnerEntries {
       grantTtlMs: ttlMs,
       minHoldMs: 0,
       lockDelayMs: 0,
-      about: serializeOwnerInfo({ owner: this.#owner, ...(label !== undefined && { label }) }),
+      ...ownerFields(this.#owner, this.#settings.label),
     }
   }
 }

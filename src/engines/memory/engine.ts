@@ -1,7 +1,7 @@
 import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
-  Engine,
+  EngineWithClock,
   EntryStatus,
   Guarantees,
   InspectOptions,
@@ -40,7 +40,7 @@ const GUARANTEES: Guarantees = {
 }
 
 /** Adapts a `MemoryStore` to the `Engine` contract. The locking rules are in `LockQueue`. */
-export class MemoryEngine implements Engine {
+export class MemoryEngine implements EngineWithClock {
   readonly name = 'memory'
   readonly guarantees: Guarantees = GUARANTEES
   readonly records: Records

@@ -3,6 +3,7 @@
  * client and pooler passes through unchanged. The constants match sql/includes/constants.sql.
  */
 
+import { claimedTicket } from '../../core/contract/compatibility.ts'
 import type { Claim, Held, Occupant, QueueEntry, Recovery } from '../../core/contract/engine.ts'
 
 /** The suffix of the function names. */
@@ -49,7 +50,7 @@ export function encodeAcquire(claim: Claim, listenerPid: number, notAfterUs: num
     escapeText(claim.about),
     claim.fence ?? 0,
     claim.wait ? 1 : 0,
-    claim.ticket ?? '',
+    claimedTicket(claim) ?? '',
     listenerPid,
     notAfterUs,
   ])

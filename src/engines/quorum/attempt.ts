@@ -1,5 +1,6 @@
 import { createClaim } from '../../core/acquire/claim.ts'
 import { sleep } from '../../core/contract/clock.ts'
+import { claimedTicket } from '../../core/contract/compatibility.ts'
 import type {
   Claim,
   EntryStatus,
@@ -94,7 +95,8 @@ export class Attempt {
   async #requestGrants(): Promise<RoundResult> {
     const { clock, nodes, nodeTimeoutMs } = this.#context
     const record = this.#record
-    const { wait, ticket } = this.#claim
+    const { wait } = this.#claim
+    const ticket = claimedTicket(this.#claim)
     if (wait && record.queueNode === undefined) {
       record.setQueueNode(nodes.find((node) => !node.isUnresponsive(nodeTimeoutMs)) ?? nodes[0])
     }

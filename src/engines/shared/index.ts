@@ -3,6 +3,7 @@ export type {
   Absent,
   Claim,
   Engine,
+  EngineWithClock,
   EntryStatus,
   Guarantees,
   Held,

@@ -3,6 +3,7 @@ import type { Clock } from '../../core/contract/clock.ts'
 import type {
   Claim,
   Engine,
+  EngineWithClock,
   EntryStatus,
   Guarantees,
   Held,
@@ -40,11 +41,11 @@ const UNWATCHED_POLL_MS = 20
 const PRUNE_PAGE_SIZE = 250
 
 /** Stores locks in a file shared by the processes of one machine. Each call is atomic. */
-export class SqliteEngine implements Engine {
+export class SqliteEngine implements EngineWithClock {
   readonly name = 'sqlite'
   readonly storageLocation: Engine['storageLocation']
   readonly guarantees: Guarantees = FULL_GUARANTEES
-  /** The runtime adopts this clock, so that both agree on deadlines. */
+  readonly detectsDeadHolders = true
   readonly clock: Clock
   readonly records: Records
   readonly #database: Database

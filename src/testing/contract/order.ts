@@ -8,6 +8,7 @@ import {
   type ExclusiveLock,
   enqueue,
   entryFactory,
+  FRONT,
   freshName,
   LONG_MS,
   listen,
@@ -112,13 +113,13 @@ function tickets({ describe, property }: Suite, lock: ExclusiveLock): void {
       },
     )
 
-    property('puts ticket 0 ahead of all waiters', needs, async (env) => {
+    property('puts a front claim ahead of all waiters', needs, async (env) => {
       const [a, b] = await openEngines(env, 2)
       const make = entryFactory(lock)
       const [holder, waiter, first] = [make(), make(), make()]
       await acquire(a!, holder)
       await enqueue(b!, waiter)
-      assert.equal(asWaiting(await a!.acquire({ ...first, wait: true, ticket: 0 })).ahead, 0)
+      assert.equal(asWaiting(await a!.acquire({ ...first, ...FRONT, wait: true })).ahead, 0)
       assert.equal(asWaiting(await renew(b!, waiter)).ahead, 1)
       await a!.release(holder)
       await untilHeld(env, a!, first)

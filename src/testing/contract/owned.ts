@@ -1,10 +1,12 @@
 import { strict as assert } from 'node:assert'
+import { ownerFields } from '../../core/contract/compatibility.ts'
 import {
   acquire,
   asAbsent,
   asHeld,
   asWaiting,
   enqueue,
+  FRONT,
   freshName,
   holders,
   LONG_MS,
@@ -15,7 +17,8 @@ import {
 } from './steps.ts'
 import type { Suite } from './suite.ts'
 
-const about = JSON.stringify({ owner: 'user:7' })
+const owner = ownerFields('user:7')
+const { about } = owner
 const needs = { owned: true } as const
 
 /** What `mutex.ownedBy` needs from an engine. */
@@ -26,7 +29,7 @@ export function ownedLocks({ describe, property }: Suite): void {
       needs,
       async (env) => {
         const [first, second] = [await env.engine(), await env.engine()]
-        const owned = queueEntry(freshName(), { about })
+        const owned = queueEntry(freshName(), owner)
         const { fence } = await acquire(first, owned)
         asHeld(await renew(first, owned))
         await first.close()
@@ -44,7 +47,7 @@ export function ownedLocks({ describe, property }: Suite): void {
 
     property('expires after its TTL', needs, async (env, { shortMs }) => {
       const engine = await env.engine()
-      const owned = queueEntry(freshName(), { about, ttlMs: shortMs })
+      const owned = queueEntry(freshName(), { ...owner, ttlMs: shortMs })
       await acquire(engine, owned)
       await renew(engine, owned)
       await untilAcquired(env, engine, queueEntry(owned.name))
@@ -57,10 +60,10 @@ export function ownedLocks({ describe, property }: Suite): void {
       async (env) => {
         const engine = await env.engine()
         const placeholder = queueEntry(freshName())
-        const owned = queueEntry(placeholder.name, { about })
+        const owned = queueEntry(placeholder.name, owner)
         await acquire(engine, placeholder)
         await enqueue(engine, queueEntry(owned.name))
-        assert.equal(asWaiting(await engine.acquire({ ...owned, wait: true, ticket: 0 })).ahead, 0)
+        assert.equal(asWaiting(await engine.acquire({ ...owned, ...FRONT, wait: true })).ahead, 0)
         await engine.release(placeholder)
         asHeld(await tryAcquire(engine, owned))
       },
@@ -68,10 +71,10 @@ export function ownedLocks({ describe, property }: Suite): void {
 
     property('leaves the queue on a claim with wait: false', needs, async (env) => {
       const engine = await env.engine()
-      const owned = queueEntry(freshName(), { about })
+      const owned = queueEntry(freshName(), owner)
       await acquire(engine, queueEntry(owned.name))
       await enqueue(engine, owned)
-      asAbsent(await engine.acquire({ ...owned, wait: false, ticket: 0 }))
+      asAbsent(await engine.acquire({ ...owned, ...FRONT, wait: false }))
       assert.equal((await engine.inspect(owned.name))?.waiting, 0)
     })
   })

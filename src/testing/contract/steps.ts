@@ -1,5 +1,7 @@
 import { strict as assert } from 'node:assert'
 import { randomBytes } from 'node:crypto'
+import { FRONT_TICKET } from '../../core/contract/compatibility.ts'
+import type { Claim } from '../../core/contract/engine.ts'
 import {
   type Absent,
   ALL,
@@ -244,3 +246,6 @@ export async function holders(engine: Engine, name: string): Promise<HolderState
   const state = await engine.inspect(name)
   return state === null ? [] : state.holders.filter((holder) => holder.identity !== '')
 }
+
+/** What core adds to a claim for the front of the queue. An engine may read either field. */
+export const FRONT: Pick<Claim, 'front' | 'ticket'> = { front: true, ticket: FRONT_TICKET }

@@ -54,7 +54,7 @@ export class EntryRecord implements IdentityMapNode<EntryRecord>, ListNode<Entry
   #waitController: AbortController | undefined
 
   constructor(claim: Claim) {
-    const { wait: _wait, ticket: _ticket, fence: _fence, ...entry } = claim
+    const { wait: _wait, ticket: _ticket, front: _front, fence: _fence, ...entry } = claim
     this.identity = recordKey(claim)
     this.entry = entry
   }

@@ -6,7 +6,7 @@ import type {
   Recovery,
   Shape,
 } from '../../../core/contract/engine.ts'
-import { splitCapacity } from '../../../core/contract/owner-info.ts'
+import { splitCapacity } from '../../shared/stored-capacity.ts'
 import { waiterDetails } from '../../shared/waiter-details.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import { unexpectedReplyError } from './errors.ts'

@@ -1,5 +1,6 @@
+import { claimedTicket } from '../../../core/contract/compatibility.ts'
 import type { Claim, QueueEntry, Shape } from '../../../core/contract/engine.ts'
-import { withCapacity } from '../../../core/contract/owner-info.ts'
+import { withCapacity } from '../../shared/stored-capacity.ts'
 import type { Script } from '../script.ts'
 import * as scripts from '../scripts.generated.ts'
 import type { LockKeys } from './keys.ts'
@@ -88,7 +89,7 @@ const PERMITS: LockScripts = {
       context.fenceTtlMs,
       context.notAfterMs,
       claim.wait ? 1 : 0,
-      claim.ticket ?? '',
+      claimedTicket(claim) ?? '',
       context.channel,
       ownerInfoOf(claim),
       claim.fence ?? 0,
@@ -221,10 +222,9 @@ function withTtls(about: string, keyTtlMs: number, fenceMs: number): string {
 let lastWaitOptions = { grantTtlMs: 0, waitTtlMs: 0, wait: false, channel: '', text: '' }
 
 /** Caches the last result, since consecutive acquires usually have the same options. */
-function formatWaitOptions(
-  { grantTtlMs, waitTtlMs, wait, ticket }: Claim,
-  { channel }: AcquireContext,
-): string {
+function formatWaitOptions(claim: Claim, { channel }: AcquireContext): string {
+  const { grantTtlMs, waitTtlMs, wait } = claim
+  const ticket = claimedTicket(claim)
   const last = lastWaitOptions
   const isSame =
     ticket === undefined &&

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../../core/contract/clock.ts'
+import { isOwned } from '../../../core/contract/compatibility.ts'
 import type { EntryStatus, Held, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
 import { EngineError, ReplicaError, ShapeError } from '../../../core/contract/errors.ts'
-import { isOwned } from '../../../core/contract/owner-info.ts'
 import { POLL } from '../../shared/mailboxes.ts'
 import { transientError } from '../commands/errors.ts'
 import type { Requests } from '../commands/requests.ts'
@@ -113,7 +113,7 @@ export class LeaseProtection {
     state: ServerState | undefined,
   ): Promise<EntryStatus | Unknown> {
     const remainingMs = state ? pauseEndFor(state, pauseFor(entry)) - state.nowMs : 0
-    if (remainingMs <= 0 || (lease !== undefined && !isOwned(entry.about))) {
+    if (remainingMs <= 0 || (lease !== undefined && !isOwned(entry))) {
       return await this.#keep(entry, status, lease, state)
     }
     const listed = lease === undefined ? status : await this.#keep(entry, status, lease, state)
@@ -132,7 +132,7 @@ export class LeaseProtection {
     try {
       if (status.state === 'held') {
         // An owner receives the whole time left, which an unconfirmed extension may have set.
-        const renewed = isOwned(entry.about) ? this.#asGranted(entry, status) : entry
+        const renewed = isOwned(entry) ? this.#asGranted(entry, status) : entry
         await this.protect('renew', renewed, status, state)
       } else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
       return status
@@ -154,7 +154,7 @@ export class LeaseProtection {
       lease.deadline = lease.grantedAt + entry.minHoldMs
       await this.#restore(lease)
     } else this.#leases.delete(entry)
-    if (force && isOwned(entry.about)) this.#rememberRelease(entry)
+    if (force && isOwned(entry)) this.#rememberRelease(entry)
     return found
   }
 
@@ -277,7 +277,7 @@ export class LeaseProtection {
     const now = this.#clock.now()
     const entries = this.#leases
       .watched()
-      .filter(({ entry, state }) => state === 'held' && isOwned(entry.about))
+      .filter(({ entry, state }) => state === 'held' && isOwned(entry))
       .map(({ entry, deadline }) => ({ ...entry, ttlMs: Math.max(1, Math.floor(deadline - now)) }))
     if (entries.length > 0) this.#engine.renew(entries).catch(() => {})
   }

@@ -1,5 +1,5 @@
+import { isOwned } from '../../../core/contract/compatibility.ts'
 import type { QueueEntry } from '../../../core/contract/engine.ts'
-import { isOwned } from '../../../core/contract/owner-info.ts'
 
 /**
  * The recovery pause. Lost leases of up to this span expire during it, and the holders of longer
@@ -37,5 +37,5 @@ export function isLong(entry: QueueEntry): boolean {
  * has no renewal that would reclaim it.
  */
 export function mustSurvive(entry: QueueEntry): boolean {
-  return entry.minHoldMs > 0 || isLong(entry) || isOwned(entry.about)
+  return entry.minHoldMs > 0 || isLong(entry) || isOwned(entry)
 }

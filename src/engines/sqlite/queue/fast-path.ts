@@ -1,3 +1,4 @@
+import { claimedTicket } from '../../../core/contract/compatibility.ts'
 import type { Claim, QueueEntry } from '../../../core/contract/engine.ts'
 import type { QueueStatus } from '../../shared/queue-status.ts'
 import { encode } from '../storage/schema.ts'
@@ -17,10 +18,10 @@ function hasChanged(result: unknown): boolean {
 
 /** Acquires a lock that this engine last saw empty. */
 export function tryFastAcquire(tx: Transaction, claim: Claim): QueueStatus | undefined {
-  const { name, shape, identity, ttlMs, ticket, fence } = claim
+  const { name, shape, identity, ttlMs, fence } = claim
   const lock = tx.uncontended.get(name)
   if (lock === undefined || shape.capacity !== 1) return undefined
-  if (ticket !== undefined || fence !== undefined) return undefined
+  if (claimedTicket(claim) !== undefined || fence !== undefined) return undefined
   const { nowUs, wallMicros, wallMs } = tx
   const ttlUs = ttlMs * 1000
   // The statement matches only if this exceeds the stored token.

@@ -6,7 +6,7 @@ import type {
   QueueEntry,
   Shape,
 } from '../../../core/contract/engine.ts'
-import { splitCapacity, withCapacity } from '../../../core/contract/owner-info.ts'
+import { splitCapacity, withCapacity } from '../../shared/stored-capacity.ts'
 import { waiterDetails } from '../../shared/waiter-details.ts'
 import { decode, encode } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'

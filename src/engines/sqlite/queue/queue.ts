@@ -1,3 +1,4 @@
+import { claimedTicket, isOwned } from '../../../core/contract/compatibility.ts'
 import type {
   Claim,
   InspectOptions,
@@ -7,8 +8,8 @@ import type {
   Shape,
 } from '../../../core/contract/engine.ts'
 import { ShapeError } from '../../../core/contract/errors.ts'
-import { isOwned, splitCapacity } from '../../../core/contract/owner-info.ts'
 import type { QueueStatus } from '../../shared/queue-status.ts'
+import { splitCapacity } from '../../shared/stored-capacity.ts'
 import { EARLIER_BOOT, NO_PROCESS } from '../storage/schema.ts'
 import type { Transaction } from '../storage/transaction.ts'
 import { cooldownEndUs, type Holder } from './holders.ts'
@@ -71,7 +72,8 @@ export class Queue {
     if (holder !== undefined) return this.#renewHolder(holder, claim)
     let waiter = this.#findWaiter(claim.identity)
     if (waiter === undefined) {
-      if (claim.ticket === undefined) {
+      const ticket = claimedTicket(claim)
+      if (ticket === undefined) {
         // Serve existing waiters first. If permits remain, the claim needs no `waiter` row.
         this.#grantWaiters()
         if (!this.#fits(claim) && this.#reapDeadHolders()) this.#grantWaiters()
@@ -81,7 +83,7 @@ export class Queue {
         // The new ticket is the largest, so every other waiter is ahead.
         return this.#waitingStatus(this.#lock.waiting - 1, this.#lock.ticket, claim)
       }
-      waiter = this.#enqueue(claim, claim.ticket)
+      waiter = this.#enqueue(claim, ticket)
     } else {
       this.#renewWaiter(claim, waiter)
     }
@@ -393,7 +395,7 @@ export class Queue {
   /** A renewal never shortens a lease. */
   #renewHolder(holder: Holder, entry: QueueEntry): QueueStatus {
     holder.expiresUs = Math.max(holder.expiresUs, this.#tx.nowUs + entry.ttlMs * 1000)
-    holder.processId = isOwned(holder.about) ? NO_PROCESS : this.#tx.processId
+    holder.processId = isOwned(holder) ? NO_PROCESS : this.#tx.processId
     if (holder.processId === NO_PROCESS) this.#tx.sql.addPermanentProcess.run(NO_PROCESS)
     this.#lock.update(holder)
     this.#grantWaiters()
