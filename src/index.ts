@@ -32,9 +32,24 @@ export type { StorageLocation } from './core/contract/location.ts'
 export type { OwnerInfo } from './core/contract/owner-info.ts'
 export type { HolderReport, LockReport, WaiterReport } from './core/contract/report.ts'
 export type { Holdfast } from './core/holdfast.ts'
-export type { JobOutcome, JobRun, JobTiming, SkippedTicks } from './core/jobs/history.ts'
+export type { JobFailure } from './core/jobs/failure.ts'
+export type {
+  JobOutcome,
+  JobRequest,
+  JobRun,
+  JobSuccess,
+  JobTiming,
+  SkippedTicks,
+} from './core/jobs/history.ts'
 export type { OnceOptions } from './core/jobs/once.ts'
 export type { JsonResult } from './core/jobs/once-result.ts'
+export type {
+  PauseJobResult,
+  RetireJobResult,
+  RunJobOptions,
+  RunJobResult,
+} from './core/jobs/operations.ts'
+export type { JobTrace } from './core/jobs/outcomes.ts'
 export type { JobReport, JobsOptions } from './core/jobs/reports.ts'
 export type { AllLease } from './core/lease/all-lease.ts'
 export type { HoldfastEvents, Listener } from './core/lease/events.ts'

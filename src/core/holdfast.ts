@@ -17,9 +17,20 @@ import type { Engine, LockPage, Recovery } from './contract/engine.ts'
 import type { Finding } from './contract/finding.ts'
 import type { StorageLocation } from './contract/location.ts'
 import type { LockReport } from './contract/report.ts'
-import { deleteHistory, type JobRun } from './jobs/history.ts'
+import { CONTROLS_NAME } from './jobs/controls.ts'
+import { deleteHistory, type History, type JobRun } from './jobs/history.ts'
 import { type OnceOptions, once } from './jobs/once.ts'
 import type { JsonResult } from './jobs/once-result.ts'
+import {
+  forgetWarning,
+  type PauseJobResult,
+  type RetireJobResult,
+  type RunJobOptions,
+  type RunJobResult,
+  retireJob,
+  runJob,
+  setPaused,
+} from './jobs/operations.ts'
 import { RunRecorder } from './jobs/recorder.ts'
 import { type JobReport, type JobsOptions, listJobs, readJob } from './jobs/reports.ts'
 import type { HoldfastEvents, Listener } from './lease/events.ts'
@@ -34,6 +45,7 @@ import { Semaphore } from './locks/semaphore.ts'
 import { OPTIONS, type OptionNames } from './options/option-names.ts'
 import {
   type CloseOptions,
+  DEFAULT_LEASE,
   type ForceReleaseOptions,
   type LeaseOptions,
   type LeaseSettings,
@@ -266,12 +278,52 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
+   * Asks the processes that `schedule` a job for one run now, and waits for it to start, which
+   * takes up to about 5 s. It never overlaps with another run, does not move the schedule, and
+   * works while the job is paused. Calls that are waiting for the same thing share one run.
+   *
+   * Rejects with `UnsupportedError` if the engine cannot store job history, or like `Lock.run`. The
+   * request may then have been stored.
+   * @example
+   * ```ts
+   * const { status } = await holdfast.runJob('report', { retryFailed: true })
+   * if (status === 'pending') console.warn('No process runs this job at the moment.')
+   * ```
+   */
+  async runJob(name: string, options: RunJobOptions = {}): Promise<RunJobResult> {
+    return await runJob(this.#controlsMutex, name, options)
+  }
+
+  /**
+   * Keeps every process from starting ticks and retries of a job, until `resumeJob`. A run
+   * in progress continues, and the ticks are recorded as skipped. Rejects like `runJob`.
+   */
+  async pauseJob(name: string): Promise<PauseJobResult> {
+    return await setPaused(this.#controlsMutex, name, true)
+  }
+
+  /** Ends a pause. The job continues with its next tick. Rejects like `runJob`. */
+  async resumeJob(name: string): Promise<PauseJobResult> {
+    return await setPaused(this.#controlsMutex, name, false)
+  }
+
+  /**
+   * Like `forgetJob`, but first waits up to 7 s for a reply from any process that still schedules
+   * the job, and deletes nothing if there is one.
+   */
+  async retireJob(name: string): Promise<RetireJobResult> {
+    return await retireJob(this.#controlsMutex, name, () => this.#deleteHistory(name))
+  }
+
+  /**
    * Deletes the history of a retired job, so that it is not reported as overdue, and resolves to
-   * whether there was one. Rejects with `AcquireTimeoutError` if the job's mutex is unavailable.
+   * whether there was one. A process that still schedules the job restores it; `retireJob` checks
+   * for that. Rejects with `AcquireTimeoutError` if the job's mutex is unavailable.
    */
   async forgetJob(name: string): Promise<boolean> {
-    const options = { timeoutMs: 0, minHoldMs: 0 }
-    return await this.mutex(name).run((lease) => deleteHistory(this.#runtime, lease), options)
+    const history = await this.#deleteHistory(name)
+    if (history && !('oncePerMs' in history.schedule)) this.#runtime.warn(forgetWarning(name))
+    return history !== undefined
   }
 
   /**
@@ -394,6 +446,16 @@ export class Holdfast implements AsyncDisposable {
   /** Same as `close`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** The application's lease defaults, such as a minimum hold, would only delay other callers. */
+  get #controlsMutex(): Mutex {
+    return new Mutex(this.#runtime, CONTROLS_NAME, DEFAULT_LEASE)
+  }
+
+  #deleteHistory(name: string): Promise<History | undefined> {
+    const options = { timeoutMs: 0, minHoldMs: 0 }
+    return this.mutex(name).run((lease) => deleteHistory(this.#runtime, lease), options)
   }
 
   #resolveSettings(

@@ -1,9 +1,5 @@
-import type { History, JobRun, SkippedTicks } from '../core/jobs/history.ts'
+import type { History, SkippedTicks } from '../core/jobs/history.ts'
 import { latestTick, type Ticks } from './ticks.ts'
-
-export function endOf({ startedAt, durationMs = 0 }: JobRun): number {
-  return startedAt + durationMs
-}
 
 /** The latest tick up to `time` that has been neither started nor skipped. */
 export function dueTick({ nextTick }: History, ticks: Ticks, time: number): number | undefined {
@@ -24,7 +20,14 @@ export function skipUntil(
 ): History {
   const to = dueTick(history, ticks, time)
   if (to === undefined) return history
-  const skipped = [{ from: history.nextTick as number, to, reason }, ...history.skipped]
+  const from = history.nextTick as number
+  const [last, ...earlier] = history.skipped
+  // A pause is one range, or a long one would displace all others.
+  const isSamePause =
+    reason === 'paused' && last?.reason === reason && ticks.after(last.to) === from
+  const skipped = isSamePause
+    ? [{ ...last, to }, ...earlier]
+    : [{ from, to, reason }, ...history.skipped]
   return { ...moveCursor(history, ticks, to), skipped }
 }
 

@@ -1,5 +1,5 @@
-import { type History, isSameTick, timingOf } from '../core/jobs/history.ts'
-import { dueTick, endOf, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
+import { endOf, type History, isSameTick, timingOf } from '../core/jobs/history.ts'
+import { dueTick, moveCursor, skipUntil, unskipAfter } from './cursor.ts'
 import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
 import { isSameTiming } from './record.ts'
 import { type Ticks, ticksOf } from './ticks.ts'

@@ -4,12 +4,11 @@ import type { Holdfast } from '../core/holdfast.ts'
 import { recordsOf } from '../core/lease/records.ts'
 import { checkFunction, formatValue } from '../core/options/validation.ts'
 import {
-  type CronTiming,
-  type IntervalTiming,
   type JobRunContext,
   SCHEDULE_OPTIONS,
   type ScheduleOptions,
   scheduleSettings,
+  type Timing,
 } from './options.ts'
 import { Runner } from './runner.ts'
 
@@ -19,7 +18,9 @@ export type {
   JobContext,
   JobErrorContext,
   JobRunContext,
+  ManualTiming,
   ScheduleOptions,
+  Timing,
 } from './options.ts'
 
 /** A running schedule. It keeps the process alive until it is stopped or its Holdfast closes. */
@@ -46,13 +47,13 @@ export interface ScheduleHandle extends AsyncDisposable {
 export function schedule(
   holdfast: Holdfast,
   name: string,
-  options: (CronTiming | IntervalTiming) & ScheduleOptions,
+  options: Timing & ScheduleOptions,
   job: (context: JobRunContext) => unknown,
 ): ScheduleHandle
 export function schedule(
   holdfast: Holdfast,
   name: string,
-  options: (CronTiming | IntervalTiming) & ScheduleOptions,
+  options: Timing & ScheduleOptions,
   job: (context: JobRunContext) => unknown,
   misplaced?: unknown,
 ): ScheduleHandle {

@@ -10,7 +10,7 @@ import {
   checkString,
   parseDuration,
 } from '../core/options/validation.ts'
-import { cronTicks, intervalTicks, type Ticks } from './ticks.ts'
+import { cronTicks, intervalTicks, NO_TICKS, type Ticks } from './ticks.ts'
 
 /** Ticks from a cron expression. */
 export interface CronTiming {
@@ -19,6 +19,7 @@ export interface CronTiming {
   /** An IANA time zone. The default is UTC, not the local zone, so that all machines agree. */
   readonly timezone?: string | undefined
   readonly everyMs?: undefined
+  readonly manual?: false | undefined
 }
 
 /** Ticks at a fixed interval. */
@@ -27,11 +28,26 @@ export interface IntervalTiming {
   readonly everyMs: number
   readonly cron?: undefined
   readonly timezone?: undefined
+  readonly manual?: false | undefined
 }
+
+/** No ticks: the job runs only when `holdfast.runJob` asks for it. */
+export interface ManualTiming {
+  readonly manual: true
+  readonly cron?: undefined
+  readonly timezone?: undefined
+  readonly everyMs?: undefined
+}
+
+/** When a job runs. */
+export type Timing = CronTiming | IntervalTiming | ManualTiming
 
 /** What identifies and limits one attempt of a scheduled job. */
 export interface JobContext {
-  /** The scheduled time. It is the same for every attempt, so it can be an idempotency key. */
+  /**
+   * The scheduled time, or the time at which `runJob` asked for a run. It is the same for every
+   * attempt, so it can be an idempotency key.
+   */
   readonly tick: Date
   /** 1 for the first attempt at this tick. */
   readonly attempt: number
@@ -45,6 +61,10 @@ export interface JobContext {
 export interface JobRunContext extends JobContext {
   /** The lease of the job's mutex, for `guard` and `renew`. Do not release it. */
   readonly lease: Lease
+  /** Whether `holdfast.runJob` asked for this run. */
+  readonly manual: boolean
+  /** The `tick` of the latest run that is recorded as successful, if there is one. */
+  readonly lastSuccessfulTick: Date | undefined
 }
 
 /** The second argument of `onError`. `tick` and `attempt` are absent for errors outside a run. */
@@ -67,6 +87,11 @@ export interface ScheduleOptions
    */
   readonly catchUp?: boolean | undefined
   /**
+   * Skips a tick or retry that would start more than this long after the tick, and records it as
+   * `late`. At least 1. It does not apply to the run that `runJob` asks for. Default: no limit.
+   */
+  readonly startDeadlineMs?: number | undefined
+  /**
    * Receives each failure of a run in this process, and the first engine error of an outage. The
    * schedule continues. Without it, they go to the `error` event, or else to a process warning.
    */
@@ -78,15 +103,18 @@ export interface ScheduleSettings extends Pick<ScheduleOptions, 'onError'> {
   readonly retries: number
   readonly retryDelayMs: number
   readonly catchUp: boolean
+  readonly startDeadlineMs: number
 }
 
 export const SCHEDULE_OPTIONS: OptionNames = optionNames<CronTiming & ScheduleOptions>('schedule', {
   cron: true,
   timezone: true,
   everyMs: true,
+  manual: true,
   retries: true,
   retryDelayMs: true,
   catchUp: true,
+  startDeadlineMs: true,
   onError: true,
   ttlMs: true,
   maxHoldMs: true,
@@ -94,21 +122,26 @@ export const SCHEDULE_OPTIONS: OptionNames = optionNames<CronTiming & ScheduleOp
   label: true,
 })
 
-export function scheduleSettings(
-  options: (CronTiming | IntervalTiming) & ScheduleOptions,
-): ScheduleSettings {
+export function scheduleSettings(options: Timing & ScheduleOptions): ScheduleSettings {
   checkObject('options', options)
   const { retries = 0, catchUp = false, onError } = options
   checkInteger('retries', retries, 0, 1000)
   checkOptionalBoolean('catchUp', catchUp)
   if (onError !== undefined) checkFunction('onError', onError)
   const retryDelayMs = parseDuration('retryDelayMs', options.retryDelayMs ?? 1000, 0, MAX_MS)
-  return { ticks: parseTiming(options), retries, retryDelayMs, catchUp, onError }
+  const deadline = options.startDeadlineMs ?? MAX_KEEP_MS
+  const startDeadlineMs = parseDuration('startDeadlineMs', deadline, 1, MAX_KEEP_MS)
+  return { ticks: parseTiming(options), retries, retryDelayMs, catchUp, startDeadlineMs, onError }
 }
 
-function parseTiming({ cron, timezone, everyMs }: CronTiming | IntervalTiming): Ticks {
+function parseTiming({ cron, timezone, everyMs, manual }: Timing): Ticks {
+  checkOptionalBoolean('manual', manual)
+  if (manual) {
+    if ((cron ?? timezone ?? everyMs) === undefined) return NO_TICKS
+    throw new TypeError('manual: true replaces cron and everyMs. Any job can be run with runJob().')
+  }
   if ((cron === undefined) === (everyMs === undefined)) {
-    throw new TypeError('options must have either cron or everyMs.')
+    throw new TypeError('options must have either cron or everyMs, or manual: true.')
   }
   if (cron === undefined) {
     if (timezone !== undefined) throw new TypeError('timezone applies only to cron, not everyMs.')

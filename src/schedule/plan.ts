@@ -1,11 +1,14 @@
+import { isPaused, withControls, withoutRequests } from '../core/jobs/controls.ts'
 import {
+  type Controls,
+  endOf,
   type History,
   hasFailed,
   isSameTick,
   type JobRun,
   markInterrupted,
 } from '../core/jobs/history.ts'
-import { dueTick, endOf, moveCursor, skipUntil } from './cursor.ts'
+import { dueTick, moveCursor, skipUntil } from './cursor.ts'
 import { type ProcessState, resolveDefinition } from './definition.ts'
 import { MAX_POLL_MS } from './intervals.ts'
 import type { ScheduleSettings } from './options.ts'
@@ -17,13 +20,15 @@ const HEAD_START_MS = 500
 export interface LocalState extends ProcessState {
   /** The identity of the latest run that this process claimed. */
   readonly ownIdentity: string | undefined
+  /** The job's entry in the shared record of controls. */
+  readonly controls: Controls | undefined
 }
 
 export interface Plan {
   /** The same object as before if nothing has to be stored. */
   readonly history: History
   /** The attempt to claim now. */
-  readonly start?: Pick<JobRun, 'tick' | 'attempt'>
+  readonly start?: Pick<JobRun, 'tick' | 'attempt' | 'manual' | 'requestedAt'>
   /** When to plan again. */
   readonly wakeAt: number
 }
@@ -36,13 +41,16 @@ export function plan(
 ): Plan {
   const { ticks: own, catchUp } = settings
   const current = stored
-    ? settle(upgrade(stored, settings), local.nowMs)
-    : register(own, local.scheduledAt)
+    ? withControls(settle(upgrade(stored, settings), local.nowMs), local.controls)
+    : withoutRequests(withControls(register(own, local.scheduledAt), local.controls))
+  const paused = isPaused(current.controls)
   const wouldRun = (tick: number, { handedBack }: History): boolean =>
-    catchUp || tick > local.scheduledAt || tick === handedBack
+    !paused && (catchUp || tick > local.scheduledAt || tick === handedBack)
   const { history, ticks, wakeAt } = resolveDefinition(current, own, local, wouldRun)
-  const next =
-    planRetry(history, settings, local) ?? planTick(history, ticks, local.nowMs, catchUp, wouldRun)
+  const due =
+    (paused ? undefined : planRetry(history, settings, local)) ??
+    planTick(skipPaused(history, ticks, local.nowMs), ticks, local.nowMs, settings, wouldRun)
+  const next = planRequest(due.history, local.nowMs) ?? claimTick(due, ticks)
   return { ...next, wakeAt: Math.min(next.wakeAt, wakeAt) }
 }
 
@@ -73,23 +81,72 @@ function settle(history: History, nowMs: number): History {
   return { ...history, runs: markInterrupted(history.runs), interruptedAt: nowMs }
 }
 
-/** A retry depends only on the latest run, so it survives a change of the timing. */
+/** A request goes before anything that is due, and leaves the list in the write that claims it. */
+function planRequest(history: History, nowMs: number): Plan | undefined {
+  const { controls, runs } = history
+  const [request, ...requests] = controls?.requests ?? []
+  if (controls === undefined || request === undefined) return undefined
+  const next = { history: { ...history, controls: { ...controls, requests } }, wakeAt: nowMs }
+  const earlier = runs.find(({ tick }) => tick === request.tick)
+  // A retry has made the repetition unnecessary.
+  if (earlier?.outcome === 'succeeded' && request.tick !== request.requestedAt) return next
+  return { ...next, start: { ...request, attempt: (earlier?.attempt ?? 0) + 1, manual: true } }
+}
+
+/**
+ * The run that is owed a retry: the latest scheduled run, or a manual run after it. That depends
+ * only on the runs, so a retry survives a change of the timing.
+ */
+function findRetry(runs: readonly JobRun[], retries: number): JobRun | undefined {
+  for (const run of runs) {
+    // Raising `retries` must not revive a tick that had already failed for good.
+    const isOwed = hasFailed(run) && run.attempt <= Math.min(retries, run.retries ?? 0)
+    if (isOwed && run === runs.find(({ tick }) => tick === run.tick)) return run
+    if (!run.manual) break
+  }
+  return undefined
+}
+
 function planRetry(
   history: History,
-  { retries, retryDelayMs }: ScheduleSettings,
+  { retries, retryDelayMs, startDeadlineMs }: ScheduleSettings,
   { nowMs, ownIdentity }: LocalState,
 ): Plan | undefined {
-  const [last] = history.runs
-  if (last?.retries === undefined || !hasFailed(last)) return undefined
-  // Raising `retries` must not revive a tick that had already failed for good.
-  if (last.attempt > Math.min(retries, last.retries)) return undefined
-  const isOwn = last.identity === ownIdentity
-  const delayMs = isOwn ? Math.max(retryDelayMs, MAX_POLL_MS) + HEAD_START_MS : retryDelayMs
+  const last = findRetry(history.runs, retries)
+  if (last === undefined) return undefined
+  const { tick, manual = false } = last
+  const attempt = last.attempt + 1
   // The delay after an interruption also lets its process report that the job did finish.
   const failedAt = last.durationMs === undefined ? (history.interruptedAt ?? 0) : endOf(last)
+  if (Math.max(nowMs, failedAt + retryDelayMs) > tick + startDeadlineMs) {
+    const runs = history.runs.with(history.runs.indexOf(last), { ...last, retries: attempt - 2 })
+    const late = { from: tick, to: tick, reason: 'late', attempt } as const
+    return { history: { ...history, runs, skipped: [late, ...history.skipped] }, wakeAt: nowMs }
+  }
+  const isOwn = last.identity === ownIdentity
+  const delayMs = isOwn ? Math.max(retryDelayMs, MAX_POLL_MS) + HEAD_START_MS : retryDelayMs
   const wakeAt = failedAt + delayMs
-  if (nowMs < wakeAt) return { history, wakeAt }
-  return { history, wakeAt, start: { tick: last.tick, attempt: last.attempt + 1 } }
+  return nowMs < wakeAt
+    ? { history, wakeAt }
+    : { history, wakeAt, start: { tick, attempt, manual } }
+}
+
+/** Skips the ticks of the latest pause, and those before it that they have superseded. */
+function skipPaused(history: History, ticks: Ticks, nowMs: number): History {
+  const { pausedAt, resumedAt = nowMs } = history.controls ?? {}
+  // A resumption in the future was stored before the engine's clock was set back.
+  if (pausedAt === undefined || resumedAt > nowMs) return history
+  const tick = dueTick(history, ticks, resumedAt)
+  if (tick === undefined || tick < pausedAt) return history
+  const overlapped = skipOverlapped(history, ticks, tick, pausedAt - 1)
+  return skipUntil(skipUntil(overlapped, ticks, pausedAt - 1, 'missed'), ticks, tick, 'paused')
+}
+
+/** Skips the ticks up to `limit` that passed during the latest run, if it started before `tick`. */
+function skipOverlapped(history: History, ticks: Ticks, tick: number, limit: number): History {
+  const [last] = history.runs
+  if (last === undefined || last.startedAt >= tick) return history
+  return skipUntil(history, ticks, Math.min(endOf(last) - 1, limit), 'overlap')
 }
 
 /** Of the ticks that are due, only the latest can run. */
@@ -97,29 +154,32 @@ function planTick(
   history: History,
   ticks: Ticks,
   nowMs: number,
-  catchUp: boolean,
+  { catchUp, startDeadlineMs }: ScheduleSettings,
   wouldRun: (tick: number, history: History) => boolean,
 ): Plan {
   const tick = dueTick(history, ticks, nowMs)
   if (tick === undefined) return { history, wakeAt: history.nextTick ?? Number.POSITIVE_INFINITY }
   const wakeAt = ticks.after(tick)
-  const [last] = history.runs
-  const busyUntil = last && last.startedAt < tick ? endOf(last) - 1 : Number.NEGATIVE_INFINITY
-  const overlapped = skipUntil(
-    history,
-    ticks,
-    Math.min(busyUntil, tick - (catchUp ? 1 : 0)),
-    'overlap',
-  )
+  const overlapped = skipOverlapped(history, ticks, tick, tick - (catchUp ? 1 : 0))
   if (overlapped.cursor >= tick) return { history: overlapped, wakeAt }
   const alone = skipUntil(overlapped, ticks, tick - 1, 'missed')
+  const [last] = history.runs
   if (last?.oncePerMs !== undefined && isSameTick(last.tick, tick, last.oncePerMs)) {
     return { history: skipUntil(alone, ticks, tick, 'once-per'), wakeAt }
   }
-  const passed = moveCursor(alone, ticks, tick)
-  // It ran before the engine's clock was set back.
-  if (history.runs.some((run) => run.tick === tick)) return { history: passed, wakeAt }
+  // It ran before the engine's clock was set back, or was requested in that very millisecond.
+  if (history.runs.some((run) => run.tick === tick)) {
+    return { history: moveCursor(alone, ticks, tick), wakeAt }
+  }
   // Not recorded as skipped yet, because a process that was up at the time may still run it.
   if (!wouldRun(tick, history)) return { history, wakeAt }
-  return { history: passed, wakeAt, start: { tick, attempt: 1 } }
+  if (nowMs > tick + startDeadlineMs)
+    return { history: skipUntil(alone, ticks, tick, 'late'), wakeAt }
+  return { history: alone, wakeAt, start: { tick, attempt: 1, manual: false } }
+}
+
+/** The cursor moves past a tick with its first attempt. */
+function claimTick(due: Plan, ticks: Ticks): Plan {
+  const { history, start } = due
+  return start?.attempt === 1 ? { ...due, history: moveCursor(history, ticks, start.tick) } : due
 }

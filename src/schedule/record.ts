@@ -1,10 +1,13 @@
+import { withControls, withoutRequests } from '../core/jobs/controls.ts'
 import {
+  type Controls,
   type History,
   type JobTiming,
   readHistory,
   timingOf,
   writeHistory,
 } from '../core/jobs/history.ts'
+import { publishOutcomes } from '../core/jobs/outcomes.ts'
 import type { Lease } from '../core/lease/lease.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 
@@ -18,6 +21,8 @@ export class JobRecord {
   latest: History | undefined
   /** Whether this process has ever seen its own timing in force. */
   isRegistered = false
+  /** The newest entry for this job that this process has seen in the shared record of controls. */
+  controls: Controls | undefined
   readonly #runtime: Runtime
   readonly #name: string
   readonly #timing: JobTiming
@@ -28,13 +33,27 @@ export class JobRecord {
     this.#timing = timing
   }
 
+  /** Returns whether `controls` are new to this process. */
+  receive(controls: Controls | undefined): boolean {
+    const isNew = controls !== undefined && controls.revision > (this.controls?.revision ?? 0)
+    if (isNew) this.controls = controls
+    return isNew
+  }
+
   /** Updates `latest`. Resolves to what the engine has, and to its time. */
   async read(): Promise<{ stored: History | undefined; nowMs: number }> {
     const { history, forgotten, nowMs } = await readHistory(this.#runtime, this.#name)
     this.#remember(history)
     if (forgotten !== undefined && this.latest !== undefined) {
       // The cursor stays, so that no tick runs again.
-      this.#remember({ ...this.latest, revision: forgotten, runs: [], skipped: [] })
+      const kept = withoutRequests(withControls(this.latest, this.controls))
+      this.#remember({
+        ...kept,
+        revision: forgotten,
+        lastSuccess: undefined,
+        runs: [],
+        skipped: [],
+      })
     }
     return { stored: history, nowMs }
   }
@@ -42,6 +61,7 @@ export class JobRecord {
   /** Resolves to `false` if the engine no longer has the lease. */
   async write(lease: Lease, history: History, nowMs: number): Promise<boolean> {
     const stored = await writeHistory(this.#runtime, lease, history, nowMs)
+    publishOutcomes(this.#runtime, this.#name, this.latest, stored)
     this.#remember(stored)
     return stored !== undefined
   }

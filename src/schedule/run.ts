@@ -5,6 +5,7 @@ import {
   type History,
   handBack,
   type JobRun,
+  lastSuccessOf,
   nextRevision,
   type RunResult,
   resultOf,
@@ -70,11 +71,21 @@ export class Run {
   async execute(job: (context: JobRunContext) => unknown): Promise<void> {
     const { lease } = this
     const { signal } = lease
-    const { tick, attempt, fence } = this.entry
+    const { tick, attempt, fence, manual = false } = this.entry
+    const success = lastSuccessOf(this.#claim.history)
+    const lastSuccessfulTick = success && new Date(success.tick)
     const call = async (): Promise<void> => {
       let failure: { error: unknown } | undefined
       try {
-        await job({ tick: new Date(tick), attempt, signal, fence, lease })
+        await job({
+          tick: new Date(tick),
+          attempt,
+          signal,
+          fence,
+          lease,
+          manual,
+          lastSuccessfulTick,
+        })
       } catch (error) {
         failure = { error }
       }
@@ -101,7 +112,7 @@ export class Run {
     if ('ended' in state) {
       return { ...history, runs: runs.map((run) => (run === stored ? state.ended : run)) }
     }
-    if (stored === runs[0]) return handBack(history)
+    if (stored === runs[0] || stored.requestedAt !== undefined) return handBack(history, stored)
     // A later tick has run in the meantime.
     const missed = attempt === 1 ? [{ from: tick, to: tick, reason: 'missed' } as const] : []
     return {

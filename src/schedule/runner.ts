@@ -1,12 +1,15 @@
 import { acquireAndStart } from '../core/acquire/start.ts'
 import { sleep } from '../core/contract/clock.ts'
 import { quote } from '../core/contract/errors.ts'
-import { startRun, summarizeError } from '../core/jobs/history.ts'
+import { readControlsIfAllowed } from '../core/jobs/controls.ts'
+import { describeFailure, summarizeFailure } from '../core/jobs/failure.ts'
+import { startRun } from '../core/jobs/history.ts'
 import { Lease } from '../core/lease/lease.ts'
 import type { Runtime } from '../core/lease/runtime.ts'
 import type { Mutex } from '../core/locks/mutex.ts'
 import { backoffMs, withJitter } from '../core/timing/backoff.ts'
-import { anySignal, untilAborted } from '../core/util/abort.ts'
+import { anySignal, onAbort, untilAborted } from '../core/util/abort.ts'
+import { ControlsWatcher } from './controls-watcher.ts'
 import { MAX_POLL_MS, MAX_SLEEP_MS } from './intervals.ts'
 import type { JobRunContext, ScheduleSettings } from './options.ts'
 import { Pacer } from './pacer.ts'
@@ -32,6 +35,7 @@ interface Shared {
   /** The schedule of each name that was started last and has not been stopped. */
   readonly runners: Map<string, Runner>
   readonly pacer: Pacer
+  readonly controls: ControlsWatcher
 }
 
 const shared = new WeakMap<Runtime, Shared>()
@@ -63,7 +67,11 @@ export class Runner {
     this.#record = new JobRecord(mutex.runtime, mutex.name, settings.ticks.timing)
     const { clock } = this.#runtime
     this.#createdAt = clock.now()
-    this.#shared = shared.get(this.#runtime) ?? { runners: new Map(), pacer: new Pacer(clock) }
+    this.#shared = shared.get(this.#runtime) ?? {
+      runners: new Map(),
+      pacer: new Pacer(clock),
+      controls: new ControlsWatcher(this.#runtime),
+    }
     shared.set(this.#runtime, this.#shared)
   }
 
@@ -90,8 +98,14 @@ export class Runner {
   async #runUntilStopped(): Promise<void> {
     const { clock, stopping } = this.#runtime
     const [signal, dispose] = anySignal([this.#stopped.signal, stopping])
+    let wake = new AbortController()
+    onAbort(signal, () => wake.abort())
+    const unsubscribe = this.#shared.controls.subscribe((controls) => {
+      if (this.#record.receive(controls.get(this.#mutex.name))) wake.abort()
+    })
     let isFailing = false
     while (!signal.aborted) {
+      if (wake.signal.aborted) wake = new AbortController()
       let delayMs: number
       try {
         delayMs = await this.#step(signal)
@@ -101,8 +115,9 @@ export class Runner {
         isFailing = true
         delayMs = this.#pollDelayMs()
       }
-      await sleep(clock, Math.min(delayMs, MAX_SLEEP_MS), signal).catch(() => undefined)
+      await sleep(clock, Math.min(delayMs, MAX_SLEEP_MS), wake.signal).catch(() => undefined)
     }
+    unsubscribe()
     dispose()
     await this.#checkHandedBack()
   }
@@ -156,13 +171,14 @@ export class Runner {
     const now = this.#runtime.clock.now()
     this.#warnOfTiming(nowMs)
     this.#firstReadAt ??= now
-    const { latest, isRegistered } = this.#record
+    const { latest, isRegistered, controls } = this.#record
     const run = this.#run
     const next = plan(latest && (run?.applyTo(latest) ?? latest), this.#settings, {
       nowMs,
       scheduledAt: Math.floor(nowMs - (now - this.#createdAt)),
       isRegistered,
       ownIdentity: run?.entry.identity,
+      controls,
     })
     const needsLock = next.history !== stored || next.start !== undefined
     // The record needs no correction, so it has whatever it will ever get of that run.
@@ -209,6 +225,8 @@ export class Runner {
 
   /** Plans again under the lease. Resolves to the lease after a claim, or else to when to wake. */
   async #storePlan(lease: Lease, signal: AbortSignal): Promise<Lease | number | undefined> {
+    // A pause applies from the moment it is stored, not from the next poll.
+    this.#record.receive((await readControlsIfAllowed(this.#runtime)).get(lease.name))
     const { history, start, needsLock, nowMs, localWakeAt } = await this.#readAndPlan()
     if (!needsLock || signal.aborted) return localWakeAt
     if (start === undefined) {
@@ -244,6 +262,6 @@ export class Runner {
     if (events.hasListeners('error')) return events.emit('error', { name, error })
     if (this.#hasWarned) return
     this.#hasWarned = true
-    warn(failureWarning(name, summarizeError(error)))
+    warn(failureWarning(name, summarizeFailure(describeFailure(error))))
   }
 }

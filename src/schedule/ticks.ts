@@ -1,5 +1,5 @@
 import { Cron, CronDate } from 'croner'
-import type { JobTiming } from '../core/jobs/history.ts'
+import { isManual, type JobTiming, MANUAL_TIMING } from '../core/jobs/history.ts'
 import { formatValue } from '../core/options/validation.ts'
 import { fromEventBridge } from './dialects.ts'
 
@@ -11,6 +11,8 @@ export interface Ticks {
   /** The first tick after `time`, or `Infinity` if there is none. */
   after(time: number): number
 }
+
+export const NO_TICKS: Ticks = { timing: MANUAL_TIMING, after: () => Number.POSITIVE_INFINITY }
 
 export function intervalTicks(everyMs: number): Ticks {
   return { timing: { everyMs }, after: (time) => (Math.floor(time / everyMs) + 1) * everyMs }
@@ -53,6 +55,7 @@ function parses(cron: string): boolean {
 
 /** The ticks of a stored timing, or `undefined` if it has none that this version can compute. */
 export function ticksOf(timing: JobTiming): Ticks | undefined {
+  if (isManual(timing)) return NO_TICKS
   try {
     if ('cron' in timing) return cronTicks(timing.cron, timing.timezone)
     return 'everyMs' in timing ? intervalTicks(timing.everyMs) : undefined

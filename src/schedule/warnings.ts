@@ -1,6 +1,6 @@
 import { quote } from '../core/contract/errors.ts'
 import type { Finding } from '../core/contract/finding.ts'
-import { type History, type JobTiming, timingOf } from '../core/jobs/history.ts'
+import { type History, isManual, type JobTiming, timingOf } from '../core/jobs/history.ts'
 import { findAmbiguities } from './dialects.ts'
 import { isSameTiming, type JobRecord } from './record.ts'
 import type { Ticks } from './ticks.ts'
@@ -23,7 +23,7 @@ function nextTicks(ticks: Ticks, time: number, count: number): string[] {
 /** For a timing that probably does not do what its author meant. */
 export function timingWarnings(name: string, ticks: Ticks, nowMs: number): Finding[] {
   const { timing } = ticks
-  if (!('cron' in timing)) return []
+  if (!('cron' in timing) || isManual(timing)) return []
   const job = `Scheduled job ${quote(name)} has the timing ${describe(timing)}`
   if (!Number.isFinite(ticks.after(nowMs))) {
     const seen = `${job}, whose last tick has passed.`

@@ -1,6 +1,8 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Trace, Traces } from '../core/lease/traces.ts'
 
+const jobs = channel('holdfast:job')
+
 /** Publishes core's traces on `node:diagnostics_channel`. */
 export const traces: Traces = {
   acquire: createTrace('holdfast:acquire'),
@@ -8,6 +10,12 @@ export const traces: Traces = {
   renew: createTrace('holdfast:renew'),
   waiting: createPublisher('holdfast:waiting'),
   recovering: createPublisher('holdfast:recovering'),
+  job: {
+    get watched(): boolean {
+      return jobs.hasSubscribers
+    },
+    publish: (trace) => jobs.publish(trace),
+  },
 }
 
 function createTrace<T extends object>(name: string): Trace<T> {

@@ -1,14 +1,17 @@
 import type { Lease } from '../lease/lease.ts'
 import { MAX_KEEP_MS, readRecord, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { formatValue } from '../options/validation.ts'
+import { describeFailure, type JobFailure, summarizeFailure } from './failure.ts'
 
 /** `interrupted` means that the process died or lost its lease before it recorded an outcome. */
 export type JobOutcome = 'running' | 'succeeded' | 'failed' | 'interrupted'
 
 /** One attempt at one tick. Times are Unix milliseconds on the engine's clock. */
 export interface JobRun {
-  /** The scheduled time. For `oncePer` and `--once-per`, the start of the first attempt. */
+  /**
+   * The scheduled time. For a manual run, the time of the request, unless it repeats a tick. For
+   * `oncePer` and `--once-per`, the start of the first attempt.
+   */
   readonly tick: number
   /** 1 for the first attempt at this tick. */
   readonly attempt: number
@@ -21,9 +24,15 @@ export interface JobRun {
   /** Absent while the job is running, or if its process never recorded the end. */
   readonly durationMs?: number
   readonly outcome: JobOutcome
-  /** The first 200 characters of the error message, or the exit code of a command. */
+  /** The error's message and root cause in at most 200 characters, or a command's exit code. */
   readonly error?: string
-  /** For `schedule`: the `retries` option of the process that started this attempt. */
+  /** The details of `error`. Absent if an older Holdfast recorded the run. */
+  readonly failure?: JobFailure
+  /** Whether `runJob` asked for this run. Absent for `oncePer` and for an older Holdfast. */
+  readonly manual?: boolean
+  /** When `runJob` asked for this attempt. Absent for an automatic retry. */
+  readonly requestedAt?: number
+  /** For `schedule`: how many retries this tick may have. */
   readonly retries?: number
   /** For `oncePer` and `--once-per`: the period. */
   readonly oncePerMs?: number
@@ -35,10 +44,38 @@ export interface SkippedTicks {
   readonly to: number
   /**
    * `missed`: no process started them in time. `overlap`: an earlier run was in progress.
-   * `changed`: another timing replaced theirs. `once-per`: `oncePer` ran the job instead. Absent if
-   * the process that recorded them did not store reasons.
+   * `changed`: another timing replaced theirs. `once-per`: `oncePer` ran the job instead. `paused`:
+   * the job was paused. `late`: `startDeadlineMs` had passed. Absent if the process that recorded
+   * them did not store reasons.
    */
-  readonly reason?: 'missed' | 'overlap' | 'changed' | 'once-per'
+  readonly reason?: 'missed' | 'overlap' | 'changed' | 'once-per' | 'paused' | 'late'
+  /** Set if the tick did run, and only this attempt and any later ones were skipped. */
+  readonly attempt?: number
+}
+
+/** A call of `runJob` whose run has not started. Times are Unix milliseconds. */
+export interface JobRequest {
+  /** It also identifies the request. */
+  readonly requestedAt: number
+  /** The failed tick to repeat, or else the same as `requestedAt`. */
+  readonly tick: number
+}
+
+/** The latest run that succeeded. Times are Unix milliseconds. */
+export interface JobSuccess {
+  readonly tick: number
+  readonly endedAt: number
+}
+
+/** What operators have asked of a job. */
+export interface Controls {
+  /** The time of the last change, made unique. */
+  readonly revision: number
+  /** The latest pause, which lasts until `resumedAt`. */
+  readonly pausedAt?: number
+  readonly resumedAt?: number | undefined
+  /** Oldest first. */
+  readonly requests: readonly JobRequest[]
 }
 
 /** When a job runs: the timing given to `schedule`, or the period of `oncePer` or `--once-per`. */
@@ -46,6 +83,9 @@ export type JobTiming =
   | { readonly cron: string; readonly timezone: string }
   | { readonly everyMs: number }
   | { readonly oncePerMs: number }
+
+/** The timing of a job without ticks. It has the form of one that older versions can display. */
+export const MANUAL_TIMING: JobTiming = { cron: '@manual', timezone: 'UTC' }
 
 /** The stored record of a job, as JSON. Later versions may only add fields. */
 export interface History {
@@ -63,6 +103,9 @@ export interface History {
   readonly handedBack?: number
   /** When a run was last found to be interrupted. */
   readonly interruptedAt?: number
+  readonly controls?: Controls
+  /** Read it with `lastSuccessOf`, because older versions do not update it. */
+  readonly lastSuccess?: JobSuccess | undefined
   readonly runs: readonly JobRun[]
   readonly skipped: readonly SkippedTicks[]
 }
@@ -82,14 +125,10 @@ export interface RunResult {
 }
 
 const MAX_ENTRIES = 20
-const MAX_ERROR_LENGTH = 200
 const DAY_MS = 86_400_000
 
 /** Long enough for every running schedule to read the record. */
 const TOMBSTONE_MS = 300_000
-
-/** The credentials of a URL. In a web address, an `@` after the host belongs to the path. */
-const CREDENTIALS = /(?<!\bhttps?(?=:\/\/[\w.-]+(?::\d+)?[/?#])):\/\/\S*@/g
 
 export async function readHistory(runtime: Runtime, name: string): Promise<HistorySnapshot> {
   const { value, nowMs } = await readRecord(runtime, 'job', name)
@@ -116,16 +155,33 @@ export function timingOf({ schedule }: History): JobTiming {
   return timing
 }
 
+export function isManual(timing: JobTiming): boolean {
+  return JSON.stringify(timing) === JSON.stringify(MANUAL_TIMING)
+}
+
+export function endOf({ startedAt, durationMs = 0 }: JobRun): number {
+  return startedAt + durationMs
+}
+
+export function lastSuccessOf({ runs, lastSuccess }: History): JobSuccess | undefined {
+  const run = runs.find(({ outcome }) => outcome === 'succeeded')
+  return run ? { tick: run.tick, endedAt: endOf(run) } : lastSuccess
+}
+
 export function nextRevision({ revision }: History, nowMs: number): number {
   return Math.max(revision + 1, nowMs)
 }
 
-/** Leaves a tombstone, or running schedules would restore the history as after data loss. */
-export async function deleteHistory(runtime: Runtime, lease: Lease): Promise<boolean> {
+/**
+ * Resolves to what was deleted. It leaves a tombstone, or running schedules would restore the
+ * history as after data loss.
+ */
+export async function deleteHistory(runtime: Runtime, lease: Lease): Promise<History | undefined> {
   const { history, nowMs } = await readHistory(runtime, lease.name)
-  if (history === undefined) return false
+  if (history === undefined) return undefined
   const value = JSON.stringify({ forgotten: nextRevision(history, nowMs) })
-  return await writeRecord(runtime, lease, { kind: 'job', value, keepMs: TOMBSTONE_MS })
+  const record = { kind: 'job', value, keepMs: TOMBSTONE_MS } as const
+  return (await writeRecord(runtime, lease, record)) ? history : undefined
 }
 
 /** Resolves to what was stored, or to `undefined` if the engine no longer has the lease. */
@@ -138,6 +194,7 @@ export async function writeHistory(
   const stored = {
     ...history,
     revision: nextRevision(history, nowMs),
+    lastSuccess: lastSuccessOf(history),
     runs: history.runs.slice(0, MAX_ENTRIES),
     skipped: history.skipped.slice(0, MAX_ENTRIES),
   }
@@ -157,9 +214,18 @@ export function markInterrupted(runs: readonly JobRun[]): JobRun[] {
   return runs.map((run) => (run.outcome === 'running' ? { ...run, outcome: 'interrupted' } : run))
 }
 
-/** Undoes the claim of the latest run, whose job was never called. It does not use an attempt. */
-export function handBack(history: History): History {
-  const [{ tick, attempt }, ...runs] = history.runs as [JobRun, ...JobRun[]]
+/**
+ * Undoes the claim of a run whose job was never called, so that its request or tick is due again.
+ * It does not use an attempt. Unless it has a request, `run` must be the latest.
+ */
+export function handBack(history: History, run = history.runs[0] as JobRun): History {
+  const { tick, attempt, requestedAt } = run
+  const runs = history.runs.filter((each) => each !== run)
+  if (requestedAt !== undefined) {
+    const controls = history.controls as Controls
+    const requests = [{ requestedAt, tick }, ...controls.requests]
+    return { ...history, runs, controls: { ...controls, requests } }
+  }
   if (attempt > 1) return { ...history, runs }
   return { ...history, runs, cursor: tick - 1, nextTick: tick, handedBack: tick }
 }
@@ -173,10 +239,16 @@ export function hasFailed(run: JobRun | undefined): boolean {
   return run?.outcome === 'failed' || run?.outcome === 'interrupted'
 }
 
+/** The latest run that has ended, if it has failed. */
+export function failedRun(runs: readonly JobRun[]): JobRun | undefined {
+  const run = runs.find(({ outcome }) => outcome !== 'running')
+  return hasFailed(run) ? run : undefined
+}
+
 export function startRun(
   { host, pid }: Runtime,
   { identity, fence }: Lease,
-  attempt: Pick<JobRun, 'tick' | 'attempt' | 'retries' | 'oncePerMs'>,
+  attempt: Pick<JobRun, 'tick' | 'attempt' | 'manual' | 'requestedAt' | 'retries' | 'oncePerMs'>,
   startedAt: number,
 ): JobRun {
   return { ...attempt, host, pid, identity, fence, startedAt, outcome: 'running' }
@@ -190,12 +262,7 @@ export function resultOf({ signal }: Lease, failure?: { readonly error: unknown 
 
 export function endRun(run: JobRun, { outcome, error }: RunResult, durationMs: number): JobRun {
   const ended = { ...run, outcome, durationMs: Math.round(durationMs) }
-  return error === undefined ? ended : { ...ended, error: summarizeError(error) }
-}
-
-/** A short message for the history, without the credentials of any URL in it. */
-export function summarizeError(error: unknown): string {
-  const message: unknown = (error as Partial<Error> | null)?.message ?? error
-  const text = typeof message === 'string' ? message : formatValue(message)
-  return text.replace(CREDENTIALS, '://…@').slice(0, MAX_ERROR_LENGTH)
+  if (error === undefined) return ended
+  const failure = describeFailure(error)
+  return { ...ended, error: summarizeFailure(failure), failure }
 }

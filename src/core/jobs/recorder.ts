@@ -17,6 +17,7 @@ import {
   startRun,
   writeHistory,
 } from './history.ts'
+import { publishOutcomes } from './outcomes.ts'
 
 /** A slower read may have waited behind a blocked event loop, so its time is not used. */
 const PROMPT_READ_MS = 100
@@ -145,7 +146,7 @@ export class RunRecorder {
       nextTick: tick + this.#periodMs,
       runs: [run, ...markInterrupted(earlier)],
     }
-    return await writeHistory(runtime, this.#lease, next, startedAt)
+    return await this.#write(history, next, startedAt)
   }
 
   async #recordEnd(result: RunResult, durationMs: number): Promise<History | undefined> {
@@ -153,7 +154,17 @@ export class RunRecorder {
     if (history === undefined) return undefined
     const run = endRun(history.runs[0] as JobRun, result, durationMs)
     const next = { ...history, runs: [run, ...history.runs.slice(1)] }
-    return await writeHistory(this.#runtime, this.#lease, next, run.startedAt)
+    return await this.#write(history, next, run.startedAt)
+  }
+
+  async #write(
+    before: History | undefined,
+    next: History,
+    nowMs: number,
+  ): Promise<History | undefined> {
+    const stored = await writeHistory(this.#runtime, this.#lease, next, nowMs)
+    publishOutcomes(this.#runtime, this.#lease.name, before, stored)
+    return stored
   }
 
   /** Permissions or a schema from before records existed would otherwise log at every run. */

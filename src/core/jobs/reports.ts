@@ -4,11 +4,17 @@ import { MAX_KEEP_MS, recordsOf } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { optionNames } from '../options/option-names.ts'
 import { checkObject, checkString, parseDuration } from '../options/validation.ts'
+import { isPaused, readControlsIfAllowed, withControls } from './controls.ts'
 import {
+  type Controls,
+  failedRun,
   type HistorySnapshot,
-  hasFailed,
+  isManual,
+  type JobRequest,
   type JobRun,
+  type JobSuccess,
   type JobTiming,
+  lastSuccessOf,
   markInterrupted,
   readHistory,
   type SkippedTicks,
@@ -32,8 +38,17 @@ export interface JobReport {
   readonly schedule: JobTiming
   /** Whether the latest run that ended has failed or was interrupted. */
   readonly failed: boolean
-  /** Whether `nextTick` is more than `graceMs` in the past. */
+  /** Whether `nextTick` is more than `graceMs` in the past. A paused job is never overdue. */
   readonly overdue: boolean
+  readonly paused: boolean
+  /** When `pauseJob` was called, if the job is paused. */
+  readonly pausedAt?: number
+  /** Whether the job has no ticks, and runs only through `runJob`. */
+  readonly manual: boolean
+  /** The requests of `runJob` that have not started, oldest first. */
+  readonly requested: readonly JobRequest[]
+  /** The latest successful run, even if it is no longer in `runs`. */
+  readonly lastSuccess?: JobSuccess
   /** The first tick that has not been started or skipped, or `null` if the schedule has ended. */
   readonly nextTick: number | null
   /** When this report was read. */
@@ -59,10 +74,14 @@ export async function listJobs(runtime: Runtime, options: JobsOptions): Promise<
       ? undefined
       : parseDuration('graceMs', options.graceMs, 0, MAX_KEEP_MS)
   const names = await listNames(runtime, prefix)
+  // Before the histories, because controls leave the shared record once a history has them.
+  const shared = await readControlsIfAllowed(runtime)
+  const read = async (name: string): Promise<JobReport | undefined> =>
+    toReport(name, await readCheckedHistory(runtime, name), shared.get(name), graceMs)
   const reports: (JobReport | undefined)[] = []
   for (let offset = 0; offset < names.length; offset += BATCH_SIZE) {
     const batch = names.slice(offset, offset + BATCH_SIZE)
-    reports.push(...(await Promise.all(batch.map((name) => readJob(runtime, name, graceMs)))))
+    reports.push(...(await Promise.all(batch.map(read))))
   }
   return reports.filter((report) => report !== undefined)
 }
@@ -81,31 +100,56 @@ async function listNames(runtime: Runtime, prefix: string): Promise<string[]> {
   return [...names].sort()
 }
 
-/** Resolves to `undefined` if the job has no history. */
-export async function readJob(
-  runtime: Runtime,
+/** For a caller that acts on a failed run, and so must not mistake a live one for it. */
+export async function readJob(runtime: Runtime, name: string): Promise<JobReport | undefined> {
+  return toReport(name, await readCheckedHistory(runtime, name, true))
+}
+
+function toReport(
   name: string,
+  { history, nowMs }: HistorySnapshot,
+  shared?: Controls,
   graceMs?: number,
-): Promise<JobReport | undefined> {
-  const { history, nowMs } = await readCheckedHistory(runtime, name)
+): JobReport | undefined {
   if (history === undefined) return undefined
-  const { nextTick, runs, skipped } = history
+  const { nextTick, runs, skipped, controls } = withControls(history, shared)
   const schedule = timingOf(history)
   const toleranceMs = 'oncePerMs' in schedule ? schedule.oncePerMs / 2 : 0
   const limitMs = graceMs ?? Math.max(DEFAULT_GRACE_MS, toleranceMs)
-  const failed = hasFailed(runs.find(({ outcome }) => outcome !== 'running'))
-  const overdue = nextTick !== null && nowMs > nextTick + limitMs
-  return { name, schedule, failed, overdue, nextTick, checkedAt: nowMs, runs, skipped }
+  const paused = isPaused(controls) && !('oncePerMs' in schedule)
+  const lastSuccess = lastSuccessOf(history)
+  return {
+    name,
+    schedule,
+    failed: failedRun(runs) !== undefined,
+    overdue: !paused && nextTick !== null && nowMs > nextTick + limitMs,
+    paused,
+    ...(paused && { pausedAt: controls?.pausedAt as number }),
+    manual: isManual(schedule),
+    requested: controls?.requests ?? [],
+    ...(lastSuccess && { lastSuccess }),
+    nextTick,
+    checkedAt: nowMs,
+    runs,
+    skipped,
+  }
 }
 
-/** A killed process leaves its run as `running`, so that state is checked against the lock. */
-async function readCheckedHistory(runtime: Runtime, name: string): Promise<HistorySnapshot> {
+/**
+ * A killed process leaves its run as `running`, so that state is checked against the lock. During a
+ * recovery pause, a run without a lease is dead or has yet to reclaim it: `mayReclaim` assumes the
+ * latter.
+ */
+export async function readCheckedHistory(
+  runtime: Runtime,
+  name: string,
+  mayReclaim = false,
+): Promise<HistorySnapshot> {
   const snapshot = await readHistory(runtime, name)
   const run = snapshot.history?.runs[0]
   if (run?.outcome !== 'running') return snapshot
   const lock = await inspect(runtime, name)
-  // During a recovery pause, the holder may still reclaim its lease.
-  if (lock?.recovery !== undefined || lock?.holders[0]?.identity === run.identity) return snapshot
+  if (lock?.holders[0]?.identity === run.identity || (mayReclaim && lock?.recovery)) return snapshot
   // The run may have ended normally since the first read.
   const { history, nowMs } = await readHistory(runtime, name)
   if (history?.runs[0]?.identity !== run.identity) return { history, nowMs }

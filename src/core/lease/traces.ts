@@ -77,4 +77,6 @@ export interface Traces {
   waiting(trace: AcquireTrace): void
   /** Publishes that an acquisition has met a recovery pause. */
   recovering(trace: AcquireTrace): void
+  /** Publishes a `JobTrace`. */
+  readonly job: { readonly watched: boolean; publish(trace: object): void }
 }

@@ -1,0 +1,100 @@
+/**
+ * A running job holds its mutex, so nothing else can write its history. Controls therefore go to
+ * one shared record, from which the job's processes copy them into the history.
+ */
+import { EngineError, LeaseLostError, quote } from '../contract/errors.ts'
+import { NAMESPACE_MARKER } from '../contract/namespace.ts'
+import type { Lease } from '../lease/lease.ts'
+import { MAX_KEEP_MS, readRecord, writeRecord } from '../lease/records.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { type Controls, type History, readHistory } from './history.ts'
+
+/** Every version refuses such a name and omits it from listings, and no namespace has it. */
+export const CONTROLS_NAME: string = `${NAMESPACE_MARKER}/job-controls`
+
+/** How often a Holdfast with schedules reads the shared record. */
+export const CONTROLS_POLL_MS = 3000
+
+/** In UTF-16 code units. It leaves room to resume every job within a record's 2 MiB. */
+const MAX_LENGTH = 500_000
+
+/** The latest controls of each job name. */
+export type SharedControls = ReadonlyMap<string, Controls>
+
+/** A damaged record counts as empty. */
+export async function readControls(runtime: Runtime): Promise<SharedControls> {
+  const { value } = await readRecord(runtime, 'job', CONTROLS_NAME)
+  try {
+    const { jobs } = JSON.parse(value ?? '{}') as { jobs?: [string, Controls][] }
+    return new Map(jobs?.filter(([, { requests }]) => Array.isArray(requests)))
+  } catch {
+    return new Map()
+  }
+}
+
+/** Permissions that cover only some lock names must not stop schedules or reports. */
+export async function readControlsIfAllowed(runtime: Runtime): Promise<SharedControls> {
+  try {
+    return await readControls(runtime)
+  } catch (error) {
+    if (!(error instanceof EngineError) || error.transient) throw error
+    runtime.warn({
+      code: 'job-controls',
+      severity: 'warning',
+      seen: `The controls of scheduled jobs cannot be read: ${error.message}`,
+      endangers: 'This process can miss pauseJob(), resumeJob() and runJob().',
+      advice: 'Allow its user to read every key or record of Holdfast.',
+    })
+    return new Map()
+  }
+}
+
+export function isPaused(controls: Controls | undefined): boolean {
+  return controls?.pausedAt !== undefined && controls.resumedAt === undefined
+}
+
+/**
+ * Copies newer controls into a history, or returns the same object. A request is copied only if it
+ * is newer than the last copy, so it is copied once.
+ */
+export function withControls(history: History, shared: Controls | undefined): History {
+  const { revision = 0, requests = [] } = history.controls ?? {}
+  if (shared === undefined || shared.revision <= revision) return history
+  const added = shared.requests.filter(({ requestedAt }) => requestedAt > revision)
+  return { ...history, controls: { ...shared, requests: [...requests, ...added] } }
+}
+
+/** For a history that starts afresh: it keeps a pause, but cannot know which requests have run. */
+export function withoutRequests(history: History): History {
+  const { controls } = history
+  return controls ? { ...history, controls: { ...controls, requests: [] } } : history
+}
+
+/** Stores the controls of one job, and drops those of others that are no longer needed. */
+export async function writeControls(
+  runtime: Runtime,
+  lease: Lease,
+  shared: SharedControls,
+  change: readonly [name: string, Controls],
+): Promise<void> {
+  const [name] = change
+  const others = [...shared].filter(([other]) => other !== name)
+  const needed = await Promise.all(others.map((entry) => isNeeded(runtime, ...entry)))
+  const value = JSON.stringify({ jobs: [change, ...others.filter((_, index) => needed[index])] })
+  if (value.length > MAX_LENGTH && !shared.has(name)) {
+    throw new RangeError(
+      `Job ${quote(name)} cannot be controlled, because too many other jobs are paused or have ` +
+        'requests that no process has received. Resume or forget some of them.',
+    )
+  }
+  const record = { kind: 'job', value, keepMs: MAX_KEEP_MS } as const
+  if (await writeRecord(runtime, lease, record)) return
+  throw new LeaseLostError(lease.name, lease.fence, 'refused')
+}
+
+/** A pause stays, so that it outlives the history. Anything else stays until it has been copied. */
+async function isNeeded(runtime: Runtime, name: string, controls: Controls): Promise<boolean> {
+  if (isPaused(controls)) return true
+  const { history } = await readHistory(runtime, name)
+  return history !== undefined && withControls(history, controls) !== history
+}

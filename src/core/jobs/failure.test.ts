@@ -1,0 +1,58 @@
+import { oncePer } from 'holdfast'
+import { expect, it } from 'vitest'
+import { JobCluster } from '../../../test/support/jobs.ts'
+
+const code = 'ECONNREFUSED'
+const message = `connect ${code} 192.0.2.1:443`
+const refused = () => Object.assign(new Error(message), { code })
+const REFUSED = { name: 'Error', message, code }
+
+async function record(error: unknown) {
+  const cluster = new JobCluster()
+  const job = () => Promise.reject(error as Error)
+  await oncePer(cluster.observer.mutex('job'), 1000, job).catch(() => {})
+  return (await cluster.report()).runs[0]
+}
+
+it('keeps the name, code, causes and stack frames of an error', async () => {
+  const cause = new Error('request failed', { cause: refused() })
+  const run = await record(new TypeError('fetch failed', { cause }))
+  expect(run?.error).toBe(`fetch failed: ${message}`)
+  expect(run?.failure).toEqual({
+    name: 'TypeError',
+    message: 'fetch failed',
+    stack: expect.stringMatching(/^ +at .*failure\.test\.ts/),
+    cause: { name: 'Error', message: 'request failed', cause: REFUSED },
+  })
+})
+
+it('keeps the members of an AggregateError', async () => {
+  const error = Object.assign(new AggregateError([refused(), refused()]), { code })
+  const failure = { name: 'AggregateError', code, errors: [REFUSED, REFUSED] }
+  expect(await record(error)).toMatchObject({ error: message, failure })
+})
+
+const circular = new Error('again')
+circular.cause = circular
+
+it.each([
+  ['text', 'no disk', 'no disk', { message: 'no disk' }],
+  ['null', null, 'null', { message: 'null' }],
+  ['only a code', { message: '', code: 28 }, '28', { code: '28' }],
+  ['an empty message', new Error(), '', { name: 'Error' }],
+  ['a cycle', circular, 'again', { message: 'again' }],
+  ['a quoted cause', new Error('a: b', { cause: 'b' }), 'a: b', { cause: { message: 'b' } }],
+])('records a failure with %s', async (_, thrown, error, failure) => {
+  expect(await record(thrown)).toMatchObject({ error, failure })
+})
+
+it('bounds the size of a failure, and removes credentials from every part', async () => {
+  const text = `redis://app:secret@db ${'x'.repeat(10_000)}`
+  const huge = (cause?: unknown) =>
+    Object.assign(new Error(text, { cause }), { name: text, code: text, stack: `  at ${text}` })
+  const members = Array.from({ length: 100 }, () => huge(huge()))
+  const run = await record(Object.assign(huge(huge(huge())), { errors: members }))
+  expect(run?.error).toHaveLength(200)
+  expect(JSON.stringify(run)).not.toContain('secret')
+  expect(JSON.stringify(run?.failure).length).toBeLessThan(5000)
+})

@@ -1,0 +1,86 @@
+import { formatValue } from '../options/validation.ts'
+
+/** What a job threw. It holds at most 6 errors, and no credentials of any URL. */
+export interface JobFailure {
+  /** Such as `TypeError`. Absent if the job threw something other than an error. */
+  readonly name?: string
+  /** The first 300 characters. */
+  readonly message: string
+  /** Such as `ECONNREFUSED`. */
+  readonly code?: string
+  /** The first 2000 characters of the stack frames. Only the outermost error has them. */
+  readonly stack?: string
+  readonly cause?: JobFailure
+  /** The members of an `AggregateError`. */
+  readonly errors?: readonly JobFailure[]
+}
+
+const MAX_ERRORS = 6
+const MAX_LABEL_LENGTH = 64
+const MAX_MESSAGE_LENGTH = 300
+const MAX_STACK_LENGTH = 2000
+const MAX_SUMMARY_LENGTH = 200
+
+/** The credentials of a URL. In a web address, an `@` after the host belongs to the path. */
+const CREDENTIALS = /(?<!\bhttps?(?=:\/\/[\w.-]+(?::\d+)?[/?#])):\/\/\S*@/g
+
+/** Never throws, whatever was thrown. */
+export function describeFailure(error: unknown): JobFailure {
+  const stack = property(error, 'stack')
+  const frames = typeof stack === 'string' ? stack.match(/^ +at .*/gm) : null
+  const failure = describe(error, new Set())
+  return frames ? { ...failure, stack: shorten(frames.join('\n'), MAX_STACK_LENGTH) } : failure
+}
+
+/** The message, followed by that of the root cause if it says more. */
+export function summarizeFailure(failure: JobFailure): string {
+  const inner = failure.cause ?? failure.errors?.[0]
+  const message = failure.message || failure.code || ''
+  const root = inner ? rootMessage(inner) : ''
+  const parts = message.includes(root) ? [message] : [failure.message, root]
+  return parts.filter(Boolean).join(': ').slice(0, MAX_SUMMARY_LENGTH)
+}
+
+function rootMessage({ message, cause, errors }: JobFailure): string {
+  const inner = cause ?? errors?.[0]
+  return (inner && rootMessage(inner)) || message
+}
+
+function describe(error: unknown, seen: Set<unknown>): JobFailure {
+  seen.add(error)
+  const nested = (each: unknown): JobFailure[] =>
+    each === undefined || seen.has(each) || seen.size >= MAX_ERRORS ? [] : [describe(each, seen)]
+  const message = property(error, 'message') ?? error
+  const [cause] = nested(property(error, 'cause'))
+  const members = property(error, 'errors')
+  const errors = Array.isArray(members) ? members.flatMap(nested) : []
+  return {
+    ...label(error, 'name'),
+    message: shorten(
+      typeof message === 'string' ? message : formatValue(message),
+      MAX_MESSAGE_LENGTH,
+    ),
+    ...label(error, 'code'),
+    ...(cause && { cause }),
+    ...(errors.length > 0 && { errors }),
+  }
+}
+
+function label(error: unknown, key: 'name' | 'code'): Partial<JobFailure> {
+  const value = property(error, key)
+  const isText = typeof value === 'string' || typeof value === 'number'
+  return isText ? { [key]: shorten(String(value), MAX_LABEL_LENGTH) } : {}
+}
+
+/** A job can throw `null`, or an object whose getters throw. */
+function property(error: unknown, key: string): unknown {
+  try {
+    return (error as Record<string, unknown>)[key]
+  } catch {
+    return undefined
+  }
+}
+
+function shorten(text: string, length: number): string {
+  return text.replace(CREDENTIALS, '://…@').slice(0, length)
+}

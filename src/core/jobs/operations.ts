@@ -1,0 +1,252 @@
+import { inspect } from '../admin/inspection.ts'
+import { sleep } from '../contract/clock.ts'
+import { quote } from '../contract/errors.ts'
+import type { Finding } from '../contract/finding.ts'
+import type { Lease } from '../lease/lease.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import { optionNames } from '../options/option-names.ts'
+import { optionalDuration, parseSignal } from '../options/options.ts'
+import { checkName, checkObject, checkOptionalBoolean } from '../options/validation.ts'
+import {
+  CONTROLS_POLL_MS,
+  isPaused,
+  readControls,
+  withControls,
+  writeControls,
+} from './controls.ts'
+import {
+  type Controls,
+  failedRun,
+  type History,
+  type JobRequest,
+  type JobRun,
+  readHistory,
+} from './history.ts'
+import { readCheckedHistory } from './reports.ts'
+
+/** Options of `holdfast.runJob`. */
+export interface RunJobOptions {
+  /** Repeats the tick of the latest finished run, if that run failed. Default: `false`. */
+  readonly retryFailed?: boolean | undefined
+  /** How long to wait for the run to start, 0 to 2147483647. Default: 10000. */
+  readonly timeoutMs?: number | undefined
+  /** Ends the wait. A request that has been stored still runs. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The result of `holdfast.pauseJob` and `holdfast.resumeJob`. */
+export interface PauseJobResult {
+  /**
+   * `unchanged`: the job was already in that state. Nothing is stored for an `unknown` job, or for
+   * one that `oncePer` or `--once-per` runs (`once-per`), because those have no controls.
+   */
+  readonly status: 'changed' | 'unchanged' | 'unknown' | 'once-per'
+  /** The process that ran the latest tick, if its Holdfast is too old to obey controls. */
+  readonly ignoredBy?: Pick<JobRun, 'host' | 'pid'>
+}
+
+/** The result of `holdfast.runJob`. */
+export interface RunJobResult extends Pick<PauseJobResult, 'ignoredBy'> {
+  /**
+   * - `started`: a process has started the run.
+   * - `queued`: it starts when the job's mutex is free, normally after the current run.
+   * - `pending`: no process has started it in time. It starts when one schedules the job.
+   * - `not-failed`: `retryFailed` found nothing to repeat.
+   * - `unknown`, `once-per`: the job has no history, or no controls. It will not run.
+   */
+  readonly status: 'started' | 'queued' | 'pending' | 'not-failed' | 'unknown' | 'once-per'
+  /** The run that has started. It may also have ended. */
+  readonly run?: JobRun
+}
+
+/** The result of `holdfast.retireJob`. */
+export interface RetireJobResult {
+  /** `scheduled`: a process still has the job, so nothing was deleted. */
+  readonly status: 'forgotten' | 'scheduled' | 'unknown'
+}
+
+/** The mutex of the shared record. */
+interface ControlsMutex {
+  readonly runtime: Runtime
+  run<T>(work: (lease: Lease) => Promise<T>, options: RunJobOptions): Promise<T>
+}
+
+/** Returns the fields to change, or nothing. `revision` is a unique time for a new request. */
+type Change = (history: History, revision: number, nowMs: number) => Partial<Controls> | undefined
+
+const OPTION_NAMES = optionNames<RunJobOptions>('runJob', {
+  retryFailed: true,
+  timeoutMs: true,
+  signal: true,
+})
+const DEFAULT_TIMEOUT_MS = 10_000
+const CHECK_MS = 200
+
+/** Longer than the TTL of a caller that died, or a recovery pause of the default length. */
+const MUTEX_TIMEOUT_MS = 30_000
+
+/** `schedule` returns before it has stored the job. */
+const REGISTRATION_MS = 2000
+
+/** Every running process reads the shared record twice in this time. */
+const REPLY_MS = 2 * CONTROLS_POLL_MS + 1000
+
+export async function runJob(
+  mutex: ControlsMutex,
+  name: string,
+  options: RunJobOptions,
+): Promise<RunJobResult> {
+  const { runtime } = mutex
+  checkObject('options', options)
+  runtime.warnUnknownOptions(options, OPTION_NAMES)
+  checkOptionalBoolean('retryFailed', options.retryFailed)
+  const timeoutMs = optionalDuration('timeoutMs', options.timeoutMs, 0) ?? DEFAULT_TIMEOUT_MS
+  const signal = parseSignal(options)
+  let request: JobRequest | undefined
+  const addRequest: Change = (history, requestedAt) => {
+    const tick = options.retryFailed ? failedRun(history.runs)?.tick : requestedAt
+    if (tick === undefined) return undefined
+    const requests = history.controls?.requests ?? []
+    // Calls that ask for the same thing share a run that has not started yet.
+    request = requests.find((each) => each.tick === (options.retryFailed ? tick : each.requestedAt))
+    if (request !== undefined) return undefined
+    request = { requestedAt, tick }
+    return { requests: [...requests, request] }
+  }
+  const result = await control(mutex, name, addRequest, signal)
+  if (result.status === 'unknown' || result.status === 'once-per') return { status: result.status }
+  if (request === undefined) return { ...result, status: 'not-failed' }
+  return { ...result, ...(await waitForStart(runtime, name, request, timeoutMs, signal)) }
+}
+
+export function setPaused(
+  mutex: ControlsMutex,
+  name: string,
+  paused: boolean,
+): Promise<PauseJobResult> {
+  return control(mutex, name, ({ controls }, _, nowMs) => {
+    if (isPaused(controls) === paused) return undefined
+    return paused ? { pausedAt: nowMs, resumedAt: undefined } : { resumedAt: nowMs }
+  })
+}
+
+/** Stores controls that change nothing, and forgets the job unless a process copies them. */
+export async function retireJob(
+  mutex: ControlsMutex,
+  name: string,
+  forget: () => Promise<History | undefined>,
+): Promise<RetireJobResult> {
+  const { runtime } = mutex
+  let sent = 0
+  const { status } = await control(mutex, name, (_, revision) => {
+    sent = revision
+    return {}
+  })
+  const hasProcess = async (): Promise<true | undefined> => {
+    const { history } = await readCheckedHistory(runtime, name)
+    const hasReplied = (history?.controls?.revision ?? 0) >= sent
+    return hasReplied || history?.runs[0]?.outcome === 'running' || undefined
+  }
+  if (status === 'changed' && (await poll(runtime, REPLY_MS, hasProcess))) {
+    return { status: 'scheduled' }
+  }
+  return { status: (await forget()) ? 'forgotten' : 'unknown' }
+}
+
+export function forgetWarning(name: string): Finding {
+  return {
+    code: 'job-forgotten',
+    severity: 'warning',
+    seen: `forgetJob() has deleted the history of scheduled job ${quote(name)}.`,
+    endangers: 'If a process still schedules the job, it keeps running and is listed again.',
+    advice: 'Call retireJob() instead, which checks for such a process.',
+  }
+}
+
+/** Applies `change` to the job's latest controls, whether or not its history has them yet. */
+async function control(
+  mutex: ControlsMutex,
+  name: string,
+  change: Change,
+  signal?: AbortSignal,
+): Promise<PauseJobResult> {
+  const { runtime } = mutex
+  checkName(name)
+  const findHistory = async (): Promise<History | undefined> =>
+    (await readHistory(runtime, name)).history
+  await poll(runtime, REGISTRATION_MS, findHistory, signal)
+  const update = async (lease: Lease): Promise<PauseJobResult> => {
+    const shared = await readControls(runtime)
+    const { history: stored, nowMs } = await readCheckedHistory(runtime, name, true)
+    // A pause outlives the history, and can still be ended.
+    if (stored === undefined && !isPaused(shared.get(name))) return { status: 'unknown' }
+    const history = withControls(stored ?? NO_HISTORY, shared.get(name))
+    const { controls, runs, schedule } = history
+    const revision = Math.max((controls?.revision ?? 0) + 1, nowMs)
+    const fields = change(history, revision, nowMs)
+    if (fields?.resumedAt === undefined && 'oncePerMs' in schedule) {
+      return { status: stored ? 'once-per' : 'unknown' }
+    }
+    if (fields !== undefined) {
+      const next = { requests: [], ...controls, ...fields, revision }
+      await writeControls(runtime, lease, shared, [name, next])
+    }
+    return { status: fields ? 'changed' : 'unchanged', ...findOlderProcess(runs) }
+  }
+  return await mutex.run(update, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
+}
+
+/** Like the history of `oncePer`, it accepts no control except the end of a pause. */
+const NO_HISTORY: History = {
+  revision: 0,
+  schedule: { oncePerMs: 0 },
+  cursor: 0,
+  nextTick: null,
+  runs: [],
+  skipped: [],
+}
+
+/** Every process that obeys controls says whether its runs are manual. */
+function findOlderProcess(runs: readonly JobRun[]): Pick<PauseJobResult, 'ignoredBy'> {
+  const run = runs.find(({ manual }) => !manual)
+  if (run === undefined || run.manual === false || run.oncePerMs !== undefined) return {}
+  return { ignoredBy: { host: run.host, pid: run.pid } }
+}
+
+async function waitForStart(
+  runtime: Runtime,
+  name: string,
+  { requestedAt, tick }: JobRequest,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<RunJobResult> {
+  const check = async (): Promise<RunJobResult | undefined> => {
+    const { history } = await readCheckedHistory(runtime, name)
+    const { controls, runs = [] } = history ?? {}
+    const run = runs.find((each) => each.requestedAt === requestedAt)
+    if (run !== undefined) return { status: 'started', run }
+    const isCopied = controls !== undefined && controls.revision >= requestedAt
+    if (isCopied && !controls.requests.some((each) => each.requestedAt === requestedAt)) {
+      // Either newer runs have replaced it in the history, or its tick has succeeded meanwhile.
+      return { status: tick === requestedAt ? 'started' : 'not-failed' }
+    }
+    return runs[0]?.outcome === 'running' ? { status: 'queued' } : undefined
+  }
+  const result = await poll(runtime, timeoutMs, check, signal)
+  return result ?? { status: (await inspect(runtime, name)) === null ? 'pending' : 'queued' }
+}
+
+/** Resolves to the first value of `read`, or to `undefined` after `timeoutMs`. */
+async function poll<T>(
+  { clock }: Runtime,
+  timeoutMs: number,
+  read: () => Promise<T | undefined>,
+  signal?: AbortSignal,
+): Promise<T | undefined> {
+  const deadline = clock.now() + timeoutMs
+  for (;;) {
+    const value = await read()
+    if (value !== undefined || clock.now() >= deadline) return value
+    await sleep(clock, Math.min(CHECK_MS, deadline - clock.now()), signal)
+  }
+}

@@ -1,0 +1,63 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { type JobTrace, oncePer } from 'holdfast'
+import { schedule } from 'holdfast/schedule'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { JobCluster } from '../../../test/support/jobs.ts'
+
+const JOB = { engine: 'faulty memory', name: 'job' }
+const MINUTE = { everyMs: 60_000, onError: () => {} }
+const KILLED = { plan: [{ fromMs: 61_000, untilMs: 1e12, refuse: 1 }] }
+
+let cluster: JobCluster
+let traces: JobTrace[]
+const listener = (trace: unknown) => void traces.push(trace as JobTrace)
+const until = (seconds: number) => cluster.clock.advance(seconds * 1000 - cluster.clock.now())
+
+beforeEach(() => {
+  cluster = new JobCluster()
+  traces = []
+  subscribe('holdfast:job', listener)
+})
+
+afterEach(() => void unsubscribe('holdfast:job', listener))
+
+it('publishes each run and skip once, however many processes see it', async () => {
+  for (const _ of [1, 2, 3]) schedule(cluster.machine(), 'job', MINUTE, () => cluster.work(500))
+  await until(61).then(() => cluster.observer.pauseJob('job'))
+  await until(200)
+  const run = { tick: 60_000, attempt: 1, manual: false, durationMs: 500 }
+  expect(traces).toStrictEqual([
+    { ...JOB, outcome: 'succeeded', ...run },
+    { ...JOB, outcome: 'skipped', tick: 120_000, reason: 'paused' },
+    { ...JOB, outcome: 'skipped', tick: 180_000, reason: 'paused' },
+  ])
+})
+
+it('publishes a killed run from the process that finds it', async () => {
+  schedule(cluster.machine(KILLED), 'job', MINUTE, () => new Promise(() => {}))
+  await until(60.5)
+  schedule(cluster.machine(), 'job', MINUTE, () => {})
+  await until(100)
+  expect(traces).toEqual([
+    { ...JOB, outcome: 'interrupted', tick: 60_000, attempt: 1, manual: false },
+  ])
+})
+
+it('publishes the runs of oncePer', async () => {
+  const job = () => Promise.reject(new Error('no disk'))
+  await oncePer(cluster.observer.mutex('job'), 1000, job).catch(() => {})
+  expect(traces).toEqual([{ ...JOB, outcome: 'failed', tick: 0, attempt: 1, durationMs: 0 }])
+})
+
+it('lists a killed run as interrupted during a recovery pause, but not for retries', async () => {
+  schedule(cluster.machine(KILLED), 'job', MINUTE, () => new Promise(() => {}))
+  await until(59)
+  const { engine } = cluster.observer
+  const lease = await cluster.observer.mutex('other').acquire()
+  const lock = await engine.inspect(lease.name, { maxWaiters: 1 })
+  await until(80)
+  const recovery = { scope: 'server', remainingMs: 5000 } as const
+  vi.spyOn(engine, 'inspect').mockResolvedValue(lock && { ...lock, holders: [], recovery })
+  expect(await cluster.report()).toMatchObject({ failed: true, runs: [{ outcome: 'interrupted' }] })
+  expect(await cluster.observer.readJob('job')).toMatchObject({ runs: [{ outcome: 'running' }] })
+})

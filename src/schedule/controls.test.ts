@@ -1,0 +1,450 @@
+import { EngineError, type Holdfast, oncePer, UnsupportedError } from 'holdfast'
+import { type JobRunContext, schedule } from 'holdfast/schedule'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+import { JobCluster, records } from '../../test/support/jobs.ts'
+import { CONTROLS_NAME, readControls } from '../core/jobs/controls.ts'
+
+type Options = Parameters<typeof schedule>[2]
+
+const MINUTE = { everyMs: 60_000 }
+const MANUAL = { manual: true } as const
+const DAY_MS = 86_400_000
+
+let cluster: JobCluster
+let operator: Holdfast
+/** As "tick in seconds/attempt", with an "m" if manual. */
+let calls: string[]
+let behavior: (context: JobRunContext) => unknown
+
+const until = (seconds: number) => cluster.clock.advance(seconds * 1000 - cluster.clock.now())
+const failOnce = () => {
+  behavior = () => {
+    behavior = () => {}
+    throw new Error('no disk')
+  }
+}
+
+function start(options: Options, holdfast = cluster.machine(), name = 'job') {
+  const handle = schedule(holdfast, name, { onError: () => {}, ...options }, (context) => {
+    calls.push(`${context.tick.getTime() / 1000}/${context.attempt}${context.manual ? 'm' : ''}`)
+    return behavior(context)
+  })
+  return { holdfast, stop: () => handle.stop() }
+}
+
+/** Advances the clock until the call has settled. */
+async function settle<T>(call: Promise<T>): Promise<T> {
+  const state = { isSettled: false }
+  const done = () => Object.assign(state, { isSettled: true })
+  call.then(done, done)
+  await cluster.clock.advance(0)
+  while (!state.isSettled) await cluster.clock.advance(100)
+  return await call
+}
+
+/** Leaves a history, but no process. */
+async function abandon(options: Options = MINUTE, name = 'job') {
+  const { stop } = start(options, undefined, name)
+  await cluster.clock.advance(1000).then(stop)
+}
+
+async function stored() {
+  return JSON.parse((await records(operator).read('job', 'job')).value as string)
+}
+
+async function overwriteControls(value: string) {
+  const { runtime, engine } = operator
+  const request = { ...operator.mutex('any').request(runtime, undefined), name: CONTROLS_NAME }
+  const entry = runtime.createEntry(request)
+  await engine.acquire({ ...entry, wait: false })
+  await records(operator).write(entry, { kind: 'job', value, keepMs: 1e9, sequence: 1 })
+  await engine.release(entry)
+}
+
+const sharedNames = async () => [...(await readControls(operator.runtime)).keys()].sort()
+
+beforeEach(() => {
+  cluster = new JobCluster()
+  operator = cluster.observer
+  calls = []
+  behavior = () => {}
+})
+
+describe('runJob', () => {
+  it('starts one run on one replica within 5 s, and does not move the schedule', async () => {
+    for (const _ of [1, 2, 3]) start(MINUTE)
+    await until(10)
+    const run = { tick: 10_000, requestedAt: 10_000, manual: true }
+    expect(await settle(operator.runJob('job'))).toMatchObject({ status: 'started', run })
+    expect(cluster.clock.now()).toBeLessThan(15_000)
+    await until(121)
+    expect(calls).toEqual(['10/1m', '60/1', '120/1'])
+    expect(await cluster.report()).toMatchObject({ requested: [], skipped: [], manual: false })
+  })
+
+  it('waits for the current run, and serves all waiting calls with one run', async () => {
+    behavior = () => cluster.work(20_000)
+    for (const _ of [1, 2]) start(MINUTE)
+    for (const seconds of [61, 65]) {
+      await until(seconds)
+      expect(await settle(operator.runJob('job'))).toEqual({ status: 'queued' })
+    }
+    await until(79)
+    expect((await cluster.report()).requested).toEqual([{ requestedAt: 61_000, tick: 61_000 }])
+    await until(85)
+    await settle(operator.runJob('job'))
+    await until(119)
+    expect(calls).toEqual(['60/1', '61/1m', '85/1m'])
+  })
+
+  it('is not starved by a job that always has a tick to catch up on', async () => {
+    behavior = () => cluster.work(2500)
+    start({ everyMs: 1000, catchUp: true })
+    await until(1.5).then(() => settle(operator.runJob('job')))
+    await until(7)
+    expect(calls).toEqual(['1/1', '1.5/1m', '6/1'])
+  })
+
+  it('reports that no process runs the job, and runs it when one starts', async () => {
+    await abandon()
+    expect(await settle(operator.runJob('job'))).toEqual({ status: 'pending' })
+    start(MINUTE)
+    await until(20)
+    expect(calls).toEqual(['1/1m'])
+  })
+
+  it('does not blame missing processes if another lease holds the mutex', async () => {
+    await abandon()
+    await operator.mutex('job').acquire()
+    expect(await settle(operator.runJob('job', { timeoutMs: 0 }))).toEqual({ status: 'queued' })
+  })
+
+  it('reports a run that later ones have already displaced from the history', async () => {
+    start({ everyMs: 2 })
+    await until(0.01)
+    const result = operator.runJob('job')
+    await until(0.3)
+    expect(await settle(result)).toEqual({ status: 'started' })
+    expect(calls.filter((call) => call.endsWith('m'))).toHaveLength(1)
+  })
+
+  it('runs a manual-only job, even straight after schedule()', async () => {
+    const { holdfast } = start(MANUAL)
+    const warn = vi.spyOn(holdfast.runtime, 'warn')
+    expect(await settle(holdfast.runJob('job'))).toMatchObject({ status: 'started' })
+    await until(600)
+    expect(calls).toEqual(['0.2/1m'])
+    expect(await cluster.report()).toMatchObject({ manual: true, nextTick: null, overdue: false })
+    expect(warn).not.toHaveBeenCalled()
+  })
+
+  it('follows a deployment that makes the job manual-only', async () => {
+    start(MINUTE)
+    await until(70)
+    start(MANUAL)
+    await until(600)
+    expect(calls).toEqual(['60/1'])
+  })
+
+  it.each([
+    [false, '70/1m'],
+    [true, '60/2m'],
+  ])('clears a failure (retryFailed: %s)', async (retryFailed, call) => {
+    failOnce()
+    start(MINUTE)
+    await until(70)
+    expect(await cluster.report()).toMatchObject({ failed: true })
+    await settle(operator.runJob('job', { retryFailed }))
+    expect(calls).toEqual(['60/1', call])
+    expect(await cluster.report()).toMatchObject({ failed: false, nextTick: 120_000 })
+    const again = await settle(operator.runJob('job', { retryFailed: true }))
+    expect(again).toEqual({ status: 'not-failed' })
+  })
+
+  it('keeps one request of each kind', async () => {
+    failOnce()
+    const { stop } = start(MINUTE)
+    await until(70).then(stop)
+    for (const retryFailed of [true, false, true, false]) {
+      await settle(operator.runJob('job', { retryFailed, timeoutMs: 0 }))
+    }
+    start(MINUTE)
+    await until(90)
+    expect(calls).toEqual(['60/1', '60/2m', '70.001/1m'])
+  })
+
+  it('repeats a killed run, which is still stored as running', async () => {
+    behavior = () => new Promise(() => {})
+    start(MINUTE, cluster.machine({ plan: [{ fromMs: 61_000, untilMs: 1e12, refuse: 1 }] }))
+    await until(80)
+    const result = await settle(operator.runJob('job', { retryFailed: true, timeoutMs: 0 }))
+    expect(result).toEqual({ status: 'pending' })
+    start(MINUTE)
+    await until(90)
+    expect(calls).toEqual(['60/1', '60/2m'])
+  })
+
+  it('does not repeat a tick whose retry succeeds in the meantime', async () => {
+    behavior = ({ attempt }) => (attempt === 1 ? Promise.reject(new Error()) : cluster.work(1000))
+    start({ ...MINUTE, retries: 1 })
+    await until(62)
+    // The caller's first check comes after the retry has ended.
+    const slow = cluster.machine()
+    const write = vi.spyOn(records(slow), 'write')
+    vi.spyOn(records(slow), 'read').mockImplementation(async (...args) => {
+      if (write.mock.calls.length > 0) await cluster.work(2000)
+      return await records(operator).read(...args)
+    })
+    expect(await settle(slow.runJob('job', { retryFailed: true }))).toEqual({
+      status: 'not-failed',
+    })
+    expect(calls).toEqual(['60/1', '60/2'])
+  })
+
+  it('retries a manual run, and keeps the pending retry of a tick', async () => {
+    behavior = ({ attempt }) => attempt === 1 && Promise.reject(new Error())
+    start({ everyMs: 100_000, retries: 1, retryDelayMs: 20_000 })
+    await until(101).then(() => settle(operator.runJob('job')))
+    await until(199)
+    expect(calls).toEqual(['100/1', '101/1m', '101/2m', '100/2'])
+  })
+
+  it('stops waiting when its signal aborts', async () => {
+    await abandon()
+    const controller = new AbortController()
+    cluster.clock.setTimer(() => controller.abort(new Error('enough')), 500)
+    await expect(settle(operator.runJob('job', controller))).rejects.toThrow('enough')
+    expect((await cluster.report()).requested).toHaveLength(1)
+  })
+})
+
+describe('pauseJob', () => {
+  it('applies at once, records the ticks as one range, and ends with resumeJob', async () => {
+    for (const _ of [1, 2]) start({ ...MINUTE, catchUp: true })
+    await until(119.9)
+    expect(await operator.pauseJob('job')).toEqual({ status: 'changed' })
+    expect(await operator.pauseJob('job')).toEqual({ status: 'unchanged' })
+    await until(250)
+    const skipped = [{ from: 120_000, to: 240_000, reason: 'paused' }]
+    expect(await cluster.report()).toMatchObject({ paused: true, pausedAt: 119_900, skipped })
+    expect(await operator.resumeJob('job')).toEqual({ status: 'changed' })
+    expect(await operator.resumeJob('job')).toEqual({ status: 'unchanged' })
+    await until(301)
+    expect(calls).toEqual(['60/1', '300/1'])
+    expect(await cluster.report()).toMatchObject({ paused: false, skipped })
+  })
+
+  it('works during a run and from inside it, and holds back its retry', async () => {
+    behavior = async ({ attempt }) => {
+      if (attempt > 1) return
+      await holdfast.pauseJob('job')
+      await cluster.work(10_000).then(() => Promise.reject(new Error()))
+    }
+    const { holdfast } = start({ ...MINUTE, retries: 1 })
+    await until(61)
+    expect(await cluster.report()).toMatchObject({ paused: true, runs: [{ outcome: 'running' }] })
+    await until(130).then(() => operator.resumeJob('job'))
+    expect(calls).toEqual(['60/1'])
+    await until(135)
+    expect(calls).toEqual(['60/1', '60/2'])
+  })
+
+  it('is not overdue without processes, and its ticks are not caught up on', async () => {
+    await abandon()
+    await until(70).then(() => operator.pauseJob('job'))
+    await until(200)
+    expect(await cluster.report()).toMatchObject({ paused: true, overdue: false })
+    await operator.resumeJob('job')
+    start({ ...MINUTE, catchUp: true })
+    await until(241)
+    expect(calls).toEqual(['240/1'])
+    expect((await cluster.report()).skipped).toEqual([
+      { from: 120_000, to: 180_000, reason: 'paused' },
+      { from: 60_000, to: 60_000, reason: 'missed' },
+    ])
+  })
+
+  it('still serves runJob', async () => {
+    start(MINUTE)
+    await until(1).then(() => operator.pauseJob('job'))
+    await settle(operator.runJob('job'))
+    await until(61)
+    expect(calls).toEqual(['1.001/1m'])
+  })
+
+  it('survives a new timing and the expiry of the history, unlike a request', async () => {
+    await abandon()
+    await operator.pauseJob('job')
+    await settle(operator.runJob('job', { timeoutMs: 0 }))
+    await cluster.clock.advance(100 * DAY_MS)
+    expect(await operator.jobs()).toEqual([])
+    start({ everyMs: 10_000 })
+    await cluster.clock.advance(60_000)
+    expect([calls, (await cluster.report()).paused]).toEqual([[], true])
+  })
+
+  it('is restored after data loss, even if it was stored during a run', async () => {
+    behavior = () => cluster.work(10_000)
+    start(MINUTE)
+    await until(61).then(() => operator.pauseJob('job'))
+    await until(65).then(() => overwriteControls('{'))
+    await until(80).then(() => cluster.overwrite('job', 'null'))
+    await until(181)
+    expect([calls, (await cluster.report()).paused]).toEqual([['60/1'], true])
+  })
+
+  it('stays ended if the clock of the engine is set back', async () => {
+    start(MINUTE)
+    await until(1).then(() => operator.pauseJob('job'))
+    cluster.offsetMs = 1_000_000
+    await operator.resumeJob('job')
+    cluster.offsetMs = 0
+    await until(61)
+    expect(calls).toEqual(['60/1'])
+  })
+})
+
+describe('every control', () => {
+  const controls = ['runJob', 'pauseJob', 'resumeJob'] as const
+
+  it.each(controls)('%s stores nothing for an unknown job or for oncePer', async (method) => {
+    expect(await settle<unknown>(operator[method]('job'))).toEqual({ status: 'unknown' })
+    await oncePer(operator.mutex('job'), 1000, () => {})
+    expect(await settle<unknown>(operator[method]('job'))).toEqual({ status: 'once-per' })
+    expect(await sharedNames()).toEqual([])
+  })
+
+  it.each(controls)('%s names an older process that would ignore it', async (method) => {
+    const { stop } = start(MINUTE)
+    await until(61).then(stop)
+    const { runs, ...record } = await stored()
+    const run = { ...runs[0], manual: undefined, retries: undefined, host: 'old', pid: 7 }
+    await cluster.overwrite('job', JSON.stringify({ ...record, runs: [run] }))
+    const result = await settle<unknown>(operator[method]('job'))
+    expect(result).toMatchObject({ ignoredBy: { host: 'old', pid: 7 } })
+  })
+
+  it.each([...controls, 'retireJob'] as const)('%s rejects invalid calls', async (method) => {
+    await expect(operator[method]('')).rejects.toThrow('name must not be empty')
+    await expect(cluster.machineWithoutRecords()[method]('job')).rejects.toThrow(UnsupportedError)
+    await operator.close()
+    await expect(operator[method]('job')).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+  })
+
+  it('rejects invalid options', async () => {
+    await expect(operator.runJob('job', { timeoutMs: -1 })).rejects.toThrow('timeoutMs must be')
+    const retryFailed = 'yes' as never
+    await expect(operator.runJob('job', { retryFailed })).rejects.toThrow('retryFailed must be')
+    expect(() => start({ ...MINUTE, ...MANUAL } as never)).toThrow('manual: true replaces')
+  })
+
+  it('does not list a job as paused once oncePer runs it', async () => {
+    await abandon()
+    await operator.pauseJob('job')
+    await until(40).then(() => oncePer(operator.mutex('job'), 1000, () => {}))
+    expect(await cluster.report()).toMatchObject({ paused: false })
+  })
+
+  it('rejects if the engine refuses the write', async () => {
+    await abandon()
+    vi.spyOn(records(operator), 'write').mockResolvedValue(false)
+    await expect(operator.pauseJob('job')).rejects.toMatchObject({ reason: 'refused' })
+  })
+})
+
+describe('the shared record', () => {
+  it('is polled with one request, however many schedules there are, until they stop', async () => {
+    const holdfast = cluster.machine()
+    const jobs = Array.from({ length: 50 }, (_, index) => start(MANUAL, holdfast, `job${index}`))
+    await until(1)
+    const read = vi.spyOn(records(holdfast), 'read')
+    await until(31)
+    expect(read.mock.calls).toEqual(Array(10).fill(['job', CONTROLS_NAME]))
+    await Promise.all(jobs.map(({ stop }) => stop()))
+    await until(60)
+    expect(read).toHaveBeenCalledTimes(10)
+  })
+
+  it('keeps only pauses and controls that no process has copied', async () => {
+    for (const name of ['paused', 'served', '__proto__']) start(MANUAL, undefined, name)
+    for (const name of ['waiting', 'forgotten']) await abandon(MANUAL, name)
+    await operator.pauseJob('paused')
+    for (const name of ['served', 'waiting', 'forgotten']) await settle(operator.runJob(name))
+    await settle(operator.retireJob('forgotten'))
+    await operator.pauseJob('__proto__')
+    expect(await sharedNames()).toEqual(['__proto__', 'paused', 'waiting'])
+    expect(await operator.jobs()).toHaveLength(4)
+  })
+
+  it('refuses a new job if it is full, but still resumes one', async () => {
+    for (const name of ['job', 'other']) await abandon(MANUAL, name)
+    const paused = { revision: 1, pausedAt: 1, requests: [] }
+    const names = ['job', ...Array.from({ length: 500 }, (_, index) => `${index}`.padEnd(1000))]
+    await overwriteControls(JSON.stringify({ jobs: names.map((name) => [name, paused]) }))
+    await expect(operator.pauseJob('other')).rejects.toThrow('too many other jobs are paused')
+    expect(await operator.resumeJob('job')).toEqual({ status: 'changed' })
+  })
+
+  it('is separate for each namespace, and hidden from its listings', async () => {
+    const [a, b] = ['a', 'b'].map((namespace) => cluster.machine({ namespace })) as [
+      Holdfast,
+      Holdfast,
+    ]
+    for (const holdfast of [a, b, operator]) start(MINUTE, holdfast)
+    await until(1).then(() => a.pauseJob('job'))
+    await until(61)
+    expect(calls).toEqual(['60/1', '60/1'])
+    expect(await a.jobs()).toMatchObject([{ name: 'job', paused: true }])
+  })
+
+  it.each([
+    [true, []],
+    [false, ['60/1']],
+  ])('delays ticks only while a failure to read it is transient (%s)', async (transient, ran) => {
+    const holdfast = cluster.machine()
+    const warn = vi.spyOn(holdfast.runtime, 'warn').mockImplementation(() => {})
+    const failure = { engine: 'memory', operation: 'read', outcome: 'none', problem: 'no' } as const
+    start(MINUTE, holdfast)
+    await until(1)
+    vi.spyOn(records(holdfast), 'read').mockImplementation(async (kind, name) => {
+      if (name === CONTROLS_NAME) throw new EngineError({ ...failure, transient })
+      return await records(operator).read(kind, name)
+    })
+    await until(100)
+    expect(calls).toEqual(ran)
+    expect(warn.mock.calls.map(([{ code }]) => code)).toEqual(transient ? [] : ['job-controls'])
+  })
+})
+
+describe('removing a job', () => {
+  it.each([0, 30_000])('is refused while a process has it (run of %i ms)', async (ms) => {
+    behavior = () => cluster.work(ms)
+    start(MINUTE)
+    await until(61)
+    expect(await settle(operator.retireJob('job'))).toEqual({ status: 'scheduled' })
+    expect([calls, (await cluster.report()).runs.length]).toEqual([['60/1'], 1])
+  })
+
+  it('deletes the history once no process has it, and leaves its pause to resumeJob', async () => {
+    await abandon()
+    await operator.pauseJob('job')
+    expect(await settle(operator.retireJob('job'))).toEqual({ status: 'forgotten' })
+    expect(await settle(operator.retireJob('job'))).toEqual({ status: 'unknown' })
+    expect(await settle(operator.runJob('job'))).toEqual({ status: 'unknown' })
+    expect(await settle(operator.resumeJob('job'))).toEqual({ status: 'changed' })
+    expect(await operator.jobs()).toEqual([])
+  })
+
+  it('warns in forgetJob that a live job returns, and repeats no request', async () => {
+    start(MINUTE)
+    await until(2)
+    start(MINUTE)
+    await until(2.5).then(() => settle(operator.runJob('job')))
+    const warn = vi.spyOn(operator.runtime, 'warn').mockImplementation(() => {})
+    expect(await operator.forgetJob('job')).toBe(true)
+    expect(warn).toHaveBeenCalledWith(expect.objectContaining({ code: 'job-forgotten' }))
+    await until(59)
+    expect(calls).toEqual(['2.5/1m'])
+    expect(await cluster.report()).not.toHaveProperty('lastSuccess')
+  })
+})
