@@ -444,5 +444,6 @@ export interface Engine {
  * given one. This is not a member of `Engine`, since an engine may use the name for something else.
  */
 export interface EngineWithClock extends Engine {
+  /** The clock of every `Held.deadline`. */
   readonly clock: Clock
 }
