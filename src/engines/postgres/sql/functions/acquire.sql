@@ -1,5 +1,5 @@
 -- Grants the lock or queues the caller. Handles the common cases of a mutex or election itself, and
--- delegates the rest to ask_1. Replies like spot_1, or with late, shape or again.
+-- delegates the rest to ACQUIRE_GENERAL. Replies like ENTRY_STATUS, or with late, shape or again.
 --
 -- JIT is off because, with enable_nestloop off, the join looks costly enough to be compiled.
 
@@ -48,7 +48,7 @@ BEGIN
         RETURNING * INTO l;
       IF FOUND THEN
         IF holdfast.now_1() <= :not_after_us::bigint THEN
-          :listener_pid := holdfast.heard_1(:listener_pid);
+          :listener_pid := :LIVE_LISTENER(:listener_pid);
           INSERT INTO holdfast.waiter (lock, ticket, joined, identity, process, told, permits,
               capacity, fence, ends_us, grant_ttl_us, min_hold_us, delay_us, about)
             VALUES (:name, l.ticket, l.joined, :identity, :listener_pid::int, false, 1, 1, 0,
@@ -68,5 +68,5 @@ BEGIN
       END IF;
     END IF;
   END IF;
-  RETURN holdfast.ask_1(args);
+  RETURN :ACQUIRE_GENERAL(args);
 END $acquire$;

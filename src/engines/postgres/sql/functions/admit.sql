@@ -27,7 +27,7 @@ BEGIN
       -- Wake the first waiter if a lease granted here could expire before its next renewal.
       IF w.identity <> caller
         AND first_free_us - now_us < (w.ends_us - now_us) / :RENEWALS_PER_TTL THEN
-        PERFORM holdfast.tell_1(w);
+        PERFORM :WAKE_WAITER(w);
       END IF;
       EXIT;
     END IF;

@@ -1,6 +1,6 @@
--- Creates the missing lock rows for the acquires among the entries of a batch, as ask_1 would, and
--- returns their names. A lock with a recorded lease gets that lease's kind, as in restore_rows_1. The
--- caller must have verified the state.
+-- Creates the missing lock rows for the acquires among the entries of a batch, as ACQUIRE_GENERAL
+-- would, and returns their names. A lock with a recorded lease gets that lease's kind, as in
+-- restore_rows_1. The caller must have verified the state.
 --
 -- An INSERT cannot skip a row that another transaction is inserting. It times out instead, and is
 -- repeated for each half of the entries.

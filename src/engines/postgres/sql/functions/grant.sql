@@ -1,4 +1,4 @@
--- Makes `w` a holder for `ttl` microseconds. The caller dequeues `w`, covers the lease, and saves `l`.
+-- Makes `w` a holder for `ttl` us. The caller dequeues `w`, covers the lease, and saves `l`.
 CREATE OR REPLACE FUNCTION holdfast.grant_2(INOUT l holdfast.lock, w holdfast.waiter, ttl bigint,
   now_us bigint)
 LANGUAGE plpgsql AS $grant$

@@ -174,7 +174,7 @@ BEGIN
       -- The first waiter must reschedule its check: a cooldown began, or it has just become first.
       SELECT * INTO head FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front
         ORDER BY ticket, joined LIMIT 1;
-      IF FOUND THEN PERFORM holdfast.tell_1(head); END IF;
+      IF FOUND THEN PERFORM :WAKE_WAITER(head); END IF;
     END IF;
   END IF;
   PERFORM holdfast.save_1(l, now_us);

@@ -68,7 +68,7 @@ BEGIN
     -- is counted from the previous waiter so that a long queue does not take quadratic time.
     IF now_us < l.quiet_us AND l.waiting > 0 THEN
       UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),
-        told = false, process = holdfast.heard_1(:listener_pid)::int
+        told = false, process = :LIVE_LISTENER(:listener_pid)::int
         WHERE lock = l.name AND identity = :identity RETURNING * INTO w;
       IF FOUND THEN
         IF previous.lock IS DISTINCT FROM l.name THEN
@@ -87,7 +87,7 @@ BEGIN
             AND (ticket, joined) < (previous.ticket, previous.joined);
         END IF;
         previous := w;
-        replies := replies || holdfast.spot_1(l, w.identity, now_us, w, ahead);
+        replies := replies || :ENTRY_STATUS(l, w.identity, now_us, w, ahead);
         CONTINUE;
       END IF;
     END IF;
@@ -114,13 +114,13 @@ BEGIN
     IF l.waiting > 0 THEN
       IF NOT has_entry THEN
         UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),
-          told = false, process = holdfast.heard_1(:listener_pid)::int
+          told = false, process = :LIVE_LISTENER(:listener_pid)::int
           WHERE lock = l.name AND identity = :identity;
       END IF;
       l := holdfast.admit_1(l, now_us, :identity, :ttl_us::bigint);
     END IF;
     PERFORM holdfast.save_1(l, now_us);
-    replies := replies || holdfast.spot_1(l, :identity, now_us);
+    replies := replies || :ENTRY_STATUS(l, :identity, now_us);
   END LOOP;
   RETURN array_to_string(replies, :ENTRY_SEPARATOR);
 END $renew$;

@@ -66,7 +66,7 @@ BEGIN
   IF l.waiting > 0 OR l.fence = 0 THEN
     FOR w IN DELETE FROM holdfast.waiter
       WHERE lock = l.name AND ticket >= l.front AND ends_us <= now_us RETURNING * LOOP
-      PERFORM holdfast.tell_1(w);
+      PERFORM :WAKE_WAITER(w);
     END LOOP;
     SELECT least(min(ends_us), next_expiry_us), count(*) INTO next_expiry_us, l.waiting
       FROM holdfast.waiter WHERE lock = l.name AND ticket >= l.front;

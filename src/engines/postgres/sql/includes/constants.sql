@@ -9,6 +9,13 @@
 -- How often to check whether a guarded transaction has ended.
 \set GUARD_POLL_US 50000
 
+-- Functions whose installed names are unclear, but must stay for other versions that call them.
+\set ACQUIRE_GENERAL holdfast.ask_1
+\set ENTRY_STATUS holdfast.spot_1
+\set LIVE_LISTENER holdfast.heard_1
+\set POLL holdfast.look_1
+\set WAKE_WAITER holdfast.tell_1
+
 -- The wire format. These values must match protocol.ts.
 \set FIELD_SEPARATOR E'\001;'
 \set ENTRY_SEPARATOR E'\001,'

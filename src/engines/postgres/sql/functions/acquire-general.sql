@@ -7,8 +7,8 @@
 \set HAS_HOLDERS EXISTS (SELECT 1 FROM holdfast.holder WHERE lock = :name)
 \set HAS_WAITERS EXISTS (SELECT 1 FROM holdfast.waiter WHERE lock = :name)
 
-CREATE OR REPLACE FUNCTION holdfast.ask_1(a text[]) RETURNS text
-LANGUAGE plpgsql AS $ask$
+CREATE OR REPLACE FUNCTION :ACQUIRE_GENERAL(a text[]) RETURNS text
+LANGUAGE plpgsql AS $acquire_general$
 DECLARE
   args ALIAS FOR a;
   now_us bigint;
@@ -90,7 +90,7 @@ BEGIN
   END IF;
   IF NOT has_entry AND l.waiting > 0 THEN
     UPDATE holdfast.waiter SET ends_us = greatest(ends_us, now_us + :wait_ttl_us::bigint),
-      told = false, process = holdfast.heard_1(:listener_pid)::int
+      told = false, process = :LIVE_LISTENER(:listener_pid)::int
       WHERE lock = l.name AND identity = :identity;
     has_entry := FOUND;
   END IF;
@@ -123,7 +123,7 @@ BEGIN
     ELSIF will_wait OR restored_ticket IS NOT NULL OR NOT is_settled THEN
       l.joined := l.joined + 1;
       w.joined := l.joined;
-      w.process := holdfast.heard_1(:listener_pid);
+      w.process := :LIVE_LISTENER(:listener_pid);
       INSERT INTO holdfast.waiter SELECT w.*;
       l.waiting := l.waiting + 1;
       l.front := least(l.front, w.ticket);
@@ -142,5 +142,5 @@ BEGIN
   END IF;
   PERFORM holdfast.save_1(l, now_us);
   w.lock := NULL;
-  RETURN holdfast.spot_1(l, :identity, now_us, w);
-END $ask$;
+  RETURN :ENTRY_STATUS(l, :identity, now_us, w);
+END $acquire_general$;

@@ -5,9 +5,9 @@
 \set identity args[i + 1]
 \set FIELDS_PER_ENTRY 2
 
-CREATE OR REPLACE FUNCTION holdfast.look_1(call text) RETURNS text
+CREATE OR REPLACE FUNCTION :POLL(call text) RETURNS text
 LANGUAGE plpgsql STABLE
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $look$
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET jit = off AS $poll$
 DECLARE
   args text[] := string_to_array(call, :FIELD_SEPARATOR);
   now_us bigint := holdfast.now_1();
@@ -37,4 +37,4 @@ BEGIN
       CASE WHEN FOUND THEN concat_ws(' ', 'held', h.fence, h.ends_us - now_us) ELSE 'look' END;
   END LOOP;
   RETURN array_to_string(replies, ',');
-END $look$;
+END $poll$;

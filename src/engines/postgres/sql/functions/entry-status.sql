@@ -1,9 +1,9 @@
 -- Formats an entry's status as a reply: held, waiting or absent. A caller that already has the
 -- waiter's row and position passes `w` and `ahead` to save the lookups. A `w` without a lock name
 -- only supplies the permits and capacity that were requested.
-CREATE OR REPLACE FUNCTION holdfast.spot_1(l holdfast.lock, a_identity text, t bigint,
+CREATE OR REPLACE FUNCTION :ENTRY_STATUS(l holdfast.lock, a_identity text, t bigint,
   w holdfast.waiter DEFAULT NULL, ahead bigint DEFAULT 0) RETURNS text
-LANGUAGE plpgsql AS $spot$
+LANGUAGE plpgsql AS $entry_status$
 DECLARE
   now_us ALIAS FOR t;
   h holdfast.holder;
@@ -69,4 +69,4 @@ BEGIN
   RETURN concat_ws(:FIELD_SEPARATOR, 'waiting', now_us, ahead, w.ticket,
     greatest(0, check_at_us - now_us), w.ends_us, w.process, is_occupied::int, h.identity, h.about,
     pause_us, pause_scope);
-END $spot$;
+END $entry_status$;
