@@ -1,8 +1,8 @@
 /**
- * One report of the public API for each door, from the declarations in dist/:
+ * Reports the public API of each entry point, from the declarations in dist/:
  *
- *   node scripts/api-reports.mjs             writes them to docs/api, for a review to show
- *   node scripts/api-reports.mjs --check     says which differ, and writes nothing
+ *   node scripts/api-reports.mjs             writes the reports to docs/api, for review
+ *   node scripts/api-reports.mjs --check     lists the outdated reports, and writes nothing
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,29 +24,29 @@ const compilerOptions = {
 }
 
 /**
- * The doors of the package: name of the report, and its declarations.
+ * Maps the name of each entry point's report to its declaration file.
  * @returns {Map<string, string>}
  */
-function doors() {
+function entryPoints() {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const typed = Object.entries(exports).filter(([, door]) => door.module !== undefined)
+  const typed = Object.entries(exports).filter(([, conditions]) => conditions.module !== undefined)
   return new Map(
-    typed.map(([subpath, door]) => [
+    typed.map(([subpath, conditions]) => [
       subpath.replace(/^\.\/?/, '') || 'index',
-      join(root, door.default.types),
+      join(root, conditions.default.types),
     ]),
   )
 }
 
 /**
- * Writes the report of one door and gives what the extractor found fault with.
+ * Writes the report of one entry point, and returns the extractor's errors.
  * @param {string} name
  * @param {string} declarations
  * @param {string} folder
  */
 function report(name, declarations, folder) {
   /** @type {string[]} */
-  const faults = []
+  const errors = []
   const config = ExtractorConfig.prepare({
     configObjectFullPath: undefined,
     packageJsonFullPath: join(root, 'package.json'),
@@ -67,7 +67,7 @@ function report(name, declarations, folder) {
       messages: {
         extractorMessageReporting: {
           default: { logLevel: 'none' },
-          // A type that a signature shows and no door gives cannot be named by a user.
+          // Users cannot name a type that is in a signature but is not exported.
           'ae-forgotten-export': { logLevel: 'warning', addToApiReportFile: true },
         },
         tsdocMessageReporting: { default: { logLevel: 'none' } },
@@ -78,10 +78,10 @@ function report(name, declarations, folder) {
     localBuild: true,
     messageCallback(message) {
       message.handled = true
-      if (message.logLevel === 'error') faults.push(message.formatMessageWithLocation(root))
+      if (message.logLevel === 'error') errors.push(message.formatMessageWithLocation(root))
     },
   })
-  return faults
+  return errors
 }
 
 /** @param {string} folder */
@@ -94,9 +94,11 @@ function reportsIn(folder) {
 /** @param {string} folder */
 function write(folder) {
   mkdirSync(folder, { recursive: true })
-  const faults = [...doors()].flatMap(([name, declarations]) => report(name, declarations, folder))
-  if (faults.length > 0) throw new Error(faults.join('\n'))
-  const wanted = new Set([...doors().keys()].map((name) => `${name}.api.md`))
+  const errors = [...entryPoints()].flatMap(([name, declarations]) =>
+    report(name, declarations, folder),
+  )
+  if (errors.length > 0) throw new Error(errors.join('\n'))
+  const wanted = new Set([...entryPoints().keys()].map((name) => `${name}.api.md`))
   for (const name of reportsIn(folder).keys()) if (!wanted.has(name)) rmSync(join(folder, name))
   rmSync(join(folder, 'temp'), { recursive: true, force: true })
 }
@@ -120,7 +122,7 @@ if (!existsSync(join(root, 'dist/index.d.cts'))) {
 } else if (process.argv.includes('--check')) {
   const changed = check()
   for (const name of changed) {
-    console.error(`docs/api/${name} is not what dist/ declares: run \`npm run api\` and review it`)
+    console.error(`docs/api/${name} is outdated: run \`npm run api\` and review it`)
   }
   process.exitCode = changed.length > 0 ? 1 : 0
 } else {

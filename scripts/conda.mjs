@@ -1,4 +1,4 @@
-/** Programs of conda-forge, where micromamba is installed. */
+/** Installs programs from conda-forge, if micromamba is available. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
@@ -8,8 +8,8 @@ const run = promisify(execFile)
 let previous = Promise.resolve()
 
 /**
- * Installs a package with all that it needs into a folder of its own, which can be moved later.
- * Rejects without micromamba, and where conda-forge lacks the package.
+ * Installs a package and its dependencies into a separate folder, which can be moved later.
+ * Rejects without micromamba, or if conda-forge lacks the package.
  * @param {string} folder
  * @param {string} wanted such as `nodejs=24`
  */

@@ -1,4 +1,4 @@
-/** Draws what the dashboard's queries answered, panel for panel, as one SVG. */
+/** Draws the results of the dashboard's queries, panel by panel, as one SVG. */
 import { requireFrom } from './packages.mjs'
 
 const { init } = await requireFrom('bench', 'echarts')
@@ -41,7 +41,7 @@ export function drawDashboard(answered) {
     yAxis: drawn.map(({ yAxis }) => yAxis),
     series: drawn.flatMap(({ series }) => series),
   })
-  // Its styles are for hovering, which a picture in a page knows nothing of.
+  // Its styles are for hovering, which an embedded image does not support.
   const svg = chart.renderToSVGString().replace(/<style[\s\S]*?<\/style>\s*/, '')
   chart.dispose()
   return `${svg}\n`
@@ -65,7 +65,7 @@ function panelOptions({ panel, lines }, index, times) {
   const half = WIDTH / 2
   const left = (index % 2) * half
   const top = STAT_HEIGHT + Math.floor(index / 2) * PANEL_HEIGHT
-  // Names of series are one space for the whole picture.
+  // Series names must be unique across all panels.
   /** @param {string} legend */
   const own = (legend) => `${index}|${legend}`
   return {
@@ -123,7 +123,7 @@ function panelOptions({ panel, lines }, index, times) {
 }
 
 /**
- * One point for each moment: lines that begin late could not be stacked on each other otherwise.
+ * Gives each series a point at every timestamp, so that those that start late can be stacked.
  * @param {PrometheusSeries} series
  * @param {readonly number[]} times
  * @param {number | null} missing

@@ -1,5 +1,5 @@
 /**
- * One process of the run behind the dashboard's picture: takes locks on the server of the given
+ * A process that generates load for the dashboard's picture: acquires locks at the given
  * URL and serves its metrics on the given port. Each SIGUSR2 makes it busier.
  */
 
@@ -44,7 +44,7 @@ async function once(lock, holdMs) {
   }
 }
 
-/** Short work, as of requests. */
+/** Short work, like a request. */
 async function serve() {
   for (;;) {
     await wait(random(1000) / pace)
@@ -52,7 +52,7 @@ async function serve() {
   }
 }
 
-/** Long work that is renewed, as of jobs. */
+/** Long work that is renewed, like a job. */
 async function toil() {
   for (;;) await once(holdfast.mutex(`import:${process.pid}`), 9000 + random(6000))
 }

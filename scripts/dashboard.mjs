@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
  * Makes docs/dashboards/holdfast.svg: real processes take locks on a real server, a real Prometheus
- * scrapes them, and what it answers to the queries of docs/dashboards/holdfast.json is drawn. The
- * load grows, the server stands still for some seconds, and locks are broken by force.
+ * scrapes them, and the results of the queries in docs/dashboards/holdfast.json are drawn. The
+ * load grows, the server is paused for some seconds, and locks are force-released.
  *
  *   npm run build && node scripts/dashboard.mjs [seconds]
  */
@@ -52,19 +52,19 @@ console.log(`${server.name}, ${workers.length} processes, ${prometheus.url}, for
 await wait(seconds * 400)
 for (const one of workers) one.kill('SIGUSR2')
 await wait(seconds * 250)
-console.log('the server stands still')
+console.log('pausing the server')
 redis.kill('SIGSTOP')
 await wait(6000)
 redis.kill('SIGCONT')
 await wait(seconds * 150)
-console.log('locks are broken by force')
+console.log('force-releasing locks')
 await breakLocks()
 await wait(seconds * 200)
 await draw()
 await prometheus.stop()
 process.exit()
 
-/** Breaks what is held, again and again, so that some leases are long enough to be told. */
+/** Force-releases locks repeatedly, so that some leases last long enough to notice the loss. */
 async function breakLocks() {
   const { connect } = await import(new URL('../dist/index.js', import.meta.url).href)
   const holdfast = await connect(url)

@@ -1,5 +1,5 @@
 /**
- * Plays the demo and draws what it wrote as docs/demo.svg: `npm run demo:picture`.
+ * Runs the demo and draws its output as docs/demo.svg: `npm run demo:picture`.
  */
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
@@ -26,7 +26,7 @@ const ink = {
 }
 
 /**
- * What gets a colour of its own; the first that fits wins.
+ * The patterns to colour. The first match applies.
  * @type {readonly [pattern: RegExp, colour: string][]}
  */
 const colours = [
@@ -58,7 +58,7 @@ function wrapped(line) {
 }
 
 /**
- * The line in pieces of one colour each, with the column where each begins.
+ * Splits a line into pieces of one colour, each with its starting column.
  * @param {string} line
  */
 function pieces(line) {
@@ -91,7 +91,7 @@ function draw(lines) {
     pieces(line)
       .filter(({ text }) => text.trim() !== '')
       .map(({ column, text, colour }) => {
-        // Each piece gets the width of its columns: the bars meet in every font.
+        // Each piece gets the width of its columns, so that the bars line up in every font.
         const lead = text.length - text.trimStart().length
         const letters = text.trim()
         const x = (MARGIN + (column + lead) * GLYPH).toFixed(1)

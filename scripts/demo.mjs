@@ -1,6 +1,6 @@
 /**
  * `npm run demo -- [options]` on a bare clone: builds what is missing or stale, obtains a server
- * for --redis when none is at hand, and plays `holdfast demo`.
+ * for --redis if none is installed, and runs `holdfast demo`.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
@@ -13,7 +13,7 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const main = join(root, 'dist/cli/main.js')
 const BUILD_WAIT_MS = 120_000
 
-/** Builds dist/ unless it is newer than its sources; two that come at once build once. */
+/** Builds dist/ unless it is newer than its sources. Concurrent runs share one build. */
 export async function ensureBuilt() {
   const lock = join(root, 'node_modules/.holdfast-build')
   const deadline = Date.now() + BUILD_WAIT_MS
@@ -22,7 +22,7 @@ export async function ensureBuilt() {
       mkdirSync(lock)
     } catch (error) {
       if (/** @type {NodeJS.ErrnoException} */ (error).code !== 'EEXIST') throw error
-      // Another run builds; one that was killed while it did is not waited for.
+      // Another run is building. Its lock expires, in case that run was killed.
       if (Date.now() - modifiedMs(lock) > BUILD_WAIT_MS || Date.now() > deadline) rmdir(lock)
       await new Promise((done) => setTimeout(done, 100))
       continue
@@ -43,7 +43,7 @@ function build() {
       { cwd: root, encoding: 'utf8' },
     )
     if (status === 0) continue
-    // The compiler writes what it can; the next run must not take that for a build.
+    // The next run must not mistake partial output for a finished build.
     rmSync(main, { force: true })
     throw new Error(`The build failed:\n${stdout}${stderr}`.trimEnd())
   }

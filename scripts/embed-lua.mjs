@@ -31,7 +31,8 @@ function sentenceOf(lua) {
   if (!sentence) {
     throw new Error(`${lua.file}: begin with a comment of one sentence that ends in a full stop.`)
   }
-  if (sentence.includes('*/')) throw new Error(`${lua.file}: the first sentence must not contain */.`)
+  if (sentence.includes('*/'))
+    throw new Error(`${lua.file}: the first sentence must not contain */.`)
   return sentence
 }
 
@@ -205,9 +206,7 @@ export function embedLua(lua) {
   const names = luaFiles(lua)
   if (names.length === 0) throw new Error(`${relative(process.cwd(), lua)}: no .lua files.`)
   const context = { includes, constants: constantsIn(includes), used: new Set() }
-  const scripts = names.map((name) =>
-    readScript(readLua(join(lua, `${name}.lua`)), name, context),
-  )
+  const scripts = names.map((name) => readScript(readLua(join(lua, `${name}.lua`)), name, context))
   const unused = luaFiles(includes).filter((name) => !context.used.has(name))
   if (unused.length > 0) throw new Error(`No script includes ${unused.join(', ')}: delete it.`)
   const shared = sharedPieces(scripts)

@@ -1,10 +1,10 @@
 /**
- * Obtains the programs of other runtimes: from the cache; else Node from conda-forge, with
- * micromamba, and Bun and Deno from npm, where their makers publish them.
+ * Obtains and caches other runtimes: Node from conda-forge, with micromamba, and Bun and Deno from
+ * npm, where their makers publish them.
  *
  *   node scripts/nodes.mjs 24        print the path of a Node 24
- *   node scripts/nodes.mjs 22.13.0   of this very one
- *   node scripts/nodes.mjs bun       of a Bun; deno: of a Deno
+ *   node scripts/nodes.mjs 22.13.0   of exactly this version
+ *   node scripts/nodes.mjs bun       of Bun, or likewise of Deno
  */
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -21,8 +21,7 @@ const WINDOWS = process.platform === 'win32'
 const ARM = process.arch === 'arm64'
 
 /**
- * Gives the path of a Node of this major version or of this very version: the one that runs this,
- * when it fits.
+ * Returns the path of a Node with this major or exact version, preferring the running one.
  * @param {number | string} version
  * @returns {Promise<string>}
  */
@@ -30,7 +29,7 @@ export async function obtainNode(version) {
   if (`${process.versions.node}.`.startsWith(`${version}.`)) return process.execPath
   const fromConda = await nodeFromConda(`${version}`).catch(() => undefined)
   if (fromConda !== undefined) return fromConda
-  // Without micromamba, or where conda-forge lacks that version: what `npx node@22` runs.
+  // Without micromamba, or if conda-forge lacks that version, use what `npx node@22` runs.
   const system = WINDOWS ? 'win' : process.platform
   const prefix = process.platform === 'darwin' && ARM ? 'node-bin' : 'node'
   const name = `${prefix}-${system}-${process.arch}`
@@ -58,10 +57,10 @@ async function nodeFromConda(version) {
 }
 
 /**
- * Moves a finished folder to where it belongs, unless somebody else was faster.
+ * Moves a finished folder into place, unless another process was faster.
  * @param {string} fresh
  * @param {string} folder
- * @param {string} program that it has
+ * @param {string} program a file in the folder
  */
 async function takePlace(fresh, folder, program) {
   await rename(fresh, folder).catch((error) => {
@@ -70,7 +69,7 @@ async function takePlace(fresh, folder, program) {
 }
 
 /**
- * Gives the path of a Bun or a Deno.
+ * Returns the path of Bun or Deno.
  * @param {'bun' | 'deno'} runtime
  * @returns {Promise<string>}
  */
@@ -87,7 +86,7 @@ export async function obtainRuntime(runtime) {
 
 /**
  * @param {string} key its folder in the cache
- * @param {string} wanted the package, with a version where one is wanted
+ * @param {string} wanted the package, with an optional version
  * @param {string} path of the program in the package
  */
 async function obtain(key, wanted, path) {
@@ -102,7 +101,7 @@ async function obtain(key, wanted, path) {
     await run('npm', ['install', ...options, wanted], { cwd: fresh, shell: WINDOWS })
     const name = wanted.replace(/(?<=.)@.*$/, '')
     const installed = join(fresh, 'node_modules', name, path)
-    // The program alone; npm's part of the package is of no use here.
+    // Keep only the executable.
     await copyFile(installed, join(fresh, basename(path)))
     await rm(join(fresh, 'node_modules'), { recursive: true })
     await takePlace(fresh, folder, program)

@@ -1,10 +1,10 @@
-/** Obtains a Prometheus without installing anything; rejects where there is none to be had. */
+/** Obtains Prometheus without installing anything. Rejects if it is unavailable. */
 export function obtainPrometheus(): Promise<string>
 
-/** A port of 127.0.0.1 that nobody listens on. */
+/** An unused port of 127.0.0.1. */
 export function freePort(): Promise<number>
 
-/** One series of an answer: its labels, and its points as [time in seconds, value]. */
+/** One series of a query result: its labels, and its points as [time in seconds, value]. */
 export interface PrometheusSeries {
   readonly metric: Readonly<Record<string, string>>
   readonly values: readonly (readonly [number, number])[]
@@ -12,7 +12,7 @@ export interface PrometheusSeries {
 
 export interface RunningPrometheus {
   readonly url: string
-  /** What a query answers at this moment: one point for each series. */
+  /** The current result of a query: one point for each series. */
   query(expression: string): Promise<readonly PrometheusSeries[]>
   queryRange(
     expression: string,
@@ -21,14 +21,14 @@ export interface RunningPrometheus {
   stop(): Promise<void>
 }
 
-/** Starts one that scrapes `targets` ("host:port") every second, with its data in `folder`. */
+/** Starts a Prometheus that scrapes `targets` ("host:port") every second, storing in `folder`. */
 export function startPrometheus(options: {
   bin: string
   targets: readonly string[]
   folder: string
 }): Promise<RunningPrometheus>
 
-/** A panel of the dashboard, and what it asks. */
+/** A panel of the dashboard, and its queries. */
 export interface Panel {
   readonly title: string
   readonly type: 'stat' | 'timeseries'
@@ -37,5 +37,5 @@ export interface Panel {
   readonly queries: readonly { readonly expression: string; readonly legend: string }[]
 }
 
-/** The panels of docs/dashboards/holdfast.json, everything chosen, as Grafana would ask. */
+/** The panels of docs/dashboards/holdfast.json, with all values of each variable selected. */
 export function dashboardPanels(times: { rate: string; range: string }): readonly Panel[]

@@ -1,4 +1,4 @@
-/** A Prometheus for the dashboard: obtained like the test servers, and asked what Grafana asks. */
+/** Obtains Prometheus like the test servers, and runs the dashboard's queries on it. */
 import { execFile, spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
@@ -23,7 +23,7 @@ export async function obtainPrometheus() {
   const scratch = join(cacheFolder(), `.scratch-${process.pid}-${randomUUID()}`)
   await mkdir(join(scratch, 'debs'), { recursive: true })
   try {
-    // It needs no library but the C library of this machine, and none of its web pages' scripts.
+    // It needs only this machine's C library, so its dependencies are not downloaded.
     const archive = systemArchive()
     const apt = await privateApt(join(scratch, 'apt'), archive.codename, archive)
     const [main] = await apt.closure(['prometheus'], false)
@@ -109,12 +109,12 @@ async function isReady(url) {
  */
 async function ask(url, parameters) {
   const response = await fetch(url, { method: 'POST', body: new URLSearchParams(parameters) })
-  const answer = await response.json()
+  const reply = await response.json()
   const { query } = parameters
-  if (answer.status !== 'success') throw new Error(`${answer.error}, asked ${query}`)
+  if (reply.status !== 'success') throw new Error(`${reply.error} in the query ${query}`)
   /** @param {[number, string]} point */
   const point = ([time, value]) => /** @type {const} */ ([time, Number(value)])
-  return answer.data.result.map(
+  return reply.data.result.map(
     (
       /** @type {{ metric: any, value?: [number, string], values?: [number, string][] }} */ one,
     ) => ({

@@ -217,7 +217,7 @@ function packageFrom(fields, python) {
     .join(',')
     .split(',')
     .map((choice) => /^[\w.+-]+/.exec(choice.trim())?.[0] ?? '')
-    // A compiler for queries, larger than all else, that the server does without.
+    // The JIT compiler is optional, and larger than everything else.
     .filter((name) => needed.test(name) && !name.startsWith('libllvm'))
   const [name, version, sha256] = ['package', 'version', 'sha256'].map((key) => fields.get(key))
   if (!name || !version || !sha256) throw new Error('the package index is incomplete')

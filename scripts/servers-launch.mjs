@@ -25,7 +25,7 @@ export async function tidy(folder) {
 }
 
 /**
- * Writes `bin/<program>` and gives its path. A server runs on the libraries it was built for, so
+ * Writes `bin/<program>` and returns its path. A server runs on the libraries it was built for, so
  * that it starts on older and newer systems; it replaces the shell, so the process id is its own.
  * @param {string} folder
  * @param {string} program
@@ -45,7 +45,7 @@ export async function launcher(folder, program) {
 
 /**
  * PostgreSQL finds its files and its other programs by where it was started from, so the launchers
- * take the places of the programs.
+ * replace the programs.
  * @param {string} folder
  */
 async function postgresLaunchers(folder) {
@@ -59,7 +59,7 @@ async function postgresLaunchers(folder) {
     await writeFile(join(home, program), script, { mode: 0o755 })
   }
   await mkdir(join(folder, 'bin'))
-  // Links, not copies: a program looks where its link leads.
+  // Links, not copies: a program finds its files by resolving its link.
   for (const program of ['initdb', 'postgres']) {
     const target = join('../root/usr/lib/postgresql', version, 'bin', program)
     await symlink(target, join(folder, 'bin', program))

@@ -8,7 +8,7 @@ export type ServerName =
   | 'valkey-8'
   | 'valkey-9'
 
-/** PostgreSQL, the nearest or the newest: `bin` is `postgres`, other programs lie beside it. */
+/** The default or newest PostgreSQL: `bin` is `postgres`, and other programs are beside it. */
 export type PostgresName = 'postgresql' | 'postgresql-18'
 
 /** A server, or a Python that has Debian's redis library (`bin` is then that Python). */

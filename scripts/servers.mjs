@@ -6,7 +6,7 @@
  *
  *   node scripts/servers.mjs                  obtain everything, one line each
  *   node scripts/servers.mjs path redis-7.0   print the path of one launcher
- *   node scripts/servers.mjs any              print the path of whichever server is nearest
+ *   node scripts/servers.mjs any              print the path of the default Redis
  */
 import { execFile } from 'node:child_process'
 import { createHash, randomUUID } from 'node:crypto'
@@ -109,7 +109,7 @@ export function cacheFolder() {
 }
 
 /**
- * Gives a runnable server: an installed one, else from the cache, else downloaded.
+ * Returns a runnable server: an installed one, else from the cache, else downloaded.
  * @param {import('./servers.mjs').ObtainableName} name
  * @returns {Promise<import('./servers.mjs').ServerBinary>}
  */

@@ -1,6 +1,6 @@
 /**
- * The quick verdict on what was changed: the tests that most likely find a fault in it, in half a
- * minute. What counts is the working tree, or the last commit where the tree is clean.
+ * Runs the tests most likely to find a fault in the changed files, in about half a minute. It uses
+ * the working tree, or the last commit if the tree is clean.
  *
  *   npm run test:changed
  *   npm run test:changed -- src/core/lease/lease.ts      as if this file had changed
@@ -12,10 +12,10 @@ import { fileURLToPath } from 'node:url'
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 /**
- * Which tests judge which files. The first line that fits a file counts.
+ * The tests for each source file. The first matching pattern applies.
  * @type {readonly (readonly [RegExp, readonly string[]])[]}
  */
-const JUDGES = [
+const TESTS_BY_SOURCE = [
   [
     /^src\/engines\/redis\//,
     ['src/engines/redis', 'test/engines/model/redis.test.ts', 'test/engines/redis/handoff.test.ts'],
@@ -63,11 +63,11 @@ const files = named.length > 0 ? named : changedFiles()
 const tests = new Set(
   files.flatMap((file) => {
     if (file.endsWith('.test.ts')) return existsSync(`${root}/${file}`) ? [file] : []
-    return JUDGES.find(([pattern]) => pattern.test(file))?.[1] ?? []
+    return TESTS_BY_SOURCE.find(([pattern]) => pattern.test(file))?.[1] ?? []
   }),
 )
 if (tests.size === 0) {
-  console.log('No changed file has a quick test. `npm run check` looks at the rest.')
+  console.log('No changed file has a quick test. `npm run check` covers the rest.')
 } else {
   const { status } = spawnSync(
     process.execPath,
