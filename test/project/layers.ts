@@ -59,6 +59,8 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'core/util',
     'core/timing',
     'core/contract/location.ts',
+    'core/status/problems.ts',
+    'core/status/redact.ts',
     'system/env.ts',
     'system/folders.ts',
     'system/monotonic.ts',
