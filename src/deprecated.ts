@@ -5,7 +5,7 @@ import type {
   StatusListener,
 } from './core/contract/engine.ts'
 import type { OwnerInfo } from './core/contract/owner-info.ts'
-import type { RenewedEntry } from './core/lease/traces.ts'
+import type { RenewedEntry } from './core/contract/trace.ts'
 
 /** @deprecated Use {@link OwnerInfo}. */
 export type About = OwnerInfo

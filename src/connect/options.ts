@@ -16,6 +16,7 @@ import type { RedisUrlOptions } from '../engines/redis/index.ts'
 import { captureCallSite } from '../system/call-site.ts'
 import { asyncContext } from '../system/context.ts'
 import { systemRandom } from '../system/random.ts'
+import { afterMicrotasks } from '../system/tick.ts'
 import { traces } from '../system/traces.ts'
 import { warn } from '../system/warnings.ts'
 import { checkNamespace } from './namespaced-engine.ts'
@@ -114,6 +115,7 @@ export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, '
     host: hostname(),
     pid: process.pid,
     context: asyncContext(),
+    afterMicrotasks,
     traces,
     captureCallSite,
     warn,

@@ -516,16 +516,16 @@ export class Holdfast implements AsyncDisposable {
   async #drain(): Promise<void> {
     const runtime = this.#runtime
     for (const participant of runtime.scheduler.participants) {
-      if (!participant.inCriticalSection) void participant.shutdown()
+      if (!participant.inCriticalSection) void participant.shutdown?.()
     }
     const timeout = new Promise<void>((resolve) => onAbort(this.#drainTimeout.signal, resolve))
-    await Promise.race([runtime.whenIdle(), timeout])
+    await Promise.race([runtime.leases.whenIdle(), timeout])
   }
 
   async #releaseAll(): Promise<void> {
     const runtime = this.#runtime
-    await Promise.all(runtime.scheduler.participants.map((participant) => participant.shutdown()))
-    await runtime.whenIdle()
+    await Promise.all(runtime.scheduler.participants.map((participant) => participant.shutdown?.()))
+    await runtime.leases.whenIdle()
     await runtime.background.drain()
   }
 }

@@ -1,6 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { diag, type MeterProvider, metrics, type TracerProvider, trace } from '@opentelemetry/api'
-import type { AcquireTrace, HoldTrace, RenewTrace } from '../core/lease/traces.ts'
+import type { RenewTrace } from '../core/contract/trace.ts'
+import type { AcquireTrace, HoldTrace } from '../core/lease/traces.ts'
 import { optionNames, warnUnknownOptions } from '../core/options/option-names.ts'
 import { checkFunction, checkObject } from '../core/options/validation.ts'
 import { Acquires } from './acquires.ts'

@@ -1,5 +1,5 @@
 import { ROOT_CONTEXT } from '@opentelemetry/api'
-import type { RenewedEntry, RenewTrace } from '../core/lease/traces.ts'
+import type { RenewedEntry, RenewTrace } from '../core/contract/trace.ts'
 import { ENGINE, errorAttributes, lockAttributes, RENEWAL_OUTCOME } from './attributes.ts'
 import type { LockNames } from './lock-names.ts'
 import type { Meters } from './meters.ts'

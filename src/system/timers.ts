@@ -24,10 +24,8 @@ export const queueMicrotask: typeof globalThis.queueMicrotask = original(
   'queueMicrotask',
   globalThis.queueMicrotask,
 )
-export const nextTick: (action: () => void) => void = original(
-  'nextTick',
-  Reflect.get(process, 'nextTick'),
-)
+export const nextTick: <A extends unknown[]>(action: (...args: A) => void, ...args: A) => void =
+  original('nextTick', Reflect.get(process, 'nextTick'))
 export const hrtime: () => [number, number] = original('hrtime', process.hrtime).bind(process)
 
 export const monotonicMs: () => number = performance.now.bind(performance)

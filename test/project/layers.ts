@@ -84,6 +84,7 @@ export const WITHOUT_FILE_CYCLES: readonly string[] = [
   'core/deadlock',
   'core/handover',
   'core/jobs',
+  'core/lease',
   'core/options',
   'core/owned',
   'core/status',

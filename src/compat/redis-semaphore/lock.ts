@@ -11,7 +11,6 @@ import {
 import type { Finding } from '../../core/contract/finding.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Runtime } from '../../core/lease/runtime.ts'
-import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
 import { checkName } from '../../core/options/validation.ts'
 import { onAbort } from '../../core/util/abort.ts'
 import type { RedisClient } from '../../engines/redis/index.ts'
@@ -149,7 +148,6 @@ export abstract class Lock {
       const result = await acquireAndStart(runtime, {
         timeoutMs: acquireTimeoutMs,
         signal,
-        ticks: WRAPPED_TICKS,
         acquire: (timeoutMs) => acquire(runtime, { ...request, entry: nextEntry(), timeoutMs }),
         start: (granted) => granted,
       })

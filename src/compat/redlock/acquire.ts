@@ -6,7 +6,6 @@ import { AcquireTimeoutError } from '../../core/contract/errors.ts'
 import { AllLease } from '../../core/lease/all-lease.ts'
 import { Lease } from '../../core/lease/lease.ts'
 import type { Runtime } from '../../core/lease/runtime.ts'
-import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
 import { acquireAll } from '../../core/locks/acquire-all.ts'
 import type { LockRequest } from '../../core/locks/lock.ts'
 import { leaseSettings } from '../../core/options/options.ts'
@@ -41,7 +40,6 @@ export async function acquireResources<T>(
   try {
     return await acquireAndStart(runtime, {
       ...limits,
-      ticks: WRAPPED_TICKS,
       acquire: (remainingMs): Promise<unknown> => {
         // Each attempt needs a new value: the previous one may still be released in the background.
         value = runtime.random.identity()

@@ -54,7 +54,7 @@ export function toClientError(error: unknown): unknown {
 function failWaiters({ engines, holdfast }: SharedHoldfast): void {
   if (engines.length > 1) return
   for (const participant of holdfast.runtime.scheduler.participants)
-    if (!participant.leased) void participant.shutdown()
+    if (!participant.leased) void participant.shutdown?.()
 }
 
 function findInstance(clients: readonly RedisClient[]): SharedHoldfast | undefined {

@@ -4,7 +4,6 @@ import { seize } from '../../core/admin/seize.ts'
 import { HoldfastError } from '../../core/contract/errors.ts'
 import type { Holdfast } from '../../core/holdfast.ts'
 import { Lease } from '../../core/lease/lease.ts'
-import { WRAPPED_TICKS } from '../../core/lease/start-gate.ts'
 import type { LeaseOptions } from '../../core/options/options.ts'
 import { type RequestArguments, readArguments } from './arguments.ts'
 import { CallbackOrder } from './callback-order.ts'
@@ -85,7 +84,6 @@ export class LockManager {
       return await acquireAndStart(this.#holdfast.runtime, {
         timeoutMs: args.ifAvailable ? 0 : Number.POSITIVE_INFINITY,
         signal: args.signal,
-        ticks: WRAPPED_TICKS,
         acquire: async () => {
           const lease = await this.#requestOrder.enqueue(request.lock, args.signal, (onQueued) =>
             this.#grant(request, () => {

@@ -424,93 +424,62 @@ describe('acquire', () => {
   })
 })
 
-describe('an acquire request still in flight when the grant notification arrives', () => {
-  /**
-   * A waiter whose queue entry is lost once. It rejoins with two requests, `secondMs` apart, and is
-   * granted the lock between them.
-   */
-  async function grantDuringRequest(
-    secondMs: number,
-    second: 'runs' | 'stays unanswered' = 'runs',
-    options: MutexOptions = {},
-  ) {
+describe('a grant that is made while the request to rejoin is in flight', () => {
+  /** The server runs that request twice: at once, and again 100 ms later, when it replies. */
+  async function grantDuringRequest(options: MutexOptions = {}, losesReply = false) {
     const { clock, store, process } = rig()
     const engine = memory({ clock, store })
     const [acquire, renew] = [engine.acquire.bind(engine), engine.renew.bind(engine)]
-    let lose = true
+    let dropsEntry = true
+    let repliesToLose = Number(losesReply)
     Object.assign(engine, {
       async acquire(claim: Claim) {
         const status = await acquire(claim)
         if (claim.ticket === undefined) return status
-        await sleep(clock, secondMs)
-        if (second === 'runs') return await acquire(claim)
+        await sleep(clock, 100)
+        if (repliesToLose-- <= 0) return await acquire(claim)
         const unknown = { engine: 'test', operation: 'acquire', outcome: 'unknown' } as const
-        throw new EngineError({ ...unknown, transient: true, problem: 'no answer' })
+        throw new EngineError({ ...unknown, transient: true, problem: 'no reply' })
       },
       async renew(entries: readonly QueueEntry[]) {
-        for (const entry of lose ? entries : []) await engine.release(entry)
-        lose = false
+        for (const entry of dropsEntry ? entries : []) await engine.release(entry)
+        dropsEntry = false
         return await renew(entries)
       },
     })
     const holder = await process().holdfast.mutex('m').acquire()
     const waiter = process({ engine })
-    const waiting = watch(waiter.holdfast.mutex('m', options).acquire({ ttlMs: 3000 }))
-    while (lose) await clock.advance(100)
+    const call = watch(waiter.holdfast.mutex('m', options).acquire({ ttlMs: 3000 }))
+    while (dropsEntry) await clock.advance(100)
     await clock.advance(10)
     await holder.release()
     await clock.advance(10)
-    const lease = waiting.value
-    if (lease === undefined) throw new Error('the waiter was not granted')
-    return { clock, store, lease, waiter, process }
+    expect(call.settled).toBe(false)
+    return { clock, store, call, waiter, process }
   }
 
-  it('leaves no orphaned lock after the lease is released', async () => {
-    const { clock, store, lease } = await grantDuringRequest(100)
-    expect(await lease.release()).toBe(true)
-    await clock.advance(100)
-    expect(store.size.locks).toBe(0)
-  })
-
-  it('leaves no orphaned lock after a handover lease is released', async () => {
-    const { clock, store, lease } = await grantDuringRequest(100, 'runs', { handover: true })
-    expect(await lease.release()).toBe(true)
-    await clock.advance(100)
-    expect(store.size.locks).toBe(0)
-  })
-
-  it('leaves no orphaned lock after a forced release', async () => {
-    const { clock, store, lease, process } = await grantDuringRequest(2500)
-    await process().holdfast.forceRelease('m')
-    await clock.advance(1500)
-    expect(lease.state).toBe('lost')
-    await clock.advance(3000)
-    expect(store.size.locks).toBe(0)
-  })
-
-  it('does not release a detached lease', async () => {
-    const { clock, lease, process } = await grantDuringRequest(100, 'stays unanswered')
-    lease.detach()
-    await clock.advance(1000)
-    expect(await process().holdfast.mutex('m').tryAcquire()).toBeNull()
-  })
-
-  it('does not release a lease that is still held', async () => {
-    const { clock, lease, waiter, process } = await grantDuringRequest(100)
+  it.each([
+    { handover: false, losesReply: false },
+    { handover: true, losesReply: false },
+    { handover: false, losesReply: true },
+  ])('is used after the reply, and leaves no orphaned lock: %o', async (scenario) => {
+    const { handover, losesReply } = scenario
+    const { clock, store, call, process } = await grantDuringRequest({ handover }, losesReply)
     await clock.advance(10_000)
-    expect(lease.held).toBe(true)
-    expect(waiter.told).not.toContain('lost: refused')
+    expect(call.value?.held).toBe(true)
     expect(await process().holdfast.mutex('m').tryAcquire()).toBeNull()
-    expect(await lease.release()).toBe(true)
+    expect(await call.value?.release()).toBe(true)
+    await clock.advance(100)
+    expect(store.size.locks).toBe(0)
   })
 
-  it('is awaited by close()', async () => {
-    const { clock, store, lease, waiter } = await grantDuringRequest(100)
-    await lease.release()
+  it.each([false, true])('is released by close() (reply lost: %s)', async (losesReply) => {
+    const { clock, store, call, waiter } = await grantDuringRequest({}, losesReply)
     const closed = watch(waiter.holdfast.close())
     await clock.advance(50)
+    expect(call.error).toMatchObject({ code: 'HOLDFAST_CLOSED' })
     expect(closed.settled).toBe(false)
-    await clock.advance(50)
+    await clock.advance(100)
     expect(closed.settled).toBe(true)
     expect(store.size.locks).toBe(0)
   })

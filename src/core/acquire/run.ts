@@ -1,7 +1,6 @@
 import { closedError, LeaseLostError, withCallerStack } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 
 interface Finishable {
   /** Releases after the work and resolves to the loss, if any. Never rejects. */
@@ -47,7 +46,6 @@ export async function runReentrant<T>(
   let result: T
   try {
     lease.assertHeld()
-    runtime.gate.linger(WRAPPED_TICKS)
     const returned = work(lease)
     result = isThenable(returned) ? await returned : returned
   } catch (error) {

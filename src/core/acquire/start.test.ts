@@ -110,6 +110,33 @@ describe('a batch of blocking callbacks', () => {
   })
 })
 
+describe('the order of starts', () => {
+  /** Returns the promise through `depth` async functions. */
+  const wrap = async <T>(promise: Promise<T>, depth: number): Promise<T> =>
+    await (depth === 0 ? promise : wrap(promise, depth - 1))
+
+  it.each([0, 3, 50])('resumes a caller behind %i awaits before the next starts', async (depth) => {
+    const { world, holdfast, loop } = setup()
+    const held = await world.finish(
+      forThirtyLocks(async (name) => {
+        const lease = await wrap(holdfast.mutex(name).acquire(), depth)
+        const { held } = lease
+        loop.block(2000)
+        return held
+      }),
+      1_000_000,
+    )
+    expect(held).toEqual(held.map(() => true))
+  })
+
+  it.each([0, 3, 50])('ends work behind %i awaits before the next one blocks', async (depth) => {
+    const { world, holdfast, loop, mutex } = setup()
+    const call = mutex.run(() => wrap(Promise.resolve(1), depth))
+    watch(holdfast.mutex('slow').run(() => loop.block(12_000)))
+    expect(await world.finish(call)).toBe(1)
+  })
+})
+
 describe('a grant that is not used in time', () => {
   it('is acquired again, without its minimum hold', async () => {
     const { world, mutex, blockAtGrant } = setup()

@@ -144,7 +144,7 @@ function notifyLocalHolder(runtime: Runtime, { name, identity }: QueueEntry): vo
   for (const participant of runtime.scheduler.participants) {
     const { entry } = participant
     if (entry.identity === identity && entry.name === name) {
-      participant.onStatus({ state: 'absent' }, runtime.clock.now())
+      participant.onStatus?.({ state: 'absent' }, runtime.clock.now())
     }
   }
 }

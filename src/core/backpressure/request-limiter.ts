@@ -59,16 +59,35 @@ export class RequestLimiter {
     return this.#mustQueue(this.#normal)
   }
 
-  /** Makes the call synchronously if there is room. */
-  send<T>(call: () => Promise<T>, info: RequestInfo): Promise<T> {
+  /** Makes the call synchronously if there is room. The handlers save a `then` on the result. */
+  send<T, R = T>(
+    call: () => Promise<T>,
+    info: RequestInfo,
+    onReply?: (reply: T) => R,
+    onError?: (error: unknown) => Promise<R>,
+  ): Promise<R> {
     const turn = this.#turn
     this.#turn = undefined
-    if (turn !== undefined) return turn === 'send' ? this.#start(call) : Promise.reject(turn(info))
+    if (typeof turn === 'function') return Promise.reject(turn(info)).then(onReply, onError)
     const { operation } = info
     const isUrgent = operation === 'release' || operation === 'renew' || operation === 'write'
     const queue = isUrgent ? this.#urgent : this.#normal
-    if (!this.#mustQueue(queue)) return this.#start(call)
-    return new Promise((resolve) => this.enqueue(() => resolve(this.send(call, info)), queue))
+    if (turn === undefined && this.#mustQueue(queue)) {
+      return new Promise<T>((resolve) => {
+        this.enqueue(() => resolve(this.send(call, info)), queue)
+      }).then(onReply, onError)
+    }
+    this.#inFlight += 1
+    return attempt(call).then(
+      (reply) => {
+        this.#onReply()
+        return onReply ? onReply(reply) : (reply as unknown as R)
+      },
+      (error: unknown) => {
+        this.#onFailure(error)
+        return onError ? onError(error) : Promise.reject(error as Error)
+      },
+    )
   }
 
   /**
@@ -97,19 +116,7 @@ export class RequestLimiter {
     return this.#inFlight < this.#limit && this.#urgent.size === 0
   }
 
-  #start<T>(call: () => Promise<T>): Promise<T> {
-    this.#inFlight += 1
-    let reply: Promise<T>
-    try {
-      reply = Promise.resolve(call())
-    } catch (error) {
-      reply = Promise.reject(error as Error)
-    }
-    reply.then(this.#onReply, this.#onFailure)
-    return reply
-  }
-
-  readonly #onReply = (): void => {
+  #onReply(): void {
     this.#inFlight -= 1
     this.#failingSince = undefined
     if (!this.#hasQueued) return
@@ -117,7 +124,7 @@ export class RequestLimiter {
     this.#resumeQueued('send')
   }
 
-  readonly #onFailure = (error: unknown): void => {
+  #onFailure(error: unknown): void {
     this.#inFlight -= 1
     if (!(error instanceof EngineError && error.transient)) return this.#resumeQueued('send')
     const { clock, requestTimeoutMs } = this.#settings
@@ -158,6 +165,15 @@ export class RequestLimiter {
         }
       }
     })
+  }
+}
+
+/** A custom engine may throw, or return a plain value. */
+function attempt<T>(call: () => Promise<T>): Promise<T> {
+  try {
+    return Promise.resolve(call())
+  } catch (error) {
+    return Promise.reject(error as Error)
   }
 }
 

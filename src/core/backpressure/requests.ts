@@ -121,20 +121,14 @@ export class Requests {
   ): Promise<boolean> {
     const startedAt = responsiveNow(this.#settings.clock, now)
     const info = { operation: 'release', lock }
-    return this.limiterFor(lock)
-      .send(release, info)
-      .catch(async (error: unknown) => {
-        let mayHaveRun = false
-        const onFailure = ({ outcome }: EngineError): void => {
-          mayHaveRun ||= outcome !== 'none'
-        }
-        const existed = await this.retry(error, release, startedAt, {
-          ...info,
-          deadline,
-          onFailure,
-        })
-        return existed || mayHaveRun
-      })
+    return this.limiterFor(lock).send(release, info, undefined, async (error) => {
+      let mayHaveRun = false
+      const onFailure = ({ outcome }: EngineError): void => {
+        mayHaveRun ||= outcome !== 'none'
+      }
+      const existed = await this.retry(error, release, startedAt, { ...info, deadline, onFailure })
+      return existed || mayHaveRun
+    })
   }
 
   /** Rejects the calls that are waiting for a slot or a retry with `HOLDFAST_CLOSED`. */

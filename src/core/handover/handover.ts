@@ -1,18 +1,16 @@
-import {
-  Acquisition,
-  type AcquisitionListener,
-  MIN_UNRENEWED_TTL_SHARE,
-} from '../acquire/acquire.ts'
-import { type Caller, reportWaiting } from '../acquire/caller.ts'
-import type { Absent, Occupant, QueueEntry, Recovery } from '../contract/engine.ts'
+import { Acquisition } from '../acquire/acquire.ts'
+import type { Caller, GrantSource } from '../acquire/caller.ts'
+import { reportWaiting } from '../acquire/progress.ts'
+import { MIN_UNRENEWED_TTL_SHARE } from '../acquire/waiter.ts'
+import type { Occupant, QueueEntry, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError } from '../contract/errors.ts'
 import type { Grant, HandoverHooks } from '../lease/grant.ts'
 import { safeDeadline } from '../lease/keep-alive.ts'
+import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import type { HandoverLimits } from '../options/options.ts'
 import { significantBlockMs } from '../timing/timeout.ts'
 import { LinkedList } from '../util/linked-list.ts'
-import { LocalWaiter } from './local-waiter.ts'
 import { WaitMarkers } from './wait-markers.ts'
 
 /** The share of its TTL that a self-renewing lease must have left to be handed over. */
@@ -39,19 +37,17 @@ interface Turn {
  * number and duration of passes are limited so that other processes do not starve. This is lock
  * cohorting (Dice, Marathe, Shavit: "Lock Cohorting", PPoPP 2012).
  */
-export class Handover implements AcquisitionListener, HandoverHooks {
-  readonly trace = undefined
-  /** `close` drains the local waiters one by one, and the last cancels the acquisition. */
-  readonly inCriticalSection = true
+export class Handover implements GrantSource, HandoverHooks {
   readonly #runtime: Runtime
   readonly #limits: HandoverLimits
   /** Called when there is no holder or waiter left. */
   readonly #onIdle: () => void
-  readonly #waiters = new LinkedList<LocalWaiter>()
+  /** The local waiters, which have no entries of their own in the engine's queue. */
+  readonly #waiters = new LinkedList<Caller>()
   /** Represents all local waiters in the engine's queue. */
   #acquisition: Acquisition | undefined
   #turn: Turn | undefined
-  #lastHolder: Caller | undefined
+  #lastLease: Lease | undefined
   #grantedAt = Number.NEGATIVE_INFINITY
   #markers: WaitMarkers | undefined
 
@@ -62,30 +58,22 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   }
 
   get renews(): boolean {
-    return this.#waiters.first?.caller.renews === true
+    return this.#waiters.first?.renews === true
   }
 
   get hasWaiters(): boolean {
     return this.#waiters.size > 0
   }
 
-  get releasing(): Promise<unknown> | undefined {
-    return this.#lastHolder?.releasing
-  }
-
-  isRelinquished({ identity }: QueueEntry): boolean {
-    return this.#turn?.entry.identity !== identity
-  }
-
   join(caller: Caller): void {
     const ahead = this.#waiters.size
     const recovery = this.#acquisition?.recovery
-    const waiter = new LocalWaiter(this.#runtime, caller, this)
-    this.#waiters.add(waiter)
+    this.#waiters.add(caller)
+    caller.onQueued()
     if (this.#turn === undefined) this.#acquireFromEngine()
     else this.#reserveFences(this.#turn)
     if (ahead > 0 || this.#turn !== undefined) {
-      reportWaiting(this.#runtime, waiter.entry, caller.trace, ahead, this.#occupant)
+      reportWaiting(this.#runtime, caller.entry, caller.trace, ahead, this.#occupant)
     }
     if (recovery !== undefined) caller.onRecovery(recovery)
   }
@@ -97,24 +85,28 @@ export class Handover implements AcquisitionListener, HandoverHooks {
     return this.#markers.publish(caller)
   }
 
-  remove(waiter: LocalWaiter, reason: Error): void {
-    this.#markers?.withdraw(waiter.caller)
-    this.#waiters.delete(waiter)
-    if (this.#waiters.size > 0) return
-    this.#acquisition?.fail(reason)
+  cancel(reason: Error, caller: Caller): void {
+    this.#waiters.delete(caller)
+    caller.fail(reason)
+    this.#markers?.withdraw(caller)
+    if (this.#waiters.size === 0) this.#acquisition?.fail(reason)
   }
 
-  timeoutError(waiter: LocalWaiter, timeoutMs: number): Error {
-    const { blockedAtStart } = waiter
-    if (this.#acquisition !== undefined) {
-      return this.#acquisition.timeoutError(timeoutMs, blockedAtStart, waiter.caller)
-    }
-    const blockedMs = significantBlockMs(this.#runtime.clock, blockedAtStart, timeoutMs)
-    const { name } = waiter.entry
-    const ahead = this.#waiters.toArray().indexOf(waiter)
-    const deadlock = this.#runtime.deadlocks.deadlockOf(waiter.caller)
-    const details = { occupant: this.#occupant, ahead, blockedMs, deadlock }
-    return new AcquireTimeoutError(name, timeoutMs, details)
+  /** The shared acquisition has failed, and with it every local waiter. */
+  fail(reason: Error): void {
+    this.#acquisition = undefined
+    this.#onIdle()
+    while (this.#waiters.first !== undefined) this.cancel(reason, this.#waiters.first)
+  }
+
+  timeoutError(caller: Caller, timeoutMs: number): Error {
+    if (this.#acquisition !== undefined) return this.#acquisition.timeoutError(caller, timeoutMs)
+    return new AcquireTimeoutError(caller.entry.name, timeoutMs, {
+      occupant: this.#occupant,
+      ahead: this.#waiters.toArray().indexOf(caller),
+      blockedMs: significantBlockMs(this.#runtime.clock, caller.blockedAtStart, timeoutMs),
+      deadlock: caller.nested?.deadlock,
+    })
   }
 
   onGranted({ entry, fence, validUntil, blockedMs }: Grant): void {
@@ -128,19 +120,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   }
 
   onRecovery(recovery: Recovery): void {
-    for (const { caller } of this.#waiters.toArray()) caller.onRecovery(recovery)
-  }
-
-  /** Never called, because the acquisition has no timeout. */
-  onUnavailable(_status: Absent): void {}
-
-  fail(reason: Error): void {
-    this.#markers?.clear()
-    this.#acquisition = undefined
-    const waiters = this.#waiters.toArray()
-    for (const waiter of waiters) this.#waiters.delete(waiter)
-    this.#onIdle()
-    for (const waiter of waiters) waiter.fail(reason)
+    for (const caller of this.#waiters.toArray()) caller.onRecovery(recovery)
   }
 
   async pass(validUntil: number): Promise<boolean> {
@@ -156,7 +136,7 @@ export class Handover implements AcquisitionListener, HandoverHooks {
       hasEnoughTtl && turn.fence < turn.maxFence && now < turn.endsAt && !this.#runtime.closed
     if (!mayPass || this.#waiters.size === 0) return false
     // The next holder would inherit the identity, and appear to be waiting for those calls.
-    if ((this.#lastHolder as Caller).hasNestedCalls) return false
+    if ((this.#lastLease as Lease).keepAlive.nestedCalls > 0) return false
     this.#grantedAt = now
     turn.fence += 1
     this.#grantToNext(turn)
@@ -184,20 +164,18 @@ export class Handover implements AcquisitionListener, HandoverHooks {
   /** Queues at the engine on behalf of all local waiters. There must be at least one. */
   #acquireFromEngine(): void {
     if (this.#acquisition !== undefined) return
-    const { request } = (this.#waiters.first as LocalWaiter).caller
-    const shared = { ...request, timeoutMs: Number.POSITIVE_INFINITY, signal: undefined }
-    this.#acquisition = new Acquisition(this.#runtime, shared, this)
-    this.#acquisition.start()
+    const { request } = this.#waiters.first as Caller
+    this.#acquisition = new Acquisition(this.#runtime, request, this)
+    this.#acquisition.join({ startedAt: this.#runtime.clock.now() })
   }
 
-  /** There is always a waiter here, because `remove` cancels the acquisition with the last one. */
+  /** There is always a waiter here, because `fail` cancels the acquisition with the last one. */
   #grantToNext(turn: Turn, blockedMs = 0): void {
-    const first = this.#waiters.first as LocalWaiter
+    const first = this.#waiters.first as Caller
     this.#waiters.delete(first)
     this.#markers?.clear()
     const { entry, fence, validUntil } = turn
-    this.#lastHolder = first.caller
-    first.onGranted({ entry, fence, validUntil, blockedMs, handover: this })
+    this.#lastLease = first.onGranted({ entry, fence, validUntil, blockedMs, handover: this })
   }
 
   /** Runs once per turn and only under contention, so a lone caller pays no extra round trip. */

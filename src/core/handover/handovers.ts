@@ -1,4 +1,5 @@
-import { type AcquireRequest, startCall } from '../acquire/caller.ts'
+import { Caller } from '../acquire/caller.ts'
+import type { AcquireRequest } from '../acquire/request.ts'
 import type { Absent } from '../contract/engine.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -32,10 +33,9 @@ export function acquireByHandover(
   const numbers = `${ttlMs} ${grantTtlMs} ${lockDelayMs} ${passes} ${withinMs} ${about.length}`
   const through = request.throughOutages ? 'through ' : ''
   const key = `${through}${numbers} ${about}${name}`
-  return startCall(runtime, request, (caller) => {
-    const handover = activeHandovers(runtime).get(key) ?? createHandover(runtime, key, limits)
-    handover.join(caller)
-  })
+  return new Caller(runtime, request).start(
+    () => activeHandovers(runtime).get(key) ?? createHandover(runtime, key, limits),
+  )
 }
 
 function createHandover(runtime: Runtime, key: string, limits: HandoverLimits): Handover {

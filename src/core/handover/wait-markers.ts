@@ -1,5 +1,6 @@
 import { Acquisition } from '../acquire/acquire.ts'
 import type { Caller } from '../acquire/caller.ts'
+import type { NestedCall } from '../acquire/nested-call.ts'
 import type { QueueEntry } from '../contract/engine.ts'
 import type { Runtime } from '../lease/runtime.ts'
 
@@ -24,7 +25,7 @@ export class WaitMarkers {
 
   /** Returns the caller's own marker, if it has one now. */
   publish(caller: Caller): QueueEntry | undefined {
-    const about = caller.describeWait()
+    const { about } = caller.nested as NestedCall
     if (!this.#markers.has(about) && this.#pending.size < MAX_PENDING) this.#add(caller, about)
     return this.#markerOf(caller)?.entry
   }
@@ -38,14 +39,14 @@ export class WaitMarkers {
   }
 
   #markerOf(caller: Caller): Acquisition | undefined {
-    const marker = this.#markers.get(caller.describeWait())
+    const marker = caller.nested && this.#markers.get(caller.nested.about)
     return marker?.caller === caller ? marker.acquisition : undefined
   }
 
   #add(caller: Caller, about: string): void {
     const runtime = this.#runtime
     const entry = {
-      ...caller.request.entry,
+      ...caller.entry,
       identity: runtime.random.identity(),
       about,
       lockDelayMs: 0,
@@ -55,27 +56,20 @@ export class WaitMarkers {
       onQueued()
       this.#markers.delete(about)
     }
-    const limits = { timeoutMs: Number.POSITIVE_INFINITY, signal: undefined }
-    const acquisition = new Acquisition(
-      runtime,
-      { ...caller.request, ...limits, entry, onQueued },
-      {
-        trace: undefined,
-        isSilent: true,
-        inCriticalSection: true,
-        renews: true,
-        releasing: undefined,
-        onGranted: () => {
-          remove()
-          runtime.releaseInBackground(entry, { force: true })
-        },
-        onRecovery: onQueued,
-        onUnavailable: remove,
-        fail: remove,
+    const listener = {
+      isSilent: true,
+      renews: true,
+      onQueued,
+      onRecovery: onQueued,
+      onGranted: () => {
+        remove()
+        runtime.releaseInBackground(entry, { force: true })
       },
-    )
+      fail: remove,
+    }
+    const acquisition = new Acquisition(runtime, { ...caller.request, entry }, listener)
     this.#markers.set(about, { caller, acquisition })
     this.#pending.add(about)
-    acquisition.start()
+    acquisition.join({ startedAt: runtime.clock.now() })
   }
 }

@@ -4,7 +4,8 @@ import type { LeaseLostError } from '../contract/errors.ts'
 import type { RenewOptions } from '../options/options.ts'
 import { onAbort } from '../util/abort.ts'
 import { liveController } from '../util/live-signal.ts'
-import type { Lease, LeaseState } from './lease.ts'
+import type { LeaseState } from './keep-alive.ts'
+import type { Lease } from './lease.ts'
 
 /**
  * A combined lease on several locks, valid while all of them are held. If one is lost, `signal`

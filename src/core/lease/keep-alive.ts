@@ -19,11 +19,11 @@ import {
 import { retryDelayMs } from '../timing/retry.ts'
 import { blockedTotal, significantBlockMs } from '../timing/timeout.ts'
 import type { Grant, HandoverHooks } from './grant.ts'
-import type { Lease, LeaseState } from './lease.ts'
-import type { Runtime } from './runtime.ts'
+import type { LeaseHost } from './host.ts'
 import type { Participant, Schedule } from './scheduler.ts'
-import { WRAPPED_TICKS } from './start-gate.ts'
-import type { AcquireTrace, HoldTrace } from './traces.ts'
+
+/** `jeopardy` means that renewals are failing but the lease has not expired yet. */
+export type LeaseState = 'held' | 'jeopardy' | 'lost' | 'released'
 
 /** The safety margin of a lease: a share of its TTL for clock drift, plus rounding. */
 const DRIFT_SHARE = 0.01
@@ -43,6 +43,10 @@ const BARE_DURATION: Finding = {
   advice: 'To extend the lease, call renew({ ttlMs }).',
 }
 
+interface Fenced {
+  readonly fence: number
+}
+
 export interface HoldPolicy {
   readonly renew: boolean
   readonly maxHoldMs: number
@@ -58,10 +62,11 @@ export function safeDeadline(held: Pick<Held, 'deadline'>, ttlMs: number): numbe
  * The state machine behind a `Lease`, kept separate to stay out of the public API. It renews,
  * releases and detects loss. See "How a lease ends" in docs/internals/core.md.
  */
-export class KeepAlive implements Participant {
+export class KeepAlive<L extends Fenced = Fenced> implements Participant {
   readonly leased = true
   readonly inCriticalSection = true
   schedule: Schedule | undefined
+  readonly grantedAt: number
   readonly onWaiter: WaiterListener | undefined
   /** The number of pending calls that have recorded this lease as held by their task. */
   nestedCalls = 0
@@ -71,12 +76,11 @@ export class KeepAlive implements Participant {
   beforeRelease: (() => Promise<void>) | undefined
   /** Whether local calls wait for the result of this lease's work, without a queue entry. */
   hasFollowers: (() => boolean) | undefined
-  readonly #runtime: Runtime
+  readonly #host: LeaseHost<L>
   readonly #entry: QueueEntry
-  readonly #lease: Lease
+  readonly #lease: L
   readonly #handover: HandoverHooks | undefined
   #renews: boolean
-  readonly #grantedAt: number
   #maxHoldAt: number
   #maxHoldMs: number
   #validUntil: number
@@ -100,37 +104,29 @@ export class KeepAlive implements Participant {
   /** Created lazily, because most holders never read the signal. */
   #controller: AbortController | undefined
   #releasing: Promise<boolean> | undefined
-  #trace: HoldTrace | undefined
 
-  constructor(runtime: Runtime, grant: Grant, policy: HoldPolicy, lease: Lease) {
-    const { entry, validUntil, handover, now = runtime.clock.now(), blockedMs = 0 } = grant
-    this.#runtime = runtime
+  constructor(host: LeaseHost<L>, grant: Grant, policy: HoldPolicy, lease: L) {
+    const { entry, validUntil, handover, now = host.clock.now(), blockedMs = 0 } = grant
+    this.#host = host
     this.#entry = entry
     this.#lease = lease
     this.#handover = handover
     this.#renews = policy.renew
     this.onWaiter = policy.onWaiter
-    this.#grantedAt = now
-    this.#maxHoldAt = this.#grantedAt + policy.maxHoldMs
+    this.grantedAt = now
+    this.#maxHoldAt = this.grantedAt + policy.maxHoldMs
     this.#maxHoldMs = policy.maxHoldMs
     this.#validUntil = validUntil
-    this.#blockedBefore = blockedTotal(runtime.clock, now) - blockedMs
-    runtime.onLeaseStart()
-    runtime.scheduler.add(this)
+    this.#blockedBefore = blockedTotal(host.clock, now) - blockedMs
+    host.leases.onStart()
+    host.scheduler.add(this)
     this.#scheduleNext(now)
-  }
-
-  beginTrace(acquire: AcquireTrace | undefined): void {
-    const { engine, traces } = this.#runtime
-    if (!traces.hold.watched) return
-    this.#trace = { engine: engine.name, lease: this.#lease, acquire }
-    traces.hold.begin(this.#trace, () => undefined)
   }
 
   /** Every renewal repeats an extension, so a server that lost the lease restores all of it. */
   get entry(): QueueEntry {
     if (this.#extendedUntil === undefined) return this.#entry
-    const ttlMs = Math.round(this.#extendedUntil - this.#runtime.clock.now())
+    const ttlMs = Math.round(this.#extendedUntil - this.#host.clock.now())
     return { ...this.#entry, ttlMs: Math.max(ttlMs, this.#entry.ttlMs) }
   }
 
@@ -141,12 +137,6 @@ export class KeepAlive implements Participant {
   get state(): LeaseState {
     this.#checkDeadline()
     return this.#state
-  }
-
-  /** Whether the entry was released or removed. An expired or detached one may still be in use. */
-  get isRelinquished(): boolean {
-    if (this.#releasing !== undefined) return true
-    return this.#loss !== undefined && this.#loss.reason !== 'expired'
   }
 
   /** Whether a caller is waiting in this process. The engine does not know about those. */
@@ -163,17 +153,17 @@ export class KeepAlive implements Participant {
   }
 
   get remainingMs(): number {
-    const now = this.#runtime.clock.now()
+    const now = this.#host.clock.now()
     this.#checkDeadline(now)
     return this.#isActive ? this.deadline - now : 0
   }
 
   get signal(): AbortSignal {
     // Without a running timer, the signal would never call its listeners.
-    this.#runtime.assertUsable(this.#entry.name)
+    this.#host.assertUsable(this.#entry.name)
     this.#checkDeadline()
     if (this.#controller === undefined) {
-      this.#controller = this.#runtime.leaseSignals.take(() => this.#checkDeadline())
+      this.#controller = this.#host.leaseSignals.take(() => this.#checkDeadline())
       if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason)
     }
     return this.#controller.signal
@@ -194,7 +184,7 @@ export class KeepAlive implements Participant {
     if (!this.#isPastHalfTtl(now)) return false
     return (
       this.#renews ||
-      significantBlockMs(this.#runtime.clock, this.#blockedBefore, this.#entry.ttlMs) > 0
+      significantBlockMs(this.#host.clock, this.#blockedBefore, this.#entry.ttlMs) > 0
     )
   }
 
@@ -203,7 +193,7 @@ export class KeepAlive implements Participant {
   }
 
   assertHeld(minMs: number): void {
-    this.#runtime.assertUsable(this.#entry.name)
+    this.#host.assertUsable(this.#entry.name)
     const remainingMs = this.remainingMs
     if (remainingMs > 0 && remainingMs >= minMs) return
     const ended = this.#state === 'released' ? 'released' : 'expired'
@@ -213,7 +203,7 @@ export class KeepAlive implements Participant {
   /** Schedules on send, because waiting for a slow reply would delay the next renewal. */
   onSent(now: number): void {
     this.#sentAt = now
-    this.#runtime.waiters.request(this.#entry.name)
+    this.#host.waiters.request(this.#entry.name)
     if (this.#awaitedExtensionMs !== undefined) this.#planExtension(this.#awaitedExtensionMs, now)
     this.#scheduleNext(now)
   }
@@ -229,11 +219,11 @@ export class KeepAlive implements Participant {
         return sentAt < this.#confirmedAt ? undefined : this.#onRenewalFailure(status.error)
       case 'waiting':
         // The engine has the entry as a waiter again, but no call is waiting for it.
-        this.#runtime.releaseInBackground(this.entry)
+        this.#host.releaseInBackground(this.entry)
         return this.#lose('refused')
       case 'absent':
         // After a block, this reply may be read before the timer reports the expiry.
-        if (this.#runtime.clock.now() >= this.#validUntil) {
+        if (this.#host.clock.now() >= this.#validUntil) {
           return this.#lose('expired', status.cause)
         }
         return this.#lose('refused', status.cause)
@@ -246,7 +236,7 @@ export class KeepAlive implements Participant {
     const overdue = this.#maxHoldAt < this.#validUntil
     this.#lose(overdue ? 'overdue' : 'expired')
     // Otherwise the engine would keep the lock for the rest of the TTL.
-    if (overdue) this.#runtime.releaseInBackground(this.entry)
+    if (overdue) this.#host.releaseInBackground(this.entry)
   }
 
   async shutdown(): Promise<void> {
@@ -258,27 +248,27 @@ export class KeepAlive implements Participant {
 
   async renew(options?: RenewOptions): Promise<void> {
     const { name, lockDelayMs } = this.#entry
-    const runtime = this.#runtime
+    const host = this.#host
     // Not an error: `renew` has always accepted any argument, and may be passed as a callback.
-    if (typeof options === 'number') runtime.warn(BARE_DURATION)
-    runtime.warnUnknownOptions(options, OPTIONS.renew)
+    if (typeof options === 'number') host.warn(BARE_DURATION)
+    host.warnUnknownOptions(options, OPTIONS.renew)
     const ttlMs = optionalDuration('ttlMs', options?.ttlMs, MIN_TTL_MS)
     if (ttlMs !== undefined) leaseSettings({ ttlMs, lockDelayMs }, DEFAULT_LEASE)
-    runtime.assertOpen(name)
+    host.assertOpen(name)
     this.assertHeld(0)
     await (ttlMs === undefined ? this.#renewOnce() : this.#extend(ttlMs))
     this.assertHeld(0)
   }
 
   async #renewOnce(ttlMs?: number): Promise<void> {
-    const runtime = this.#runtime
-    const polling = runtime.waiters.poll(this.#entry.name)
+    const host = this.#host
+    const polling = host.waiters.poll(this.#entry.name)
     let sentAt = 0
-    const [status] = await runtime.requests.withRetry(
+    const [status] = await host.requests.withRetry(
       async () => {
-        sentAt = runtime.clock.now()
+        sentAt = host.clock.now()
         if (ttlMs !== undefined) this.#planExtension(ttlMs, sentAt)
-        const statuses = await runtime.scheduler.renewBatch([this])
+        const statuses = await host.scheduler.renewBatch([this])
         if (statuses[0]?.state === 'unknown') throw statuses[0].error
         return statuses
       },
@@ -290,7 +280,7 @@ export class KeepAlive implements Participant {
 
   /** Blocking work follows an extension, so its caller resumes through the gate, like new work. */
   async #extend(ttlMs: number): Promise<void> {
-    const { clock, gate, scheduler } = this.#runtime
+    const { clock, gate, scheduler } = this.#host
     // The next caller did not ask for this holder's extension.
     this.preventHandover()
     const blockedBefore = blockedTotal(clock)
@@ -307,7 +297,7 @@ export class KeepAlive implements Participant {
       if (blockedTotal(clock) - blockedBefore > ttlMs * DRIFT_SHARE) {
         await scheduler.renewNow([this], clock.now())
       }
-      gate.leave(WRAPPED_TICKS)
+      gate.leave()
     } finally {
       this.#awaitedExtensionMs = undefined
     }
@@ -321,7 +311,7 @@ export class KeepAlive implements Participant {
 
   stopRenewing(): void {
     this.#renews = false
-    this.#runtime.scheduler.schedule(this, Number.POSITIVE_INFINITY)
+    this.#host.scheduler.schedule(this, Number.POSITIVE_INFINITY)
   }
 
   preventHandover(): void {
@@ -331,7 +321,7 @@ export class KeepAlive implements Participant {
   /** Sets `maxHoldMs`, counted from now. */
   setMaxHold(maxHoldMs: number): void {
     this.#maxHoldMs = maxHoldMs
-    this.start(this.#runtime.clock.now())
+    this.start(this.#host.clock.now())
   }
 
   /** Suspends `maxHoldMs` until `start`: waiting behind other callbacks does not count. */
@@ -343,7 +333,7 @@ export class KeepAlive implements Participant {
   start(now: number): void {
     this.#isUnused = false
     this.#maxHoldAt = now + this.#maxHoldMs
-    this.#runtime.scheduler.watchDeadline(this)
+    this.#host.scheduler.watchDeadline(this)
   }
 
   /** Releases a lease that was never used, without minimum hold or lock delay. Never rejects. */
@@ -352,13 +342,13 @@ export class KeepAlive implements Participant {
   }
 
   detach(): void {
-    if (this.#isActive) this.#runtime.onLeaseEnd()
+    if (this.#isActive) this.#host.leases.onEnd()
     this.#state = 'released'
-    this.#runtime.scheduler.remove(this)
+    this.#host.scheduler.remove(this)
   }
 
   release(options?: ReleaseOptions): Promise<boolean> {
-    const error = this.#runtime.usageError?.(this.#entry.name)
+    const error = this.#host.usageError?.(this.#entry.name)
     if (error !== undefined) return Promise.reject(error)
     this.#releasing ??=
       this.beforeRelease?.().then(() => this.#release(options)) ?? this.#release(options)
@@ -366,29 +356,27 @@ export class KeepAlive implements Participant {
   }
 
   /** Releases and resolves to the loss, if any. A failure is reported as an `error` event. */
-  async dispose(options?: ReleaseOptions): Promise<LeaseLostError | undefined> {
-    try {
-      return (await this.release(options)) ? undefined : this.#lossBeforeRelease
-    } catch (error) {
-      this.#runtime.events.emit('error', { name: this.#entry.name, error })
-      return undefined
-    }
+  dispose(options?: ReleaseOptions): Promise<LeaseLostError | undefined> {
+    return this.release(options).then(
+      (wasHeld) => (wasHeld ? undefined : this.#lossBeforeRelease),
+      (error: unknown) => void this.#host.reportError(this.#entry.name, error),
+    )
   }
 
   /** Hands the lock over to a local waiter, or releases it to the engine. */
   #release(options: ReleaseOptions | undefined): Promise<boolean> {
     const { entry } = this
-    const runtime = this.#runtime
-    const now = runtime.clock.now()
+    const host = this.#host
+    const now = host.clock.now()
     this.#checkDeadline(now)
     if (!this.#isActive) {
       // An unconfirmed renewal may have kept the lease alive on the engine.
       const isUnused = this.#loss !== undefined && options?.force === true
-      if (isUnused || this.#loss?.reason === 'expired') runtime.releaseInBackground(entry, options)
+      if (isUnused || this.#loss?.reason === 'expired') host.releaseInBackground(entry, options)
       return Promise.resolve(false)
     }
     this.#state = 'released'
-    runtime.scheduler.remove(this)
+    host.scheduler.remove(this)
     const handover = options?.force === true ? undefined : this.#handover
     if (handover === undefined) return this.#releaseToEngine(entry, options, now)
     return this.#handOver(handover, entry, now)
@@ -405,18 +393,17 @@ export class KeepAlive implements Participant {
     options: ReleaseOptions | undefined,
     now: number,
   ): Promise<boolean> {
-    const runtime = this.#runtime
-    const release = (): Promise<boolean> => runtime.engine.release(entry, options)
-    const releasing = runtime.requests.release(release, entry.name, this.#validUntil, now)
+    const host = this.#host
+    const release = (): Promise<boolean> => host.engine.release(entry, options)
+    const releasing = host.requests.release(release, entry.name, this.#validUntil, now)
     // Called after the release has started, so that the next local claim follows it.
     this.#handover?.endTurn()
-    if (this.#controller !== undefined) runtime.leaseSignals.prepare()
+    if (this.#controller !== undefined) host.leaseSignals.prepare()
     return releasing.then(
       (existed) => (existed ? this.#onReleased() : this.#onNotFound()),
       (error: unknown) => {
-        runtime.releaseInBackground(entry, options)
-        this.#endTrace(error)
-        runtime.onLeaseEnd()
+        host.releaseInBackground(entry, options)
+        host.leases.onEnd(this.#lease, error)
         throw error
       },
     )
@@ -427,21 +414,14 @@ export class KeepAlive implements Participant {
    * though, a missing entry is explained by expiry.
    */
   #onNotFound(): false {
-    const runtime = this.#runtime
-    this.#loss = this.#lossError(runtime.clock.now() < this.#validUntil ? 'refused' : 'expired')
-    this.#endTrace(this.#loss)
-    runtime.events.emit('lost', { lease: this.#lease, error: this.#loss })
-    runtime.onLeaseEnd()
+    const host = this.#host
+    this.#loss = this.#lossError(host.clock.now() < this.#validUntil ? 'refused' : 'expired')
+    host.leases.onLost(this.#lease, this.#loss)
     return false
   }
 
   #onReleased(): true {
-    const { clock, events } = this.#runtime
-    if (events.hasListeners('released')) {
-      events.emit('released', { lease: this.#lease, heldMs: clock.now() - this.#grantedAt })
-    }
-    this.#endTrace()
-    this.#runtime.onLeaseEnd()
+    this.#host.leases.onReleased(this.#lease)
     return true
   }
 
@@ -449,14 +429,14 @@ export class KeepAlive implements Participant {
     const ttlMs = Math.max(this.#entry.ttlMs, (this.#extendedUntil ?? sentAt) - sentAt)
     // Replies can arrive out of order, so never move the deadline back.
     this.#validUntil = Math.max(this.#validUntil, safeDeadline(held, ttlMs))
-    const now = this.#runtime.clock.now()
+    const now = this.#host.clock.now()
     if (this.#validUntil <= now) return this.#lose('expired')
-    if (!this.#isPastHalfTtl(now)) this.#blockedBefore = blockedTotal(this.#runtime.clock, now)
+    if (!this.#isPastHalfTtl(now)) this.#blockedBefore = blockedTotal(this.#host.clock, now)
     this.#failures = 0
     this.#lastFailure = undefined
     if (this.#state === 'jeopardy') {
       this.#state = 'held'
-      this.#runtime.events.emit('secured', { lease: this.#lease })
+      this.#host.leases.onSecured(this.#lease)
     }
     this.#scheduleNext(now)
   }
@@ -464,12 +444,12 @@ export class KeepAlive implements Participant {
   #onRenewalFailure(error: EngineError): void {
     this.#lastFailure = error
     this.#failures++
-    const { clock, events, random, scheduler } = this.#runtime
+    const { clock, leases, random, scheduler } = this.#host
     const remainingMs = this.remainingMs
     if (remainingMs === 0) return
     if (this.#state === 'held') {
       this.#state = 'jeopardy'
-      events.emit('jeopardy', { lease: this.#lease, remainingMs, error })
+      leases.onJeopardy(this.#lease, remainingMs, error)
     }
     if (!this.#renews) return
     const delayMs = Math.min(retryDelayMs(this.#failures, random), this.#entry.ttlMs / 10)
@@ -483,23 +463,21 @@ export class KeepAlive implements Participant {
     const expectedUntil = Math.max(this.#validUntil, this.#sentAt + ttlMs)
     // An extended lease keeps its interval, so that a forced release is noticed just as soon.
     const inMs = Math.max(0, Math.min(expectedUntil - now, ttlMs) - ttlMs * RENEW_BELOW_SHARE)
-    this.#runtime.scheduler.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK_SHARE), now)
+    this.#host.scheduler.schedule(this, inMs, Math.min(inMs, ttlMs * SLACK_SHARE), now)
   }
 
   /** The expiry timer is late after a blocked event loop or a suspend, so reads check too. */
-  #checkDeadline(now: number = this.#runtime.clock.now()): void {
+  #checkDeadline(now: number = this.#host.clock.now()): void {
     if (this.#isActive && now >= this.deadline) this.expire()
   }
 
   #lose(reason: LossReason, cause?: EngineError): void {
     this.#state = 'lost'
-    this.#runtime.scheduler.remove(this)
+    this.#host.scheduler.remove(this)
     this.#loss = this.#lossError(reason, cause)
     this.#abortSignal(this.#loss)
-    this.#endTrace(this.#loss)
-    this.#runtime.events.emit('lost', { lease: this.#lease, error: this.#loss })
+    this.#host.leases.onLost(this.#lease, this.#loss)
     this.#handover?.endTurn()
-    this.#runtime.onLeaseEnd()
   }
 
   #abortSignal(reason: HoldfastError): void {
@@ -507,21 +485,12 @@ export class KeepAlive implements Participant {
     this.#controller?.abort(this.#abortReason)
   }
 
-  #endTrace(error?: unknown): void {
-    const trace = this.#trace
-    if (trace === undefined) return
-    this.#trace = undefined
-    trace.heldMs = this.#runtime.clock.now() - this.#grantedAt
-    if (error !== undefined) trace.error = error
-    this.#runtime.traces.hold.end(trace)
-  }
-
   #lossError(reason: LossReason, cause?: EngineError): LeaseLostError {
     // An earlier renewal failure can explain an expiry, but not a refusal.
     const rootCause = cause ?? (reason === 'refused' ? undefined : this.#lastFailure)
     const { name, ttlMs } = this.#entry
     const blockedMs =
-      reason === 'expired' ? significantBlockMs(this.#runtime.clock, this.#blockedBefore, ttlMs) : 0
+      reason === 'expired' ? significantBlockMs(this.#host.clock, this.#blockedBefore, ttlMs) : 0
     return new LeaseLostError(name, this.#lease.fence, reason, rootCause, blockedMs)
   }
 }

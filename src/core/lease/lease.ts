@@ -6,11 +6,8 @@ import { OPTIONS } from '../options/option-names.ts'
 import { MAX_MS, type RenewOptions } from '../options/options.ts'
 import { parseDuration } from '../options/validation.ts'
 import type { Grant } from './grant.ts'
-import { type HoldPolicy, KeepAlive } from './keep-alive.ts'
-import type { Runtime } from './runtime.ts'
-
-/** `jeopardy` means that renewals are failing but the lease has not expired yet. */
-export type LeaseState = 'held' | 'jeopardy' | 'lost' | 'released'
+import type { LeaseHost } from './host.ts'
+import { type HoldPolicy, KeepAlive, type LeaseState } from './keep-alive.ts'
 
 /**
  * A time-limited hold on a lock, renewed automatically by default. `signal`, `held` and
@@ -32,11 +29,11 @@ export class Lease implements AsyncDisposable {
   readonly fence: number
   /** A unique ID of 32 hex digits. Leases passed by handover share it but differ in `fence`. */
   readonly identity: string
-  readonly #runtime: Runtime
-  readonly #keepAlive: KeepAlive
+  readonly #host: LeaseHost<Lease>
+  readonly #keepAlive: KeepAlive<Lease>
 
   /** @internal */
-  constructor(runtime: Runtime, grant: Grant, policy: HoldPolicy) {
+  constructor(host: LeaseHost<Lease>, grant: Grant, policy: HoldPolicy) {
     const { entry, fence } = grant
     this.name = entry.name
     this.kind = entry.shape.kind
@@ -44,8 +41,8 @@ export class Lease implements AsyncDisposable {
     this.shape = entry.shape
     this.fence = fence
     this.identity = entry.identity
-    this.#runtime = runtime
-    this.#keepAlive = new KeepAlive(runtime, grant, policy, this)
+    this.#host = host
+    this.#keepAlive = new KeepAlive<Lease>(host, grant, policy, this)
   }
 
   /**
@@ -114,17 +111,17 @@ export class Lease implements AsyncDisposable {
 
   /** @internal For `guard`, which bypasses the engine. */
   get namespace(): string | undefined {
-    return this.#runtime.engine.storageLocation?.namespace
+    return this.#host.engine.storageLocation?.namespace
   }
 
   /** @internal */
-  get keepAlive(): KeepAlive {
+  get keepAlive(): KeepAlive<Lease> {
     return this.#keepAlive
   }
 
   /** @internal Releasing takes no options, but JavaScript callers may pass some. */
   warnReleaseOptions(options: unknown): void {
-    this.#runtime.warnUnknownOptions(options, OPTIONS.release)
+    this.#host.warnUnknownOptions(options, OPTIONS.release)
   }
 
   /** @internal Releases an unused lease without a cooldown. Never rejects. */

@@ -17,11 +17,12 @@ import { type OptionNames, type Warn, warnUnknownOptions } from '../options/opti
 import type { LeaseSettings } from '../options/options.ts'
 import { AbortControllerPool } from '../util/controllers.ts'
 import { LiveControllers } from '../util/live-signal.ts'
+import { ActiveLeases } from './active-leases.ts'
 import { BackgroundTasks } from './background.ts'
 import { Events } from './events.ts'
 import { type Hold, Reentry } from './reentry.ts'
 import { Scheduler } from './scheduler.ts'
-import { StartGate } from './start-gate.ts'
+import { type AfterMicrotasks, StartGate } from './start-gate.ts'
 import type { Traces } from './traces.ts'
 import { WaiterMonitor } from './waiter-monitor.ts'
 
@@ -43,6 +44,7 @@ export interface RuntimeOptions {
   readonly host: string
   readonly pid: number
   readonly context: Context<Hold | undefined>
+  readonly afterMicrotasks: AfterMicrotasks
   readonly traces: Traces
   readonly warn: Warn
   readonly captureCallSite: () => string | undefined
@@ -50,7 +52,7 @@ export interface RuntimeOptions {
   readonly usageError?: ((lock?: string) => HoldfastError | undefined) | undefined
 }
 
-/** The dependencies and state shared by all locks and leases of one Holdfast. */
+/** Assembles the parts that all locks and leases of one Holdfast share. No part imports it. */
 export class Runtime {
   readonly engine: Engine
   readonly clock: Clock
@@ -65,6 +67,7 @@ export class Runtime {
   readonly background: BackgroundTasks = new BackgroundTasks()
   readonly scheduler: Scheduler
   readonly gate: StartGate
+  readonly leases: ActiveLeases = new ActiveLeases(this)
   readonly waiters: WaiterMonitor = new WaiterMonitor(this)
   readonly deadlocks: DeadlockMonitor = new DeadlockMonitor(this)
   readonly captureCallSite: () => string | undefined
@@ -79,10 +82,7 @@ export class Runtime {
   inheritedHolds: readonly HeldLease[] | undefined
   /** Set by `close({ finishMs })`: running work may finish, but no new work starts. */
   draining = false
-  /** The number of leases that are held or being released. */
-  #activeLeases = 0
   #isClosed = false
-  #onIdle: (() => void) | undefined
   readonly host: string
   readonly pid: number
   readonly #defaultOwnerInfo: string
@@ -111,7 +111,7 @@ export class Runtime {
       options.traces.renew,
       this.reentry,
     )
-    this.gate = new StartGate(options.clock, this.scheduler)
+    this.gate = new StartGate(options.clock, this.scheduler, options.afterMicrotasks)
     this.host = options.host
     this.pid = options.pid
     this.#defaultOwnerInfo = serializeOwnerInfo({ host: options.host, pid: options.pid })
@@ -123,7 +123,7 @@ export class Runtime {
   /** Handles data loss. Waiters need no help: their next poll makes them claim again. */
   #loseAll(cause: EngineError): void {
     for (const participant of this.scheduler.participants) {
-      if (participant.leased) participant.onStatus({ state: 'absent', cause }, this.clock.now())
+      if (participant.leased) participant.onStatus?.({ state: 'absent', cause }, this.clock.now())
     }
   }
 
@@ -184,22 +184,9 @@ export class Runtime {
     return this.usageError?.(lock)
   }
 
-  onLeaseStart(): void {
-    this.#activeLeases += 1
-  }
-
-  /** Called when a lease is lost or detached, or its release has settled. */
-  onLeaseEnd(): void {
-    this.#activeLeases -= 1
-    if (this.#activeLeases === 0) this.#onIdle?.()
-  }
-
-  /** Resolves when no lease is held or being released. */
-  async whenIdle(): Promise<void> {
-    if (this.#activeLeases === 0) return
-    await new Promise<void>((resolve) => {
-      this.#onIdle = resolve
-    })
+  /** Reports the failure of an operation that no caller awaits. */
+  reportError(name: string | undefined, error: unknown): void {
+    this.events.emit('error', { name, error })
   }
 
   assertOpen(lock?: string): void {
@@ -274,7 +261,7 @@ export class Runtime {
       releasing.then(
         () => undefined,
         (error: unknown) => {
-          if (!this.requests.closed) this.events.emit('error', { name, error })
+          if (!this.requests.closed) this.reportError(name, error)
         },
       ),
     )

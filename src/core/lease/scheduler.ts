@@ -7,12 +7,11 @@ import type {
   Unknown,
 } from '../contract/engine.ts'
 import { EngineError } from '../contract/errors.ts'
+import type { RenewTrace, Trace } from '../contract/trace.ts'
 import { startTimeout, waitAtMost } from '../timing/timeout.ts'
 import { Heap, HeapNode } from '../util/heap.ts'
 import { LinkedList, type ListNode } from '../util/linked-list.ts'
-import type { Reentry } from './reentry.ts'
 import { RenewalQueue } from './renewal-queue.ts'
-import type { RenewTrace, Trace } from './traces.ts'
 
 /** Bounds how long one renewal call can keep a server busy. */
 const MAX_BATCH_SIZE = 250
@@ -26,25 +25,30 @@ const RENEWAL_WAIT_MS = 250
 /** How long a call whose timeout passed during a block may still read its reply. */
 const GRACE_MS = 100
 
-/** A lease or a waiting call, whose renewals and deadline the scheduler manages. */
+/** A lease, a call with a deadline, or a waiter that polls its entry. */
 export interface Participant {
   readonly entry: QueueEntry
-  /** `true` for a lease, `false` for a waiter. */
+  /** Whether it is a lease. */
   readonly leased: boolean
   /** Whether it belongs to work that holds a lock, which a graceful `close` lets finish. */
-  readonly inCriticalSection: boolean
+  readonly inCriticalSection?: boolean
   /** When to call `expire`, or `Infinity`. See `Scheduler.watchDeadline`. */
   readonly deadline: number
   /** Handles a renewal reply, possibly out of order, and schedules the next renewal if needed. */
-  onStatus(status: EntryStatus | Unknown, sentAt: number): void
+  onStatus?(status: EntryStatus | Unknown, sentAt: number): void
   /** Called when a renewal is sent, so a lease can schedule the next without awaiting a reply. */
   onSent?(now: number): void
   /** Called at the deadline, after the participant has been removed from the scheduler. */
-  expire(): void
+  expire?(): void
   /** Called by `close`. Releases the entry and rejects any waiting call. Never rejects. */
-  shutdown(): Promise<void>
+  shutdown?(): Promise<void>
   /** Owned by the scheduler. Stored here to avoid a map. */
   schedule?: Schedule | undefined
+}
+
+/** Leaves the async context of any work that holds a lock. */
+export interface OutsideContext {
+  runOutside(work: () => void): void
 }
 
 /** A schedule's positions in the scheduler's heaps. */
@@ -94,7 +98,7 @@ export class Schedule implements ListNode<Schedule> {
  * join those that are due, so leases acquired at different times converge into shared batches.
  */
 export class Scheduler {
-  readonly #engine: Engine
+  readonly #engine: Pick<Engine, 'name' | 'renew'>
   readonly #clock: Clock
   readonly #tracing: Trace<RenewTrace>
   readonly #schedules = new LinkedList<Schedule>()
@@ -117,9 +121,14 @@ export class Scheduler {
   #catchingUp: Promise<void> | undefined
   /** Resolves when the tracked extensions have settled. */
   #extensions: Promise<void> = Promise.resolve()
-  readonly #reentry: Reentry
+  readonly #reentry: OutsideContext
 
-  constructor(engine: Engine, clock: Clock, tracing: Trace<RenewTrace>, reentry: Reentry) {
+  constructor(
+    engine: Pick<Engine, 'name' | 'renew'>,
+    clock: Clock,
+    tracing: Trace<RenewTrace>,
+    reentry: OutsideContext,
+  ) {
     this.#reentry = reentry
     this.#engine = engine
     this.#clock = clock
@@ -156,8 +165,10 @@ export class Scheduler {
     if (schedule === undefined) return
     schedule.dueAt = now + inMs
     schedule.slackMs = slackMs
-    this.#dequeue(schedule)
-    this.#index(schedule)
+    if (schedule.nodes !== undefined) {
+      this.#dequeue(schedule)
+      this.#index(schedule)
+    }
     this.#armFor(Math.min(schedule.plannedAt, schedule.deadline))
   }
 
@@ -184,13 +195,6 @@ export class Scheduler {
     this.#planned.delete(nodes.renewal)
     this.#earliest.delete(nodes.earliest)
     schedule.nodes = undefined
-  }
-
-  /** Drops planned polls and ignores the replies to those in flight. The deadline still applies. */
-  reset(participant: Participant): void {
-    if (participant.schedule === undefined) return
-    this.remove(participant)
-    this.add(participant)
   }
 
   /** Whether a blocked event loop has delayed renewals that are not confirmed yet. */
@@ -309,7 +313,7 @@ export class Scheduler {
     const { participant } = schedule
     const expire = (): void => {
       this.remove(participant)
-      participant.expire()
+      participant.expire?.()
     }
     if (participant.leased || !isLate) expire()
     else schedule.grace = startTimeout(this.#clock, expire, GRACE_MS)
@@ -392,7 +396,7 @@ export class Scheduler {
       if (schedule !== undefined) this.#handleReply(schedule, status, sentAt)
       // A confirmation that arrives after its timeout still extends the lease.
       else if (status.state === 'held' && failed.delete(index)) {
-        batch[index]?.onStatus(status, sentAt)
+        batch[index]?.onStatus?.(status, sentAt)
       }
       if (status.state === 'unknown' && schedule?.participant.leased) failed.add(index)
     }
@@ -416,14 +420,14 @@ export class Scheduler {
 
   #handleReply(schedule: Schedule, status: EntryStatus | Unknown, sentAt: number): void {
     const { participant } = schedule
-    // The participant was removed or reset while the request was in flight.
+    // The participant was removed while the request was in flight.
     if (participant.schedule !== schedule) return
     schedule.inFlight -= 1
     schedule.hasFailed = status.state === 'unknown'
     this.#index(schedule)
     // A poll requested in the meantime was held back until this reply.
     if (schedule.plannedAt < Number.POSITIVE_INFINITY) this.#armFor(schedule.plannedAt)
-    participant.onStatus(status, sentAt)
+    participant.onStatus?.(status, sentAt)
   }
 
   async #traceRenewal(

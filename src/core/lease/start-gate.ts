@@ -7,13 +7,10 @@ import type { Scheduler } from './scheduler.ts'
 /** After this much blocking, the event loop gets a turn before more work starts. */
 const YIELD_AFTER_MS = 100
 
-/** Microtasks until a caller resumes, if it awaits the call directly. */
-export const DIRECT_TICKS = 2
+/** Called from a microtask, it runs `action` once the microtask queue is empty. */
+export type AfterMicrotasks = (action: () => void) => void
 
-/** The same for a call that reaches its caller through several async functions. */
-export const WRAPPED_TICKS = 8
-
-const RESOLVED: Promise<void> = Promise.resolve()
+type Renewals = Pick<Scheduler, 'isBehind' | 'catchUp'>
 
 interface QueuedStart extends ListNode<QueuedStart> {
   readonly wake: () => void
@@ -29,16 +26,16 @@ export class StartGate {
   /** How many calls have started their work. */
   started = 0
   readonly #clock: Clock
-  readonly #scheduler: Scheduler
+  readonly #scheduler: Renewals
+  readonly #afterMicrotasks: AfterMicrotasks
   readonly #queue = new LinkedList<QueuedStart>()
   #isOccupied = false
-  #ticksLeft = 0
-  #mayLinger = false
   #blockedAtYield: number
 
-  constructor(clock: Clock, scheduler: Scheduler) {
+  constructor(clock: Clock, scheduler: Renewals, afterMicrotasks: AfterMicrotasks) {
     this.#clock = clock
     this.#scheduler = scheduler
+    this.#afterMicrotasks = afterMicrotasks
     this.#blockedAtYield = blockedTotal(clock)
   }
 
@@ -76,26 +73,12 @@ export class StartGate {
   }
 
   /**
-   * Admits the next call after `ticks` microtasks. By then the code that awaits this call has run,
-   * and the next call sees how long it blocked.
+   * Admits the next call once the microtask queue is empty. By then the code that awaits this call
+   * has run, through any number of async functions, and the next call sees how long it blocked.
    */
-  leave(ticks: number): void {
-    this.#ticksLeft = this.expected > 1 || this.#queue.size > 0 ? ticks : 0
-    this.#mayLinger = true
-    this.#tick()
-  }
-
-  /** Restarts the countdown to the next admission, for work whose result takes more microtasks. */
-  linger(ticks: number): void {
-    if (this.#mayLinger) this.#ticksLeft = ticks
-    // Once only, or a loop of reentrant calls would keep every other call out.
-    this.#mayLinger = false
-  }
-
-  readonly #tick = (): void => {
-    // Waking a queued call takes a microtask itself.
-    if (this.#ticksLeft-- > Math.min(1, this.#queue.size)) void RESOLVED.then(this.#tick)
-    else this.#wakeFirst()
+  leave(): void {
+    if (this.expected > 1 || this.#queue.size > 0) this.#afterMicrotasks(this.#admitNext)
+    else this.#isOccupied = false
   }
 
   /** Lets timers and renewals run. Call it once per `enter`, or a busy process would starve. */
@@ -105,7 +88,7 @@ export class StartGate {
     this.#blockedAtYield = blockedTotal(this.#clock)
   }
 
-  #wakeFirst(): void {
+  readonly #admitNext = (): void => {
     const { first } = this.#queue
     this.#isOccupied = first !== undefined
     if (first === undefined) return

@@ -1,4 +1,5 @@
-import type { EntryStatus, Kind, QueueEntry, Recovery, Unknown } from '../contract/engine.ts'
+import type { Kind, Recovery } from '../contract/engine.ts'
+import type { RenewTrace, Trace } from '../contract/trace.ts'
 import type { Lease } from './lease.ts'
 
 /** The trace of an acquisition. The same object is updated from start to end. */
@@ -37,35 +38,6 @@ export interface HoldTrace {
   heldMs?: number
   /** Set at the end if the lease was lost (`LeaseLostError`) or release failed (`EngineError`). */
   error?: unknown
-}
-
-/** The trace of one `Engine.renew` call. */
-export interface RenewTrace {
-  readonly engine: string
-  readonly places: readonly RenewedEntry[]
-  /** Set at the end: the duration of the call. */
-  tookMs?: number
-  /** Set at the end if the whole call failed. */
-  error?: unknown
-}
-
-/** One entry in a renewal batch. */
-export interface RenewedEntry {
-  readonly place: QueueEntry
-  /** `true` for a holder, `false` for a waiter. */
-  readonly leased: boolean
-  /** Set at the end, unless the call failed: the entry's status. */
-  standing?: EntryStatus | Unknown
-}
-
-/** A tracing channel for one kind of operation. `begin` and `end` receive the same object. */
-export interface Trace<T extends object> {
-  /** Whether there are subscribers. Without any, core creates no trace objects. */
-  readonly watched: boolean
-  /** Publishes the start and runs `work` in the context that subscribers bind. */
-  begin<R>(trace: T, work: () => R): R
-  /** Publishes the end. The outcome must already be recorded in `trace`. */
-  end(trace: T): void
 }
 
 /** The tracing channels of core. A subscriber can never make a call fail. */

@@ -1,13 +1,27 @@
-import type { Timer } from '../contract/clock.ts'
+import type { Clock, Timer } from '../contract/clock.ts'
+import type { Engine, QueueEntry } from '../contract/engine.ts'
 import type { WaiterListener } from '../options/options.ts'
-import type { KeepAlive } from './keep-alive.ts'
-import type { Runtime } from './runtime.ts'
+import type { OutsideContext } from './scheduler.ts'
 
 /** The time between polls. Each renewal adds one. */
 const POLL_MS = 1000
 
 /** Keeps thousands of polls from delaying renewals. */
 const MAX_IN_FLIGHT = 8
+
+interface WatchedLease {
+  readonly entry: QueueEntry
+  readonly onWaiter: WaiterListener | undefined
+  readonly remainingMs: number
+  readonly hasLocalWaiters: boolean
+}
+
+interface MonitorHost {
+  readonly clock: Clock
+  readonly engine: Pick<Engine, 'inspect'>
+  readonly reentry: OutsideContext
+  reportError(lock: string, error: unknown): void
+}
 
 /** An `onWaiter` callback. The leases of an `all` share one, so that it is called once. */
 interface Subscription {
@@ -19,20 +33,20 @@ interface Subscription {
  * versions as waiters, older schemas and custom engines, and costs other leases nothing.
  */
 export class WaiterMonitor {
-  readonly #runtime: Runtime
-  readonly #watched = new Map<string, Map<Subscription, KeepAlive>>()
+  readonly #host: MonitorHost
+  readonly #watched = new Map<string, Map<Subscription, WatchedLease>>()
   /** The names to poll next, oldest first. */
   readonly #due = new Set<string>()
   #inFlight = 0
   #nextRound: Timer | undefined
   #nextPoll: Timer | undefined
 
-  constructor(runtime: Runtime) {
-    this.#runtime = runtime
+  constructor(host: MonitorHost) {
+    this.#host = host
   }
 
   /** Subscribes the `onWaiter` options of the leases of one call, whose work is about to start. */
-  start(leases: readonly KeepAlive[]): void {
+  start(leases: readonly WatchedLease[]): void {
     let shared: Map<WaiterListener, Subscription> | undefined
     for (const lease of leases) {
       const listener = lease.onWaiter
@@ -45,8 +59,11 @@ export class WaiterMonitor {
   }
 
   /** Subscribes for the duration of a reentrant `run`. */
-  async during<T>(lease: KeepAlive, listener: WaiterListener, work: () => Promise<T>): Promise<T> {
-    this.#runtime.assertQueues(lease.entry.name)
+  async during<T>(
+    lease: WatchedLease,
+    listener: WaiterListener,
+    work: () => Promise<T>,
+  ): Promise<T> {
     const subscription: Subscription = { listener }
     this.#watch(lease, subscription)
     try {
@@ -83,13 +100,13 @@ export class WaiterMonitor {
     this.#watched.clear()
   }
 
-  #watch(lease: KeepAlive, subscription: Subscription): void {
+  #watch(lease: WatchedLease, subscription: Subscription): void {
     const { name } = lease.entry
-    const watches = this.#watched.get(name) ?? new Map<Subscription, KeepAlive>()
+    const watches = this.#watched.get(name) ?? new Map<Subscription, WatchedLease>()
     this.#watched.set(name, watches.set(subscription, lease))
     this.#due.add(name)
     // Deferred, so that the caller has its lease before its callback can run.
-    this.#nextPoll ??= this.#runtime.clock.setTimer(() => {
+    this.#nextPoll ??= this.#host.clock.setTimer(() => {
       this.#nextPoll = undefined
       this.#sendDue()
     }, 0)
@@ -97,7 +114,7 @@ export class WaiterMonitor {
   }
 
   #scheduleRound(): void {
-    this.#nextRound ??= this.#runtime.clock.setTimer(() => {
+    this.#nextRound ??= this.#host.clock.setTimer(() => {
       this.#nextRound = undefined
       for (const name of this.#watched.keys()) this.request(name)
       if (this.#watched.size > 0) this.#scheduleRound()
@@ -112,7 +129,7 @@ export class WaiterMonitor {
     }
   }
 
-  async #inspect(name: string, watches: readonly [Subscription, KeepAlive][]): Promise<void> {
+  async #inspect(name: string, watches: readonly [Subscription, WatchedLease][]): Promise<void> {
     this.#inFlight += 1
     const isQueued = await this.#hasQueuedWaiter(name)
     this.#inFlight -= 1
@@ -122,14 +139,14 @@ export class WaiterMonitor {
       if (!isQueued && !lease.hasLocalWaiters) continue
       subscription.listener = undefined
       // The timer inherited the async context of an unrelated caller.
-      this.#runtime.reentry.runOutside(() => void this.#notify(listener, name))
+      this.#host.reentry.runOutside(() => void this.#notify(listener, name))
     }
     this.#sendDue()
   }
 
   async #hasQueuedWaiter(name: string): Promise<boolean> {
     try {
-      return ((await this.#runtime.engine.inspect(name))?.waiting ?? 0) > 0
+      return ((await this.#host.engine.inspect(name))?.waiting ?? 0) > 0
     } catch {
       // The next poll retries, and the lease's renewals report an outage.
       return false
@@ -140,7 +157,7 @@ export class WaiterMonitor {
     try {
       await listener({ name })
     } catch (error) {
-      this.#runtime.events.emit('error', { name, error })
+      this.#host.reportError(name, error)
     }
   }
 }

@@ -3,7 +3,6 @@ import { acquireAndStart } from '../acquire/start.ts'
 import { AcquireTimeoutError, quote } from '../contract/errors.ts'
 import { AllLease } from '../lease/all-lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -121,7 +120,6 @@ export class AllLocks {
     const throughOutages = parseThroughOutages(options)
     const limits = { timeoutMs, until: runtime.clock.now() + timeoutMs, signal, throughOutages }
     return acquireAndStart(runtime, {
-      ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
       acquire: () => acquireAll(runtime, requests, limits),

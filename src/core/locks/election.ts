@@ -5,7 +5,6 @@ import type { Absent, Shape } from '../contract/engine.ts'
 import { AcquireTimeoutError, ShapeError } from '../contract/errors.ts'
 import type { OwnerInfo } from '../contract/owner-info.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { WRAPPED_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS } from '../options/option-names.ts'
 import {
   type CampaignOptions,
@@ -110,7 +109,6 @@ export class Election {
       leaseClass: Leadership,
     }
     return acquireAndStart(runtime, {
-      ticks: WRAPPED_TICKS,
       timeoutMs,
       signal,
       acquire: (remainingMs) =>

@@ -1,4 +1,4 @@
-import { Acquisition } from '../acquire/acquire.ts'
+import { Caller } from '../acquire/caller.ts'
 import type { Timer } from '../contract/clock.ts'
 import { AcquireTimeoutError, EngineError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
@@ -230,7 +230,7 @@ class CallGroup {
   #timeoutError(timeoutMs: number): Error {
     const { runtime, name } = this.#lock
     const queued = runtime.scheduler.participants.find(
-      (each): each is Acquisition => each instanceof Acquisition && each.entry.name === name,
+      (each): each is Caller => each instanceof Caller && each.entry.name === name,
     )
     return queued?.timeoutError(timeoutMs) ?? new AcquireTimeoutError(name, timeoutMs, {})
   }

@@ -6,7 +6,6 @@ import { AcquireTimeoutError, quote, UnsupportedError } from '../contract/errors
 import { acquireByHandover } from '../handover/handovers.ts'
 import { Lease } from '../lease/lease.ts'
 import type { Runtime } from '../lease/runtime.ts'
-import { DIRECT_TICKS } from '../lease/start-gate.ts'
 import { OPTIONS, type OptionNames } from '../options/option-names.ts'
 import {
   type AcquireOptions,
@@ -133,7 +132,7 @@ export class Lock<Extra = unknown> {
     if (runtime.reentry.inCriticalSection && runtime.gate.isBehind(runtime.clock.now())) {
       await runtime.gate.enter(parseSignal(options))
       await runtime.gate.catchUp()
-      runtime.gate.leave(DIRECT_TICKS)
+      runtime.gate.leave()
       parseSignal(options)?.throwIfAborted()
     }
     const held = runtime.reentry.find(this.name, this.#shape, this.#permits(options))
@@ -141,6 +140,7 @@ export class Lock<Extra = unknown> {
       const run = () => runReentrant(runtime, held, work)
       const onWaiter = options?.onWaiter
       if (onWaiter === undefined || onWaiter === held.keepAlive.onWaiter) return await run()
+      runtime.assertQueues(this.name)
       return await runtime.waiters.during(held.keepAlive, onWaiter, run)
     }
     return await this.#acquireAndRun(work, options)

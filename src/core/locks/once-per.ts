@@ -123,8 +123,8 @@ function runTick<T>(
   let recorder: RunRecorder | undefined
   const acquire = async (): Promise<Lease | Absent> => {
     const granting = mutex.attempt(options, 0, true)
-    runtime.onLeaseStart()
-    const lease = await granting.finally(() => runtime.onLeaseEnd())
+    runtime.leases.onStart()
+    const lease = await granting.finally(() => runtime.leases.onEnd())
     if (!(lease instanceof Lease)) return lease
     lease.keepAlive.markUnused()
     recorder = open(lease)

@@ -1,5 +1,5 @@
 import { acquire } from '../acquire/acquire.ts'
-import type { AcquireRequest } from '../acquire/caller.ts'
+import type { AcquireRequest } from '../acquire/request.ts'
 import { sleep } from '../contract/clock.ts'
 import type { Absent, Recovery } from '../contract/engine.ts'
 import { AcquireTimeoutError, EngineError, quote, UnsupportedError } from '../contract/errors.ts'

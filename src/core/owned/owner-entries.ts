@@ -1,4 +1,4 @@
-import type { AcquireRequest } from '../acquire/caller.ts'
+import type { AcquireRequest } from '../acquire/request.ts'
 import { renewAfterRecovery, renewEntry } from '../admin/adopt.ts'
 import { inspect } from '../admin/inspection.ts'
 import { readRecovery } from '../admin/recovery.ts'

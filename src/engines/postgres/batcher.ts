@@ -1,6 +1,6 @@
 import { closedError, EngineError } from '../../core/contract/errors.ts'
 import { LinkedList, type ListNode } from '../../core/util/linked-list.ts'
-import { nextTick } from '../../system/timers.ts'
+import { atEndOfTick } from '../../system/tick.ts'
 import { errorForTask, type PostgresTask, sqlState, unsentError } from './errors.ts'
 import { MAX_SLOTS } from './slots.ts'
 
@@ -113,7 +113,7 @@ export class Batcher<C extends Call> {
   #scheduleFlush(): void {
     if (this.#isFlushScheduled) return
     this.#isFlushScheduled = true
-    nextTick(this.#flush)
+    atEndOfTick(this.#flush)
   }
 
   readonly #flush = (): void => {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../../system/command-log.ts'
-import { nextTick } from '../../../system/timers.ts'
+import { atEndOfTick } from '../../../system/tick.ts'
 import { RedisFailure } from '../clients/base/transport.ts'
 import { isCrossShard } from '../clients/protocol/failure.ts'
 import { engineError } from '../commands/errors.ts'
@@ -132,7 +132,7 @@ export class Dispatcher {
       // Most slots get one call per tick, which would gain nothing by waiting.
       const waits = group === ALL_LOCKS || this.#open.has(group)
       this.#open.set(group, waits ? batch : undefined)
-      if (!this.#isFlushScheduled) nextTick(this.#flush)
+      if (!this.#isFlushScheduled) atEndOfTick(this.#flush)
       this.#isFlushScheduled = true
       if (waits) return
       this.#send(batch)

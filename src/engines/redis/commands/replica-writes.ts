@@ -1,4 +1,4 @@
-import { nextTick } from '../../../system/timers.ts'
+import { atEndOfTick } from '../../../system/tick.ts'
 import {
   RedisFailure,
   type Reply,
@@ -103,7 +103,7 @@ class ServerQueue {
       if (this.#busy) return
       this.#busy = true
       // Batch the writes of this tick.
-      nextTick(() => void this.#drain())
+      atEndOfTick(() => void this.#drain())
     })
   }
 

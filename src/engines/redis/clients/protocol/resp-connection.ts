@@ -1,6 +1,6 @@
 import { connect as connectTcp, type NetConnectOpts, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
-import { nextTick } from '../../../../system/timers.ts'
+import { atEndOfTick } from '../../../../system/tick.ts'
 import { isWorkers } from '../../../../system/workers.ts'
 import type { AccessOptions, Endpoints, Reply } from '../base/transport.ts'
 import { withAccess } from './access.ts'
@@ -264,7 +264,7 @@ class RespConnection implements Connection {
       return
     }
     // Not a microtask: the callers of one batch of replies resume several microtasks apart.
-    if (!this.#isFlushScheduled) nextTick(this.#scheduledFlush)
+    if (!this.#isFlushScheduled) atEndOfTick(this.#scheduledFlush)
     this.#isFlushScheduled = true
     this.#batch += frame
     this.#batchSize += 1

@@ -1,0 +1,137 @@
+import type { Occupant, QueueEntry, Recovery, Waiting } from '../contract/engine.ts'
+import type { EngineError } from '../contract/errors.ts'
+import type { Runtime } from '../lease/runtime.ts'
+import type { AcquireTrace } from '../lease/traces.ts'
+
+export interface ProgressListener {
+  /** Set only while tracing has subscribers. */
+  readonly trace?: AcquireTrace | undefined
+  /** Suppresses the events about waiting. */
+  readonly isSilent?: boolean
+  /** Called once, when the call first has to wait in the engine's queue or in a backlog. */
+  onQueued?(): void
+  /** Called once for each recovery pause that prevents the grant. */
+  onRecovery(recovery: Recovery): void
+}
+
+/** The acquisition that is being reported on. Nothing is reported once it has settled. */
+interface Subject {
+  readonly entry: QueueEntry
+  readonly isSettled: boolean
+}
+
+/**
+ * What a call that was not granted at once has learned about its lock. It emits the events about
+ * waiting and supplies the details of a timeout. Any method may run a listener that aborts the call.
+ */
+export class Progress {
+  hasReply = false
+  lastError: EngineError | undefined
+  /** The last `waiting` status of the call's own entry. */
+  waiting: Waiting | undefined
+  /** The number of waiters ahead, or an estimate. Set once the lock is known to be contended. */
+  ahead: number | undefined
+  occupant: Occupant | undefined
+  readonly #runtime: Runtime
+  readonly #subject: Subject
+  readonly #listener: ProgressListener
+  #isQueued = false
+  #isStalled = false
+  #pause: { readonly endsAt: number; readonly scope: Recovery['scope'] } | undefined
+
+  constructor(runtime: Runtime, subject: Subject, listener: ProgressListener) {
+    this.#runtime = runtime
+    this.#subject = subject
+    this.#listener = listener
+  }
+
+  /** The recovery pause of the last reply, with the time that is left now. */
+  get recovery(): Recovery | undefined {
+    if (this.#pause === undefined) return undefined
+    const { endsAt, scope } = this.#pause
+    return { remainingMs: Math.max(0, Math.round(endsAt - this.#runtime.clock.now())), scope }
+  }
+
+  onReply(): void {
+    this.hasReply = true
+    if (!this.#isStalled) return
+    this.#isStalled = false
+    const { name, identity } = this.#subject.entry
+    this.#runtime.events.emit('resumed', { name, identity })
+  }
+
+  onStall(error: EngineError): void {
+    if (this.#isStalled || this.#subject.isSettled || this.#listener.isSilent) return
+    this.#isStalled = true
+    const { name, identity } = this.#subject.entry
+    this.#runtime.events.emit('stalled', { name, identity, error })
+  }
+
+  /** Records the pause that a reply reported, or that there is none. */
+  onRecovery(recovery: Recovery | undefined): void {
+    const wasPaused = this.#pause !== undefined
+    this.#pause = recovery && {
+      endsAt: this.#runtime.clock.now() + recovery.remainingMs,
+      scope: recovery.scope,
+    }
+    if (recovery === undefined || wasPaused || this.#subject.isSettled) return
+    // The last known holder was lost with the data.
+    this.occupant = undefined
+    this.#listener.onRecovery(recovery)
+  }
+
+  /** The engine has queued the entry, but its reply is pending. A timeout is now contention. */
+  onStored({ ahead, occupant, recovery }: Waiting): void {
+    this.hasReply = true
+    this.onRecovery(recovery)
+    this.occupant = occupant
+    this.ahead = ahead
+  }
+
+  /** The call is deferred, and other calls of its backlog have found the lock contended. */
+  onContention({ ahead, occupant, recovery }: Waiting): void {
+    this.ahead = ahead
+    this.occupant = occupant
+    this.#markQueued()
+    this.onRecovery(recovery)
+    this.#report(ahead, occupant)
+  }
+
+  onWaiting(waiting: Waiting): void {
+    const hasMoved = this.waiting?.ahead !== waiting.ahead
+    this.#markQueued()
+    this.waiting = waiting
+    this.ahead = waiting.ahead
+    // Not every poll names the holder, and the last known one is stale once the queue advances.
+    this.occupant = waiting.occupant ?? (hasMoved ? undefined : this.occupant)
+    if (hasMoved) this.#report(waiting.ahead, this.occupant)
+  }
+
+  #markQueued(): void {
+    if (this.#isQueued) return
+    this.#isQueued = true
+    this.#listener.onQueued?.()
+  }
+
+  #report(ahead: number, occupant: Occupant | undefined): void {
+    if (this.#subject.isSettled || this.#listener.isSilent) return
+    reportWaiting(this.#runtime, this.#subject.entry, this.#listener.trace, ahead, occupant)
+  }
+}
+
+/** Reports a new queue position to tracing and to event listeners. */
+export function reportWaiting(
+  { events, traces }: Runtime,
+  { name, identity, shape, permits }: QueueEntry,
+  trace: AcquireTrace | undefined,
+  ahead: number,
+  occupant: Occupant | undefined,
+): void {
+  if (trace !== undefined) {
+    trace.joinedAhead ??= ahead
+    trace.ahead = ahead
+    traces.waiting(trace)
+  }
+  if (!events.hasListeners('waiting')) return
+  events.emit('waiting', { name, identity, kind: shape.kind, permits, ahead, occupant })
+}

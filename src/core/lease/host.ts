@@ -1,0 +1,40 @@
+import type { Requests } from '../backpressure/requests.ts'
+import type { Clock, Random } from '../contract/clock.ts'
+import type { Engine, QueueEntry, ReleaseOptions } from '../contract/engine.ts'
+import type { EngineError, HoldfastError, LeaseLostError } from '../contract/errors.ts'
+import type { OptionNames, Warn } from '../options/option-names.ts'
+import type { LiveControllers } from '../util/live-signal.ts'
+import type { Scheduler } from './scheduler.ts'
+import type { StartGate } from './start-gate.ts'
+import type { WaiterMonitor } from './waiter-monitor.ts'
+
+/** Receives the changes of state of leases. Each `onStart` is followed by one of the last three. */
+export interface LeaseObserver<L> {
+  onStart(): void
+  onJeopardy(lease: L, remainingMs: number, error: EngineError): void
+  onSecured(lease: L): void
+  onReleased(lease: L): void
+  onLost(lease: L, error: LeaseLostError): void
+  /** The release failed with `error`, or without arguments, the lease was detached. */
+  onEnd(lease?: L, error?: unknown): void
+}
+
+/** What a lease needs from its Holdfast. */
+export interface LeaseHost<L> {
+  readonly clock: Clock
+  readonly random: Random
+  readonly engine: Pick<Engine, 'release' | 'storageLocation'>
+  readonly requests: Pick<Requests, 'release' | 'withRetry'>
+  readonly scheduler: Scheduler
+  readonly gate: Pick<StartGate, 'enter' | 'catchUp' | 'leave'>
+  readonly waiters: Pick<WaiterMonitor, 'request' | 'poll'>
+  readonly leases: LeaseObserver<L>
+  readonly leaseSignals: LiveControllers
+  readonly warn: Warn
+  readonly usageError: ((lock?: string) => HoldfastError | undefined) | undefined
+  assertOpen(lock: string): void
+  assertUsable(lock: string): void
+  warnUnknownOptions(options: unknown, names: OptionNames): void
+  releaseInBackground(entry: QueueEntry, options?: ReleaseOptions): void
+  reportError(lock: string, error: unknown): void
+}

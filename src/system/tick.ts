@@ -1,0 +1,31 @@
+import { nextTick } from './timers.ts'
+
+const RESOLVED: Promise<void> = Promise.resolve()
+
+let pendingActions = 0
+const delayedFlushes: (() => void)[] = []
+
+/** Called from a microtask, this runs `action` once the microtask queue is empty. */
+export function afterMicrotasks(action: () => void): void {
+  pendingActions += 1
+  nextTick(runAction, action)
+}
+
+/**
+ * Runs `flush` before the event loop continues, but after any chain of `afterMicrotasks`. The
+ * callers of one batch of replies resume along such a chain, and their requests share a batch again.
+ */
+export function atEndOfTick(flush: () => void): void {
+  nextTick(() => (pendingActions > 0 ? delayedFlushes.push(flush) : flush()))
+}
+
+function runAction(action: () => void): void {
+  action()
+  // The caller that `action` has resumed runs first, and may continue the chain.
+  void RESOLVED.then(endAction)
+}
+
+function endAction(): void {
+  if (--pendingActions > 0) return
+  for (const flush of delayedFlushes.splice(0)) atEndOfTick(flush)
+}
