@@ -13,7 +13,7 @@ export function afterMicrotasks(action: () => void): void {
 
 /**
  * Runs `flush` before the event loop continues, but after any chain of `afterMicrotasks`. The
- * callers of one batch of replies resume along such a chain, and their requests share a batch again.
+ * callers of one batch of replies resume along such a chain, so their requests share a batch again.
  */
 export function atEndOfTick(flush: () => void): void {
   nextTick(() => (pendingActions > 0 ? delayedFlushes.push(flush) : flush()))

@@ -151,7 +151,7 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
     phase.send(claim, startedAt)
   }
 
-  /** Handles the reply to a claim or a poll. Each report may run a listener that aborts the call. */
+  /** Handles the reply to a claim or a poll. Any event may have a listener that aborts the call. */
   onReply(status: EntryStatus, now: number, blockedMs: number): void {
     const claim = this.#phase.name === 'claiming' ? this.#phase : undefined
     this.#slot?.backlog.onReply(responsiveNow(this.#runtime.clock, now))

@@ -22,7 +22,7 @@ interface Subject {
 
 /**
  * What a call that was not granted at once has learned about its lock. It emits the events about
- * waiting and supplies the details of a timeout. Any method may run a listener that aborts the call.
+ * waiting and supplies the details of a timeout. A listener may abort the call at any point.
  */
 export class Progress {
   hasReply = false
