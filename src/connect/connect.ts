@@ -13,7 +13,7 @@ import { requestGuard } from '../system/workers.ts'
 import { CAPABILITIES, clockOf } from './capabilities.ts'
 import { lazyEngine } from './lazy-engine.ts'
 import { withNamespace } from './namespaced-engine.ts'
-import { connectClient, openEngine } from './open-engine.ts'
+import { connectClient, openEngine, restrict } from './open-engine.ts'
 import {
   CONNECT_OPTIONS,
   type ConnectOptions,
@@ -127,7 +127,9 @@ function createLazy(target: unknown, given: ConnectOptions): Holdfast {
   const settings = resolveOptions(options)
   warnUnknownOptions(given, LAZY_OPTIONS, warn)
   const name = engineNameOf(url)
-  if (name === 'memory') return assemble(sharedMemory(options.clock), settings, options)
+  if (name === 'memory') {
+    return assemble(restrict(sharedMemory(options.clock), options), settings, options)
+  }
   const checked = asChecked(options)
   const engine = lazyEngine({
     ...CAPABILITIES[name],

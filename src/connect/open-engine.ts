@@ -2,6 +2,7 @@ import type { Engine } from '../core/contract/engine.ts'
 import { sharedMemory } from '../engines/memory/shared-store.ts'
 import type { PostgresClient } from '../engines/postgres/index.ts'
 import type { RedisClient } from '../engines/redis/index.ts'
+import { readOnlyEngine } from '../engines/shared/read-only.ts'
 import { quorumUrls } from '../engines/shared/url-settings.ts'
 import { warn } from '../system/warnings.ts'
 import {
@@ -25,7 +26,7 @@ export async function connectClient(
     return await connectPostgres(client as PostgresClient, options)
   }
   const { connectRedis } = await import('../engines/redis/index.ts')
-  return await connectRedis(client as RedisClient, options)
+  return restrict(await connectRedis(client as RedisClient, options), options)
 }
 
 /**
@@ -34,13 +35,13 @@ export async function connectClient(
  */
 export async function openEngine(url: string, options: ConnectOptions): Promise<Engine> {
   const name = engineNameOf(url)
-  if (name === 'memory') return sharedMemory(options.clock)
+  if (name === 'memory') return restrict(sharedMemory(options.clock), options)
   // Warn first: connecting may fail because of an ignored option, such as the password.
   warnUnsupportedOptions(name, options, warn)
   switch (name) {
     case 'redis': {
       const { openRedis } = await import('../engines/redis/index.ts')
-      return await openRedis(url, options)
+      return restrict(await openRedis(url, options), options)
     }
     case 'postgres': {
       warnIgnoredParameters(url, CONNECT_OPTIONS.all, warn)
@@ -49,12 +50,21 @@ export async function openEngine(url: string, options: ConnectOptions): Promise<
       return createEngineForUrl(url, options)
     }
     case 'sqlite': {
+      if (options.readOnly) {
+        const { sqliteReader } = await import('../engines/sqlite/read-only/reader.ts')
+        return readOnlyEngine(sqliteReader({ ...options, path: url }))
+      }
       const { connectSqlite } = await import('../engines/sqlite/index.ts')
       return await connectSqlite(url, options)
     }
     case 'quorum':
-      return await openQuorum(quorumUrls(url), options)
+      return restrict(await openQuorum(quorumUrls(url), options), options)
   }
+}
+
+/** For engines whose reads write nothing. The others have a separate reader. */
+export function restrict(engine: Engine, options: ConnectOptions): Engine {
+  return options.readOnly ? readOnlyEngine(engine) : engine
 }
 
 async function openQuorum(urls: readonly string[], options: ConnectOptions): Promise<Engine> {
@@ -62,7 +72,9 @@ async function openQuorum(urls: readonly string[], options: ConnectOptions): Pro
     import('../engines/redis/index.ts'),
     import('../engines/quorum/index.ts'),
   ])
-  const engines = await Promise.all(urls.map((url) => openRedis(url, options)))
+  const engines = await Promise.all(
+    urls.map(async (url) => restrict(await openRedis(url, options), options)),
+  )
   const names = urls.map(maskUrl)
   if (new Set(names).size < names.length) {
     throw new TypeError('The quorum: URL lists a server twice. List each server once.')

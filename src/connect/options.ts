@@ -9,7 +9,7 @@ import {
   leaseSettings,
   optionalDuration,
 } from '../core/options/options.ts'
-import { checkInteger, checkObject } from '../core/options/validation.ts'
+import { checkInteger, checkObject, checkOptionalBoolean } from '../core/options/validation.ts'
 import type { PostgresOptions } from '../engines/postgres/index.ts'
 import type { QuorumOptions } from '../engines/quorum/index.ts'
 import type { RedisUrlOptions } from '../engines/redis/index.ts'
@@ -71,7 +71,13 @@ export const CREATE_OPTIONS: OptionNames = optionNames<HoldfastOptions & { engin
 export type ConnectOptions = HoldfastOptions &
   Omit<RedisUrlOptions, 'clock'> &
   Pick<PostgresOptions, 'direct'> &
-  Pick<QuorumOptions, 'nodeTimeoutMs'>
+  Pick<QuorumOptions, 'nodeTimeoutMs'> & {
+    /**
+     * Only reads: it creates no file, schema or key, and needs no permission to write. Calls that
+     * acquire or change a lock reject with `UnsupportedError`. Default: `false`.
+     */
+    readonly readOnly?: boolean | undefined
+  }
 
 export const CONNECT_OPTIONS: OptionNames = optionNames<ConnectOptions>('connect', {
   ...HOLDFAST_OPTION_NAMES,
@@ -89,6 +95,7 @@ export const CONNECT_OPTIONS: OptionNames = optionNames<ConnectOptions>('connect
   tls: true,
   direct: true,
   nodeTimeoutMs: true,
+  readOnly: true,
 })
 
 export const LAZY_OPTIONS: OptionNames = {
@@ -99,6 +106,7 @@ export const LAZY_OPTIONS: OptionNames = {
 export function resolveOptions(options: HoldfastOptions): Omit<RuntimeOptions, 'engine' | 'clock'> {
   checkObject('options', options)
   checkNamespace(options.namespace)
+  checkOptionalBoolean('readOnly', (options as ConnectOptions).readOnly)
   const { random = systemRandom, maxPendingCalls = 250_000 } = options
   checkInteger('maxPendingCalls', maxPendingCalls, 1, 2_147_483_647)
   const requestTimeoutMs = optionalDuration('requestTimeoutMs', options.requestTimeoutMs, 1) ?? 5000

@@ -36,7 +36,7 @@ const EXTENDED = [
   'test/engines/contract/{redis,postgres}-*',
   'test/{engines/redis/older-servers,engines/redis/retention,guarantees/polling-order}.test.ts',
   'test/engines/redis/{credentials,diagnosis,fenced-set,handoff-replica,stray-connections}.test.ts',
-  'test/cli/{recovery,replicas,switchover}.test.ts',
+  'test/cli/{read-only,recovery,replicas,switchover}.test.ts',
   // Fault injection
   'test/guarantees/chaos/**',
   'test/cli/{jobs,lease-loss,outages}.test.ts',

@@ -22,7 +22,7 @@ export async function doctor(args: readonly string[], io: CommandStreams): Promi
     const source = { command: DOCTOR.name, args, env: io.env }
     io.stderr.write(formatProblem(source, 'warning', message))
   })
-  return await withHoldfast(url, async (holdfast) => {
+  return await withHoldfast(url, { readOnly: false }, async (holdfast) => {
     const findings = (await holdfast.diagnose()).map((finding) => redactFinding(finding, url))
     if (parsed.options['json']) {
       for (const finding of findings) io.stdout.write(`${jsonLine(finding)}\n`)

@@ -27,7 +27,8 @@ export async function jobs(args: readonly string[], io: CommandStreams): Promise
     throw usageError('--forget takes one name and no prefix.')
   const print = (lines: readonly string[]) =>
     io.stdout.write(lines.map((line) => `${line}\n`).join(''))
-  return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
+  const readOnly = name === undefined
+  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly }, async (holdfast) => {
     const where = formatLocation(holdfast.location)
     if (name !== undefined) {
       await forget(holdfast, name, where)

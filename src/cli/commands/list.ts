@@ -25,7 +25,7 @@ export async function list(args: readonly string[], io: CommandStreams): Promise
     throw usageError(`--sort must be one of ${keys}, got ${JSON.stringify(sort)}.`)
   }
   const { stdout, stderr } = io
-  return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
+  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: true }, async (holdfast) => {
     const names = await listLockNames(holdfast, prefix)
     const select = async (): Promise<LockReport[]> =>
       (await inspectLocks(holdfast, names))

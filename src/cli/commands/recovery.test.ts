@@ -27,7 +27,7 @@ beforeEach(() => {
   world = rig()
   server = new RecoveringServer(world.clock)
   holdfast = world.process({ engine: server.engine() }).holdfast
-  vi.spyOn(connection, 'withHoldfast').mockImplementation((_, work) => work(holdfast))
+  vi.spyOn(connection, 'withHoldfast').mockImplementation((_url, _options, work) => work(holdfast))
   return () => vi.restoreAllMocks()
 })
 

@@ -22,7 +22,8 @@ export async function recovery(args: readonly string[], io: CommandStreams): Pro
     io.stdout.write(`${parsed.options['json'] ? jsonLine(fields) : text}\n`)
     return EXIT.ok
   }
-  return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
+  const readOnly = action === undefined
+  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly }, async (holdfast) => {
     const pause = await holdfast.recovery()
     const summary = summarizeRecovery(pause)
     if (pause === null) explainEmpty(holdfast, io.stderr, parsed.options['json'] === true)

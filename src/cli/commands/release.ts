@@ -22,7 +22,7 @@ export async function release(args: readonly string[], io: CommandStreams): Prom
     )
   }
   const interactive = needsConfirmation(parsed)
-  return await withHoldfast(resolveUrl(parsed, io.env), (holdfast) =>
+  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: false }, (holdfast) =>
     forceRelease(holdfast, name, { interactive, json: json === true }, io),
   )
 }

@@ -13,7 +13,7 @@ export async function show(args: readonly string[], io: CommandStreams): Promise
   const parsed = parseArguments(SHOW, args)
   const name = readLockName(SHOW, parsed)
   const url = resolveUrl(parsed, io.env)
-  return await withHoldfast(url, async (holdfast) => {
+  return await withHoldfast(url, { readOnly: true }, async (holdfast) => {
     const report = await holdfast.inspect(name)
     if (parsed.options['json']) {
       io.stdout.write(`${jsonLine(lockToJson(name, report))}\n`)

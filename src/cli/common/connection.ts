@@ -1,5 +1,5 @@
 import { SETTINGS, type Settings, withSettings } from '../../engines/shared/url-settings.ts'
-import { connect, type Holdfast, type HoldfastOptions } from '../../index.ts'
+import { type ConnectOptions, connect, type Holdfast } from '../../index.ts'
 import { readEnv, unquote } from '../../system/env.ts'
 import { type Arguments, readDurationMs, stringOption } from './arguments.ts'
 import { toCliError } from './errors.ts'
@@ -51,7 +51,7 @@ function readUrl(args: Arguments, env: NodeJS.ProcessEnv): string | undefined {
 }
 
 /** Connects. PostgreSQL's `direct` is a variable rather than a flag because it has a password. */
-export function connectTo(url = 'sqlite:', options: HoldfastOptions = {}): Promise<Holdfast> {
+export function connectTo(url = 'sqlite:', options: ConnectOptions = {}): Promise<Holdfast> {
   const direct = /^postgres/i.test(url) && readEnv('HOLDFAST_DIRECT_URL')
   return connect(url, direct ? { ...options, direct: direct !== 'false' && direct } : options)
 }
@@ -59,7 +59,7 @@ export function connectTo(url = 'sqlite:', options: HoldfastOptions = {}): Promi
 /** Connects, converting failures to `CliError`. */
 export async function openHoldfast(
   url: string | undefined,
-  options: HoldfastOptions = {},
+  options: ConnectOptions = {},
 ): Promise<Holdfast> {
   try {
     return await connectTo(url, options)
@@ -71,9 +71,10 @@ export async function openHoldfast(
 /** Connects, runs `work` and closes the connection. Library errors become `CliError`. */
 export async function withHoldfast<T>(
   url: string | undefined,
+  options: { readonly readOnly: boolean },
   work: (holdfast: Holdfast) => Promise<T>,
 ): Promise<T> {
-  const holdfast = await openHoldfast(url)
+  const holdfast = await openHoldfast(url, options)
   try {
     return await work(holdfast)
   } catch (error) {

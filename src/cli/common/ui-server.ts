@@ -20,7 +20,7 @@ export async function runUiServer(
   let holdfast: Holdfast | undefined
   try {
     // Connects lazily, so that the page also opens during an outage.
-    holdfast = createHoldfast({ url: url ?? 'sqlite:' })
+    holdfast = createHoldfast({ url: url ?? 'sqlite:', readOnly: !options.allowForceRelease })
     const server = await serveUi(holdfast, options)
     const mode = options.allowForceRelease ? 'force release enabled' : 'read-only'
     stdout.write(

@@ -7,6 +7,8 @@ export const DOCTOR: CommandSpec = {
   description: [
     "Checks the engine's settings, version, permissions, clock and latency. Each finding " +
       'explains the risk and how to fix it.',
+    'It acquires a temporary lock, which creates the SQLite file or PostgreSQL schema if that is ' +
+      "missing. Run it as the application's user.",
   ],
   options: [...CONNECTION_OPTIONS, jsonOption('each finding'), HELP_OPTION],
   examples: [

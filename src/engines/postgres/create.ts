@@ -1,11 +1,13 @@
+import type { Engine } from '../../core/contract/engine.ts'
 import { runOutsideContext } from '../../system/context.ts'
+import { readOnlyEngine } from '../shared/read-only.ts'
 import { createQuery } from './clients/adapters.ts'
 import { boundMethod, isPGlite, isPgPool, isStockPool, unwrapClient } from './clients/detection.ts'
 import { OwnPool } from './clients/own-pool.ts'
 import { connectorFromPool, connectorFromUrl } from './clients/pg-connections.ts'
 import { createPoolQuery, ignoreIdleErrors } from './clients/pg-pool.ts'
 import type { PostgresClient } from './clients/types.ts'
-import { PostgresEngine } from './engine.ts'
+import { PostgresEngine, type PostgresSettings } from './engine.ts'
 import {
   type Invoker,
   invokeOnClient,
@@ -15,13 +17,21 @@ import {
 } from './invocation.ts'
 import { Listener, sharedListener } from './listener.ts'
 import { type PostgresOptions, readOptions } from './options.ts'
+import { PostgresReader } from './reader.ts'
 import { MAX_SLOTS } from './slots.ts'
 import { addressOf, checkUrl, connectionLimit, explainTlsFailure } from './url.ts'
 
-export function createEngineForClient(
-  client: PostgresClient,
-  options: PostgresOptions,
-): PostgresEngine {
+/** `connect` also passes its own options. */
+interface Options extends PostgresOptions {
+  readonly readOnly?: boolean | undefined
+  readonly requestTimeoutMs?: number | undefined
+}
+
+function createEngine({ readOnly }: Options, settings: PostgresSettings): Engine {
+  return readOnly ? readOnlyEngine(new PostgresReader(settings)) : new PostgresEngine(settings)
+}
+
+export function createEngineForClient(client: PostgresClient, options: Options): Engine {
   const { direct, clock, commandTimeoutMs, connectTimeoutMs } = readOptions(options)
   const inner = unwrapClient(client)
   ignoreIdleErrors(inner)
@@ -29,7 +39,7 @@ export function createEngineForClient(
     direct === undefined
       ? connectorFromPool(inner, connectTimeoutMs)
       : direct && connectorFromUrl(direct, connectTimeoutMs)
-  return new PostgresEngine({
+  return createEngine(options, {
     clock,
     commandTimeoutMs,
     connectTimeoutMs,
@@ -55,10 +65,7 @@ function invokerFor(client: PostgresClient, commandTimeoutMs: number): Invoker {
 }
 
 /** Does not connect. An explicit `requestTimeoutMs` limits how long calls wait for a connection. */
-export function createEngineForUrl(
-  url: string,
-  options: PostgresOptions & { readonly requestTimeoutMs?: number | undefined },
-): PostgresEngine {
+export function createEngineForUrl(url: string, options: Options): Engine {
   checkUrl('The postgres URL', url)
   const { direct, clock, commandTimeoutMs, connectTimeoutMs } = readOptions(options, url)
   const limit = connectionLimit(url)
@@ -66,7 +73,7 @@ export function createEngineForUrl(
   const listenerUrl = direct ?? (limit > 1 && url)
   const size = Math.min(MAX_SLOTS, direct === undefined && limit > 1 ? limit - 1 : limit)
   const pool = new OwnPool(url, { size, commandTimeoutMs, connectTimeoutMs })
-  return new PostgresEngine({
+  return createEngine(options, {
     clock,
     commandTimeoutMs,
     connectTimeoutMs,

@@ -11,6 +11,12 @@ import { RECOVERY_UNFINISHED_STATE } from './protocol.ts'
 export interface PostgresTask {
   readonly operation: string
   readonly lock: string | undefined
+  readonly isReadOnly?: boolean | undefined
+}
+
+/** A client's error for a missing privilege, to which the engine adds the role that lacks it. */
+export interface RoleError {
+  role?: string | undefined
 }
 
 const engine = 'postgres'
@@ -86,12 +92,6 @@ const CLIENT_ADVICE: readonly (readonly [RegExp, string])[] = [
 const SERVER_ADVICE: readonly (readonly [string, string])[] = [
   ['28', 'the server rejected the username or password; check both, and pg_hba.conf'],
   ['3D000', 'there is no such database'],
-  [
-    INSUFFICIENT_PRIVILEGE,
-    'the user lacks a privilege; as the schema owner, run: GRANT USAGE ON SCHEMA holdfast TO ' +
-      'app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA holdfast TO app; ' +
-      'GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO app',
-  ],
   // duplicate_table: the installer ran because another table is missing.
   ['42P07', INCOMPLETE_SCHEMA],
   [
@@ -188,9 +188,20 @@ function rootCause(error: unknown): unknown {
   return error
 }
 
-function serverAdvice(state: string, message: string, operation: string): string | undefined {
-  if (state === INSUFFICIENT_PRIVILEGE && operation === 'install') return CANNOT_CREATE_SCHEMA
+function grantAdvice({ isReadOnly }: PostgresTask, { role = '<role>' }: RoleError): string {
+  const privileges = isReadOnly ? 'SELECT' : 'SELECT, INSERT, UPDATE, DELETE'
+  return (
+    `the user lacks a privilege; as the schema owner, run: GRANT USAGE ON SCHEMA holdfast TO ` +
+    `${role}; GRANT ${privileges} ON ALL TABLES IN SCHEMA holdfast TO ${role}; ` +
+    `GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA holdfast TO ${role}`
+  )
+}
+
+function serverAdvice(task: PostgresTask, cause: unknown): string | undefined {
+  const [state, message] = [sqlState(cause), shortMessage(cause)]
+  if (state === INSUFFICIENT_PRIVILEGE && task.operation === 'install') return CANNOT_CREATE_SCHEMA
   if (state === INSUFFICIENT_PRIVILEGE && message.includes('row-level')) return ROW_LEVEL_SECURITY
+  if (state === INSUFFICIENT_PRIVILEGE) return grantAdvice(task, cause as RoleError)
   if (state === '57014' && message.includes('user request')) {
     return 'the statement was cancelled by pg_cancel_backend, a pooler or the client'
   }
@@ -201,7 +212,8 @@ function serverAdvice(state: string, message: string, operation: string): string
   return SERVER_ADVICE.find(([prefix]) => state.startsWith(prefix))?.[1]
 }
 
-export function toEngineError({ operation, lock }: PostgresTask, cause: unknown): EngineError {
+export function toEngineError(task: PostgresTask, cause: unknown): EngineError {
+  const { operation, lock } = task
   const state = sqlState(cause)
   const message = shortMessage(cause)
   if (message.startsWith('no connection within')) {
@@ -212,7 +224,7 @@ export function toEngineError({ operation, lock }: PostgresTask, cause: unknown)
   const code = (rootCause(cause) as { code?: unknown } | undefined)?.code
   const clientAdvice =
     state === '' ? CLIENT_ADVICE.find(([pattern]) => pattern.test(message))?.[1] : undefined
-  const advice = serverAdvice(state, message, operation) ?? clientAdvice
+  const advice = serverAdvice(task, cause) ?? clientAdvice
   const isUntrusted = typeof code === 'string' && CERTIFICATE_CODE.test(code)
   // A server error implies a rollback, unless it reports a lost connection.
   const isRolledBack = state !== '' && !/^(08|57P0|25P04)/.test(state)
@@ -305,5 +317,7 @@ export function withoutStatement(thrown: unknown): Error {
   for (let depth = 0; depth < MAX_CAUSE_DEPTH && error.cause instanceof Error; depth++) {
     error = error.cause
   }
-  return Object.assign(new Error(shortMessage(error)), { code: sqlState(thrown) || error.code })
+  const { role } = thrown as RoleError
+  const details = { code: sqlState(thrown) || error.code, ...(role && { role }) }
+  return Object.assign(new Error(shortMessage(error)), details)
 }

@@ -7,10 +7,12 @@ import { systemRandom } from '../../system/random.ts'
 import { clearTimeout, setTimeout } from '../../system/timers.ts'
 import { statementTimeout } from './clients/statement-timeout.ts'
 import {
+  INSUFFICIENT_PRIVILEGE,
   isOutcomeUnknown,
   LOCK_NOT_AVAILABLE,
   MISSING_OBJECT,
   type PostgresTask,
+  type RoleError,
   sqlState,
   toEngineError,
   transientError,
@@ -19,7 +21,7 @@ import {
 import type { Invocation, Invoker } from './invocation.ts'
 import { PoolDelay } from './pool-delay.ts'
 import { PROTOCOL, RECOVERY_UNFINISHED_STATE } from './protocol.ts'
-import { IS_PUBLISHED, withSchemaFlags } from './schema.ts'
+import { CURRENT_ROLE, IS_PUBLISHED, withSchemaFlags } from './schema.ts'
 import { Slots } from './slots.ts'
 import type { Limits } from './statements.ts'
 
@@ -36,6 +38,8 @@ export interface ExecutorSettings {
   readonly ensureConnection?: () => Promise<void> | undefined
   /** How long a call waits for that promise. Defaults to `connectTimeoutMs`. */
   readonly connectWaitMs?: number | undefined
+  /** Never installs the schema. */
+  readonly isReadOnly?: boolean
 }
 
 interface CallOptions extends Pick<Invocation, 'isConfidential'> {
@@ -176,7 +180,7 @@ export class Executor {
       return this.#settings.invoker.call(invocation, limits)
     }
     // Batches are optional, so their absence must not start an upgrade.
-    let mayInstall = !expression.startsWith('holdfast.batch_')
+    let mayInstall = !this.#settings.isReadOnly && !expression.startsWith('holdfast.batch_')
     for (let attempt = 1; ; attempt++) {
       try {
         const reply = await this.#run(task, send, options, attempt === 1)
@@ -184,6 +188,9 @@ export class Executor {
       } catch (error) {
         const state = sqlState((error as Error).cause)
         if (state === SERIALIZATION_FAILURE) this.#needsReadCommitted = true
+        if (state === INSUFFICIENT_PRIVILEGE && expression !== CURRENT_ROLE) {
+          throw await this.#nameRole(task, (error as Error).cause as RoleError)
+        }
         if (attempt === MAX_ATTEMPTS) throw error
         if (state === RECOVERY_UNFINISHED_STATE) await this.#finishRecovery(task)
         else if (MISSING_OBJECT.test(state) && mayInstall) {
@@ -197,6 +204,12 @@ export class Executor {
       }
       await sleep(this.#settings.clock, attempt * systemRandom.fraction())
     }
+  }
+
+  /** The server's message does not say which role was denied, and the client may not know it. */
+  async #nameRole(task: PostgresTask, cause: RoleError): Promise<Error> {
+    cause.role ??= await this.evaluate(task, CURRENT_ROLE).catch(() => undefined)
+    return toEngineError({ ...task, isReadOnly: this.#settings.isReadOnly }, cause)
   }
 
   /** Each step commits one page of a recovery. */

@@ -22,6 +22,7 @@ import {
   shortMessage,
   transientError,
 } from './errors.ts'
+import { CURRENT_ROLE } from './schema.ts'
 import {
   callStatement,
   installStatement,
@@ -76,6 +77,7 @@ const SIMPLE_PROTOCOL =
  * before any condition is evaluated. `xid` is NULL if `STARTED_TRANSACTION` is valid and true.
  */
 const FIRST_CONTACT = onPrimary(`SELECT (${WROTE_NOTHING})::text AS unwritten,
+  ${CURRENT_ROLE} AS role,
   CASE WHEN NOT (${STARTED_TRANSACTION} AND ${SIMPLE_PROTOCOL})
     THEN pg_catalog.txid_current()::text END AS xid,
   (SELECT (pg_catalog.has_schema_privilege(n.oid, 'USAGE')
@@ -173,7 +175,9 @@ function assertUsable(contact: PostgresRow | undefined): void {
   const usable = columnValue(contact, 'usable')
   if (usable === 'true') return
   throw usable === 'false'
-    ? serverError(INSUFFICIENT_PRIVILEGE, 'permission denied for schema holdfast')
+    ? Object.assign(serverError(INSUFFICIENT_PRIVILEGE, 'permission denied for schema holdfast'), {
+        role: columnValue(contact, 'role'),
+      })
     : serverError('3F000', 'the schema holdfast is not installed')
 }
 

@@ -73,3 +73,6 @@ export function withSchemaFlags(expression: string): string {
  */
 export const IS_PUBLISHED: string = `EXISTS (SELECT 1 FROM pg_catalog.pg_publication_tables
   WHERE schemaname = 'holdfast')::text`
+
+/** An SQL expression for the role's name, as a GRANT needs it. */
+export const CURRENT_ROLE = 'pg_catalog.quote_ident(current_user)'

@@ -206,7 +206,7 @@ export class RedisEngine implements Engine {
   }
 
   async #syncClock(operation: string, lock?: string, minTimeoutMs = 0): Promise<void> {
-    if (this.#protection !== undefined) {
+    if (this.#protection !== undefined && !this.#settings.isReadOnly) {
       await this.#handshakes.perform('', operation, lock, minTimeoutMs)
       return
     }

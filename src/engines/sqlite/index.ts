@@ -1,45 +1,16 @@
-import type { Clock } from '../../core/contract/clock.ts'
 import type { Engine } from '../../core/contract/engine.ts'
-import { EngineError, UnsupportedError } from '../../core/contract/errors.ts'
+import { EngineError } from '../../core/contract/errors.ts'
 import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
-import { optionalDuration } from '../../core/options/options.ts'
 import { checkObject } from '../../core/options/validation.ts'
-import { machineClock, systemClock, wallMicros } from '../../system/clock.ts'
-import { systemRandom } from '../../system/random.ts'
+import { machineClock, systemClock } from '../../system/clock.ts'
 import { warn } from '../../system/warnings.ts'
-import { isWorkers } from '../../system/workers.ts'
-import { DEFAULT_FENCE_TTL_MS } from '../shared/fence-ttl.ts'
-import { readEngineUrl } from '../shared/url-settings.ts'
-import { loadBinding } from './driver/binding.ts'
 import { SqliteEngine } from './engine.ts'
-import { checkLiteralPath } from './literal-path.ts'
-import { resolvePath } from './paths.ts'
-import { MachineClock, machineSources } from './platform/machine-clock.ts'
+import { resolveSettings, type SqliteOptions } from './settings.ts'
+
+export type { SqliteOptions }
 
 /** Each attempt to open a busy file lasts up to `commandTimeoutMs`. */
 const MAX_OPEN_ATTEMPTS = 10
-
-/** Options for {@link sqlite} and {@link connectSqlite}. */
-export interface SqliteOptions {
-  /**
-   * Path or `sqlite:` URL of the database. A missing file is created, accessible only to the
-   * current user. `sqlite://machine` selects the machine-wide file, shared by all users who can
-   * write to its folder. Default: `holdfast/locks.db` in the user's state directory.
-   */
-  readonly path?: string | undefined
-  /**
-   * How long a call retries while other processes keep the database busy, from 1 to 2147483647.
-   * Default: 1000.
-   */
-  readonly commandTimeoutMs?: number | undefined
-  /**
-   * How long an unused lock's last fencing token is kept, from 1000 to 2147483647. Tokens keep
-   * increasing even after it is removed. Default: five minutes.
-   */
-  readonly fenceTtlMs?: number | undefined
-  /** Replaces the system clock in tests. */
-  readonly clock?: Clock | undefined
-}
 
 const COMMON_OPTIONS = { commandTimeoutMs: true, fenceTtlMs: true, clock: true } as const
 const SQLITE_OPTIONS = optionNames<SqliteOptions>('sqlite', { path: true, ...COMMON_OPTIONS })
@@ -62,7 +33,7 @@ const CONNECT_OPTIONS = optionNames<Omit<SqliteOptions, 'path'>>('connectSqlite'
  */
 export function sqlite(options: SqliteOptions = {}): Engine {
   // The engine may become a node of a quorum, which uses the system clock.
-  const engine = createEngine(options, systemClock)
+  const engine = new SqliteEngine(resolveSettings(options, systemClock))
   warnUnknownOptions(options, SQLITE_OPTIONS, warn)
   return engine
 }
@@ -88,7 +59,7 @@ export async function connectSqlite(
 ): Promise<Engine> {
   checkObject('options', options)
   warnUnknownOptions(options, CONNECT_OPTIONS, warn)
-  const engine = createEngine({ ...options, path }, machineClock)
+  const engine = new SqliteEngine(resolveSettings({ ...options, path }, machineClock))
   // Processes that start together contend for a new file, and the runtime does not retry this call.
   for (let attempts = 1; ; attempts++) {
     try {
@@ -100,36 +71,4 @@ export async function connectSqlite(
       throw error
     }
   }
-}
-
-function createEngine(given: SqliteOptions, defaultClock: Clock): SqliteEngine {
-  if (isWorkers) {
-    throw new UnsupportedError(
-      'Cloudflare Workers share no file system for SQLite. Connect to Redis or PostgreSQL.',
-    )
-  }
-  checkObject('options', given)
-  const text = given.path ?? ''
-  const isUrl = typeof text === 'string' && /^\s*["']?sqlite:/i.test(text)
-  const [input, options] = isUrl ? readEngineUrl(text, given) : [text, given]
-  const { clock = defaultClock } = options
-  const commandTimeoutMs = optionalDuration('commandTimeoutMs', options.commandTimeoutMs, 1) ?? 1000
-  const fenceTtlMs =
-    optionalDuration('fenceTtlMs', options.fenceTtlMs, 1000) ?? DEFAULT_FENCE_TTL_MS
-  const binding = loadBinding()
-  const path = resolvePath(input)
-  const pathFinding = checkLiteralPath(input, path)
-  if (pathFinding !== undefined) warn(pathFinding)
-  return new SqliteEngine({
-    binding,
-    path,
-    pathFinding,
-    clock,
-    machine: new MachineClock(machineSources()),
-    wallMicros,
-    usesSqliteClock: true,
-    random: () => systemRandom.fraction(),
-    commandTimeoutMs,
-    fenceTtlMs,
-  })
 }

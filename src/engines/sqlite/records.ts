@@ -10,6 +10,7 @@ import type {
 import { type Database, WRITE_RECORD } from './connection/database.ts'
 import { ReserveExhaustedError } from './driver/errors.ts'
 import { LockRow } from './queue/lock-row.ts'
+import type { RecordTable } from './storage/record-table.ts'
 import { decode, encode } from './storage/schema.ts'
 import { freePagesNeeded } from './storage/space-reserve.ts'
 import type { Transaction } from './storage/transaction.ts'
@@ -22,15 +23,17 @@ export function sqliteRecords(database: Database, usesSqliteClock = false): Reco
   const run = <T>(operation: string, lock: string | undefined, work: (tx: Transaction) => T) =>
     database.run(operation, lock, work, (result) => result)
   return {
-    read: (kind, name) => run('read record', name, (tx) => read(tx, kind, name, now(tx))),
+    read: (kind, name) =>
+      run('read record', name, (tx) => readRecord(tx.records, kind, name, now(tx))),
     write: (entry, record) =>
       run(WRITE_RECORD, entry.name, (tx) => write(tx, entry, record, now(tx))),
-    list: (kind, query) => run('list', undefined, (tx) => list(tx, kind, query, now(tx))),
+    list: (kind, query) =>
+      run('list', undefined, (tx) => listRecords(tx.records, kind, query, now(tx))),
   }
 }
 
-function read(
-  { records }: Transaction,
+export function readRecord(
+  records: RecordTable,
   kind: RecordKind,
   name: string,
   wallMs: number,
@@ -61,8 +64,8 @@ function write(
   return true
 }
 
-function list(
-  { records }: Transaction,
+export function listRecords(
+  records: RecordTable,
   kind: RecordKind,
   query: ListQuery,
   wallMs: number,

@@ -54,7 +54,7 @@ export async function bench(args: readonly string[], io: CommandStreams): Promis
   const progress = createProgressLine(io, json)
   const counter = await CommandCounter.start(url)
   const name = `bench:${randomBytes(4).toString('hex')}`
-  return await withHoldfast(url, async (holdfast) => {
+  return await withHoldfast(url, { readOnly: false }, async (holdfast) => {
     const engine = holdfast.engine.name
     const rows: BenchResult[] = []
     try {

@@ -14,7 +14,7 @@ export async function status(args: readonly string[], io: CommandStreams): Promi
   const [prefix = ''] = readPositionals(STATUS, parsed, 1)
   const longWaitMs = durationOption(parsed, 'long-wait')
   const graceMs = durationOption(parsed, 'grace')
-  return await withHoldfast(resolveUrl(parsed, io.env), async (holdfast) => {
+  return await withHoldfast(resolveUrl(parsed, io.env), { readOnly: true }, async (holdfast) => {
     const report = redactReport(await holdfast.status({ prefix, longWaitMs, graceMs }))
     const filter = prefix === '' ? '' : `, names starting with ${JSON.stringify(prefix)}`
     const lines = parsed.options['json']

@@ -37,7 +37,7 @@ export async function watch(args: readonly string[], io: CommandStreams): Promis
   const connection = { ...parsed.options, prefix: parsed.options['key-prefix'] }
   const url = resolveUrl({ ...parsed, options: connection }, io.env)
   const json = parsed.options['json'] === true
-  const holdfast = await openHoldfast(url)
+  const holdfast = await openHoldfast(url, { readOnly: true })
   const screen = json || !isAnsiTerminal(io) ? undefined : new Screen(io.stdout)
   const sampling = `samples every ${duration(intervalMs)}`
   // Scripts expect a quiet stderr, but a text log of all locks would otherwise start with nothing.

@@ -69,6 +69,8 @@ export interface RedisSettings {
   readonly fenceTtlMs: number | undefined
   /** `afterFailover: 'wait'`. */
   readonly waitsAfterFailover: boolean
+  /** Sends no handshake, because that writes the recovery record. */
+  readonly isReadOnly?: boolean | undefined
   readonly singleServer: boolean
   /** The lease TTL for which a recovery pause is reported, or 0 if unknown. */
   readonly defaultTtlMs: number
@@ -76,7 +78,12 @@ export interface RedisSettings {
   readonly channel: string
 }
 
-export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number | undefined }): {
+export function resolveOptions(
+  options: RedisOptions & {
+    readonly ttlMs?: number | undefined
+    readonly readOnly?: boolean | undefined
+  },
+): {
   transportOptions: TransportOptions
   settings: RedisSettings
   replicas: ReplicaSettings | undefined
@@ -112,6 +119,7 @@ export function resolveOptions(options: RedisOptions & { readonly ttlMs?: number
       connectTimeoutMs: options.connectTimeoutMs && connectTimeoutMs,
       fenceTtlMs,
       waitsAfterFailover,
+      isReadOnly: options.readOnly,
       singleServer,
       defaultTtlMs: Math.ceil(defaultTtlMs),
       channel,

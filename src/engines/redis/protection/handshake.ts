@@ -5,7 +5,7 @@ import type { ServerClocks } from '../../shared/server-clock.ts'
 import { NO_REPLICATION_ID } from '../admin/findings/server.ts'
 import { RedisFailure, type Reply, type Transport } from '../clients/base/transport.ts'
 import { recoveryKey } from '../commands/keys.ts'
-import { asText } from '../commands/replies.ts'
+import { asText, parseTime } from '../commands/replies.ts'
 import type { Requests } from '../commands/requests.ts'
 import type { RedisSettings } from '../options/options.ts'
 import { handshake } from '../scripts.generated.ts'
@@ -41,6 +41,8 @@ export interface ServerState {
   /** The number of online replicas. */
   readonly replicas: number
 }
+
+type Pause = Pick<ServerState, 'pausedSinceMs' | 'pausedUntilMs' | 'nowMs'>
 
 interface HandshakeListener {
   /** A server was reached for the first time, after a disconnect, or with a new replication ID. */
@@ -127,9 +129,22 @@ export class Handshakes {
 
   /** Reads the server's pause, as it applies to leases with the default TTL. */
   async recovery(server: string, operation: string, lock?: string): Promise<Recovery | undefined> {
-    const state = await this.performNext(server, operation, lock)
+    const state = await (this.#settings.isReadOnly
+      ? this.#readPause(server, operation, lock)
+      : this.performNext(server, operation, lock))
     const remainingMs = pauseEndFor(state, this.#settings.defaultTtlMs) - state.nowMs
     return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
+  }
+
+  /** Reads the pause that a handshake has started, without starting one. */
+  #readPause(server: string, operation: string, lock?: string): Promise<Pause> {
+    return this.#requests.send(operation, lock, async (transport, timeoutMs) => {
+      const key = await this.#findRecordKey(server, timeoutMs)
+      const fields = await transport.command('hmget', [key, 'blind', 'until'], { timeoutMs, key })
+      const [pausedSinceMs = 0, pausedUntilMs = 0] = (fields as readonly Reply[]).map(Number)
+      const nowUs = parseTime(await transport.command('time', [], { timeoutMs, server }))
+      return { pausedSinceMs, pausedUntilMs, nowMs: Math.floor(nowUs / 1000) }
+    })
   }
 
   /** Ends the server's pause, and resolves to whether there was one. */
@@ -308,7 +323,7 @@ function isRecovering(state: ServerState): boolean {
  * The end of the pause for a request of `spanMs`, or 0. The callers of a lock usually share their
  * options, so waiting for its own span also protects a holder that cannot reclaim its lease.
  */
-export function pauseEndFor(state: ServerState, spanMs: number): number {
+export function pauseEndFor(state: Pause, spanMs: number): number {
   const ownEndMs = state.pausedSinceMs + Math.min(spanMs, MAX_PAUSE_MS)
   const untilMs = Math.max(state.pausedUntilMs, ownEndMs)
   return untilMs > state.nowMs ? untilMs : 0

@@ -185,7 +185,7 @@ export class Preflight {
  * Avoids calling `realpath` on the file itself: some runtimes open and close it to do so, which
  * drops SQLite's locks.
  */
-function resolveSymlinks(configuredPath: string): string {
+export function resolveSymlinks(configuredPath: string): string {
   let path = configuredPath
   for (;;) {
     path = join(realpathSync(dirname(path)), basename(path))
@@ -211,7 +211,7 @@ function createParentFolder(path: string): void {
   }
 }
 
-function assertLocalFileSystem(path: string, folder: string): void {
+export function assertLocalFileSystem(path: string, folder: string): void {
   const type = networkType(folder)
   if (type === undefined) return
   throw fileError(
@@ -222,7 +222,7 @@ function assertLocalFileSystem(path: string, folder: string): void {
 }
 
 /** Accepts a regular or missing file. SQLite would report anything else as a disk I/O error. */
-function assertRegularFile(path: string): void {
+export function assertRegularFile(path: string): void {
   const stats = statIfExists(path)
   if (stats?.isFile() === true) return
   // If only the second call finds a file, another process has just created it.

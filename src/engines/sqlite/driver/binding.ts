@@ -29,7 +29,7 @@ export interface SqliteConnection {
 }
 
 /** Opens a connection that fails with `SQLITE_BUSY` instead of blocking the event loop. */
-export type Binding = (path: string) => SqliteConnection
+export type Binding = (path: string, options?: { readonly readOnly: true }) => SqliteConnection
 
 interface SqliteModule {
   readonly DatabaseSync: new (path: string, options: { timeout: number }) => SqliteConnection
@@ -91,7 +91,7 @@ export function loadBinding(
 ): Binding {
   // Two copies of SQLite in one process would drop each other's file locks.
   const { DatabaseSync } = (builtin() ?? requirePeer(peer)) as SqliteModule
-  return (path) => new DatabaseSync(path, { timeout: 0 })
+  return (path, options) => new DatabaseSync(path, { timeout: 0, ...options })
 }
 
 /** Version 2 of the peer dependency does not support Node 20. */

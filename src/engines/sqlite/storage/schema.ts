@@ -138,15 +138,10 @@ export const MIGRATIONS: readonly string[] = [
   `,
 ]
 
-/** Returns whether any migration ran. Throws for a newer schema or another program's database. */
-export function migrate(
-  connection: SqliteConnection,
-  path: string,
-  migrations: readonly string[],
-): boolean {
+/** Returns the schema version. Throws for a newer schema or another program's database. */
+export function checkVersion(connection: SqliteConnection, path: string, latest: number): number {
   const version = Number(pragma(connection, 'user_version'))
   const application = Number(pragma(connection, 'application_id'))
-  const latest = migrations.length
   if (application !== APPLICATION_ID) {
     const tables = connection.prepare('SELECT count(*) AS n FROM sqlite_schema').get()
     if (application !== 0 || version !== 0 || tables?.['n'] !== 0) {
@@ -155,7 +150,6 @@ export function migrate(
         `${JSON.stringify(path)} is another application's database; use a separate file for locks`,
       )
     }
-    connection.exec(`PRAGMA application_id = ${APPLICATION_ID}`)
   }
   if (version > latest) {
     throw fileError(
@@ -164,7 +158,19 @@ export function migrate(
         `supported up to ${latest}); upgrade holdfast in this application`,
     )
   }
+  return version
+}
+
+/** Returns whether any migration ran. Throws like `checkVersion`. */
+export function migrate(
+  connection: SqliteConnection,
+  path: string,
+  migrations: readonly string[],
+): boolean {
+  const latest = migrations.length
+  const version = checkVersion(connection, path, latest)
   if (version === latest) return false
+  if (version === 0) connection.exec(`PRAGMA application_id = ${APPLICATION_ID}`)
   for (const migration of migrations.slice(version)) connection.exec(migration)
   connection.exec(
     `UPDATE meta SET version = ${latest}, era = era + 1; ${STATEMENTS.propagateEra}; ` +

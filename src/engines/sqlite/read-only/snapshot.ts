@@ -1,0 +1,63 @@
+import { existsSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { sidecarsOf, statIfExists } from '../disk/file-monitor.ts'
+import { assertLocalFileSystem, assertRegularFile, resolveSymlinks } from '../disk/preflight.ts'
+import type { Binding, SqliteConnection } from '../driver/binding.ts'
+import { fileError } from '../driver/errors.ts'
+import { checkVersion, MIGRATIONS } from '../storage/schema.ts'
+
+/**
+ * Runs `read` in a read transaction on a connection of its own, without creating any file. Returns
+ * `undefined` if there is no database yet.
+ */
+export function readSnapshot<T>(
+  binding: Binding,
+  configuredPath: string,
+  read: (connection: SqliteConnection) => T,
+): T | undefined {
+  assertRegularFile(configuredPath)
+  if (statIfExists(configuredPath) === undefined) return undefined
+  const path = resolveSymlinks(configuredPath)
+  assertLocalFileSystem(configuredPath, dirname(path))
+  const run = (connection: SqliteConnection): T | undefined => {
+    try {
+      connection.exec('PRAGMA query_only = ON; BEGIN')
+      const version = checkVersion(connection, path, MIGRATIONS.length)
+      if (version === MIGRATIONS.length) return read(connection)
+      if (version === 0) return undefined
+      throw fileError('connect', `${JSON.stringify(path)} has an old format; any lock upgrades it`)
+    } finally {
+      connection.close()
+    }
+  }
+  const [wal = '', shm = ''] = sidecarsOf(path)
+  if (existsSync(wal) && existsSync(shm)) return run(binding(path, { readOnly: true }))
+  return whileUnused(path, wal, () => run(openUnused(binding, path)))
+}
+
+/** Even a read-only connection would create the sidecars, and could not remove them again. */
+function openUnused(binding: Binding, path: string): SqliteConnection {
+  try {
+    return binding(`${pathToFileURL(path).href}?immutable=1`, { readOnly: true })
+  } catch {
+    // Early versions of node:sqlite take no URIs. This connection removes its sidecars.
+    return binding(path)
+  }
+}
+
+/** An immutable connection ignores the WAL and takes no lock, so it may race with a checkpoint. */
+function whileUnused<T>(path: string, wal: string, read: () => T): T {
+  const retry = (problem: string): Error =>
+    fileError('connect', `${JSON.stringify(path)} ${problem}`, { transient: true })
+  const modifiedAt = (): bigint => statSync(path, { bigint: true }).mtimeNs
+  const before = modifiedAt()
+  if (statIfExists(wal)?.size) throw retry('has a write-ahead log without its -shm file')
+  try {
+    const result = read()
+    if (modifiedAt() === before) return result
+  } catch (error) {
+    if (modifiedAt() === before) throw error
+  }
+  throw retry('changed while it was being read')
+}
