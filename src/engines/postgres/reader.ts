@@ -1,3 +1,4 @@
+import { isOwned } from '../../core/contract/compatibility.ts'
 import type {
   Guarantees,
   InspectOptions,
@@ -7,7 +8,6 @@ import type {
   LockState,
   Recovery,
 } from '../../core/contract/engine.ts'
-import { isOwned } from '../../core/contract/owner-info.ts'
 import { FULL_GUARANTEES } from '../shared/guarantees.ts'
 import type { Reader } from '../shared/read-only.ts'
 import { isIdle, type StoredLease, type StoredLock, toLockState } from '../shared/stored-lock.ts'
@@ -99,7 +99,7 @@ export class PostgresReader implements Reader {
     const lost = mayBePaused ? recorded.filter(({ identity }) => !identities.has(identity)) : []
     // As in restore.sql: minimum holds come back at once, and an owned lock after the pause.
     const restored = (row?.isUngranted === false ? [] : lost).map((lease) =>
-      isOwned(lease.about) && pausedUntilUs <= nowUs
+      isOwned(lease) && pausedUntilUs <= nowUs
         ? { ...lease, freeUs: lease.endsUs }
         : { ...lease, endsUs: 0, fence: kind === 'mutex' || kind === 'election' ? 0 : lease.fence },
     )

@@ -1,5 +1,5 @@
 import type { InspectOptions, Kind, LockState } from '../../../core/contract/engine.ts'
-import { splitCapacity } from '../../../core/contract/owner-info.ts'
+import { splitCapacity } from '../../shared/stored-capacity.ts'
 import { isIdle, type StoredLease, toLockState } from '../../shared/stored-lock.ts'
 import type { Row, SqliteConnection } from '../driver/binding.ts'
 import type { MachineClock } from '../platform/machine-clock.ts'
