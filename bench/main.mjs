@@ -5,12 +5,14 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { resultCells, textTable } from './report/format.mjs'
+import { RATIOS, ratioCells } from './report/ratios.mjs'
 import { prepare } from './suite/prepare.mjs'
 import { progressLine } from './suite/progress.mjs'
 
 const HELP = `npm run bench                      a quick run of the main scenarios, in about a minute
-npm run bench -- --full            all scenarios, saved in bench/results, in about 13 minutes
+npm run bench -- --full            all scenarios, saved in bench/results, in about 14 minutes
 npm run bench -- --scenario NAME   one scenario
+npm run bench -- --ratios          the five ratios to check after changing the lock path
 
   --full                Measure at full length and save the results
   --scenario NAME       Run only this scenario (repeatable; alias: --row)
@@ -18,15 +20,16 @@ npm run bench -- --scenario NAME   one scenario
   --report              Generate the page and chart from saved results, without measuring
   --out FOLDER          Save the results in this folder, even those of a quick run
   --json                Print JSON instead of tables
-  --against FOLDER      Also measure this build, in the same rounds
-  --against-label NAME  Its name in the results, such as a commit (default: other)
+  --against FOLDER      Also measure this build, in the same rounds (repeatable)
+  --against-label NAME  Its name in the results, such as a commit (one for each --against)
 
 With the following options, results are saved only if --out is given:
 
+  --ratios              Compare only with raw ioredis and other builds, and print a summary
   --only NAME           Measure only this contender and the baselines (repeatable)
   --no-peers            Skip the other libraries
   --rounds N            Run exactly N rounds, regardless of the time budget
-  --scale FACTOR        Multiply warm-ups, rounds and sizes (quick: 0.25; full: 1)
+  --scale FACTOR        Multiply warm-ups, rounds and sizes (quick: 0.25; otherwise 1)
   --library FOLDER      Measure this build instead of dist
   --shared-cores        Do not pin servers and clients to separate cores
 
@@ -40,8 +43,9 @@ const OPTIONS = {
   report: { type: 'boolean' },
   out: { type: 'string' },
   json: { type: 'boolean' },
-  against: { type: 'string' },
-  'against-label': { type: 'string' },
+  against: { type: 'string', multiple: true, default: [] },
+  'against-label': { type: 'string', multiple: true },
+  ratios: { type: 'boolean' },
   only: { type: 'string', multiple: true },
   'no-peers': { type: 'boolean' },
   rounds: { type: 'string' },
@@ -52,7 +56,7 @@ const OPTIONS = {
 }
 
 /** Results with these flags must not replace the published ones. */
-const NONSTANDARD = ['only', 'no-peers', 'rounds', 'scale', 'library', 'shared-cores']
+const NONSTANDARD = ['ratios', 'only', 'no-peers', 'rounds', 'scale', 'library', 'shared-cores']
 
 /** @typedef {Record<keyof typeof OPTIONS, any>} Flags */
 
@@ -68,12 +72,16 @@ function buildFolder(folder) {
  */
 function exportFlags(flags) {
   const { env } = process
-  const label = flags['against-label'] ?? 'other'
-  if (!/^[\w.+-]+$/.test(label) || (flags['against-label'] && !flags.against)) {
-    throw new RangeError('--against-label needs --against, and a name such as a commit or version.')
+  const labels = flags['against-label'] ?? flags.against.map((_, index) => `other${index || ''}`)
+  const valid = new Set(labels.filter((label) => /^[\w.+-]+$/.test(label)))
+  if (valid.size !== labels.length || labels.length !== flags.against.length) {
+    throw new RangeError(
+      '--against-label needs --against, and a distinct name for each build, such as a commit.',
+    )
   }
-  if (flags.against)
-    env.HOLDFAST_BENCH_AGAINST = JSON.stringify({ folder: buildFolder(flags.against), label })
+  env.HOLDFAST_BENCH_AGAINST = JSON.stringify(
+    labels.map((label, index) => ({ folder: buildFolder(flags.against[index]), label })),
+  )
   if (flags.library) env.HOLDFAST_BENCH_LIBRARY = buildFolder(flags.library)
   if (flags['shared-cores']) env.HOLDFAST_BENCH_SHARED_CORES = 'yes'
 }
@@ -88,13 +96,14 @@ function readSettings(flags, contenderNames) {
   if (rounds !== undefined && !(Number.isInteger(rounds) && rounds > 0)) {
     throw new RangeError(`--rounds must be a positive integer, got "${flags.rounds}".`)
   }
-  const scale = Number(flags.scale ?? (flags.full ? 1 : 0.25))
+  const scale = Number(flags.scale ?? (flags.full || flags.ratios ? 1 : 0.25))
   if (!(Number.isFinite(scale) && scale > 0)) {
     throw new RangeError(`--scale must be a positive number, got "${flags.scale}".`)
   }
   const unknown = flags.only?.find((name) => !contenderNames.includes(name))
   if (unknown !== undefined) throw new RangeError(`Unknown contender "${unknown}". See --list.`)
-  return { scale, rounds, only: flags.only, peers: !flags['no-peers'] }
+  const only = flags.only ?? (flags.ratios ? ['Holdfast'] : undefined)
+  return { scale, rounds, only, peers: !flags['no-peers'] && !flags.ratios }
 }
 
 /**
@@ -102,7 +111,9 @@ function readSettings(flags, contenderNames) {
  * @param {import('./scenarios/index.mjs').Scenario[]} scenarios
  */
 function selectScenarios(flags, scenarios) {
-  const named = [...flags.scenario, ...flags.row].map((name) => {
+  const names = [...flags.scenario, ...flags.row]
+  if (flags.ratios && names.length === 0) names.push(...RATIOS.map(({ scenario }) => scenario))
+  const named = names.map((name) => {
     const found = scenarios.find((each) => each.name === name || each.aliases?.includes(name))
     if (!found) throw new RangeError(`Unknown scenario "${name}". See --list.`)
     return found
@@ -145,6 +156,7 @@ async function main(flags) {
   }
   if (saves) await store.writeReport(folder)
   if (flags.json) console.log(JSON.stringify(results, null, 1))
+  else if (flags.ratios) console.log(textTable(ratioCells(results, environment)))
   reportFailures(results)
 }
 

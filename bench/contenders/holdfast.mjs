@@ -47,7 +47,7 @@ async function openInstrumented(options) {
 
 const ENGINES = ['redis', 'cluster', 'quorum', 'postgres', 'sqlite', 'memory']
 
-/** `--against` adds its build to the configurations that are `compared`. */
+/** `--against` adds its builds to the configurations that are `compared`. */
 const configurations = [
   ...ENGINES.map((engine) => ({ engine, suffix: '', connect: open, compared: true })),
   { engine: 'postgres', suffix: ', no listener', connect: openWithoutListener, compared: true },
@@ -65,18 +65,15 @@ const configurations = [
 export const holdfastContenders = configurations.flatMap(
   ({ engine, suffix, connect, compared }) => {
     const name = `${HOLDFAST}${suffix}`
-    const opener = (build) => (options) => connect({ ...options, build })
-    const current = { name, engine, kind: 'holdfast', open: opener(libraryFolder) }
-    if (!against || !compared) return [current]
+    const using = (build) => ({ engine, build, open: (options) => connect({ ...options, build }) })
     return [
-      current,
-      {
-        name: `${HOLDFAST} ${against.label}${suffix}`,
-        engine,
+      { ...using(libraryFolder), name, kind: 'holdfast' },
+      ...(compared ? against : []).map(({ folder, label }) => ({
+        ...using(folder),
+        name: `${HOLDFAST} ${label}${suffix}`,
         kind: 'against',
         counterpart: name,
-        open: opener(against.folder),
-      },
+      })),
     ]
   },
 )

@@ -24,7 +24,8 @@ import { sqliteContenders } from './sqlite.mjs'
  * @property {Engine} engine
  * @property {'baseline' | 'holdfast' | 'against' | 'peer' | 'broken'} kind
  * @property {string} [variantOf] The contender in whose scenarios `--only` can select this one.
- * @property {string} [counterpart] For the `--against` build, the same contender of this build.
+ * @property {string} [counterpart] For an `--against` build, the same contender of this build.
+ * @property {string} [build] The folder of a build of Holdfast.
  * @property {string[]} [sends] The Redis commands that it sends besides scripts.
  * @property {boolean} [singleCaller] Whether a client supports only one call at a time.
  * @property {(options: object) => void} [setUp] Runs before its processes start.

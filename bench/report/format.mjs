@@ -31,7 +31,10 @@ export function resultCells({ columns, baseline }, { entries, environment }) {
     ],
     valueColumn(first),
     [`÷ ${baseline}`, ({ toBaseline }) => formatRatio(toBaseline?.[first])],
-    [`÷ ${environment.against?.label}`, ({ toAgainst }) => formatRatio(toAgainst?.[first])],
+    ...(environment.against ?? []).map(({ label }, index) => [
+      `÷ ${label}`,
+      ({ toAgainst }) => formatRatio(toAgainst?.[index][first]),
+    ]),
     ...others.map(valueColumn),
   ].filter(([, cell]) => entries.some(cell))
   return [

@@ -63,7 +63,7 @@ function provenance(results) {
     settings.rounds && `--rounds ${settings.rounds}`,
     !settings.peers && '--no-peers',
     ...(settings.only ?? []).map((name) => `--only "${name}"`),
-    against && `--against FOLDER --against-label ${against.label}`,
+    ...(against ?? []).map(({ label }) => `--against FOLDER --against-label ${label}`),
   ].filter(Boolean)
   const missing = scenarios.filter(({ name }) => entriesOf(results, name).length === 0)
   const elsewhere = results

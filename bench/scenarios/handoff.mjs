@@ -2,6 +2,7 @@ import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { PEERS, TUNED_PEERS } from '../contenders/peers.mjs'
 import { BLPOP } from '../contenders/raw.mjs'
 import { backends } from '../suite/backends.mjs'
+import { against } from '../suite/library.mjs'
 import { checkHolds } from '../suite/overlap.mjs'
 import { jain, median, quantile } from '../suite/statistics.mjs'
 import { startProcess, Workers } from '../suite/workers.mjs'
@@ -59,6 +60,22 @@ async function measureHandoffs(context, { engine, contenders, processes, warmUpM
   return await context.interleave(groups, { rounds, peerStride: rounds / 3 }, (workers) =>
     // A polling library's round has to span several retry intervals.
     contend(workers, workers.contender.kind === 'peer' ? 750 : 150),
+  )
+}
+
+/**
+ * Starts two new processes for every round, and lets them compete without a warm-up.
+ * @param {Context} context
+ */
+async function measureNewProcesses(context) {
+  const backend = await backends.redis.start(context)
+  const cases = context.select('redis', [HOLDFAST]).map((contender) => ({ contender }))
+  return await context.interleave(cases, { rounds: 9 }, ({ contender }) =>
+    context.scoped(async (scope) => {
+      const workers = await Workers.start(scope, backend, contender, { processes: 2 })
+      await workers.pin()
+      return await contend(workers, Math.min(3000, context.scaled(12_000)))
+    }),
   )
 }
 
@@ -149,6 +166,19 @@ export const handoffScenarios = [
     rounds: 15,
     budgetMs: 19_000,
   }),
+  {
+    name: 'redis-handoff-new',
+    title: 'Redis: 2 new processes compete for one lock, in their first 3 seconds',
+    columns: {
+      handoffs: 'Handoffs/s',
+      clientCpuUs: 'Client CPU µs',
+      serverCpuUs: 'Server CPU µs',
+      commands: 'Commands',
+    },
+    // Each build needs its own 9 rounds.
+    budgetMs: 32_000 * (1 + against.length),
+    run: measureNewProcesses,
+  },
   ...[1, 5].map((delayMs) => ({
     name: `latency-${delayMs}`,
     aliases: [`distance-${delayMs}`],

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { HOLDFAST } from '../contenders/holdfast.mjs'
 import { backends } from '../suite/backends.mjs'
 import { entryPoint, libraryFolder } from '../suite/library.mjs'
@@ -52,23 +53,39 @@ async function measureImport(context) {
 
 const EMPTY_NODE = 'node -e 0'
 
-/** @param {Context} context */
-async function measureStartup(context) {
+/**
+ * Measures the time from the start of a process to its exit.
+ * @param {Context} context
+ * @param {{ contender: object, args: string[] }[]} programs
+ * @param {number} rounds
+ */
+async function measureProcesses(context, programs, rounds) {
   const { url } = await backends.redis.start(context)
   const options = { env: { ...childEnv, HOLDFAST_URL: url }, stdio: 'inherit' }
-  const cases = [
-    { contender: { name: EMPTY_NODE, kind: 'baseline' }, args: ['-e', '0'] },
-    {
-      contender: { name: 'holdfast run', kind: 'holdfast' },
-      args: [join(libraryFolder, 'cli/main.js'), 'run', 'x', '--', 'true'],
-    },
-  ]
-  return await context.interleave(cases, { rounds: 15 }, async ({ contender, args }) => {
+  const empty = { contender: { name: EMPTY_NODE, kind: 'baseline' }, args: ['-e', '0'] }
+  return await context.interleave([empty, ...programs], { rounds }, async ({ contender, args }) => {
     const startedAt = performance.now()
     const [code] = await once(context.own(spawn(process.execPath, args, options)), 'exit')
     if (code !== 0) throw new Error(`${contender.name} exited with ${code}.`)
     return { ms: performance.now() - startedAt }
   })
+}
+
+/** @param {Context} context */
+function measureCli(context) {
+  const contender = { name: 'holdfast run', kind: 'holdfast' }
+  const args = [join(libraryFolder, 'cli/main.js'), 'run', 'x', '--', 'true']
+  return measureProcesses(context, [{ contender, args }], 15)
+}
+
+/** @param {Context} context */
+function measureOneLock(context) {
+  const script = fileURLToPath(new URL('../worker/one-lock.mjs', import.meta.url))
+  const programs = context
+    .select('redis', [HOLDFAST])
+    .filter(({ build }) => build)
+    .map((contender) => ({ contender, args: [script, entryPoint(contender.build)] }))
+  return measureProcesses(context, programs, 60)
 }
 
 /** @type {import('./index.mjs').Scenario[]} */
@@ -88,6 +105,14 @@ export const packageScenarios = [
     baseline: EMPTY_NODE,
     columns: { ms: 'ms' },
     budgetMs: 3000,
-    run: measureStartup,
+    run: measureCli,
+  },
+  {
+    name: 'one-lock',
+    title: 'A process imports Holdfast, connects to Redis, runs under a lock once and exits',
+    baseline: EMPTY_NODE,
+    columns: { ms: 'ms' },
+    budgetMs: 12_000,
+    run: measureOneLock,
   },
 ]

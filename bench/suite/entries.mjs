@@ -15,7 +15,7 @@ import { estimate } from './statistics.mjs'
  * @property {number} rounds
  * @property {Record<string, number | string>} values The median of each column.
  * @property {Record<string, Estimate>} [toBaseline] Ratios to the baseline in the same round.
- * @property {Record<string, Estimate>} [toAgainst] Ratios to the `--against` build.
+ * @property {Record<string, Estimate>[]} [toAgainst] Ratios to each `--against` build.
  */
 
 /**
@@ -27,15 +27,15 @@ export function summarize({ columns, baseline }, series) {
   const byColumn = (compute) =>
     Object.fromEntries(Object.keys(columns).map((key) => [key, compute(key)]))
   return series.map(({ contender: { name, kind }, workload, samples }) => {
-    const ratiosTo = (matches) => {
-      const other = series.find((each) => each.workload === workload && matches(each.contender))
-      return (
-        other &&
-        byColumn((key) =>
-          estimate(samples.map((sample, round) => sample[key] / other.samples[round]?.[key])),
+    const ratiosTo = (matches) =>
+      series
+        .filter((other) => other.workload === workload && matches(other.contender))
+        .map((other) =>
+          byColumn((key) =>
+            estimate(samples.map((sample, round) => sample[key] / other.samples[round]?.[key])),
+          ),
         )
-      )
-    }
+    const toAgainst = ratiosTo((other) => other.counterpart === name)
     const values = byColumn((key) => {
       const column = samples.map((sample) => sample[key])
       return column.find((value) => typeof value === 'string') ?? estimate(column).median
@@ -46,8 +46,8 @@ export function summarize({ columns, baseline }, series) {
       workload,
       rounds: samples.filter(Boolean).length,
       values,
-      toBaseline: name === baseline ? undefined : ratiosTo((other) => other.name === baseline),
-      toAgainst: ratiosTo((other) => other.counterpart === name),
+      toBaseline: name === baseline ? undefined : ratiosTo((other) => other.name === baseline)[0],
+      toAgainst: toAgainst.length > 0 ? toAgainst : undefined,
     }
   })
 }

@@ -12,7 +12,7 @@ import { findRedis } from './redis.mjs'
  * @typedef {object} Environment What a result depends on. It contains no paths.
  * @property {string} commit
  * @property {string} build A hash of the built code.
- * @property {{ label: string, build: string }} [against]
+ * @property {{ label: string, build: string }[]} [against]
  * @property {string} machine
  * @property {string} software
  * @property {import('./context.mjs').Settings} settings
@@ -28,10 +28,11 @@ export async function describeEnvironment(settings) {
       ({ version }) => version,
       () => 'unavailable',
     )
+  const others = against.map(({ label, folder }) => ({ label, build: hashBuild(folder) }))
   return {
     commit: process.env.HOLDFAST_BENCH_LIBRARY ? 'unknown (--library)' : currentCommit(),
     build: hashBuild(libraryFolder),
-    against: against && { label: against.label, build: hashBuild(against.folder) },
+    against: others.length > 0 ? others : undefined,
     machine: `${availableParallelism()} × ${cpus()[0]?.model.trim() ?? 'unknown CPU'} (${coreAssignment}), ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform} ${process.arch}`,
     software: `Node ${process.versions.node}, Redis ${await versionOf(findRedis())}, PostgreSQL ${await versionOf(obtain('postgresql'))}`,
     settings,

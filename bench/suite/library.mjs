@@ -8,10 +8,8 @@ const { env } = process
 export const libraryFolder =
   env.HOLDFAST_BENCH_LIBRARY ?? fileURLToPath(new URL('../../dist', import.meta.url))
 
-/** @type {{ folder: string, label: string } | undefined} */
-export const against = env.HOLDFAST_BENCH_AGAINST
-  ? JSON.parse(env.HOLDFAST_BENCH_AGAINST)
-  : undefined
+/** @type {{ folder: string, label: string }[]} */
+export const against = JSON.parse(env.HOLDFAST_BENCH_AGAINST ?? '[]')
 
 /**
  * The URL of the module that an `import` of the package resolves to.

@@ -14,7 +14,7 @@ import { sum } from './statistics.mjs'
  */
 
 /** What a full run may take, which is slightly more than the sum of the budgets. */
-const TOTAL_BUDGET_MS = 800_000
+const TOTAL_BUDGET_MS = 850_000
 
 /**
  * Yields the scenarios of fixed size first. If they overrun, the others get smaller budgets.

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { build } from '../cli/demo/run.ts'
 
@@ -80,12 +81,30 @@ describe('measuring', { tags: ['redis-7.0', 'postgresql'] }, () => {
     expect(await bench(...select(...names), ...against)).toEqual(succeeded)
     for (const name of names) {
       const entry = entriesOf(name).find(({ contender }) => contender === 'Holdfast')
-      expect(entry?.toAgainst).toMatchObject({ perSecond: { median: expect.any(Number) } })
+      expect(entry?.toAgainst).toMatchObject([{ perSecond: { median: expect.any(Number) } }])
       expect(read(`${name}.json`)).not.toContain(path('dist'))
     }
     expect(entriesOf('redis-serial')[0]?.values['commands']).toBeGreaterThanOrEqual(2)
     expect(read('README.md')).toContain('| Holdfast v0 |')
     expect(read('README.md')).not.toContain(path('dist'))
+  })
+
+  it('summarizes the ratios to raw ioredis and to several builds', async () => {
+    const second = ['--against', path('dist'), '--against-label', 'v1']
+    const names = select('redis-handoff-new', 'one-lock', 'redis-serial')
+    const outcome = await bench('--ratios', ...names, ...against, ...second)
+    expect(outcome).toEqual(succeeded)
+    const summary = outcome.out.trim().split('\n').slice(-4)
+    expect(summary[0]).toMatch(/÷ raw ioredis +÷ v0 +÷ v1$/)
+    expect(summary.slice(1).map((row) => row.match(/\d+\.\d+/g)?.length)).toEqual([2, 2, 3])
+  })
+
+  it('lists the functions that one uncontended run executes', async () => {
+    const args = [path('bench/executed.mjs'), '--verbose']
+    const { stdout } = await promisify(execFile)(process.execPath, args)
+    expect(stdout).toMatch(/^engines\/redis\/.*\bencodeCommand\b/m)
+    expect(stdout).not.toMatch(/^connect\b/m)
+    expect(stdout).toMatch(/^Total +\d+ +\d+$/m)
   })
 
   it('measures bursts, close() and every shard of a Cluster', async () => {
