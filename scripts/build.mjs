@@ -48,20 +48,29 @@ const programs = [
 ]
 
 /** What `holdfast run` needs is one file, and what it needs of an engine another. */
-const groups = [
+const programGroups = [
   {
     name: 'cli/run/run',
     // What both engines need is in neither of their files.
     test: /\/(core|system|engines\/shared)\/|\/cli\/(dispatcher|commands\/(run|elect))\.js$/,
     priority: 2,
   },
-  { name: 'cli/run/redis', test: /\/engines\/redis\/index\.js$/, priority: 1 },
+  { name: 'cli/run/redis', test: /\/engines\/redis\/open\.js$/, priority: 1 },
   { name: 'cli/run/postgres', test: /\/engines\/postgres\/index\.js$/, priority: 1 },
   { name: 'cli/run/sqlite', test: /\/engines\/sqlite\/index\.js$/, priority: 1 },
 ]
 
-/** The folder of the clone may have any name, also that of a part. */
-function groupsIn(compiled) {
+/**
+ * Node loads few large files faster than many small ones. Each group is a module with its static
+ * imports, so `connect` and a Redis URL need one file each.
+ */
+const libraryGroups = [
+  { name: 'holdfast', test: /^\/(connect\/connect|core\/locks\/once-per)\.js$/, priority: 2 },
+  { name: 'engines/redis/engine', test: /^\/engines\/redis\/open\.js$/, priority: 1 },
+]
+
+/** Matches paths within `compiled` only, because the clone's own path may contain any name. */
+function groupsIn(compiled, groups) {
   return groups.map(({ test, ...group }) => ({
     ...group,
     test: (id) => id.startsWith(compiled) && test.test(id.slice(compiled.length)),
@@ -71,8 +80,8 @@ function groupsIn(compiled) {
 /** The CLI's libraries go into this file, which `holdfast run` never loads. */
 const LIBRARIES_CHUNK = 'cli/libraries'
 
-/** Node's own modules that take long to load, and that most runs do without. */
-const LATE = ['crypto', 'dns', 'dns/promises', 'fs/promises', 'tls']
+/** Built-in modules that are slow to load, and that most processes do not need. */
+const SLOW_BUILTINS = ['crypto', 'dns', 'dns/promises', 'fs/promises', 'tls']
 
 /** Programs of a shell. */
 const scripts = ['cli/run/guardian.sh', 'cli/run/init.sh']
@@ -108,7 +117,11 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
   const home = isProgram ? 'cli' : ''
   const path = (/** @type {string} */ id) => relative(compiled, id)
   const isLibrary = (id = '') => !id.startsWith(compiled) && id.includes('node_modules')
-  const chunks = [{ name: LIBRARIES_CHUNK, test: isLibrary, priority: 3 }, ...groupsIn(compiled)]
+  const libraries = { name: LIBRARIES_CHUNK, test: isLibrary, priority: 3 }
+  // Bundlers merge the ES modules themselves, and drop unused files.
+  const chunks = isProgram
+    ? [libraries, ...groupsIn(compiled, programGroups)]
+    : groupsIn(compiled, format === 'cjs' ? libraryGroups : [])
   const build = await rolldown({
     input: Object.fromEntries(names.map((name) => [name, join(compiled, `${name}.js`)])),
     external: (id, importer) => /^[^./]/.test(id) && !isBundled(id, isLibrary(importer)),
@@ -129,7 +142,7 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
       codegen: { removeWhitespace: false },
     },
     entryFileNames: `[name]${ending}`,
-    codeSplitting: isProgram ? names.length > 1 && { groups: chunks } : true,
+    codeSplitting: names.length > 1 && { groups: chunks },
     chunkFileNames({ name, moduleIds }) {
       if (chunks.some((group) => group.name === name)) return `[name]${ending}`
       const last = moduleIds.findLast((id) => id.startsWith(compiled))
@@ -158,7 +171,8 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     }
     // The lines stay: Node shows the one that threw. The sources begin none with a tab themselves.
     const flush = code.replace(/^\t+/gm, '')
-    writeFileSync(join(fresh, fileName), isProgram ? quickly(flush) : flush)
+    const text = format === 'cjs' ? toAscii(deferBuiltins(flush)) : flush
+    writeFileSync(join(fresh, fileName), isProgram ? withoutImports(text) : text)
     for (const id of moduleIds) {
       if (!id.startsWith(compiled)) continue
       const isBound = /new URL\('\.[^)]+import\.meta\.url/.test(readFileSync(id, 'utf8'))
@@ -170,32 +184,40 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
 }
 
 /**
- * Lets a program load modules of Node when it comes to use them, and read its text faster: Node
- * keeps what is all ASCII in half the space.
+ * Requires the slow built-in modules where they are used, instead of at the top of the file.
  * @param {string} code
  */
-function quickly(code) {
-  const late = LATE.reduce((text, name) => {
+function deferBuiltins(code) {
+  return SLOW_BUILTINS.reduce((text, name) => {
     const variable = `node_${name.replace('/', '_')}`
-    const loaded = `require("node:${name}")`
-    const declared = `${variable} = ${loaded}`
-    return text
-      .replace(new RegExp(`let ${escaped(declared)};\\n|, ${escaped(declared)}(?=[,;])`), '')
-      .replace(`let ${declared}, `, 'let ')
-      .replaceAll(`(0, ${variable}.`, `(0, ${loaded}.`)
+    const load = `require("node:${name}")`
+    if (!text.includes(`${variable} = ${load}`)) return text
+    const deferred = text
+      .replace(`${variable} = ${load}`, variable)
+      .replace(new RegExp(`\\b${variable}\\.`, 'g'), `${load}.`)
+    if (deferred.match(new RegExp(`\\b${variable}\\b`, 'g')).length === 1) return deferred
+    throw new Error(`import the members of node:${name} by name`)
   }, code)
-  // What V8 kept compiled has lost how to import.
-  const required = late.replace(/\bimport\(("node:[^"]+")\)/g, 'require($1)')
-  if (/\bimport\(/.test(required))
-    throw new Error('a program of the command line imports a package')
-  return required.replace(/[^\0-\x7f]/g, (unit) => {
+}
+
+/**
+ * Node decodes ASCII faster, and stores it in half the space.
+ * @param {string} code
+ */
+function toAscii(code) {
+  return code.replace(/[^\0-\x7f]/g, (unit) => {
     return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
   })
 }
 
-/** @param {string} text */
-function escaped(text) {
-  return text.replace(/[()/.]/g, '\\$&')
+/**
+ * Code from V8's compile cache cannot use `import()`.
+ * @param {string} code
+ */
+function withoutImports(code) {
+  const required = code.replace(/\bimport\(("node:[^"]+")\)/g, 'require($1)')
+  if (/\bimport\(/.test(required)) throw new Error('a program of the CLI imports a package')
+  return required
 }
 
 /**

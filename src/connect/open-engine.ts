@@ -40,8 +40,8 @@ export async function openEngine(url: string, options: ConnectOptions): Promise<
   warnUnsupportedOptions(name, options, warn)
   switch (name) {
     case 'redis': {
-      const { openRedis } = await import('../engines/redis/index.ts')
-      return restrict(await openRedis(url, options), options)
+      const { openUrl } = await import('../engines/redis/open.ts')
+      return restrict(await openUrl(url, options), options)
     }
     case 'postgres': {
       warnIgnoredParameters(url, CONNECT_OPTIONS.all, warn)

@@ -1,55 +1,40 @@
 import type { Engine } from '../../core/contract/engine.ts'
-import { optionNames, warnUnknownOptions } from '../../core/options/option-names.ts'
+import { warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import { connected } from '../shared/connected.ts'
-import { readEngineUrl } from '../shared/url-settings.ts'
 import type { AccessOptions, Address } from './clients/base/transport.ts'
-import { addressOf, maskUrl, type ParsedRedisUrl, parseRedisUrl } from './clients/base/url.ts'
+import { maskUrl } from './clients/base/url.ts'
+import { ClusterTransport } from './clients/cluster/transport.ts'
 import type { RedisClient } from './clients/detect.ts'
-import { type TlsOptions, transportFromUrl } from './clients/from-url.ts'
+import type { TlsOptions } from './clients/from-url.ts'
+import { SentinelMonitor } from './clients/sentinel/monitor.ts'
 import { SharedTransport } from './clients/shared-transport.ts'
 import { ReplicaWrites } from './commands/replica-writes.ts'
+import { Requests } from './commands/requests.ts'
 import { RedisEngine } from './engine.ts'
-import { type RedisOptions, resolveOptions } from './options/options.ts'
+import { openUrl } from './open.ts'
+import {
+  CLIENT_OPTIONS,
+  CONNECT_OPTIONS,
+  type RedisOptions,
+  type RedisUrlOptions,
+  resolveOptions,
+} from './options/options.ts'
 import type { ReplicaOptions } from './options/replicas.ts'
+import { ProtectedEngine } from './protected-engine.ts'
 
 export { StaleFenceError } from '../../core/contract/errors.ts'
 export { type FencedWrite, fencedSet, fenceGuard } from './fenced-set.ts'
-export type { AccessOptions, Address, RedisClient, RedisOptions, ReplicaOptions, TlsOptions }
+export type {
+  AccessOptions,
+  Address,
+  RedisClient,
+  RedisOptions,
+  RedisUrlOptions,
+  ReplicaOptions,
+  TlsOptions,
+}
 export { maskUrl }
-
-const COMMON_OPTIONS = {
-  prefix: true,
-  commandTimeoutMs: true,
-  connectTimeoutMs: true,
-  fenceTtlMs: true,
-  replicas: true,
-  afterFailover: true,
-  singleServer: true,
-  clock: true,
-  username: true,
-  password: true,
-  database: true,
-  address: true,
-} as const
-
-const CLIENT_OPTIONS = optionNames<RedisOptions>('redis', COMMON_OPTIONS)
-const CONNECT_OPTIONS = optionNames<RedisUrlOptions & { ttlMs: true }>(
-  'connectRedis and openRedis',
-  {
-    ...COMMON_OPTIONS,
-    tls: true,
-    ttlMs: true,
-  },
-)
-
-const TLS_OPTIONS = optionNames<TlsOptions>('tls', {
-  ca: true,
-  cert: true,
-  key: true,
-  serverName: true,
-  rejectUnauthorized: true,
-})
 
 /**
  * Creates a Redis or Valkey engine from your client: ioredis 5 or 6, node-redis 5 or 6, or Valkey
@@ -76,16 +61,8 @@ function engineFromClient(client: RedisClient, options: RedisOptions): RedisEngi
   const share = (...key: number[]) =>
     new SharedTransport(client, transportOptions, [commandTimeoutMs, ...key])
   const writes = replicas && new ReplicaWrites(share(replicas.min, replicas.timeoutMs), replicas)
-  return new RedisEngine(share(), settings, writes)
-}
-
-/** Options for `connectRedis` and `openRedis`. */
-export interface RedisUrlOptions extends RedisOptions {
-  /**
-   * TLS settings, such as certificates that the URL does not name. With a URL that does not use
-   * TLS, the call rejects with TypeError.
-   */
-  readonly tls?: TlsOptions | undefined
+  const requests = new Requests(share(), settings, writes)
+  return settings.waitsAfterFailover ? new ProtectedEngine(requests) : new RedisEngine(requests)
 }
 
 /**
@@ -117,16 +94,6 @@ function openFromClient(client: RedisClient, options: RedisUrlOptions): RedisEng
   )
 }
 
-/** Ignoring the option would leave the user believing that the connection is encrypted. */
-function rejectUnusedTls(
-  url: string,
-  { tls }: ParsedRedisUrl,
-  tlsOptions: TlsOptions | undefined,
-): void {
-  if (tls || tlsOptions === undefined) return
-  throw new TypeError(`The option tls requires a rediss or valkeys URL, got ${maskUrl(url)}`)
-}
-
 /**
  * Like `connectRedis`, but does not wait for the server. Calls reject with `EngineError` until it
  * is reachable.
@@ -145,30 +112,7 @@ export async function openRedis(
     ping(minTimeoutMs?: number): Promise<void>
   }
 > {
-  const engine = await (typeof url === 'string'
-    ? engineFromUrl(...readEngineUrl(url, options))
-    : engineFromUrl(url, options))
-  warnUnknownOptions(options, CONNECT_OPTIONS, warn)
-  return engine
-}
-
-async function engineFromUrl(url: string, options: RedisUrlOptions): Promise<RedisEngine> {
-  const parsed = parseRedisUrl(url)
-  const { replicas: min, replicasTimeoutMs: timeoutMs } = parsed
-  const { transportOptions, settings, replicas } = resolveOptions({
-    ...options,
-    replicas: options.replicas ?? (min === undefined ? undefined : { min, timeoutMs }),
-    afterFailover: options.afterFailover ?? parsed.afterFailover,
-    singleServer: options.singleServer ?? parsed.singleServer,
-  })
-  const { tls } = options
-  rejectUnusedTls(url, parsed, tls)
-  if (tls !== undefined) warnUnknownOptions(tls, TLS_OPTIONS, warn)
-  const writes =
-    replicas && new ReplicaWrites(await transportFromUrl(parsed, transportOptions, tls), replicas)
-  return new RedisEngine(
-    await transportFromUrl(parsed, transportOptions, tls),
-    { ...settings, url: addressOf(url, options.database) },
-    writes,
-  )
+  // `redis` is synchronous, so these are loaded already. Importing them again after a test runner
+  // has reset its modules would bring second copies of the error classes.
+  return await openUrl(url, options, { ClusterTransport, SentinelMonitor, ProtectedEngine })
 }

@@ -1,59 +1,42 @@
 import type { Expectations, Finding } from '../../../core/contract/finding.ts'
-import { wallMicros } from '../../../system/clock.ts'
-import { systemRandom } from '../../../system/random.ts'
-import { RedisFailure, type Reply, type Transport } from '../clients/base/transport.ts'
-import { isAuxiliaryKey, lockKeys } from '../commands/keys.ts'
-import { asText, parseTime } from '../commands/replies.ts'
-import { allKeys } from '../commands/script-calls.ts'
-import type { RedisSettings } from '../options/options.ts'
-import type { ReplicaSettings } from '../options/replicas.ts'
-import { detectsLoss, permissions } from '../scripts.generated.ts'
-import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
-import { type Info, parseInfo } from './findings/info.ts'
-import { retentionFindings } from './findings/retention.ts'
-import { clusterFindings, NO_REPLICATION_ID, serverFindings } from './findings/server.ts'
+import type { KeyGroups } from '../batching/key-groups.ts'
+import { RedisFailure } from '../clients/base/transport.ts'
+import { asText } from '../commands/replies.ts'
+import type { Requests } from '../commands/requests.ts'
+import { parseInfo } from './findings/info.ts'
+import { serverFindings } from './findings/server.ts'
+import { Probe } from './probe.ts'
 
-interface DiagnosisContext extends RedisSettings {
-  readonly transport: Transport
-  readonly replicas: ReplicaSettings | undefined
-}
-
-interface ServerContext extends DiagnosisContext {
-  /** See `Transport.serverOf`. */
-  readonly server: string
-}
-
-const MAX_CLOCK_SKEW_MS = 30_000
-
-/** The command timeout should be at least this multiple of the observed latency. */
-const TIMEOUT_HEADROOM = 3
-
-const KEY_SAMPLE_SIZE = 50
-
-/** Failures which mean that the server is reachable but refused the command. */
-const REFUSALS: readonly RedisFailure['kind'][] = ['permission', 'other', 'noscript', 'unavailable']
-
-/** Random names to try when searching for one that hashes to a server, which may have few slots. */
-const MAX_NAME_ATTEMPTS = 20_000
-
-/** Checks every primary. Rejects with `RedisFailure` if none responds. */
-export async function diagnoseServers(
-  context: DiagnosisContext,
-  expected: Expectations,
+/** Checks every primary, and rejects if none responds. `connect` always runs the quick check. */
+export async function diagnose(
+  requests: Requests,
+  keyGroups: KeyGroups,
+  { quick }: Expectations,
 ): Promise<readonly Finding[]> {
-  const { transport, commandTimeoutMs: timeoutMs } = context
-  const servers = await transport.servers({ timeoutMs })
-  const results = await Promise.allSettled(
-    servers.map((server) => diagnoseServer({ ...context, server }, expected)),
-  )
-  const failed = results.filter((result) => result.status === 'rejected')
-  if (failed.length === results.length) throw failed[0]?.reason as Error
-  const findings = results.map((result) => {
-    if (result.status === 'fulfilled') return result.value
-    // Other servers responded, so blame this one. A quick check may just have raced with close().
-    return expected.quick ? [] : [unreachableFinding(result.reason)]
+  const { transport, settings, replicas } = requests
+  const full = quick ? undefined : await import('./full-diagnosis.ts')
+  const diagnoseServer = async (server: string): Promise<Finding[]> => {
+    const probe = new Probe({ ...settings, transport, server })
+    const info = parseInfo(asText(await probe.trySend('INFO', 'info')))
+    const min = replicas?.settings.min
+    const findings = serverFindings(info, transport.topology, min, settings.waitsAfterFailover)
+    return full ? [...findings, ...(await full.furtherFindings(probe, info))] : findings
+  }
+  const findings = await requests.send('diagnose', undefined, async (_, timeoutMs) => {
+    const servers = await transport.servers({ timeoutMs })
+    const results = await Promise.allSettled(servers.map(diagnoseServer))
+    const failed = results.filter((result) => result.status === 'rejected')
+    if (failed.length === results.length) throw failed[0]?.reason as Error
+    const byServer = results.map((result) => {
+      if (result.status === 'fulfilled') return result.value
+      // Other servers responded, so blame this one. A quick check may have raced with close().
+      return quick ? [] : [unreachableFinding(result.reason)]
+    })
+    return servers.length === 1 ? byServer.flat() : mergeFindings(servers, byServer)
   })
-  return servers.length === 1 ? findings.flat() : mergeFindings(servers, findings)
+  if (full === undefined) return findings
+  await keyGroups.identify()
+  return [...findings, full.batchingFinding(keyGroups.mode)]
 }
 
 /** Merges identical findings and names the servers that they apply to. */
@@ -85,226 +68,4 @@ function unreachableFinding(failure: unknown): Finding {
     endangers: 'Its locks cannot be acquired, and leases that cannot be renewed there are lost.',
     advice: 'Check that this primary is running and reachable from this machine.',
   }
-}
-
-async function diagnoseServer(context: ServerContext, { quick }: Expectations): Promise<Finding[]> {
-  const probe = new Probe(context)
-  const info = parseInfo(asText((await probe.trySend('INFO', 'info')) ?? ''))
-  const { transport, replicas, waitsAfterFailover } = context
-  const findings = serverFindings(info, transport.topology, replicas?.min, waitsAfterFailover)
-  if (quick) return findings
-  // A quick check omits this, because the handshake has already warned.
-  if (waitsAfterFailover && (await probe.trySend('EVAL', 'eval', detectsLoss.source, 0)) === 0) {
-    findings.push(NO_REPLICATION_ID)
-  }
-  if (info.get('cluster_enabled') === '1') {
-    const reply = await probe.trySend('CLUSTER INFO', 'cluster', 'info')
-    findings.push(...clusterFindings(parseInfo(asText(reply ?? ''))))
-  }
-  const config = await readConfig(probe)
-  if (config !== undefined && info.size > 0) findings.push(...configFindings(config, info))
-  findings.push(...(await clockFindings(probe)))
-  findings.push(...(await permissionFindings(probe, context)))
-  if (context.prefix === '') findings.push(...(await keyspaceFindings(probe, context)))
-  findings.push(...(await memoryFindings(probe, context)))
-  return [...findings, ...latencyFindings(probe.slowestMs, context), ...probe.refusalFindings()]
-}
-
-/** Sends commands to one server, and records refusals and the highest latency. */
-class Probe {
-  readonly #context: ServerContext
-  readonly #refused: string[] = []
-  slowestMs = 0
-
-  constructor(context: ServerContext) {
-    this.#context = context
-  }
-
-  /** Resolves to `null` if the server refuses the command. */
-  async trySend(
-    title: string,
-    command: string,
-    ...args: readonly (string | number)[]
-  ): Promise<Reply> {
-    try {
-      return await this.send(command, args)
-    } catch (error) {
-      if (!(error instanceof RedisFailure) || !REFUSALS.includes(error.kind)) throw error
-      this.#refused.push(`${title} (${error.message})`)
-      return null
-    }
-  }
-
-  /** `key` is the key in `args`, if any. */
-  async send(command: string, args: readonly (string | number)[], key?: string): Promise<Reply> {
-    const { transport, clock, server, commandTimeoutMs: timeoutMs } = this.#context
-    const sentAt = clock.now()
-    const routing = { timeoutMs, server, ...(key === undefined ? {} : { key }) }
-    const reply = await transport.command(command, args, routing)
-    this.slowestMs = Math.max(this.slowestMs, clock.now() - sentAt)
-    return reply
-  }
-
-  refusalFindings(): Finding[] {
-    if (this.#refused.length === 0) return []
-    return [
-      {
-        code: 'not-checked',
-        severity: 'note',
-        seen: `The server rejects ${this.#refused.join(', ')}.`,
-        endangers: 'Some checks were skipped, so problems may be missing from these findings.',
-        advice:
-          'Run diagnose() as a user with permission for these ' +
-          'commands, or check the settings manually.',
-      },
-    ]
-  }
-}
-
-async function readConfig(probe: Probe): Promise<Info | undefined> {
-  const config = new Map<string, string>()
-  for (const name of CONFIG_PARAMETERS) {
-    const reply = await probe.trySend('CONFIG GET', 'config', 'get', name)
-    if (reply === null) return undefined
-    const [, value] = reply as readonly Reply[]
-    if (value !== undefined) config.set(name, asText(value))
-  }
-  return config
-}
-
-async function clockFindings(probe: Probe): Promise<Finding[]> {
-  const before = wallMicros()
-  const reply = await probe.trySend('TIME', 'time')
-  const after = wallMicros()
-  if (reply === null) return []
-  const serverUs = parseTime(reply)
-  // Any server time within the round trip counts as no skew.
-  const skewMs = Math.max(before - serverUs, serverUs - after, 0) / 1000
-  if (skewMs < MAX_CLOCK_SKEW_MS) return []
-  return [
-    {
-      code: 'clock',
-      severity: 'warning',
-      seen: `The clocks of the server and of this machine are ${Math.round(skewMs)} ms apart.`,
-      endangers:
-        "When the server's clock is corrected, leases expire early or late, and a " +
-        'fencing token that is no longer stored may be issued again.',
-      advice: 'Synchronize both clocks with NTP.',
-    },
-  ]
-}
-
-/** Tries the commands that the scripts use, on an unused lock name. */
-async function permissionFindings(probe: Probe, context: ServerContext): Promise<Finding[]> {
-  const { prefix, channel, transport } = context
-  const name = nameServedBy(context)
-  // The server has just lost its slots, so it serves no locks.
-  if (name === undefined) return []
-  const keys = allKeys(lockKeys(prefix, name, transport.keyPrefix))
-  const [lock = ''] = keys
-  const probeChannel = transport.channelFor(`${channel}:diagnosis`, lock)
-  const args = [permissions.source, keys.length, ...keys, probeChannel]
-  try {
-    const reply = (await probe.send('eval', args, lock)) as readonly Reply[]
-    return commandFindings(reply.map(asText))
-  } catch (error) {
-    if (!(error instanceof RedisFailure) || !REFUSALS.includes(error.kind)) throw error
-    // Other failures surface in the trial acquire that every full diagnosis includes.
-    return error.kind === 'permission' ? commandFindings(['EVAL', error.message]) : []
-  }
-}
-
-async function memoryFindings(
-  probe: Probe,
-  { prefix, transport }: ServerContext,
-): Promise<Finding[]> {
-  try {
-    return await retentionFindings(
-      (...command) => probe.send(...command),
-      prefix,
-      transport.keyPrefix,
-    )
-  } catch (error) {
-    if (!(error instanceof RedisFailure) || !REFUSALS.includes(error.kind)) throw error
-    // The estimate is only a note, and SCAN is an optional permission.
-    return []
-  }
-}
-
-/** A random lock name that hashes to this server. */
-function nameServedBy({ transport, prefix, server }: ServerContext): string | undefined {
-  for (let attempt = 0; attempt < MAX_NAME_ATTEMPTS; attempt += 1) {
-    const name = `holdfast-diagnosis:${systemRandom.identity()}`
-    if (transport.serverOf(prefix + name) === server) return name
-  }
-  return undefined
-}
-
-/** `replies` alternates command names and error messages. */
-function commandFindings(replies: readonly string[]): Finding[] {
-  const pairs = replies.flatMap((command, index) =>
-    index % 2 === 0 ? [[command, replies[index + 1] ?? ''] as const] : [],
-  )
-  const missing = pairs.filter(([, message]) => /unknown/i.test(message))
-  const denied = pairs.filter((pair) => !missing.includes(pair))
-  const names = (subset: typeof pairs): string => subset.map(([command]) => command).join(', ')
-  const endangers = 'Locks cannot be acquired, handed off or released.'
-  return [
-    ...findingIfAny(denied, {
-      code: 'permission',
-      severity: 'danger',
-      seen: `The user lacks permission to run ${names(denied)} (${denied[0]?.[1]}).`,
-      endangers,
-      advice: "Add them to the user's ACL rules, for all lock keys and the notification channel.",
-    }),
-    ...findingIfAny(missing, {
-      code: 'missing-command',
-      severity: 'danger',
-      seen: `The server does not support ${names(missing)}.`,
-      endangers,
-      advice: 'Remove the rename-command directives, or use a server that supports these commands.',
-    }),
-  ]
-}
-
-function findingIfAny(reasons: readonly unknown[], finding: Finding): Finding[] {
-  return reasons.length > 0 ? [finding] : []
-}
-
-/** Without a prefix, lock names can collide with unrelated keys. */
-async function keyspaceFindings(probe: Probe, { transport }: ServerContext): Promise<Finding[]> {
-  const pattern = transport.keyPrefix === '' ? [] : ['match', `${transport.keyPrefix}*`]
-  const reply = await probe.trySend('SCAN', 'scan', '0', ...pattern, 'count', KEY_SAMPLE_SIZE)
-  if (reply === null) return []
-  const [, keys] = reply as readonly [Reply, readonly Reply[]]
-  const unprefixed = keys.map((key) => asText(key).slice(transport.keyPrefix.length))
-  const foreign: string[] = []
-  for (const key of unprefixed.filter((name) => !isAuxiliaryKey(name)).slice(0, KEY_SAMPLE_SIZE)) {
-    const type = await probe.send('type', [key], key)
-    // A string may be another program's `SET NX PX` lock.
-    if (type !== 'string' && type !== 'none') foreign.push(key)
-  }
-  return findingIfAny(foreign, {
-    code: 'shared-keyspace',
-    severity: 'note',
-    seen:
-      'prefix is empty, and the database contains keys that are not ' +
-      `locks, such as ${JSON.stringify(foreign[0])}.`,
-    endangers:
-      'A lock with that name cannot be acquired, and another program may overwrite a lock.',
-    advice: 'Use a prefix, or a dedicated database for locks.',
-  })
-}
-
-function latencyFindings(slowestMs: number, { commandTimeoutMs }: ServerContext): Finding[] {
-  if (slowestMs * TIMEOUT_HEADROOM <= commandTimeoutMs) return []
-  return [
-    {
-      code: 'command-latency',
-      severity: 'warning',
-      seen: `A command took ${Math.ceil(slowestMs)} ms; commandTimeoutMs is ${commandTimeoutMs}.`,
-      endangers: 'Commands time out and are retried even though the server is healthy.',
-      advice: 'Raise commandTimeoutMs, and ttlMs with it.',
-    },
-  ]
 }

@@ -1,44 +1,66 @@
-import type { ListQuery, LockPage } from '../../../core/contract/engine.ts'
-import type { Reply, Transport } from '../clients/base/transport.ts'
-import { isAuxiliaryKey } from '../commands/keys.ts'
+import type {
+  InspectOptions,
+  ListQuery,
+  LockPage,
+  LockState,
+} from '../../../core/contract/engine.ts'
+import type { Reply } from '../clients/base/transport.ts'
+import { wrongTypeError } from '../commands/errors.ts'
+import { isAuxiliaryKey, lockKeys } from '../commands/keys.ts'
+import { parseLockState } from '../commands/replies.ts'
+import type { Requests } from '../commands/requests.ts'
+import { allKeys } from '../commands/script-calls.ts'
+import { inspect } from '../scripts.generated.ts'
+
+const MAX_WAITERS = 100
+
+export async function inspectLock(
+  requests: Requests,
+  name: string,
+  options: InspectOptions | undefined,
+): Promise<LockState | null> {
+  const keys = allKeys(lockKeys(requests.settings.prefix, name, requests.transport.keyPrefix))
+  const call = { script: inspect, keys, args: [options?.maxWaiters ?? MAX_WAITERS] }
+  const { reply } = await requests.run('inspect', call, name)
+  if (reply[0] === 'free') return null
+  if (reply[0] !== 'occupied') return parseLockState(name, reply, options !== undefined)
+  const shape = { kind: 'mutex', capacity: 1 } as const
+  throw wrongTypeError(requests.keyPrefix, { name, shape }, reply[1])
+}
 
 /**
  * Lists one page of lock names with SCAN, one Cluster primary at a time. Every string key under the
  * prefix counts as a lock, including those of other programs.
  */
-export async function listLocks(
-  transport: Transport,
-  settings: { prefix: string; timeoutMs: number },
-  query: ListQuery,
-): Promise<LockPage> {
+export async function listLocks(requests: Requests, query: ListQuery): Promise<LockPage> {
   // The client's prefix is not applied to SCAN patterns or stripped from the results.
-  const keyPrefix = transport.keyPrefix + settings.prefix
+  const { keyPrefix, transport } = requests
   const pattern = `${escapeGlob(keyPrefix + query.prefix)}*`
-  const filter = { pattern, type: 'string', timeoutMs: settings.timeoutMs }
-  const { keys, ...next } = await scanKeys(transport, filter, query)
+  const { keys, ...next } = await scanKeys(requests, pattern, 'string', query)
   // Fence keys also match if the prefix is empty or a hash tag.
   const locks = keys.filter((key) => !isAuxiliaryKey(key.slice(transport.keyPrefix.length)))
   return { names: locks.map((key) => key.slice(keyPrefix.length)), ...next }
 }
 
 /** Returns one page of the keys of a type that match a pattern, including the client's prefix. */
-export async function scanKeys(
-  transport: Transport,
-  { pattern, type, timeoutMs }: { pattern: string; type: string; timeoutMs: number },
-  query: Omit<ListQuery, 'prefix'>,
+export function scanKeys(
+  requests: Requests,
+  pattern: string,
+  type: string,
+  query: ListQuery,
 ): Promise<{ keys: readonly string[]; cursor?: string }> {
-  const servers = [...(await transport.servers({ timeoutMs }))].sort()
-  const start = parseCursor(query.cursor, servers)
-  if (!start) return { keys: [] }
-  const { server, scan } = start
-  const args = [scan, 'match', pattern, 'count', query.limit, 'type', type]
-  const [next, keys] = (await transport.command('scan', args, { timeoutMs, server })) as [
-    Reply,
-    string[],
-  ]
-  if (String(next) !== '0') return { keys, cursor: formatCursor(String(next), server) }
-  const nextServer = servers.find((name) => name > server)
-  return nextServer === undefined ? { keys } : { keys, cursor: formatCursor('0', nextServer) }
+  return requests.send('list', undefined, async (transport, timeoutMs) => {
+    const servers = [...(await transport.servers({ timeoutMs }))].sort()
+    const start = parseCursor(query.cursor, servers)
+    if (!start) return { keys: [] }
+    const { server, scan } = start
+    const args = [scan, 'match', pattern, 'count', query.limit, 'type', type]
+    const reply = await transport.command('scan', args, { timeoutMs, server })
+    const [next, keys] = reply as [Reply, string[]]
+    if (String(next) !== '0') return { keys, cursor: formatCursor(String(next), server) }
+    const nextServer = servers.find((name) => name > server)
+    return nextServer === undefined ? { keys } : { keys, cursor: formatCursor('0', nextServer) }
+  })
 }
 
 /** The SCAN cursor, followed on a Cluster by the server. */

@@ -10,11 +10,10 @@ const MAX_OTHER_LISTS = 8
 /** Implements `Engine.enlist`. Lists are stored per prefix, because locks are. */
 export async function registerNodeList(
   requests: Requests,
-  prefix: string,
   { list, by, node, keepMs }: NodeList,
 ): Promise<NodeRegistration> {
   const args = [list, by, node, keepMs, MAX_OTHER_LISTS]
-  const call = { script: enlist, keys: nodeListKeys(prefix), args }
+  const call = { script: enlist, keys: nodeListKeys(requests.settings.prefix), args }
   const { reply } = await requests.run('enlist', call)
   const [name, nodeMs, others] = reply
   return {

@@ -1,17 +1,17 @@
-import type { Clock } from '../../../core/contract/clock.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../../system/command-log.ts'
 import { atEndOfTick } from '../../../system/tick.ts'
-import { RedisFailure } from '../clients/base/transport.ts'
+import { bucketOf } from '../../shared/bucket.ts'
+import { RedisFailure, type Reply } from '../clients/base/transport.ts'
 import { isCrossShard } from '../clients/protocol/failure.ts'
 import { engineError } from '../commands/errors.ts'
 import type { FenceRetention } from '../commands/fence-retention.ts'
 import type { LockKeys } from '../commands/keys.ts'
-import { type Requests, type ScriptResult, toArray } from '../commands/requests.ts'
+import type { Requests, ScriptResult } from '../commands/requests.ts'
 import type { ScriptCall } from '../commands/script-calls.ts'
 import { failureIn, toBatchCall } from './batch-call.ts'
 import { ALL_LOCKS, type KeyGroups } from './key-groups.ts'
-import { LockTable, type LockTableNode, lockBucket } from './lock-table.ts'
+import { LOCK_BUCKETS, LockTable, type LockTableNode } from './lock-table.ts'
 import { splitUncontendedReply, toUncontendedCall } from './uncontended-call.ts'
 
 /**
@@ -28,16 +28,16 @@ export const CONTENTION_BACKOFF = 16
 
 /** An acquire or a release. */
 export interface LockCall {
-  readonly operation: 'acquire' | 'release'
+  readonly operation: string
   readonly lock: string
   /** Whether replicas must confirm it. Such calls have their own connection, and share a WAIT. */
-  readonly needsReplicas: boolean
+  needsReplicas: boolean
   /** Returns a promise if another request, such as a handshake, must complete first. */
-  prepare(): Promise<unknown> | undefined
+  prepare?: () => Promise<unknown> | undefined
   /** Called just before each attempt is sent. If it throws, only this call fails. */
   build(keys: LockKeys, sentAt: number): ScriptCall
-  /** Whether to send the call again after this result, ahead of later calls for its lock. */
-  shouldResend?(result: ScriptResult): boolean
+  /** The call missed its deadline. Returns whether to resend it, ahead of later calls. */
+  onLate?(result: ScriptResult): boolean
 }
 
 interface PendingCall extends LockTableNode<PendingCall> {
@@ -53,21 +53,16 @@ interface PendingCall extends LockTableNode<PendingCall> {
 }
 
 /** Calls that share one command. */
-class Batch {
+interface Batch {
   readonly calls: PendingCall[]
   /** Later calls for the same locks, which wait until this batch has settled. */
   followers: PendingCall[] | undefined
-  hasSeveralLocks = false
+  hasSeveralLocks: boolean
   /** It has several calls for one lock, or a call that was skipped before. */
   isContended: boolean
   /** Set once the batch is sent. */
   request: ScriptCall | undefined
-  epoch = 0
-
-  constructor(first: PendingCall) {
-    this.calls = [first]
-    this.isContended = first.wasSkipped
-  }
+  epoch: number
 }
 
 /**
@@ -79,7 +74,6 @@ export class Dispatcher {
   readonly #requests: Requests
   readonly #retention: FenceRetention
   readonly #groups: KeyGroups
-  readonly #clock: Clock
   /** The key groups of this tick, with the batch that still accepts calls, if any. */
   #open = new Map<number | string, Batch | undefined>()
   /** The last call for each lock that is in an unsettled batch. */
@@ -87,11 +81,10 @@ export class Dispatcher {
   #isFlushScheduled = false
   #batchesSinceContention = CONTENTION_BACKOFF
 
-  constructor(requests: Requests, retention: FenceRetention, groups: KeyGroups, clock: Clock) {
+  constructor(requests: Requests, retention: FenceRetention, groups: KeyGroups) {
     this.#requests = requests
     this.#retention = retention
     this.#groups = groups
-    this.#clock = clock
   }
 
   /** Settles as `Requests.run` would for the call's own script. */
@@ -106,7 +99,7 @@ export class Dispatcher {
         wasSkipped: false,
         isOverdue: false,
         lock: call.lock,
-        bucket: lockBucket(call.lock),
+        bucket: bucketOf(call.lock, LOCK_BUCKETS),
         nextInBucket: undefined,
       })
     })
@@ -114,16 +107,17 @@ export class Dispatcher {
 
   #submit(pending: PendingCall, isPrepared = false): void {
     const { call } = pending
-    const previous = pending.isOverdue ? undefined : this.#latest.find(pending)?.batch
     // Without other calls in flight, this is usually the only one, and latency matters.
     const isIdle = this.#latest.size === 0
+    const previous = isIdle || pending.isOverdue ? undefined : this.#latest.find(pending)?.batch
     const group = isIdle ? ALL_LOCKS : this.#groups.of(call.lock)
     const open = pending.isAlone || isIdle ? undefined : this.#open.get(group)
     if (previous && (previous.followers || (previous !== open && !this.#isFinal(previous, call)))) {
-      this.#follow(previous, pending)
+      previous.followers ??= []
+      previous.followers.push(pending)
       return
     }
-    const preparing = isPrepared ? undefined : call.prepare()
+    const preparing = isPrepared ? undefined : call.prepare?.()
     if (preparing !== undefined) this.#submitAfter(preparing, pending)
     else if (open !== undefined) this.#join(open, pending, group)
     else if (pending.isAlone || isIdle) this.#send(this.#startBatch(pending))
@@ -151,13 +145,15 @@ export class Dispatcher {
     return epoch === scripts.epoch && scripts.has(request.script, request.keys[0] as string)
   }
 
-  #follow(batch: Batch, pending: PendingCall): void {
-    batch.followers ??= []
-    batch.followers.push(pending)
-  }
-
   #startBatch(pending: PendingCall): Batch {
-    const batch = new Batch(pending)
+    const batch: Batch = {
+      calls: [pending],
+      followers: undefined,
+      hasSeveralLocks: false,
+      isContended: pending.wasSkipped,
+      request: undefined,
+      epoch: 0,
+    }
     pending.batch = batch
     this.#latest.set(pending)
     return batch
@@ -177,11 +173,7 @@ export class Dispatcher {
   #submitAfter(preparing: Promise<unknown>, pending: PendingCall): void {
     const placeholder = this.#startBatch(pending)
     preparing.then(
-      () => {
-        this.#remove(placeholder)
-        this.#submit(pending, true)
-        this.#resumeFollowers(placeholder)
-      },
+      () => this.#settle(placeholder, [pending], true),
       (error: unknown) => this.#fail(placeholder, error),
     )
   }
@@ -196,7 +188,7 @@ export class Dispatcher {
   }
 
   #send(batch: Batch): void {
-    const sentAt = this.#clock.now()
+    const sentAt = this.#requests.settings.clock.now()
     const sent: PendingCall[] = []
     const parts: ScriptCall[] = []
     let keys: LockKeys | undefined
@@ -210,7 +202,7 @@ export class Dispatcher {
       }
     }
     batch.epoch = this.#requests.scripts.epoch
-    if (keys === undefined || sent.length === 0) this.#finish(batch)
+    if (keys === undefined || sent.length === 0) this.#settle(batch)
     else if (sent.length > 1) this.#sendTogether(batch, sent, parts, keys)
     else this.#sendAlone(batch, sent[0] as PendingCall, parts[0] as ScriptCall, keys)
   }
@@ -223,13 +215,14 @@ export class Dispatcher {
       : this.#requests.run(operation, request, lock)
     result.then(
       (value) => {
-        if (pending.call.shouldResend?.(value)) return this.#resend(batch, [pending])
+        if (value.reply[0] === 'late' && pending.call.onLate?.(value))
+          return this.#settle(batch, [pending])
         pending.resolve(value)
-        this.#finish(batch)
+        this.#settle(batch)
       },
       (error: unknown) =>
         this.#retention.fallBack(error, keys).then(
-          () => this.#resend(batch, [pending]),
+          () => this.#settle(batch, [pending]),
           () => this.#fail(batch, error),
         ),
     )
@@ -269,10 +262,10 @@ export class Dispatcher {
           const failure = failureIn(reply, parts[index] as ScriptCall)
           const own = { reply, server }
           if (failure !== undefined) reject(engineError(call.operation, failure, call.lock))
-          else if (call.shouldResend?.(own)) unsettled.push(pending)
+          else if (reply[0] === 'late' && call.onLate?.(own)) unsettled.push(pending)
           else resolve(own)
         }
-        this.#resend(batch, unsettled)
+        this.#settle(batch, unsettled)
       },
       (error: unknown) => this.#handleBatchError(batch, sent, error),
     )
@@ -283,41 +276,34 @@ export class Dispatcher {
     if (cause instanceof RedisFailure && mayAcceptSingleCalls(cause)) {
       if (isCrossShard(cause)) this.#groups.separate(sent.map(({ lock }) => lock))
       for (const pending of sent) pending.isAlone = true
-      this.#resend(batch, sent)
+      this.#settle(batch, sent)
       return
     }
     for (const { call, reject } of sent) {
       reject(cause === undefined ? error : engineError(call.operation, cause, call.lock))
     }
-    this.#finish(batch, error)
+    this.#fail(batch, error)
   }
 
-  #resend(batch: Batch, calls: readonly PendingCall[]): void {
-    this.#remove(batch)
-    for (const pending of calls) this.#submit(pending)
-    this.#resumeFollowers(batch)
-  }
-
+  /** Rejects the calls that have not settled. */
   #fail(batch: Batch, error: unknown): void {
     for (const { reject } of batch.calls) reject(error)
-    this.#finish(batch, error)
-  }
-
-  #finish(batch: Batch, error?: unknown): void {
-    this.#remove(batch)
     if (error instanceof EngineError && error.transient) {
       for (const pending of batch.followers ?? []) pending.isOverdue = true
     }
-    this.#resumeFollowers(batch)
+    this.#settle(batch)
   }
 
-  #remove(batch: Batch): void {
+  /** Ends a batch. The calls in `again` are submitted ahead of its followers. */
+  #settle(batch: Batch, again?: readonly PendingCall[], isPrepared = false): void {
     for (const pending of batch.calls) this.#latest.delete(pending)
+    if (again) for (const pending of again) this.#submit(pending, isPrepared)
+    if (batch.followers) for (const pending of batch.followers) this.#submit(pending)
   }
+}
 
-  #resumeFollowers({ followers }: Batch): void {
-    if (followers !== undefined) for (const pending of followers) this.#submit(pending)
-  }
+function toArray(reply: Reply): readonly Reply[] {
+  return Array.isArray(reply) ? (reply as readonly Reply[]) : [reply]
 }
 
 /** Whether no call of the batch has run, and the reason may not apply to each of them. */

@@ -1,9 +1,12 @@
-import type { Finding } from '../../../core/contract/finding.ts'
-import { batchingFinding, type RoutingMode } from '../admin/findings/batching.ts'
 import { slotOfKey } from '../clients/base/slots.ts'
 import type { RedisFailure, Transport } from '../clients/base/transport.ts'
 import { asText } from '../commands/replies.ts'
 import type { RedisSettings } from '../options/options.ts'
+
+/** What is known about the way from this process to the server of a lock. */
+export type RoutingMode =
+  | ('cluster' | 'declared' | 'direct')
+  | ('unchecked' | 'unreported' | 'indirect' | 'sharded')
 
 /** The group of all locks, if they are on one server. */
 export const ALL_LOCKS = -1
@@ -62,9 +65,8 @@ export class KeyGroups {
     return areDifferent
   }
 
-  async finding(): Promise<Finding> {
-    await this.identify()
-    return batchingFinding(this.#mode)
+  get mode(): RoutingMode {
+    return this.#mode
   }
 
   /** No proxy is in between if the server sees both ends of the socket as this process does. */

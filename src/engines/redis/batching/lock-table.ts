@@ -1,17 +1,11 @@
-import { bucketOf } from '../../shared/bucket.ts'
-
 /** A power of two, and about the number of calls that the core keeps in flight. */
-const BUCKETS = 1024
+export const LOCK_BUCKETS = 1024
 
 export interface LockTableNode<T> {
   readonly lock: string
-  /** From `lockBucket`. */
+  /** The lock's hash, below `LOCK_BUCKETS`. */
   readonly bucket: number
   nextInBucket: T | undefined
-}
-
-export function lockBucket(lock: string): number {
-  return bucketOf(lock, BUCKETS)
 }
 
 /**
@@ -20,7 +14,7 @@ export function lockBucket(lock: string): number {
  */
 export class LockTable<T extends LockTableNode<T>> {
   size = 0
-  readonly #buckets: (T | undefined)[] = Array.from({ length: BUCKETS })
+  readonly #buckets: (T | undefined)[] = Array<undefined>(LOCK_BUCKETS).fill(undefined)
 
   /** The stored node for the lock of `node`. */
   find({ lock, bucket }: T): T | undefined {
@@ -31,7 +25,7 @@ export class LockTable<T extends LockTableNode<T>> {
 
   /** Replaces any node for the same lock, and returns it. */
   set(node: T): T | undefined {
-    const replaced = this.find(node)
+    const replaced = this.size === 0 ? undefined : this.find(node)
     if (replaced !== undefined) this.delete(replaced)
     node.nextInBucket = this.#buckets[node.bucket]
     this.#buckets[node.bucket] = node

@@ -1,7 +1,6 @@
 import { detect } from './detect.ts'
-import type { GlideLikeClient } from './libraries/glide/transport.ts'
-import { type IoredisClient, ioredisPrefix } from './libraries/ioredis.ts'
-import { type NodeRedisClient, nodeRedisPrefix } from './libraries/node-redis.ts'
+import { ioredisPrefix } from './libraries/ioredis.ts'
+import { nodeRedisPrefix } from './libraries/node-redis.ts'
 
 export type ScriptArgument = string | Uint8Array
 
@@ -16,59 +15,29 @@ export interface Evaluator {
   ): Promise<unknown>
 }
 
+type Values = readonly (string | number | Buffer)[]
+
+/** The methods that run a script in ioredis, node-redis and GLIDE. */
+interface Commands {
+  call(name: string, args: Values): Promise<unknown>
+  eval(script: string, options: { keys: Values; arguments: Values }): Promise<unknown>
+  customCommand(args: Values): Promise<unknown>
+}
+
 /** Throws a TypeError that names `caller` if the client is not supported. */
-export function evaluatorFor(client: unknown, caller: string): Evaluator {
-  const detected = detect(client, caller)
-  switch (detected.library) {
-    case 'ioredis':
-      return ioredisEvaluator(detected.client)
-    case 'node-redis':
-      return nodeRedisEvaluator(detected.client)
-    case 'valkey-glide':
-      return glideEvaluator(detected.client)
+export function evaluatorFor(given: unknown, caller: string): Evaluator {
+  const { library, client } = detect(given, caller)
+  const commands = given as Commands
+  const evaluate: Evaluator['evaluate'] = async (script, keys, values) => {
+    const args = values.map(toBuffer)
+    if (library === 'node-redis') return await commands.eval(script, { keys, arguments: args })
+    const all = [script, String(keys.length), ...keys, ...args]
+    if (library === 'ioredis') return await commands.call('eval', all)
+    return await commands.customCommand(['EVAL', ...all])
   }
-}
-
-function ioredisEvaluator(client: IoredisClient): Evaluator {
-  const redis = client as unknown as {
-    call(name: string, args: readonly (string | number | Buffer)[]): Promise<unknown>
-  }
-  return {
-    keyPrefix: ioredisPrefix(client),
-    evaluate: async (script, keys, args) =>
-      await redis.call('eval', [script, keys.length, ...keys, ...args.map(toBuffer)]),
-  }
-}
-
-function nodeRedisEvaluator(client: NodeRedisClient): Evaluator {
-  const redis = client as unknown as {
-    eval(
-      script: string,
-      options: { keys: readonly string[]; arguments: readonly (string | Buffer)[] },
-    ): Promise<unknown>
-  }
-  return {
-    keyPrefix: nodeRedisPrefix(client),
-    evaluate: async (script, keys, args) =>
-      await redis.eval(script, { keys, arguments: args.map(toBuffer) }),
-  }
-}
-
-function glideEvaluator(client: GlideLikeClient): Evaluator {
-  const glide = client as unknown as {
-    customCommand(args: readonly (string | Buffer)[]): Promise<unknown>
-  }
-  return {
-    keyPrefix: '',
-    evaluate: async (script, keys, args) =>
-      await glide.customCommand([
-        'EVAL',
-        script,
-        String(keys.length),
-        ...keys,
-        ...args.map(toBuffer),
-      ]),
-  }
+  if (library === 'valkey-glide') return { keyPrefix: '', evaluate }
+  const keyPrefix = library === 'ioredis' ? ioredisPrefix(client) : nodeRedisPrefix(client)
+  return { keyPrefix, evaluate }
 }
 
 /** Buffer is the only binary type that every library accepts. */

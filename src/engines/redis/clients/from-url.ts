@@ -4,13 +4,13 @@ import { pemProblem } from '../../shared/pem.ts'
 import { parseAddress } from './base/address.ts'
 import type { Address, Transport, TransportOptions } from './base/transport.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
-import { ClusterTransport } from './cluster/transport.ts'
-import { ServerTransport } from './connection/server-transport.ts'
+import type { ClusterTransport } from './cluster/transport.ts'
+import { serverTransport } from './connection/server-transport.ts'
 import { withAddress } from './protocol/access.ts'
 import type { Dial, Purpose } from './protocol/connection.ts'
 import { createDial } from './protocol/resp-connection.ts'
 import { type Credentials, type ServerTarget, withServerName } from './protocol/target.ts'
-import { SentinelMonitor } from './sentinel/monitor.ts'
+import type { SentinelMonitor } from './sentinel/monitor.ts'
 
 /** Shown in error messages and CLIENT LIST. */
 const CLIENT_NAME = 'holdfast'
@@ -32,11 +32,18 @@ export interface TlsOptions {
   readonly rejectUnauthorized?: boolean | undefined
 }
 
+/** Classes that are imported on demand, unless the caller already has them. */
+export interface LoadedTopologies {
+  readonly ClusterTransport: typeof ClusterTransport
+  readonly SentinelMonitor: typeof SentinelMonitor
+}
+
 /** Creates a transport that needs no client library. */
 export async function transportFromUrl(
   url: ParsedRedisUrl,
   options: TransportOptions,
   tls: TlsOptions = {},
+  loaded?: LoadedTopologies,
 ): Promise<Transport> {
   const { username, password, family, db, path } = url
   const tlsConfig = url.tls ? await loadTlsConfig(url, tls) : undefined
@@ -58,6 +65,7 @@ export async function transportFromUrl(
     const dial = (node: Address, purpose: Purpose): Dial =>
       createDial(() => targetAt(node), purpose, options.access)
     const translate = (address: Address): Address => address
+    const { ClusterTransport } = loaded ?? (await import('./cluster/transport.ts'))
     return new ClusterTransport(
       { client: CLIENT_NAME, keyPrefix, seeds: () => url.addresses, translate, dial },
       options,
@@ -70,27 +78,27 @@ export async function transportFromUrl(
     ...(path === undefined ? {} : { socket: { path } }),
   })
   const monitor =
-    url.topology === 'sentinel' ? createSentinelMonitor(url, options, targetAt) : undefined
+    url.topology === 'sentinel'
+      ? await createSentinelMonitor(url, options, targetAt, loaded)
+      : undefined
   const resolveTarget =
     monitor?.resolver((name) => ({ ...targetAt(parseAddress(name)), db })) ?? server
-  return new ServerTransport(
-    {
-      client: CLIENT_NAME,
-      topology: url.topology,
-      keyPrefix,
-      dialCommands: createDial(resolveTarget, 'commands', options.access),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
-      close: () => monitor?.close(),
-    },
-    options,
-  )
+  const profile = {
+    client: CLIENT_NAME,
+    topology: url.topology,
+    keyPrefix,
+    close: () => monitor?.close(),
+  } as const
+  return serverTransport(profile, resolveTarget, options)
 }
 
-function createSentinelMonitor(
+async function createSentinelMonitor(
   { addresses, primaryName, sentinelUsername, sentinelPassword }: ParsedRedisUrl,
   options: TransportOptions,
   targetAt: (address: Address, credentials: Credentials) => ServerTarget,
-): SentinelMonitor<Address> {
+  loaded: LoadedTopologies | undefined,
+): Promise<SentinelMonitor<Address>> {
+  const { SentinelMonitor } = loaded ?? (await import('./sentinel/monitor.ts'))
   const credentials = { username: sentinelUsername, password: sentinelPassword }
   return new SentinelMonitor(options, {
     name: primaryName ?? '',

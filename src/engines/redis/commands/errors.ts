@@ -1,4 +1,10 @@
-import { EngineError, type Outcome } from '../../../core/contract/errors.ts'
+import type { QueueEntry } from '../../../core/contract/engine.ts'
+import {
+  EngineError,
+  type Outcome,
+  ReplicaError,
+  ShapeError,
+} from '../../../core/contract/errors.ts'
 import { type FailureKind, RedisFailure, type Reply } from '../clients/base/transport.ts'
 import { isUnrecognized } from '../clients/protocol/failure.ts'
 
@@ -82,4 +88,26 @@ export function unexpectedReplyError(operation: string, lock: string, reply: Rep
   const problem = `unexpected reply ${JSON.stringify(reply)} from the server`
   const outcome = 'unknown'
   return new EngineError({ engine, operation, outcome, transient: false, problem, lock })
+}
+
+/** How many replicas confirmed a write within `timeoutMs`, and how many had to. */
+export type Shortfall = Readonly<Record<'min' | 'confirmed' | 'timeoutMs', number>>
+
+export function replicaError(
+  operation: string,
+  lock: string,
+  outcome: Outcome,
+  shortfall: Shortfall,
+): ReplicaError {
+  return new ReplicaError({ engine, operation, outcome, lock, ...shortfall })
+}
+
+/** The lock key exists, but is not a string. */
+export function wrongTypeError(
+  keyPrefix: string,
+  { name, shape }: Pick<QueueEntry, 'name' | 'shape'>,
+  type: Reply | undefined,
+): ShapeError {
+  const key = JSON.stringify(keyPrefix + name)
+  return new ShapeError(name, shape, null, ` (key ${key}, a ${String(type)})`)
 }

@@ -95,9 +95,7 @@ export function createKeyCache(
   clientPrefix: string,
   markOf?: MarkOf,
 ): (name: string) => LockKeys {
-  const cache: ({ readonly name: string; readonly keys: LockKeys } | undefined)[] = Array.from({
-    length: CACHE_SIZE,
-  })
+  const cache = Array<{ name: string; keys: LockKeys } | undefined>(CACHE_SIZE).fill(undefined)
   return (name) => {
     const bucket = bucketOf(name, CACHE_SIZE)
     let cached = cache[bucket]

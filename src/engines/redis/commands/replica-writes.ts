@@ -31,10 +31,10 @@ interface Write {
  */
 export class ReplicaWrites {
   readonly settings: ReplicaSettings
-  readonly #transport: Transport
+  readonly transport: Transport
 
   constructor(transport: Transport, settings: ReplicaSettings) {
-    this.#transport = transport
+    this.transport = transport
     this.settings = settings
   }
 
@@ -46,27 +46,22 @@ export class ReplicaWrites {
     needsReplicas: (reply: Reply) => boolean,
   ): Promise<ConfirmedReply> {
     const server = await this.#serverFor(options)
-    const transport = this.#transport
+    const transport = this.transport
     const queue = queueFor(server, transport, this.settings)
     // Do not follow Cluster redirections: the WAIT would not cover a write on another connection.
     const pinned = { ...options, server, pinned: true }
     return await queue.send({ transport, name, args, needsReplicas, options: pinned })
   }
 
-  /** `Transport.onDisconnect` for the dedicated connections. */
-  onDisconnect(listener: (server: string) => void): void {
-    this.#transport.onDisconnect(listener)
-  }
-
   async close(): Promise<void> {
-    await this.#transport.close()
+    await this.transport.close()
   }
 
   async #serverFor({ key = '', timeoutMs }: Routing): Promise<string> {
-    const known = this.#transport.serverOf(key)
-    if (known !== '' || this.#transport.topology !== 'cluster') return known
-    await this.#transport.servers({ timeoutMs })
-    const found = this.#transport.serverOf(key)
+    const known = this.transport.serverOf(key)
+    if (known !== '' || this.transport.topology !== 'cluster') return known
+    await this.transport.servers({ timeoutMs })
+    const found = this.transport.serverOf(key)
     // A WAIT sent to an arbitrary node would confirm nothing.
     if (found !== '') return found
     const problem = "no Cluster node serves the key's slot"

@@ -5,6 +5,7 @@ import type {
   Occupant,
   Recovery,
   Shape,
+  Waiting,
 } from '../../../core/contract/engine.ts'
 import { splitCapacity } from '../../shared/stored-capacity.ts'
 import { waiterDetails } from '../../shared/waiter-details.ts'
@@ -21,16 +22,6 @@ export function parseTime(reply: Reply): number {
   return Number(seconds) * 1_000_000 + Number(micros)
 }
 
-/**
- * Expands the fast-path reply of acquire.lua to the general form. That reply is a single number,
- * both the fencing token and the server's time, which is cheapest to send and parse.
- */
-export function expandAcquireReply(reply: readonly Reply[], ttlMs: number): readonly Reply[] {
-  const [fence = 0] = reply
-  // `history` is the only other single-element reply.
-  return reply.length === 1 && fence !== 'history' ? ['held', fence, ttlMs, fence] : reply
-}
-
 /** Strips the fields that script-calls.ts adds to the owner info. */
 function parseOwnerInfo(reply: Reply | undefined): string {
   const { about } = splitCapacity(asText(reply))
@@ -39,40 +30,23 @@ function parseOwnerInfo(reply: Reply | undefined): string {
   return rest === '}' ? '' : `{${rest.slice(1)}`
 }
 
-/** Parses an expanded acquire reply. The deadline counts from `sentAt`. */
+/** Parses the general form of an acquire reply. The deadline counts from `sentAt`. */
 export function parseAcquireReply(
   lock: string,
   reply: readonly Reply[],
   sentAt: number,
 ): EntryStatus {
-  switch (reply[0]) {
-    case 'held':
-      return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
-    case 'waiting': {
-      const [, ahead, pollMs, , ticket, holder, ours, about, pauseMs] = reply
-      return {
-        state: 'waiting',
-        ahead: Number(ahead),
-        ticket: Number(ticket),
-        lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
-        ...parseRecovery(pauseMs),
-        ...parseOccupant(holder, ours, about),
-      }
+  if (reply[0] === 'held') return parseHeld(reply, sentAt)
+  if (reply[0] === 'waiting') {
+    const [, ahead, pollMs, , ticket, holder, ours, about, pauseMs] = reply
+    return {
+      ...parseWaiting(ahead, pollMs, ticket, pauseMs),
+      ...parseOccupant(holder, ours, about),
     }
-    case 'absent':
-      return {
-        state: 'absent',
-        ...parseOccupant(reply[2], reply[3], reply[4]),
-        ...parseRecovery(reply[5]),
-      }
-    default:
-      throw unexpectedReplyError('acquire', lock, reply)
   }
-}
-
-/** The server's time in an expanded acquire reply, in microseconds. */
-export function serverTimeOf(reply: readonly Reply[]): number {
-  return Number(reply[reply[0] === 'absent' ? 1 : 3])
+  if (reply[0] !== 'absent') throw unexpectedReplyError('acquire', lock, reply)
+  const [, , holder, ours, about, pauseMs] = reply
+  return { state: 'absent', ...parseOccupant(holder, ours, about), ...parseRecovery(pauseMs) }
 }
 
 /** Parses one entry's part of a renew reply. */
@@ -81,23 +55,23 @@ export function parseRenewReply(
   reply: readonly Reply[],
   sentAt: number,
 ): EntryStatus {
-  switch (reply[0]) {
-    case 'held':
-      return { state: 'held', fence: Number(reply[1]), deadline: sentAt + Number(reply[2]) }
-    case 'waiting': {
-      const [, ahead, pollMs, ticket, pauseMs] = reply
-      return {
-        state: 'waiting',
-        ahead: Number(ahead),
-        ticket: Number(ticket),
-        lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
-        ...parseRecovery(pauseMs),
-      }
-    }
-    case 'absent':
-      return { state: 'absent' }
-    default:
-      throw unexpectedReplyError('renew', lock, reply)
+  if (reply[0] === 'held') return parseHeld(reply, sentAt)
+  if (reply[0] === 'waiting') return parseWaiting(...reply.slice(1))
+  if (reply[0] !== 'absent') throw unexpectedReplyError('renew', lock, reply)
+  return { state: 'absent' }
+}
+
+function parseHeld([, fence, ttlMs]: readonly Reply[], sentAt: number): EntryStatus {
+  return { state: 'held', fence: Number(fence), deadline: sentAt + Number(ttlMs) }
+}
+
+function parseWaiting(ahead?: Reply, pollMs?: Reply, ticket?: Reply, pauseMs?: Reply): Waiting {
+  return {
+    state: 'waiting',
+    ahead: Number(ahead),
+    ticket: Number(ticket),
+    lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
+    ...parseRecovery(pauseMs),
   }
 }
 

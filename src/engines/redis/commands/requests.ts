@@ -1,9 +1,15 @@
 import { closedError } from '../../../core/contract/errors.ts'
 import { isLogging, logCommand } from '../../../system/command-log.ts'
-import { RedisFailure, type Reply, type Transport } from '../clients/base/transport.ts'
+import { ServerClocks } from '../../shared/server-clock.ts'
+import {
+  RedisFailure,
+  type Reply,
+  type Routing,
+  type Transport,
+} from '../clients/base/transport.ts'
 import type { RedisSettings } from '../options/options.ts'
 import { withAclHint } from './acl-errors.ts'
-import { engineError } from './errors.ts'
+import { engineError, type Shortfall } from './errors.ts'
 import { FirstConnection } from './first-connection.ts'
 import type { ReplicaWrites } from './replica-writes.ts'
 import { ScriptCache } from './script-cache.ts'
@@ -14,37 +20,69 @@ export interface ScriptResult {
   /** A scalar reply is wrapped in an array. */
   readonly reply: readonly Reply[]
   readonly server: string
-  /** How many replicas confirmed the write; set by `grant` with the `replicas` option. */
-  readonly replicas?: number
+  /** Set by `grant` if the reply has a lease that too few replicas confirmed. */
+  readonly shortfall?: Shortfall
 }
 
 /** After this many NOSCRIPT replies, a call sends the source even if another call is doing so. */
 const MAX_EVALSHA_ATTEMPTS = 3
 
-type PortCommand = Parameters<Transport['command']>
-
-/** Sends the engine's scripts and commands, and converts failures to `EngineError`. */
+/** An engine's access to its servers. Sends requests, and converts failures to `EngineError`. */
 export class Requests {
+  readonly transport: Transport
+  readonly settings: RedisSettings
+  /** Set only with the `replicas` option. */
+  readonly replicas: ReplicaWrites | undefined
+  /** The client's prefix, followed by the engine's. */
+  readonly keyPrefix: string
+  readonly clocks: ServerClocks
   readonly firstConnection: FirstConnection
   readonly scripts: ScriptCache
-  readonly #transport: Transport
-  readonly #replicas: ReplicaWrites | undefined
-  readonly #commandTimeoutMs: number
-  readonly #command: (...command: PortCommand) => Promise<Reply>
   #closed = false
 
   constructor(transport: Transport, settings: RedisSettings, replicas?: ReplicaWrites) {
+    this.transport = transport
+    this.settings = settings
+    this.replicas = replicas
+    this.keyPrefix = transport.keyPrefix + settings.prefix
+    this.clocks = new ServerClocks(settings.clock)
     this.firstConnection = new FirstConnection(settings)
     this.scripts = new ScriptCache(transport)
-    this.#transport = transport
-    this.#replicas = replicas
-    this.#commandTimeoutMs = settings.commandTimeoutMs
-    this.#command = (name, args, options) => transport.command(name, args, options)
+    this.onDisconnect((server) => this.clocks.forget(server))
+  }
+
+  /** `Transport.onDisconnect` for all connections. */
+  onDisconnect(listener: (server: string) => void): void {
+    this.transport.onDisconnect(listener)
+    this.replicas?.transport.onDisconnect(listener)
+  }
+
+  /** See `Transport.serverOf`. */
+  serverOf(lock: string): string {
+    const { transport, settings } = this
+    return transport.topology === 'cluster' ? transport.serverOf(settings.prefix + lock) : ''
+  }
+
+  /** The lock's server, or any, once the topology is known. */
+  async findServer(lock: string | undefined, timeoutMs: number): Promise<string> {
+    const [first = ''] = await this.transport.servers({ timeoutMs })
+    return lock === undefined ? first : this.serverOf(lock)
   }
 
   /** Runs a script. `lock` is for error messages. */
-  run(operation: string, call: ScriptCall, lock?: string): Promise<ScriptResult> {
-    return this.#runLogged(operation, call, lock, this.#command)
+  run(
+    operation: string,
+    call: ScriptCall,
+    lock?: string,
+    maxTimeoutMs: number = Number.POSITIVE_INFINITY,
+    via: Pick<Transport, 'command'> = this.transport,
+  ): Promise<ScriptResult> {
+    const result = this.#run(operation, call, lock, maxTimeoutMs, via)
+    if (isLogging) {
+      const script = `${call.script.name}.lua`
+      void logCommand({ engine: 'redis', operation, lock, script }, result)
+    }
+    return result
   }
 
   /** Runs a script that may grant or extend leases, and waits for replicas if configured. */
@@ -54,27 +92,18 @@ export class Requests {
     lock?: string,
     maxTimeoutMs?: number,
   ): Promise<ScriptResult> {
-    const writes = this.#replicas
-    return writes === undefined
-      ? this.#runLogged(operation, call, lock, this.#command, maxTimeoutMs)
-      : this.#runConfirmed(writes, operation, call, lock, maxTimeoutMs)
-  }
-
-  async #runConfirmed(
-    writes: ReplicaWrites,
-    operation: string,
-    call: ScriptCall,
-    lock: string | undefined,
-    maxTimeoutMs: number | undefined,
-  ): Promise<ScriptResult> {
-    let replicas = 0
-    const sendWithWait = async (...command: PortCommand): Promise<Reply> => {
-      const confirmed = await writes.send(...command, containsGrant)
-      replicas = confirmed.replicas
-      return confirmed.reply
+    const { replicas } = this
+    if (replicas === undefined) return this.run(operation, call, lock, maxTimeoutMs)
+    const { settings } = replicas
+    let confirmed = 0
+    const command: Transport['command'] = async (name, args, options) => {
+      const result = await replicas.send(name, args, options, containsGrant)
+      confirmed = result.replicas
+      return result.reply
     }
-    const result = await this.#runLogged(operation, call, lock, sendWithWait, maxTimeoutMs)
-    return { ...result, replicas }
+    return this.run(operation, call, lock, maxTimeoutMs, { command }).then((result) =>
+      confirmed < settings.min ? { ...result, shortfall: { ...settings, confirmed } } : result,
+    )
   }
 
   /** Runs plain commands on the transport. */
@@ -85,7 +114,7 @@ export class Requests {
   ): Promise<T> {
     if (this.#closed) throw closedError()
     try {
-      return await command(this.#transport, this.#commandTimeoutMs)
+      return await command(this.transport, this.settings.commandTimeoutMs)
     } catch (error) {
       throw this.firstConnection.observe(engineError(operation, error, lock))
     }
@@ -93,66 +122,44 @@ export class Requests {
 
   async close(): Promise<void> {
     this.#closed = true
-    await Promise.all([this.#replicas?.close(), this.#transport.close()])
+    await Promise.all([this.replicas?.close(), this.transport.close()])
   }
 
   /** Hot path of every acquire and release: allocate nothing that only a failure needs. */
-  #runLogged(
-    operation: string,
-    call: ScriptCall,
-    lock: string | undefined,
-    command: (...command: PortCommand) => Promise<Reply>,
-    maxTimeoutMs?: number,
-  ): Promise<ScriptResult> {
-    const result = this.#run(operation, call, lock, command, maxTimeoutMs)
-    if (isLogging) {
-      const script = `${call.script.name}.lua`
-      void logCommand({ engine: 'redis', operation, lock, script }, result)
-    }
-    return result
-  }
-
   async #run(
     operation: string,
     { script, keys, args, argsFor }: ScriptCall,
     lock: string | undefined,
-    command: (...command: PortCommand) => Promise<Reply>,
-    maxTimeoutMs = Number.POSITIVE_INFINITY,
+    maxTimeoutMs: number,
+    via: Pick<Transport, 'command'>,
   ): Promise<ScriptResult> {
     if (this.#closed) throw closedError()
     let server = ''
-    const [key = ''] = keys
-    const options: PortCommand[2] = {
-      timeoutMs: Math.min(this.#commandTimeoutMs, maxTimeoutMs),
+    let sendsSource = false
+    const key = keys[0] ?? ''
+    const options: Routing = {
+      timeoutMs: Math.min(this.settings.commandTimeoutMs, maxTimeoutMs),
       key,
       onServer: (name) => {
         server = name
       },
     }
-    const routing = (shaOrSource: string): PortCommand[2] =>
-      argsFor
-        ? {
-            ...options,
-            argsFor: (target, asking) =>
-              commandArguments(shaOrSource, keys, argsFor(target, asking)),
-          }
+    for (let attempt = 1; ; attempt++) {
+      const text = sendsSource ? script.source : script.sha1
+      const routing: Routing = argsFor
+        ? { ...options, argsFor: (to, asking) => commandArguments(text, keys, argsFor(to, asking)) }
         : options
-    const { sha1, source } = script
-    for (let attempt = 1, sendsSource = false; ; attempt++) {
       try {
-        const text = sendsSource ? source : sha1
-        const pending = command(
-          sendsSource ? 'eval' : 'evalsha',
-          commandArguments(text, keys, args),
-          routing(text),
-        )
+        const name = sendsSource ? 'eval' : 'evalsha'
+        const pending = via.command(name, commandArguments(text, keys, args), routing)
         if (sendsSource) this.scripts.trackLoad(script, key, pending)
-        const reply = toArray(await pending)
+        const reply = await pending
         this.firstConnection.hasReplied = true
         this.scripts.add(script, server)
-        return { reply, server }
+        return { reply: Array.isArray(reply) ? (reply as readonly Reply[]) : [reply], server }
       } catch (error) {
-        if (sendsSource || !isNoScript(error)) {
+        // NOSCRIPT follows first use, a restart, a failover or SCRIPT FLUSH.
+        if (sendsSource || !(error instanceof RedisFailure && error.kind === 'noscript')) {
           const cause = withAclHint(error, script, keys)
           throw this.firstConnection.observe(engineError(operation, cause, lock))
         }
@@ -179,15 +186,6 @@ function commandArguments(
   for (const value of keys) all[at++] = value
   for (const value of args) all[at++] = value
   return all
-}
-
-/** The script is not cached: first use, restart, failover or SCRIPT FLUSH. */
-function isNoScript(error: unknown): boolean {
-  return error instanceof RedisFailure && error.kind === 'noscript'
-}
-
-export function toArray(reply: Reply): readonly Reply[] {
-  return Array.isArray(reply) ? (reply as readonly Reply[]) : [reply]
 }
 
 /** Whether an acquire or renew reply reports a held lease. */

@@ -39,39 +39,23 @@ interface ReleaseContext extends CallContext {
 
 /** Builds the script calls for one storage format. The Lua headers document the arguments. */
 export interface LockScripts {
-  acquire(keys: LockKeys, claim: Claim, context: AcquireContext): ScriptCall
-  release(keys: LockKeys, entry: QueueEntry, context: ReleaseContext): ScriptCall
-  renew(
-    entries: readonly { keys: LockKeys; entry: QueueEntry }[],
+  readonly acquire: (keys: LockKeys, claim: Claim, context: AcquireContext) => ScriptCall
+  readonly release: (keys: LockKeys, entry: QueueEntry, context: ReleaseContext) => ScriptCall
+  readonly renew: (
+    targets: readonly { keys: LockKeys; entry: QueueEntry }[],
     context: RenewContext,
-  ): ScriptCall
+  ) => ScriptCall
 }
 
 /** A single holder, whose identity is the value of the lock key. */
 const MUTEX: LockScripts = {
-  acquire: (keys, claim, context) => ({
-    script: scripts.acquire,
-    keys: mutexCallKeys(keys),
-    args: mutexAcquireArguments(claim, context),
-  }),
-  release: (keys, entry, context) => ({
-    script: scripts.release,
-    keys: mutexCallKeys(keys),
-    args: mutexReleaseArguments(entry, context),
-  }),
-  renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
-    script: scripts.renew,
-    keys: withMark(
-      entries.flatMap(({ keys }) => mutexKeys(keys)),
-      entries[0]?.keys,
-    ),
-    args: [
-      fenceTtlMs,
-      channel,
-      ...entries.flatMap(({ entry }) => mutexRenewArguments(entry)),
-      ...optional(recovery),
-    ],
-  }),
+  acquire: acquireMutex,
+  release: releaseMutex,
+  renew: renewWith(scripts.renew, mutexKeys, ({ lockDelayMs, minHoldMs, fence = 0 }) => [
+    lockDelayMs,
+    minHoldMs,
+    fence,
+  ]),
 }
 
 /** Any number of holders, each with its own permits and lease. */
@@ -95,7 +79,7 @@ const PERMITS: LockScripts = {
       claim.fence ?? 0,
       formatShape(claim.shape),
       claim.permits,
-      ...optional(context.recovery),
+      ...(context.recovery === undefined ? [] : [context.recovery]),
     ],
   }),
   release: (
@@ -115,25 +99,25 @@ const PERMITS: LockScripts = {
       ...(recovery === undefined ? [] : [recovery, permits]),
     ],
   }),
-  renew: (entries, { channel = '', fenceTtlMs, recovery }) => ({
-    script: scripts.renewPermits,
-    keys: withMark(
-      entries.flatMap(({ keys }) => allKeys(keys)),
-      entries[0]?.keys,
-    ),
-    args: [
-      fenceTtlMs,
-      channel,
-      ...entries.flatMap(({ entry }) => [
-        entry.identity,
-        entry.ttlMs,
-        entry.waitTtlMs,
-        entry.fence ?? 0,
-        formatShape(entry.shape),
-      ]),
-      ...optional(recovery),
-    ],
-  }),
+  renew: renewWith(scripts.renewPermits, allKeys, ({ fence = 0, shape }) => [
+    fence,
+    formatShape(shape),
+  ]),
+}
+
+function renewWith(
+  script: Script,
+  keysOf: (keys: LockKeys) => string[],
+  argumentsOf: (entry: QueueEntry) => ScriptArguments,
+): LockScripts['renew'] {
+  return (targets, { channel = '', fenceTtlMs, recovery }) => {
+    const keys = targets.flatMap((target) => keysOf(target.keys))
+    const args: (string | number)[] = [fenceTtlMs, channel]
+    for (const { entry } of targets)
+      args.push(entry.identity, entry.ttlMs, entry.waitTtlMs, ...argumentsOf(entry))
+    if (recovery !== undefined) args.push(recovery)
+    return { script, keys: withMark(keys, targets[0]?.keys), args }
+  }
 }
 
 /** A semaphore is the only kind whose capacity can change, so its entries store their own. */
@@ -165,12 +149,8 @@ function withMark(list: string[], keys: LockKeys | undefined): string[] {
   return list
 }
 
-function optional(value: string | undefined): readonly string[] {
-  return value === undefined ? [] : [value]
-}
-
 /** Packs and omits arguments, because passing them costs as much as running the fast path. */
-function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArguments {
+function acquireMutex(keys: LockKeys, claim: Claim, context: AcquireContext): ScriptCall {
   const { identity, ttlMs, lockDelayMs, minHoldMs, fence = 0 } = claim
   const keyTtlMs = Math.max(ttlMs + lockDelayMs, minHoldMs)
   const fenceMs = Math.max(context.fenceTtlMs, keyTtlMs)
@@ -186,7 +166,7 @@ function mutexAcquireArguments(claim: Claim, context: AcquireContext): ScriptArg
   if (context.recovery !== undefined) args.push(fence, minHoldMs, context.recovery)
   else if (minHoldMs > 0) args.push(fence, minHoldMs)
   else if (fence > 0) args.push(fence)
-  return args
+  return { script: scripts.acquire, keys: mutexCallKeys(keys), args }
 }
 
 let lastOwner = { about: '', lockDelayMs: 0, keyTtlMs: 0, fenceMs: 0, text: '' }
@@ -238,31 +218,18 @@ function formatWaitOptions(claim: Claim, { channel }: AcquireContext): string {
   return text
 }
 
-function mutexReleaseArguments(
-  entry: QueueEntry,
+function releaseMutex(
+  keys: LockKeys,
+  { identity, minHoldMs, lockDelayMs, fence = 0 }: QueueEntry,
   { fenceTtlMs, force, channel, recovery }: ReleaseContext,
-): ScriptArguments {
-  const { identity, minHoldMs, lockDelayMs, fence = 0 } = entry
-  if (recovery !== undefined) {
-    return [
-      identity,
-      fenceTtlMs,
-      force ? 1 : (channel ?? 0),
-      minHoldMs,
-      lockDelayMs,
-      fence,
-      recovery,
-    ]
-  }
-  if (force || minHoldMs > 0 || lockDelayMs > 0) {
-    return [identity, fenceTtlMs, force ? 1 : 0, minHoldMs, lockDelayMs, fence]
-  }
-  return channel === undefined ? [identity, fenceTtlMs] : [identity, fenceTtlMs, channel]
-}
-
-function mutexRenewArguments(entry: QueueEntry): ScriptArguments {
-  const { identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence = 0 } = entry
-  return [identity, ttlMs, waitTtlMs, lockDelayMs, minHoldMs, fence]
+): ScriptCall {
+  const args: (string | number)[] = [identity, fenceTtlMs]
+  const hasOptions = force || minHoldMs > 0 || lockDelayMs > 0
+  if (recovery !== undefined)
+    args.push(force ? 1 : (channel ?? 0), minHoldMs, lockDelayMs, fence, recovery)
+  else if (hasOptions) args.push(force ? 1 : 0, minHoldMs, lockDelayMs, fence)
+  else if (channel !== undefined) args.push(channel)
+  return { script: scripts.release, keys: mutexCallKeys(keys), args }
 }
 
 function formatShape({ kind, capacity }: Shape): string {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../core/contract/clock.ts'
+import { type OptionNames, optionNames } from '../../../core/options/option-names.ts'
 import { MAX_MS, optionalDuration } from '../../../core/options/options.ts'
 import {
   checkInteger,
@@ -10,6 +11,7 @@ import {
 import { systemClock } from '../../../system/clock.ts'
 import { systemRandom } from '../../../system/random.ts'
 import type { AccessOptions, TransportOptions } from '../clients/base/transport.ts'
+import type { TlsOptions } from '../clients/from-url.ts'
 import { type ReplicaOptions, type ReplicaSettings, resolveReplicaOptions } from './replicas.ts'
 
 export const DEFAULT_CONNECT_TIMEOUT_MS = 5000
@@ -55,6 +57,48 @@ export interface RedisOptions extends AccessOptions {
   /** Replaces the system clock, for tests. */
   readonly clock?: Clock | undefined
 }
+
+/** Options for `connectRedis` and `openRedis`. */
+export interface RedisUrlOptions extends RedisOptions {
+  /**
+   * TLS settings, such as certificates that the URL does not name. With a URL that does not use
+   * TLS, the call rejects with TypeError.
+   */
+  readonly tls?: TlsOptions | undefined
+}
+
+const COMMON_OPTIONS = {
+  prefix: true,
+  commandTimeoutMs: true,
+  connectTimeoutMs: true,
+  fenceTtlMs: true,
+  replicas: true,
+  afterFailover: true,
+  singleServer: true,
+  clock: true,
+  username: true,
+  password: true,
+  database: true,
+  address: true,
+} as const
+
+export const CLIENT_OPTIONS: OptionNames = optionNames<RedisOptions>('redis', COMMON_OPTIONS)
+export const CONNECT_OPTIONS: OptionNames = optionNames<RedisUrlOptions & { ttlMs: true }>(
+  'connectRedis and openRedis',
+  {
+    ...COMMON_OPTIONS,
+    tls: true,
+    ttlMs: true,
+  },
+)
+
+export const TLS_OPTIONS: OptionNames = optionNames<TlsOptions>('tls', {
+  ca: true,
+  cert: true,
+  key: true,
+  serverName: true,
+  rejectUnauthorized: true,
+})
 
 /** The engine's options, validated and with defaults applied. */
 export interface RedisSettings {

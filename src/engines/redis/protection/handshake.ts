@@ -1,16 +1,14 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import type { Recovery } from '../../../core/contract/engine.ts'
 import { warn } from '../../../system/warnings.ts'
-import type { ServerClocks } from '../../shared/server-clock.ts'
+import type { ServerClock } from '../../shared/server-clock.ts'
 import { NO_REPLICATION_ID } from '../admin/findings/server.ts'
+import type { KnownLease } from '../calls/call.ts'
 import { RedisFailure, type Reply, type Transport } from '../clients/base/transport.ts'
 import { recoveryKey } from '../commands/keys.ts'
 import { asText, parseTime } from '../commands/replies.ts'
 import type { Requests } from '../commands/requests.ts'
-import type { RedisSettings } from '../options/options.ts'
 import { handshake } from '../scripts.generated.ts'
-import type { HeldLease } from './held-leases.ts'
-import { lowestSlotOfShard } from './shards.ts'
 import { MAX_PAUSE_MS, PAUSE_MS, RECLAIM_GRACE_MS, RECORD_TTL_MS } from './spans.ts'
 
 /** Earlier versions shorten the pause unless a handshake announces it every five minutes. */
@@ -30,6 +28,8 @@ export interface ServerState {
   readonly replicationId: string
   readonly runId: string
   readonly completedAt: number
+  /** Has the time of the server's last reply, even after a disconnect. */
+  readonly clock: ServerClock
   /** Start of the latest recovery pause on the server's clock, or 0. */
   readonly pausedSinceMs: number
   /** End of that pause, or 0 if it has passed. See also `pauseEndFor`. */
@@ -65,10 +65,8 @@ interface Demotion {
 export class Handshakes {
   readonly #transport: Transport
   readonly #requests: Requests
-  readonly #clocks: ServerClocks
   readonly #clock: Clock
-  readonly #settings: RedisSettings
-  readonly #listener: HandshakeListener
+  readonly #listener: HandshakeListener | undefined
   readonly #states = new Map<string, ServerState>()
   readonly #pending = new Map<string, Promise<ServerState>>()
   /** The last state of each disconnected server, and when it last replied. */
@@ -77,19 +75,25 @@ export class Handshakes {
   /** By slot. Cached, because a key for a given slot is found by brute force. */
   readonly #recordKeys = new Map<number | undefined, string>()
 
-  constructor(
-    transport: Transport,
-    requests: Requests,
-    clocks: ServerClocks,
-    settings: RedisSettings,
-    listener: HandshakeListener,
-  ) {
+  /** Without a listener, it only serves an operator of an unprotected engine. */
+  constructor(requests: Requests, listener?: HandshakeListener) {
+    const { transport, settings } = requests
     this.#transport = transport
     this.#requests = requests
-    this.#clocks = clocks
     this.#clock = settings.clock
-    this.#settings = settings
     this.#listener = listener
+    if (listener) transport.onDemotion((server, info) => this.#onDemoted(server, info))
+    requests.onDisconnect((server) => this.#forget(server))
+    // A record is stored in its server's lowest slot, which may have changed.
+    transport.onTopologyChange(() => {
+      for (const [server, { slot }] of this.#states) {
+        if (slot !== transport.firstSlotOf(server)) this.#forget(server)
+      }
+    })
+  }
+
+  stateOfLock(name: string): ServerState | undefined {
+    return this.#states.get(this.#requests.serverOf(name))
   }
 
   stateOf(server: string): ServerState | undefined {
@@ -115,7 +119,7 @@ export class Handshakes {
   recoveryArgument(
     state: ServerState | undefined,
     spanMs: number,
-    lease?: HeldLease,
+    lease?: KnownLease,
   ): string | undefined {
     if (state === undefined) return '-'
     const { replicationId } = state
@@ -127,13 +131,13 @@ export class Handshakes {
     return `${replicationId || '*'} ${pause} ${lease.fence} ${heldMs} ${mayBeLost}`
   }
 
-  /** Reads the server's pause, as it applies to leases with the default TTL. */
-  async recovery(server: string, operation: string, lock?: string): Promise<Recovery | undefined> {
-    const state = await (this.#settings.isReadOnly
+  /** The time left of the server's pause for leases with the default TTL; positive if any. */
+  async pauseOn(server: string, operation: string, lock?: string): Promise<number> {
+    const { isReadOnly, defaultTtlMs } = this.#requests.settings
+    const state = await (isReadOnly
       ? this.#readPause(server, operation, lock)
       : this.performNext(server, operation, lock))
-    const remainingMs = pauseEndFor(state, this.#settings.defaultTtlMs) - state.nowMs
-    return remainingMs > 0 ? { remainingMs, scope: 'server' } : undefined
+    return pauseEndFor(state, defaultTtlMs) - state.nowMs
   }
 
   /** Reads the pause that a handshake has started, without starting one. */
@@ -147,22 +151,44 @@ export class Handshakes {
     })
   }
 
-  /** Ends the server's pause, and resolves to whether there was one. */
-  async endRecovery(server: string): Promise<boolean> {
-    const before = await this.performNext(server, 'endRecovery')
-    await this.#requests.send('endRecovery', undefined, (_, timeoutMs) =>
-      this.#perform(before.server, undefined, timeoutMs, true),
+  async longestPause(): Promise<Recovery | null> {
+    const pauses = await this.#onProtectedServers('recovery', (server) =>
+      this.pauseOn(server, 'recovery'),
     )
-    return isRecovering(before)
+    const remainingMs = Math.max(0, ...pauses)
+    return remainingMs > 0 ? { remainingMs, scope: 'server' } : null
   }
 
-  /** Whether any process with `afterFailover: 'wait'` uses the server. */
-  async hasRecord(server: string, operation: string): Promise<boolean> {
-    const count = await this.#requests.send(operation, undefined, async (transport, timeoutMs) => {
-      const key = await this.#findRecordKey(server, timeoutMs)
-      return await transport.command('exists', [key], { timeoutMs, key })
+  /** Resolves to whether any server was paused. */
+  async endPauses(): Promise<boolean> {
+    const ended = await this.#onProtectedServers('endRecovery', async (server) => {
+      const before = await this.performNext(server, 'endRecovery')
+      await this.#requests.send('endRecovery', undefined, (_, timeoutMs) =>
+        this.#perform(before.server, undefined, timeoutMs, true),
+      )
+      return isRecovering(before)
     })
-    return count === 1
+    return ended.includes(true)
+  }
+
+  /** A primary with a recovery record is in use by a process with `afterFailover: 'wait'`. */
+  async #onProtectedServers<T>(
+    operation: string,
+    action: (server: string) => Promise<T>,
+  ): Promise<T[]> {
+    const requests = this.#requests
+    const hasRecord = (server: string) =>
+      requests.send(operation, undefined, async (transport, timeoutMs) => {
+        const key = await this.#findRecordKey(server, timeoutMs)
+        return (await transport.command('exists', [key], { timeoutMs, key })) === 1
+      })
+    const servers = await requests.send(operation, undefined, (transport, timeoutMs) =>
+      transport.servers({ timeoutMs }),
+    )
+    const results = servers.map(async (server) =>
+      this.#listener || (await hasRecord(server)) ? [await action(server)] : [],
+    )
+    return (await Promise.all(results)).flat(1) as T[]
   }
 
   /** Like `perform`, but never joins a handshake that started before this call. */
@@ -193,19 +219,12 @@ export class Handshakes {
   }
 
   /** Handles a disconnect, after which another server may take over. */
-  forget(server: string): void {
+  #forget(server: string): void {
     const state = this.#states.get(server)
     this.#pending.delete(server)
     if (state === undefined) return
     this.#states.delete(server)
-    this.#lastKnown.set(server, { state, lastReplyAt: this.#lastReplyAt(state) })
-  }
-
-  /** A record is stored in its server's lowest slot, which may have changed. */
-  onSlotsMoved(): void {
-    for (const [server, { slot }] of this.#states) {
-      if (slot !== this.#transport.firstSlotOf(server)) this.forget(server)
-    }
+    this.#lastKnown.set(server, { state, lastReplyAt: lastReplyOf(state) })
   }
 
   /**
@@ -223,7 +242,7 @@ export class Handshakes {
     }
     const key =
       this.#recordKeys.get(slot) ??
-      recoveryKey(this.#settings.prefix, this.#transport.keyPrefix, slot)
+      recoveryKey(this.#requests.settings.prefix, this.#transport.keyPrefix, slot)
     this.#recordKeys.set(slot, key)
     return key
   }
@@ -236,10 +255,8 @@ export class Handshakes {
     endsPause = false,
   ): Promise<ServerState> {
     const transport = this.#transport
-    if (server === '' && transport.topology === 'cluster') {
-      const [first = ''] = await transport.servers({ timeoutMs })
-      server = lock === undefined ? first : transport.serverOf(this.#settings.prefix + lock)
-    }
+    if (server === '' && transport.topology === 'cluster')
+      server = await this.#requests.findServer(lock, timeoutMs)
     const key = this.#states.get(server)?.key ?? (await this.#findRecordKey(server, timeoutMs))
     let responder = server
     const argsFor = (target: string) => this.#evalArguments(target, key, endsPause)
@@ -251,7 +268,8 @@ export class Handshakes {
     const reply = await transport.command('eval', argsFor(server), routing)
     const [nowUs, replicationId, runId, pausedSince, pausedUntil, offset, replicas] =
       reply as readonly Reply[]
-    this.#clocks.of(responder).record(sentAt, Number(nowUs))
+    const clock = this.#requests.clocks.of(responder)
+    clock.record(sentAt, Number(nowUs))
     const previous = this.#states.get(responder)
     const state = {
       server: responder,
@@ -260,6 +278,7 @@ export class Handshakes {
       replicationId: asText(replicationId),
       runId: asText(runId),
       completedAt: this.#clock.now(),
+      clock,
       pausedSinceMs: Number(pausedSince),
       pausedUntilMs: Number(pausedUntil),
       nowMs: Math.floor(Number(nowUs) / 1000),
@@ -267,10 +286,10 @@ export class Handshakes {
       replicas: Number(replicas),
     }
     this.#states.set(responder, state)
-    if (responder !== server) this.forget(server)
+    if (responder !== server) this.#forget(server)
     this.#lastKnown.delete(responder)
-    if (state.replicationId === '' && this.#settings.waitsAfterFailover) warn(NO_REPLICATION_ID)
-    if (state.replicationId !== previous?.replicationId) this.#listener.connected()
+    if (state.replicationId === '' && this.#listener) warn(NO_REPLICATION_ID)
+    if (state.replicationId !== previous?.replicationId) this.#listener?.connected()
     return state
   }
 
@@ -278,26 +297,22 @@ export class Handshakes {
   #evalArguments(server: string, key: string, endsPause: boolean): readonly (string | number)[] {
     const current = this.#states.get(server)
     const { state, lastReplyAt = 0 } = current
-      ? { state: current, lastReplyAt: this.#lastReplyAt(current) }
+      ? { state: current, lastReplyAt: lastReplyOf(current) }
       : (this.#lastKnown.get(server) ?? {})
     const { replicationId = '', runId = '', pausedSinceMs = 0, pausedUntilMs = 0 } = state ?? {}
     const silenceMs = Math.floor(this.#clock.now() - lastReplyAt)
     const known = [replicationId, runId, pausedSinceMs, pausedUntilMs, silenceMs]
     const demoted = [this.#demotion?.replicationId ?? '', this.#demotion?.offset ?? 0]
-    const graceMs = this.#listener.isReclaiming() ? RECLAIM_GRACE_MS : 0
+    const graceMs = this.#listener?.isReclaiming() ? RECLAIM_GRACE_MS : 0
     const settings = [PAUSE_MS, RECORD_TTL_MS, endsPause ? 1 : 0, graceMs, MAX_PAUSE_MS]
     return [handshake.source, 1, key, ...known, ...demoted, ...settings]
-  }
-
-  #lastReplyAt({ server, completedAt }: ServerState): number {
-    return Math.max(this.#clocks.of(server).sampledAt, completedAt)
   }
 
   /**
    * Records the final offset of a demoted primary. `info` arrived on the connection used for the
    * handshake, so the server has not restarted and the offset covers every write.
    */
-  onDemoted(server: string, info: string): void {
+  #onDemoted(server: string, info: string): void {
     const replicationId = this.#states.get(server)?.replicationId
     const field = (name: string) => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1]
     if (replicationId === undefined || replicationId === '' || field('role') !== 'slave') return
@@ -312,6 +327,20 @@ export class Handshakes {
       if (other !== server) this.performNext(other, 'connect').catch(() => {})
     }
   }
+}
+
+function lastReplyOf({ clock, completedAt }: ServerState): number {
+  return Math.max(clock.sampledAt, completedAt)
+}
+
+type SlotRange = readonly [first: number, last: number, primary: readonly Reply[]]
+
+/** The lowest slot of the shard that serves `slot`, according to a CLUSTER SLOTS reply. */
+function lowestSlotOfShard(reply: Reply, slot: number): number | undefined {
+  const ranges = (reply as readonly SlotRange[]).toSorted(([a], [b]) => a - b)
+  const ownerOf = ([, , primary]: SlotRange) => primary.slice(0, 3).join(' ')
+  const own = ranges.find(([first, last]) => first <= slot && slot <= last)
+  return own && ranges.find((range) => ownerOf(range) === ownerOf(own))?.[0]
 }
 
 /** Whether a request of any span is still paused. */

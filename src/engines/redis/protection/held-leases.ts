@@ -1,17 +1,14 @@
 import type { Clock } from '../../../core/contract/clock.ts'
 import type { Held, QueueEntry } from '../../../core/contract/engine.ts'
+import type { KnownLease } from '../calls/call.ts'
 import { mustSurvive } from './spans.ts'
 
 const MIN_SWEEP_SIZE = 1000
 
 /** What it takes to reclaim a lease after data loss. */
-export interface HeldLease {
+export interface HeldLease extends KnownLease {
   readonly entry: QueueEntry
-  readonly grantedAt: number
-  fence: number
   deadline: number
-  /** The replication ID under which the server last confirmed the lease. */
-  replicationId: string
   /** `cooldown`: released, but its minimum hold continues. */
   state: 'held' | 'releasing' | 'cooldown'
   /** Settles after the reclaims in flight, which a release must not overtake. */

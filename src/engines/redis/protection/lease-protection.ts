@@ -1,15 +1,21 @@
 import type { Clock, Timer } from '../../../core/contract/clock.ts'
 import { isOwned } from '../../../core/contract/compatibility.ts'
-import type { EntryStatus, Held, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
+import type {
+  Engine,
+  EntryStatus,
+  Held,
+  QueueEntry,
+  Unknown,
+} from '../../../core/contract/engine.ts'
 import { EngineError, ReplicaError, ShapeError } from '../../../core/contract/errors.ts'
 import { POLL } from '../../shared/mailboxes.ts'
-import { transientError } from '../commands/errors.ts'
+import type { LockCalls } from '../calls/lock-calls.ts'
+import { replicaError, transientError } from '../commands/errors.ts'
 import type { Requests } from '../commands/requests.ts'
-import type { RedisSettings } from '../options/options.ts'
 import { type Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
 import { type HeldLease, HeldLeases } from './held-leases.ts'
 import { RecentReleases } from './recent-releases.ts'
-import { MIN_REPLICATION_TIMEOUT_MS, type Replication } from './replication.ts'
+import { MIN_REPLICATION_TIMEOUT_MS, Replication } from './replication.ts'
 import { isLong, mustSurvive, PAUSE_MS, pauseFor } from './spans.ts'
 
 /** A server that lost power closes no connection, so only a request reveals the failover. */
@@ -18,14 +24,6 @@ const HEARTBEAT_MS = PAUSE_MS / 5
 /** A larger burst would time out, and delay the handshakes that keep the server paused. */
 const MAX_RESTORES_IN_FLIGHT = 1000
 
-/** The engine operations that reclaiming needs. */
-interface LeaseOperations {
-  serverOf(name: string): string
-  renew(entries: readonly QueueEntry[]): Promise<unknown>
-  reclaim(entry: QueueEntry, lease: HeldLease): Promise<EntryStatus>
-  release(entry: QueueEntry, force: boolean, lease?: HeldLease): Promise<boolean>
-}
-
 /** Makes this engine's leases outlast data loss: replicates them first, and reclaims them after. */
 export class LeaseProtection {
   readonly #handshakes: Handshakes
@@ -33,7 +31,8 @@ export class LeaseProtection {
   readonly #replication: Replication
   readonly #clock: Clock
   readonly #replicationTimeoutMs: number
-  readonly #engine: LeaseOperations
+  readonly #calls: LockCalls
+  readonly #engine: Pick<Engine, 'renew' | 'release'>
   readonly #leases: HeldLeases
   readonly #releases: RecentReleases
   readonly #restoring = new Set<HeldLease>()
@@ -43,20 +42,21 @@ export class LeaseProtection {
   #closed = false
 
   constructor(
-    handshakes: Handshakes,
     requests: Requests,
-    replication: Replication,
-    { clock, commandTimeoutMs }: RedisSettings,
-    engine: LeaseOperations,
+    handshakes: Handshakes,
+    calls: LockCalls,
+    engine: Pick<Engine, 'renew' | 'release'>,
   ) {
-    this.#handshakes = handshakes
+    const { clock, commandTimeoutMs } = requests.settings
     this.#requests = requests
-    this.#replication = replication
-    this.#clock = clock
-    this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
+    this.#handshakes = handshakes
+    this.#calls = calls
     this.#engine = engine
+    this.#clock = clock
+    this.#replication = new Replication(requests.transport, clock, commandTimeoutMs)
+    this.#replicationTimeoutMs = Math.max(MIN_REPLICATION_TIMEOUT_MS, commandTimeoutMs)
     this.#leases = new HeldLeases(clock)
-    this.#releases = new RecentReleases((name) => engine.serverOf(name))
+    this.#releases = new RecentReleases((name) => requests.serverOf(name))
   }
 
   leaseOf(entry: QueueEntry): HeldLease | undefined {
@@ -67,7 +67,7 @@ export class LeaseProtection {
    * Registers a grant or renewal that a script made under the handshake `state`. If this returns a
    * promise, the holder must not rely on the lease until it resolves.
    */
-  protect(
+  #protect(
     operation: string,
     entry: QueueEntry,
     held: Held,
@@ -80,14 +80,29 @@ export class LeaseProtection {
     return this.#replicateLease(operation, entry, state)
   }
 
+  /** Protects the grant of an acquire. A new lease that replicas did not confirm is released. */
+  acceptGrant(
+    entry: QueueEntry,
+    held: Held,
+    state: ServerState | undefined,
+    isReclaimed: boolean,
+  ): Held | Promise<Held> {
+    const rollBack = async (error: unknown): Promise<never> => {
+      if (!isReclaimed && error instanceof ReplicaError)
+        await this.#engine.release(entry, { force: true }).catch(() => {})
+      throw error
+    }
+    return this.#protect('acquire', entry, held, state)?.then(() => held, rollBack) ?? held
+  }
+
   /** Protects a pushed grant. If that fails, the waiter's poll tries again and reports why. */
   async acceptPushed(entry: QueueEntry, held: Held): Promise<EntryStatus> {
-    const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
+    const state = this.#handshakes.stateOfLock(entry.name)
     if (state === undefined || state.pausedUntilMs > 0) return POLL
     // A handoff usually grants less than the full TTL, and is then covered by the pause.
     const granted = this.#asGranted({ ...entry, ttlMs: entry.grantTtlMs }, held)
     try {
-      await this.protect('acquire', granted, held, state)
+      await this.#protect('acquire', granted, held, state)
       return held
     } catch (error) {
       if (error instanceof EngineError) return POLL
@@ -133,7 +148,7 @@ export class LeaseProtection {
       if (status.state === 'held') {
         // An owner receives the whole time left, which an unconfirmed extension may have set.
         const renewed = isOwned(entry) ? this.#asGranted(entry, status) : entry
-        await this.protect('renew', renewed, status, state)
+        await this.#protect('renew', renewed, status, state)
       } else if (lease !== undefined) return (await this.#reclaim(entry, lease)) ?? status
       return status
     } catch (error) {
@@ -145,10 +160,10 @@ export class LeaseProtection {
   /** Releases, and keeps protecting what remains of a minimum hold. */
   async release(entry: QueueEntry, force: boolean): Promise<boolean> {
     const lease = this.#leases.get(entry)
-    if (lease?.state === 'cooldown' && !force) return await this.#engine.release(entry, force)
+    if (lease?.state === 'cooldown' && !force) return await this.#calls.release(entry, force)
     if (lease !== undefined) lease.state = 'releasing'
     if (lease?.reclaiming !== undefined) await lease.reclaiming
-    const found = await this.#engine.release(entry, force, lease)
+    const found = await this.#calls.release(entry, force, lease)
     if (lease !== undefined && found && !force && entry.minHoldMs > 0) {
       lease.state = 'cooldown'
       lease.deadline = lease.grantedAt + entry.minHoldMs
@@ -159,7 +174,7 @@ export class LeaseProtection {
   }
 
   #rememberRelease(entry: QueueEntry): void {
-    const state = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))
+    const state = this.#handshakes.stateOfLock(entry.name)
     this.#releases.add(entry, state?.replicationId ?? '')
     this.#scheduleHeartbeat()
   }
@@ -171,10 +186,17 @@ export class LeaseProtection {
   async replicateWrite(
     operation: string,
     lock: string,
-    server: string,
-    replicationId: string,
+    written: Pick<ServerState, 'server' | 'replicationId'>,
   ): Promise<void> {
-    await this.#replicate(operation, lock, { server, replicationId }, MIN_REPLICATION_TIMEOUT_MS)
+    await this.#replicate(operation, lock, written, MIN_REPLICATION_TIMEOUT_MS)
+  }
+
+  /** Resolves to whether a renewal reclaimed a lease that the server did not find. */
+  async reclaimNow(entry: QueueEntry): Promise<boolean> {
+    if (this.#leases.get(entry)?.state !== 'held') return false
+    const [status] = await this.#engine.renew([entry])
+    if (status?.state === 'unknown') throw status.error
+    return status?.state === 'held'
   }
 
   /** Reclaims long leases and minimum holds whose server has a new replication ID. */
@@ -197,8 +219,7 @@ export class LeaseProtection {
     const timeoutMs = isLong(entry) ? this.#replicationTimeoutMs : 0
     const { min, confirmed } = await this.#replicate(operation, lock, granted, timeoutMs)
     if (confirmed >= min || !isLong(entry)) return
-    const details = { engine: 'redis', operation, min, confirmed, timeoutMs, lock }
-    throw new ReplicaError({ ...details, outcome: 'unknown' })
+    throw replicaError(operation, lock, 'unknown', { min, confirmed, timeoutMs })
   }
 
   /** Counts the online replicas (`min`), and those that receive a write within `withinMs`. */
@@ -225,7 +246,7 @@ export class LeaseProtection {
 
   async #reclaim(entry: QueueEntry, lease: HeldLease): Promise<Held | undefined> {
     if (this.#leases.get(entry) !== lease) return undefined
-    const reclaiming = this.#engine.reclaim(entry, lease)
+    const reclaiming = this.#calls.acquire({ ...entry, wait: false }, lease)
     lease.reclaiming = Promise.allSettled([lease.reclaiming, reclaiming])
     try {
       const status = await reclaiming
@@ -248,7 +269,7 @@ export class LeaseProtection {
   /** Reclaims a lease for the time that it has left. */
   async #restore(lease: HeldLease): Promise<void> {
     const { entry, replicationId, state } = lease
-    const current = this.#handshakes.stateOf(this.#engine.serverOf(entry.name))?.replicationId
+    const current = this.#handshakes.stateOfLock(entry.name)?.replicationId
     if (!current || current === replicationId) return
     if (state === 'releasing' || this.#restoring.has(lease)) return
     this.#restoring.add(lease)
@@ -260,7 +281,7 @@ export class LeaseProtection {
           : { ttlMs: Math.max(1, Math.ceil(lease.deadline - this.#clock.now())) }
       const held = await this.#reclaim({ ...entry, ...rest }, lease)
       // The server may have kept the lease and lost only its release.
-      if (held !== undefined && state === 'cooldown') await this.#engine.release(entry, false)
+      if (held !== undefined && state === 'cooldown') await this.#calls.release(entry, false)
     } catch {
       // The next heartbeat retries, and the holder's own renewals report a lasting failure.
     } finally {
@@ -285,7 +306,7 @@ export class LeaseProtection {
   async #checkServer(server: string): Promise<void> {
     const { replicationId } = await this.#handshakes.perform(server, 'renew')
     const entries = this.#releases.onHeartbeat(server, replicationId)
-    await Promise.all(entries.map((entry) => this.#engine.release(entry, true)))
+    await Promise.all(entries.map((entry) => this.#calls.release(entry, true)))
   }
 
   #scheduleHeartbeat(): void {
@@ -293,7 +314,8 @@ export class LeaseProtection {
     this.#heartbeat ??= this.#clock.setTimer(() => {
       this.#heartbeat = undefined
       const servers = new Set(this.#releases.servers())
-      for (const { entry } of this.#leases.watched()) servers.add(this.#engine.serverOf(entry.name))
+      for (const { entry } of this.#leases.watched())
+        servers.add(this.#requests.serverOf(entry.name))
       // First, so that the handshakes report any unfinished reclaim.
       this.restoreAll()
       for (const server of servers) this.#checkServer(server).catch(() => {})

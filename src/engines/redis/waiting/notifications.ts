@@ -1,7 +1,7 @@
-import type { Clock } from '../../../core/contract/clock.ts'
 import { startTimeout } from '../../../core/timing/timeout.ts'
 import type { Mailboxes } from '../../shared/mailboxes.ts'
 import type { Transport } from '../clients/base/transport.ts'
+import type { RedisSettings } from '../options/options.ts'
 
 /** Neither callback may throw. */
 export interface ChannelListener {
@@ -23,23 +23,30 @@ const SUBSCRIBE_TIMEOUT_MS = 250
 /** The subscriptions on which waiters receive grants: one, or one per primary on a Cluster. */
 export class GrantChannels {
   readonly #transport: Transport
-  readonly #clock: Clock
+  readonly #settings: RedisSettings
   readonly #listener: ChannelListener
   readonly #channels = new Map<string, ChannelState>()
   /** Saves a concatenation per acquire. */
   #lastMarked = { channel: '', name: '?' }
 
-  constructor(transport: Transport, clock: Clock, listener: ChannelListener) {
+  constructor(transport: Transport, settings: RedisSettings, listener: ChannelListener) {
     this.#transport = transport
-    this.#clock = clock
+    this.#settings = settings
     this.#listener = listener
+  }
+
+  channelOf(lock: string): string {
+    const { channel, prefix } = this.#settings
+    const transport = this.#transport
+    return transport.topology === 'cluster' ? transport.channelFor(channel, prefix + lock) : channel
   }
 
   /**
    * The channel to store in a queue entry. Without a subscription it is marked with `?`, so that
    * scripts do not mistake a polling waiter for a dead one.
    */
-  storedName(channel: string): string {
+  storedName(lock: string): string {
+    const channel = this.channelOf(lock)
     if (this.#channels.get(channel)?.isReady) return channel
     if (this.#lastMarked.channel !== channel) this.#lastMarked = { channel, name: `${channel}?` }
     return this.#lastMarked.name
@@ -50,8 +57,8 @@ export class GrantChannels {
    * one timeout it returns immediately, or a user whose ACL denies channels would be delayed on
    * every lock.
    */
-  async waitUntilSubscribed(channel: string): Promise<boolean> {
-    const state = this.subscribe(channel)
+  async waitUntilSubscribed(lock: string): Promise<boolean> {
+    const state = this.subscribe(lock)
     if (state.isReady || state.hasTimedOut) return state.isReady
     await new Promise<void>((resolve) => {
       const wake = () => {
@@ -63,7 +70,7 @@ export class GrantChannels {
         state.hasTimedOut = true
         wake()
       }
-      const timer = startTimeout(this.#clock, onTimeout, SUBSCRIBE_TIMEOUT_MS)
+      const timer = startTimeout(this.#settings.clock, onTimeout, SUBSCRIBE_TIMEOUT_MS)
       state.awaitingReady.add(wake)
     })
     return state.isReady
@@ -75,7 +82,8 @@ export class GrantChannels {
   }
 
   /** Subscribes on first use. The subscription lasts until `close`. */
-  subscribe(channel: string): ChannelState {
+  subscribe(lock: string): ChannelState {
+    const channel = this.channelOf(lock)
     const existing = this.#channels.get(channel)
     if (existing !== undefined) return existing
     const subscription = this.#transport.subscribe(channel, {

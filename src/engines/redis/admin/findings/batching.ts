@@ -1,4 +1,5 @@
 import type { Finding } from '../../../../core/contract/finding.ts'
+import type { RoutingMode } from '../../batching/key-groups.ts'
 
 const BATCHED = {
   cluster: 'Locks in the same hash slot share a script, because the server is a Cluster.',
@@ -13,9 +14,6 @@ const PIPELINED = {
   indirect: 'the connection passes through a proxy or address translation',
   sharded: 'the server refused a script with keys of several shards',
 } as const
-
-/** What is known about the way from this process to the server of a lock. */
-export type RoutingMode = keyof typeof BATCHED | keyof typeof PIPELINED
 
 const DECLARE =
   'If the address leads to one Redis server and not to a sharding proxy, set singleServer: true.'

@@ -2,11 +2,13 @@
 export type Info = ReadonlyMap<string, string>
 
 export function parseInfo(text: string): Info {
-  const fields = text.split(/\r?\n/).flatMap((line): [string, string][] => {
+  const fields = new Map<string, string>()
+  for (const line of text.split('\n')) {
     const colon = line.indexOf(':')
-    return colon <= 0 || line.startsWith('#') ? [] : [[line.slice(0, colon), line.slice(colon + 1)]]
-  })
-  return new Map(fields)
+    if (colon > 0 && line[0] !== '#')
+      fields.set(line.slice(0, colon), line.slice(colon + 1).trimEnd())
+  }
+  return fields
 }
 
 /** Returns 0 if the field is missing. */

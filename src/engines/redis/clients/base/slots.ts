@@ -34,20 +34,23 @@ export function slotOf(text: string): number {
 }
 
 /** The CRC of each byte. A call on a Cluster hashes its key several times. */
-const CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
+let crcTable: Uint16Array | undefined
+
+function crcOfByte(byte: number): number {
   let crc = byte << 8
   for (let bit = 0; bit < 8; bit++) crc = crc & 0x80_00 ? (crc << 1) ^ 0x10_21 : crc << 1
   return crc
-})
+}
 
 /** CRC-16/XMODEM of the UTF-8 bytes. Pass an earlier result as `initial` to continue from it. */
 export function crc16(text: string, initial = 0): number {
+  const table = (crcTable ??= Uint16Array.from({ length: 256 }, (_, byte) => crcOfByte(byte)))
   let crc = initial
   // Encoding costs more than hashing, and ASCII needs none.
   const bytes = /^[ -~]*$/.test(text) ? undefined : new TextEncoder().encode(text)
   for (let index = 0; index < (bytes ?? text).length; index++) {
     const byte = bytes?.[index] ?? text.charCodeAt(index)
-    crc = ((crc << 8) & 0xff_ff) ^ (CRC_TABLE[(crc >> 8) ^ byte] as number)
+    crc = ((crc << 8) & 0xff_ff) ^ (table[(crc >> 8) ^ byte] as number)
   }
   return crc
 }

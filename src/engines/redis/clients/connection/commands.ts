@@ -8,12 +8,7 @@ import {
   timeoutFailure,
   toFailure,
 } from '../protocol/failure.ts'
-import {
-  type CommandOptions,
-  PendingCommand,
-  PendingCommands,
-  type ReplyHandler,
-} from './pending-commands.ts'
+import { type CommandOptions, type PendingCommand, PendingCommands } from './pending-commands.ts'
 import { Reconnector } from './reconnector.ts'
 
 /** The callbacks must not throw. */
@@ -37,7 +32,7 @@ const DEMOTION_INFO_TIMEOUT_MS = 200
  * fails; after that, commands fail fast until the server is back. Each command is written at most
  * once, and never after it has been rejected.
  */
-export class Commands implements ReplyHandler {
+export class Commands {
   readonly #reconnector: Reconnector
   readonly #pending: PendingCommands
   readonly #listener: CommandsListener
@@ -66,7 +61,27 @@ export class Commands implements ReplyHandler {
         reject(failure ? asNotSent(failure) : closedFailure())
         return
       }
-      const command = new PendingCommand(this, name, args, options, resolve, reject)
+      const command: PendingCommand = {
+        name,
+        args,
+        asking: options.asking ?? false,
+        timeoutMs: options.timeoutMs,
+        onReply: (reply) => {
+          if (command.connection === this.#reconnector.live) this.replyCount += 1
+          command.group?.remove(command)
+          resolve(reply)
+        },
+        onError: (error) => this.#handleError(command, error),
+        reject,
+        connection: undefined,
+        replyCountAtSend: 0,
+        dueAt: 0,
+        group: undefined,
+        list: undefined,
+        previous: undefined,
+        next: undefined,
+        nextInFlight: undefined,
+      }
       this.#pending.add(command)
       if (live) {
         this.#send(live, command)
@@ -134,15 +149,11 @@ export class Commands implements ReplyHandler {
     connection.send(command)
   }
 
-  handleReply(command: PendingCommand, reply: Reply): void {
-    this.#countReply(command)
-    if (this.#pending.take(command)) command.resolve(reply)
-  }
-
-  handleError(command: PendingCommand, error: unknown): void {
+  #handleError(command: PendingCommand, error: unknown): void {
     const failure = toFailure(error, true)
-    if (failure.kind !== 'connection') this.#countReply(command)
-    if (this.#pending.take(command)) command.reject(failure)
+    if (failure.kind !== 'connection' && command.connection === this.live) this.replyCount += 1
+    command.group?.remove(command)
+    command.reject(failure)
     // After a failover, only a new connection can reach the new primary. Do not wait for in-flight
     // commands to drain: under steady load they never do.
     const isDemoted =
@@ -150,10 +161,6 @@ export class Commands implements ReplyHandler {
     if (!command.connection || !isDemoted) return
     if (command.connection === this.live) void this.reconnectAfterDemotion(failure)
     else this.#reconnector.drop(command.connection, failure)
-  }
-
-  #countReply({ connection }: PendingCommand): void {
-    if (connection === this.#reconnector.live) this.replyCount += 1
   }
 
   #handleTimeout(command: PendingCommand): void {
@@ -175,7 +182,8 @@ export class Commands implements ReplyHandler {
   }
 
   #takeUnsent(): PendingCommand[] {
-    const unsent = this.#unsent.filter((command) => this.#pending.take(command))
+    const unsent = this.#unsent.filter(({ group }) => group !== undefined)
+    for (const command of unsent) command.group?.remove(command)
     this.#unsent = []
     return unsent
   }

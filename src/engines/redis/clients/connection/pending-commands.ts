@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../../../core/contract/clock.ts'
 import { responsiveNow } from '../../../../core/timing/timeout.ts'
 import { LinkedList, type ListNode } from '../../../../core/util/linked-list.ts'
-import type { RedisFailure, Reply } from '../base/transport.ts'
+import type { RedisFailure } from '../base/transport.ts'
 import type { Command, Connection } from '../protocol/connection.ts'
 import { startIoTimeout } from './io-timeout.ts'
 
@@ -12,54 +12,15 @@ export interface CommandOptions {
   readonly blocking?: boolean | undefined
 }
 
-export interface ReplyHandler {
-  handleReply(command: PendingCommand, reply: Reply): void
-  handleError(command: PendingCommand, error: unknown): void
-}
-
-export class PendingCommand implements Command, ListNode<PendingCommand> {
-  readonly name: string
-  readonly args: readonly (string | number)[]
-  readonly asking: boolean
+export interface PendingCommand extends Command, ListNode<PendingCommand> {
   readonly timeoutMs: number
-  readonly resolve: (reply: Reply) => void
   readonly reject: (failure: RedisFailure) => void
   /** `undefined` until the command is sent. */
   connection: Connection | undefined
-  replyCountAtSend = 0
-  dueAt = 0
+  replyCountAtSend: number
+  dueAt: number
   /** `undefined` once the command has settled. */
   group: TimeoutGroup | undefined
-  list: object | undefined
-  previous: PendingCommand | undefined
-  next: PendingCommand | undefined
-  nextInFlight: Command | undefined
-  readonly #handler: ReplyHandler
-
-  constructor(
-    handler: ReplyHandler,
-    name: string,
-    args: readonly (string | number)[],
-    options: CommandOptions,
-    resolve: (reply: Reply) => void,
-    reject: (failure: RedisFailure) => void,
-  ) {
-    this.#handler = handler
-    this.name = name
-    this.args = args
-    this.asking = options.asking ?? false
-    this.timeoutMs = options.timeoutMs
-    this.resolve = resolve
-    this.reject = reject
-  }
-
-  onReply(reply: Reply): void {
-    this.#handler.handleReply(this, reply)
-  }
-
-  onError(error: unknown): void {
-    this.#handler.handleError(this, error)
-  }
 }
 
 /** Commands with the same timeout expire in insertion order, so they can share one timer. */
@@ -147,13 +108,6 @@ export class PendingCommands {
       this.#groups.set(command.timeoutMs, group)
     }
     group.add(command)
-  }
-
-  /** Removes the command. Returns `false` if it has already settled. */
-  take(command: PendingCommand): boolean {
-    if (!command.group) return false
-    command.group.remove(command)
-    return true
   }
 
   takeAll(): PendingCommand[] {

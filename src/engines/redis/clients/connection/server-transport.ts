@@ -9,6 +9,8 @@ import type {
   TransportOptions,
 } from '../base/transport.ts'
 import { type Dial, waitForSocketsToClose } from '../protocol/connection.ts'
+import { createDial } from '../protocol/resp-connection.ts'
+import type { ResolveTarget } from '../protocol/target.ts'
 import { withPrefix } from './prefix.ts'
 import { ServerConnections, type ServerRoute } from './server-connections.ts'
 
@@ -22,6 +24,17 @@ export interface ServerProfile {
   readonly reconnectsSilently?: boolean
   /** Releases resources that the connections share, such as a Sentinel monitor. */
   close?(): void
+}
+
+/** A `ServerTransport` on Holdfast's own connections. */
+export function serverTransport(
+  profile: Omit<ServerProfile, 'dialCommands' | 'dialSubscriptions'>,
+  resolveTarget: ResolveTarget,
+  options: TransportOptions,
+): Transport {
+  const dialCommands = createDial(resolveTarget, 'commands', options.access)
+  const dialSubscriptions = createDial(resolveTarget, 'subscriptions', options.access)
+  return new ServerTransport({ ...profile, dialCommands, dialSubscriptions }, options)
 }
 
 /** The transport for a standalone server or a Sentinel-managed primary. */
@@ -75,8 +88,9 @@ export class ServerTransport extends TransportEvents implements Transport {
   command(name: string, args: readonly (string | number)[], options: Routing): Promise<Reply> {
     this.#processRef.set(!this.#closed)
     options.onServer?.('')
-    const prefixed = withPrefix(this.keyPrefix, name, args, options.key)
-    return this.#server.commandsFor(options).run(name, prefixed, options)
+    const prefixed = this.keyPrefix ? withPrefix(this.keyPrefix, name, args, options.key) : args
+    const commands = options.blocking ? this.#server.commandsFor(options) : this.#server.commands
+    return commands.run(name, prefixed, options)
   }
 
   subscribe(channel: string, listener: SubscriptionListener): { close(): Promise<void> } {

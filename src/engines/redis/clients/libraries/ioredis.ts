@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { formatAddress, parseAddress } from '../base/address.ts'
 import type { Address, Transport, TransportOptions } from '../base/transport.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
-import { ServerTransport } from '../connection/server-transport.ts'
+import { serverTransport } from '../connection/server-transport.ts'
 import { withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { createDial } from '../protocol/resp-connection.ts'
@@ -71,10 +71,10 @@ interface Condition {
 
 /** Creates a transport from the client's options. The client itself is not used or modified. */
 export function ioredisTransport(client: IoredisClient, options: TransportOptions): Transport {
-  return client.isCluster ? clusterTransport(client, options) : serverTransport(client, options)
+  return client.isCluster ? clusterTransport(client, options) : primaryTransport(client, options)
 }
 
-function serverTransport(client: IoredisClient, options: TransportOptions): Transport {
+function primaryTransport(client: IoredisClient, options: TransportOptions): Transport {
   const userClient = client as unknown as Redis
   const isSentinel = (userClient.options.sentinels ?? []).length > 0
   const monitor = isSentinel ? createSentinelMonitor(userClient.options, options) : undefined
@@ -84,17 +84,13 @@ function serverTransport(client: IoredisClient, options: TransportOptions): Tran
   const resolveTarget: ResolveTarget =
     monitor?.resolver((name) => ({ ...primaryTarget(name, userClient.options), db: db() })) ??
     (() => ({ ...targetOf(userClient.options), db: db() }))
-  return new ServerTransport(
-    {
-      client: 'ioredis',
-      topology: isSentinel ? 'sentinel' : 'single',
-      keyPrefix: ioredisPrefix(client),
-      dialCommands: createDial(resolveTarget, 'commands', options.access),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
-      close: () => monitor?.close(),
-    },
-    options,
-  )
+  const profile = {
+    client: 'ioredis',
+    topology: isSentinel ? 'sentinel' : 'single',
+    keyPrefix: ioredisPrefix(client),
+    close: () => monitor?.close(),
+  } as const
+  return serverTransport(profile, resolveTarget, options)
 }
 
 /**

@@ -2,7 +2,7 @@ import { warn } from '../../../../system/warnings.ts'
 import { formatAddress, parseAddress } from '../base/address.ts'
 import type { Address, Transport, TransportOptions } from '../base/transport.ts'
 import { ClusterTransport } from '../cluster/transport.ts'
-import { ServerTransport } from '../connection/server-transport.ts'
+import { serverTransport } from '../connection/server-transport.ts'
 import { withAddress } from '../protocol/access.ts'
 import type { Dial, Purpose } from '../protocol/connection.ts'
 import { messageOf, NotSent } from '../protocol/failure.ts'
@@ -86,16 +86,12 @@ export function nodeRedisTransport(client: NodeRedisClient, options: TransportOp
   if ('getMasterNode' in client) return sentinelTransport(client, options)
   const userClient = client as unknown as Client
   const resolveTarget = () => targetOf(userClient.options)
-  return new ServerTransport(
-    {
-      client: 'node-redis',
-      topology: 'single',
-      keyPrefix: nodeRedisPrefix(client),
-      dialCommands: createDial(resolveTarget, 'commands', options.access),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
-    },
-    options,
-  )
+  const profile = {
+    client: 'node-redis',
+    topology: 'single',
+    keyPrefix: nodeRedisPrefix(client),
+  } as const
+  return serverTransport(profile, resolveTarget, options)
 }
 
 export function nodeRedisPrefix(client: NodeRedisClient): string {
@@ -175,18 +171,14 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
       throw error
     }
   }
-  return new ServerTransport(
-    {
-      client: 'node-redis',
-      topology: 'sentinel',
-      keyPrefix: nodeRedisPrefix(client),
-      dialCommands: createDial(resolveTarget, 'commands', options.access),
-      dialSubscriptions: createDial(resolveTarget, 'subscriptions', options.access),
-      close: () => {
-        monitor?.close()
-        provider.close()
-      },
-    },
+  const close = (): void => {
+    monitor?.close()
+    provider.close()
+  }
+  const keyPrefix = nodeRedisPrefix(client)
+  return serverTransport(
+    { client: 'node-redis', topology: 'sentinel', keyPrefix, close },
+    resolveTarget,
     options,
   )
 }

@@ -13,18 +13,20 @@ export function encodeCommand(name: string, args: CommandArguments): string {
   )
 }
 
-/** The end of one line and the length of the next argument, for common lengths. */
-const SEPARATORS = Array.from({ length: 256 }, (_, length) => separator(length))
+/** By length: the end of one line and the length of the next argument. Filled on demand. */
+const SEPARATORS: (string | undefined)[] = Array<undefined>(256).fill(undefined)
 
 function separator(length: number): string {
-  return ['\r\n$', length, '\r\n'].join('')
+  const text = ['\r\n$', length, '\r\n'].join('')
+  if (length < SEPARATORS.length) SEPARATORS[length] = text
+  return text
 }
 
 /** Joins an array: concatenation would allocate two nodes per argument, and then flatten them. */
 function buildFrame(name: string, args: CommandArguments): string {
   // oxlint-disable-next-line unicorn/no-new-array -- Array.from is several times slower.
   const parts = new Array<string>(2 * args.length + 2)
-  parts[0] = `*${args.length + 1}${SEPARATORS[name.length]}${name}`
+  parts[0] = `*${args.length + 1}${SEPARATORS[name.length] ?? separator(name.length)}${name}`
   let at = 1
   for (const arg of args) {
     const text = typeof arg === 'string' ? arg : `${arg}`

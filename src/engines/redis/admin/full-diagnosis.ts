@@ -1,0 +1,195 @@
+import type { Finding } from '../../../core/contract/finding.ts'
+import { wallMicros } from '../../../system/clock.ts'
+import { systemRandom } from '../../../system/random.ts'
+import type { Reply } from '../clients/base/transport.ts'
+import { isAuxiliaryKey, lockKeys } from '../commands/keys.ts'
+import { asText, parseTime } from '../commands/replies.ts'
+import { allKeys } from '../commands/script-calls.ts'
+import { detectsLoss, permissions } from '../scripts.generated.ts'
+import { CONFIG_PARAMETERS, configFindings } from './findings/config.ts'
+import { type Info, parseInfo } from './findings/info.ts'
+import { retentionFindings } from './findings/retention.ts'
+import { clusterFindings, NO_REPLICATION_ID } from './findings/server.ts'
+import { isRefusal, type Probe, type ServerContext } from './probe.ts'
+
+export { batchingFinding } from './findings/batching.ts'
+
+const MAX_CLOCK_SKEW_MS = 30_000
+
+/** The command timeout should be at least this multiple of the observed latency. */
+const TIMEOUT_HEADROOM = 3
+
+const KEY_SAMPLE_SIZE = 50
+
+/** Random names to try when searching for one that hashes to a server, which may have few slots. */
+const MAX_NAME_ATTEMPTS = 20_000
+
+/** The checks that need more than the server's INFO reply. */
+export async function furtherFindings(probe: Probe, info: Info): Promise<Finding[]> {
+  const { context } = probe
+  const { waitsAfterFailover } = context
+  const findings: Finding[] = []
+  // A quick check omits this, because the handshake has already warned.
+  if (waitsAfterFailover && (await probe.trySend('EVAL', 'eval', detectsLoss.source, 0)) === 0) {
+    findings.push(NO_REPLICATION_ID)
+  }
+  if (info.get('cluster_enabled') === '1') {
+    const reply = await probe.trySend('CLUSTER INFO', 'cluster', 'info')
+    findings.push(...clusterFindings(parseInfo(asText(reply ?? ''))))
+  }
+  const config = await readConfig(probe)
+  if (config !== undefined && info.size > 0) findings.push(...configFindings(config, info))
+  findings.push(...(await clockFindings(probe)))
+  findings.push(...(await permissionFindings(probe, context)))
+  if (context.prefix === '') findings.push(...(await keyspaceFindings(probe, context)))
+  findings.push(...(await memoryFindings(probe, context)))
+  return [...findings, ...latencyFindings(probe.slowestMs, context), ...probe.refusalFindings()]
+}
+
+async function readConfig(probe: Probe): Promise<Info | undefined> {
+  const config = new Map<string, string>()
+  for (const name of CONFIG_PARAMETERS) {
+    const reply = await probe.trySend('CONFIG GET', 'config', 'get', name)
+    if (reply === null) return undefined
+    const [, value] = reply as readonly Reply[]
+    if (value !== undefined) config.set(name, asText(value))
+  }
+  return config
+}
+
+async function clockFindings(probe: Probe): Promise<Finding[]> {
+  const before = wallMicros()
+  const reply = await probe.trySend('TIME', 'time')
+  const after = wallMicros()
+  if (reply === null) return []
+  const serverUs = parseTime(reply)
+  // Any server time within the round trip counts as no skew.
+  const skewMs = Math.max(before - serverUs, serverUs - after, 0) / 1000
+  if (skewMs < MAX_CLOCK_SKEW_MS) return []
+  return [
+    {
+      code: 'clock',
+      severity: 'warning',
+      seen: `The clocks of the server and of this machine are ${Math.round(skewMs)} ms apart.`,
+      endangers:
+        "When the server's clock is corrected, leases expire early or late, and a " +
+        'fencing token that is no longer stored may be issued again.',
+      advice: 'Synchronize both clocks with NTP.',
+    },
+  ]
+}
+
+/** Tries the commands that the scripts use, on an unused lock name. */
+async function permissionFindings(probe: Probe, context: ServerContext): Promise<Finding[]> {
+  const { prefix, channel, transport } = context
+  const name = nameServedBy(context)
+  // The server has just lost its slots, so it serves no locks.
+  if (name === undefined) return []
+  const keys = allKeys(lockKeys(prefix, name, transport.keyPrefix))
+  const [lock = ''] = keys
+  const probeChannel = transport.channelFor(`${channel}:diagnosis`, lock)
+  const args = [permissions.source, keys.length, ...keys, probeChannel]
+  try {
+    const reply = (await probe.send('eval', args, lock)) as readonly Reply[]
+    return commandFindings(reply.map(asText))
+  } catch (error) {
+    if (!isRefusal(error)) throw error
+    // Other failures surface in the trial acquire that every full diagnosis includes.
+    return error.kind === 'permission' ? commandFindings(['EVAL', error.message]) : []
+  }
+}
+
+async function memoryFindings(
+  probe: Probe,
+  { prefix, transport }: ServerContext,
+): Promise<Finding[]> {
+  try {
+    return await retentionFindings(
+      (...command) => probe.send(...command),
+      prefix,
+      transport.keyPrefix,
+    )
+  } catch (error) {
+    if (!isRefusal(error)) throw error
+    // The estimate is only a note, and SCAN is an optional permission.
+    return []
+  }
+}
+
+/** A random lock name that hashes to this server. */
+function nameServedBy({ transport, prefix, server }: ServerContext): string | undefined {
+  for (let attempt = 0; attempt < MAX_NAME_ATTEMPTS; attempt += 1) {
+    const name = `holdfast-diagnosis:${systemRandom.identity()}`
+    if (transport.serverOf(prefix + name) === server) return name
+  }
+  return undefined
+}
+
+/** `replies` alternates command names and error messages. */
+function commandFindings(replies: readonly string[]): Finding[] {
+  const pairs = replies.flatMap((command, index) =>
+    index % 2 === 0 ? [[command, replies[index + 1] ?? ''] as const] : [],
+  )
+  const missing = pairs.filter(([, message]) => /unknown/i.test(message))
+  const denied = pairs.filter((pair) => !missing.includes(pair))
+  const names = (subset: typeof pairs): string => subset.map(([command]) => command).join(', ')
+  const endangers = 'Locks cannot be acquired, handed off or released.'
+  return [
+    ...findingIfAny(denied, {
+      code: 'permission',
+      severity: 'danger',
+      seen: `The user lacks permission to run ${names(denied)} (${denied[0]?.[1]}).`,
+      endangers,
+      advice: "Add them to the user's ACL rules, for all lock keys and the notification channel.",
+    }),
+    ...findingIfAny(missing, {
+      code: 'missing-command',
+      severity: 'danger',
+      seen: `The server does not support ${names(missing)}.`,
+      endangers,
+      advice: 'Remove the rename-command directives, or use a server that supports these commands.',
+    }),
+  ]
+}
+
+function findingIfAny(reasons: readonly unknown[], finding: Finding): Finding[] {
+  return reasons.length > 0 ? [finding] : []
+}
+
+/** Without a prefix, lock names can collide with unrelated keys. */
+async function keyspaceFindings(probe: Probe, { transport }: ServerContext): Promise<Finding[]> {
+  const pattern = transport.keyPrefix === '' ? [] : ['match', `${transport.keyPrefix}*`]
+  const reply = await probe.trySend('SCAN', 'scan', '0', ...pattern, 'count', KEY_SAMPLE_SIZE)
+  if (reply === null) return []
+  const [, keys] = reply as readonly [Reply, readonly Reply[]]
+  const unprefixed = keys.map((key) => asText(key).slice(transport.keyPrefix.length))
+  const foreign: string[] = []
+  for (const key of unprefixed.filter((name) => !isAuxiliaryKey(name)).slice(0, KEY_SAMPLE_SIZE)) {
+    const type = await probe.send('type', [key], key)
+    // A string may be another program's `SET NX PX` lock.
+    if (type !== 'string' && type !== 'none') foreign.push(key)
+  }
+  return findingIfAny(foreign, {
+    code: 'shared-keyspace',
+    severity: 'note',
+    seen:
+      'prefix is empty, and the database contains keys that are not ' +
+      `locks, such as ${JSON.stringify(foreign[0])}.`,
+    endangers:
+      'A lock with that name cannot be acquired, and another program may overwrite a lock.',
+    advice: 'Use a prefix, or a dedicated database for locks.',
+  })
+}
+
+function latencyFindings(slowestMs: number, { commandTimeoutMs }: ServerContext): Finding[] {
+  if (slowestMs * TIMEOUT_HEADROOM <= commandTimeoutMs) return []
+  return [
+    {
+      code: 'command-latency',
+      severity: 'warning',
+      seen: `A command took ${Math.ceil(slowestMs)} ms; commandTimeoutMs is ${commandTimeoutMs}.`,
+      endangers: 'Commands time out and are retried even though the server is healthy.',
+      advice: 'Raise commandTimeoutMs, and ttlMs with it.',
+    },
+  ]
+}

@@ -1,0 +1,52 @@
+import type { Claim, EntryStatus, QueueEntry, Unknown } from '../../../core/contract/engine.ts'
+import type { LockCall } from '../batching/dispatcher.ts'
+import type { Reply } from '../clients/base/transport.ts'
+import type { ScriptResult } from '../commands/requests.ts'
+import type { LockScripts } from '../commands/script-calls.ts'
+
+export type Statuses = readonly (EntryStatus | Unknown)[]
+
+/** A lease that a server may have lost. */
+export interface KnownLease {
+  readonly grantedAt: number
+  fence: number
+  /** The replication ID under which the server last confirmed the lease. */
+  replicationId: string
+}
+
+/** The steps of a call, in the order in which they run. A layer may wrap each of them. */
+export interface Steps<Script, Result> {
+  readonly operation: string
+  readonly lock: string
+  /** Returns a promise if another request, such as a handshake, must complete first. */
+  prepare?: () => Promise<unknown> | undefined
+  script: Script
+  /** Runs as soon as the reply arrives, so replies are read in the server's order. */
+  read: (result: ScriptResult) => Result | Promise<Result>
+}
+
+export interface AcquireCall extends Steps<LockScripts['acquire'], EntryStatus>, LockCall {
+  readonly claim: Claim
+  /** If set, the call reclaims this lease after data loss and never grants a new one. */
+  readonly lease: KnownLease | undefined
+}
+
+export interface ReleaseCall extends Steps<LockScripts['release'], boolean>, LockCall {
+  readonly entry: QueueEntry
+  readonly lease: KnownLease | undefined
+}
+
+export interface RenewCall extends Steps<LockScripts['renew'], Statuses> {
+  readonly entries: readonly QueueEntry[]
+  /** The part of `read` for one entry. */
+  readEntry: (entry: QueueEntry, reply: readonly Reply[], result: ScriptResult) => Statuses[number]
+}
+
+/** Adds a guarantee to the plain calls, by wrapping their steps before they are first sent. */
+export interface CallLayer {
+  acquire(call: AcquireCall, resend: () => Promise<EntryStatus>): void
+  renew(call: RenewCall, resend: () => Promise<Statuses>): void
+  release?(call: ReleaseCall, resend: () => Promise<boolean>): void
+  /** Only entries with the same result may share a renewal. */
+  groupOf?(entry: QueueEntry): string
+}

@@ -1,0 +1,227 @@
+import type {
+  Claim,
+  EntryStatus,
+  QueueEntry,
+  StatusListener,
+} from '../../../core/contract/engine.ts'
+import { ShapeError } from '../../../core/contract/errors.ts'
+import { renewalTimeoutMs } from '../../shared/timeouts.ts'
+import { Dispatcher } from '../batching/dispatcher.ts'
+import { KeyGroups } from '../batching/key-groups.ts'
+import { renewInBatches } from '../batching/renewals.ts'
+import type { Reply } from '../clients/base/transport.ts'
+import { isCrossShard } from '../clients/protocol/failure.ts'
+import { describeAclError } from '../commands/acl-errors.ts'
+import { transientError, wrongTypeError } from '../commands/errors.ts'
+import { FenceRetention } from '../commands/fence-retention.ts'
+import { asText, parseAcquireReply, parseRenewReply, parseShape } from '../commands/replies.ts'
+import type { Requests, ScriptResult } from '../commands/requests.ts'
+import { type ScriptCall, scriptsFor } from '../commands/script-calls.ts'
+import type { Waiters } from '../waiting/waiters.ts'
+import type {
+  AcquireCall,
+  CallLayer,
+  KnownLease,
+  ReleaseCall,
+  RenewCall,
+  Statuses,
+} from './call.ts'
+
+/** Turns acquires, renewals and releases into script calls, and their replies into statuses. */
+export class LockCalls {
+  /** Innermost first. */
+  readonly layers: CallLayer[] = []
+  readonly retention: FenceRetention
+  readonly keyGroups: KeyGroups
+  readonly #requests: Requests
+  readonly #waiters: Waiters
+  readonly #syncClock: (lock: string) => Promise<unknown>
+  readonly #dispatcher: Dispatcher
+
+  constructor(requests: Requests, waiters: Waiters, syncClock: (lock: string) => Promise<unknown>) {
+    const { transport, settings } = requests
+    this.#requests = requests
+    this.#waiters = waiters
+    this.#syncClock = syncClock
+    this.retention = new FenceRetention(transport, settings)
+    this.keyGroups = new KeyGroups(transport, settings)
+    this.#dispatcher = new Dispatcher(requests, this.retention, this.keyGroups)
+  }
+
+  /** Given `lease`, reclaims it. */
+  acquire(claim: Claim, lease?: KnownLease): Promise<EntryStatus> {
+    const { name: lock } = claim
+    const requests = this.#requests
+    const { clocks } = requests
+    let sentAt = 0
+    let channel = ''
+    let wasLate = false
+    let wasSwept = false
+    const call: AcquireCall = {
+      operation: 'acquire',
+      lock,
+      claim,
+      lease,
+      needsReplicas: false,
+      // The request's deadline is in server time.
+      prepare: () => (clocks.of(requests.serverOf(lock)).known ? undefined : this.#syncClock(lock)),
+      script: scriptsFor(claim.shape).acquire,
+      build: (keys, now) => {
+        if (!lease && claim.isOver?.()) {
+          throw transientError('acquire', lock, 'none', 'the call ended before it was sent')
+        }
+        sentAt = now
+        channel = this.#waiters.channels.storedName(lock)
+        const serverClock = clocks.of(requests.serverOf(lock))
+        return call.script(keys, claim, {
+          fenceTtlMs: claim.fence ? this.retention.uncoveredTtlMs : this.retention.ttlMs,
+          notAfterMs: serverClock.serverMs(requests.settings.commandTimeoutMs, sentAt),
+          channel,
+        })
+      },
+      onLate: ({ reply, server }) => {
+        // The request was slow, or the server's clock jumped. Resynchronize and retry once.
+        clocks.of(server).record(sentAt, Number(reply[1]))
+        const isFirst = !wasLate
+        wasLate = true
+        return isFirst
+      },
+      read: ({ reply, server }) => {
+        const [head] = reply
+        if (typeof head === 'number') {
+          // The fast path replies with one number: both the fencing token and the server's time.
+          clocks.of(server).record(sentAt, head)
+          return { state: 'held', fence: head, deadline: sentAt + claim.ttlMs }
+        }
+        if (head === 'again') return send()
+        if (head === 'occupied') throw wrongTypeError(requests.keyPrefix, claim, reply[1])
+        if (head === 'late') {
+          const problem = 'requests take longer than commandTimeoutMs to reach the server'
+          throw transientError('acquire', lock, 'none', problem)
+        }
+        if (head === 'shape') {
+          const found = parseShape(reply[1])
+          if (wasSwept) throw new ShapeError(lock, claim.shape, found)
+          // Another kind of lock uses the name, but its leases may have expired. Only that kind's
+          // scripts can remove them, so run its release once and retry.
+          wasSwept = true
+          return this.release({ ...claim, shape: found }, false).then(send)
+        }
+        const status = parseAcquireReply(lock, reply, sentAt)
+        const serverUs = Number(reply[head === 'absent' ? 1 : 3])
+        clocks.of(server).record(sentAt, serverUs)
+        if (head === 'waiting') this.#waiters.markWaiting(claim, sentAt, serverUs, channel)
+        return status
+      },
+    }
+    const send = (): Promise<EntryStatus> => this.#dispatcher.run(call).then(call.read)
+    for (const layer of this.layers) layer.acquire(call, send)
+    return send()
+  }
+
+  release(entry: QueueEntry, force: boolean, lease?: KnownLease): Promise<boolean> {
+    const waiters = this.#waiters
+    let sentAt = 0
+    let channel: string | undefined
+    const call: ReleaseCall = {
+      operation: 'release',
+      lock: entry.name,
+      entry,
+      lease,
+      needsReplicas: false,
+      script: scriptsFor(entry.shape).release,
+      build: (keys, now) => {
+        sentAt = now
+        const hasWaiters = waiters.mailboxes.trackedCount > 0
+        channel = hasWaiters ? waiters.channels.storedName(entry.name) : undefined
+        return call.script(keys, entry, { fenceTtlMs: this.retention.ttlMs, force, channel })
+      },
+      read: ({ reply, server }) => {
+        if (reply.length > 1) this.#requests.clocks.of(server).record(sentAt, Number(reply[1]))
+        if (reply.length > 2) waiters.deliver(asText(reply[2]))
+        return reply[0] === 1
+      },
+    }
+    const send = (): Promise<boolean> =>
+      this.#dispatcher.run(call).then(call.read, (error: unknown) => {
+        // The lost reply may have carried a grant for a waiter in this process.
+        if (channel !== undefined) waiters.mailboxes.wakeLock(entry.name)
+        throw error
+      })
+    for (const layer of this.layers) layer.release?.(call, send)
+    return send()
+  }
+
+  async renew(entries: readonly QueueEntry[], onStatus?: StatusListener): Promise<Statuses> {
+    const hasSeveralLocks = entries.some(({ name }) => name !== entries[0]?.name)
+    const identifying = hasSeveralLocks && this.keyGroups.identify()
+    if (identifying) await identifying
+    const timeoutMs = renewalTimeoutMs(entries)
+    const groupOf = (entry: QueueEntry): string => {
+      let group = `${this.keyGroups.of(entry.name)} ${entry.shape.kind === 'mutex'}`
+      for (const layer of this.layers) group += ` ${layer.groupOf?.(entry)}`
+      return group
+    }
+    return await renewInBatches(entries, groupOf, (all) => this.#renew(all, timeoutMs), onStatus)
+  }
+
+  #renew(entries: readonly QueueEntry[], maxTimeoutMs: number): Promise<Statuses> {
+    const { name: lock, shape } = entries[0] as QueueEntry
+    const { retention } = this
+    const requests = this.#requests
+    const waiters = this.#waiters
+    let sentAt = 0
+    let channel: string | undefined
+    let request: ScriptCall
+    const call: RenewCall = {
+      operation: 'renew',
+      lock,
+      entries,
+      script: scriptsFor(shape).renew,
+      read: (result) => {
+        const [nowUs, ...replies] = result.reply
+        requests.clocks.of(result.server).record(sentAt, Number(nowUs))
+        return entries.map((entry, index) =>
+          call.readEntry(entry, (replies[index] ?? []) as readonly Reply[], result),
+        )
+      },
+      readEntry: (entry, reply, { reply: [nowUs] }) => {
+        const { name } = entry
+        if (reply[0] === 'unknown') {
+          const keys = [retention.keys(name).lock]
+          const problem = describeAclError(asText(reply[1]), request.script, keys)
+          return { state: 'unknown', error: transientError('renew', name, 'unknown', problem) }
+        }
+        if (reply[0] === 'waiting') waiters.markWaiting(entry, sentAt, Number(nowUs), channel)
+        const status = parseRenewReply(name, reply, sentAt)
+        // An absent waiter keeps its mailbox, because it will rejoin.
+        if (status.state === 'held') waiters.mailboxes.markSettled(entry, status)
+        return waiters.capPollDelay(entry, status)
+      },
+    }
+    const send = async (): Promise<Statuses> => {
+      const preparing = call.prepare?.()
+      if (preparing !== undefined) await preparing
+      const targets = entries.map((entry) => ({ keys: retention.keys(entry.name), entry }))
+      const keys = retention.keys(lock)
+      sentAt = requests.settings.clock.now()
+      channel = waiters.channelForRenewal(entries)
+      request = call.script(targets, { fenceTtlMs: retention.ttlMs, channel })
+      let result: ScriptResult
+      try {
+        // Name the lock in errors only if the request has a single entry.
+        const name = entries.length > 1 ? undefined : lock
+        result = await requests.grant('renew', request, name, maxTimeoutMs)
+      } catch (error) {
+        const names = entries.map(({ name }) => name)
+        if (isCrossShard((error as Error).cause) && this.keyGroups.separate(names))
+          return await this.renew(entries)
+        await retention.fallBack(error, keys)
+        return await send()
+      }
+      return await call.read(result)
+    }
+    for (const layer of this.layers) layer.renew(call, send)
+    return send()
+  }
+}

@@ -1,0 +1,52 @@
+import { warnUnknownOptions } from '../../core/options/option-names.ts'
+import { warn } from '../../system/warnings.ts'
+import { readEngineUrl } from '../shared/url-settings.ts'
+import { addressOf, maskUrl, parseRedisUrl } from './clients/base/url.ts'
+import { type LoadedTopologies, transportFromUrl } from './clients/from-url.ts'
+import { ReplicaWrites } from './commands/replica-writes.ts'
+import { Requests } from './commands/requests.ts'
+import { RedisEngine } from './engine.ts'
+import {
+  CONNECT_OPTIONS,
+  type RedisUrlOptions,
+  resolveOptions,
+  TLS_OPTIONS,
+} from './options/options.ts'
+import type { ProtectedEngine } from './protected-engine.ts'
+
+/**
+ * Creates an engine for a URL. Unlike the entry point, this module imports no client adapter, and
+ * imports Cluster, Sentinel and failover protection only if they are needed and not in `loaded`.
+ */
+export async function openUrl(
+  given: string,
+  givenOptions: RedisUrlOptions,
+  loaded?: LoadedTopologies & { readonly ProtectedEngine: typeof ProtectedEngine },
+): Promise<RedisEngine> {
+  const [url, options] =
+    typeof given === 'string' ? readEngineUrl(given, givenOptions) : [given, givenOptions]
+  const parsed = parseRedisUrl(url)
+  const { replicas: min, replicasTimeoutMs: timeoutMs } = parsed
+  const { transportOptions, settings, replicas } = resolveOptions({
+    ...options,
+    replicas: options.replicas ?? (min === undefined ? undefined : { min, timeoutMs }),
+    afterFailover: options.afterFailover ?? parsed.afterFailover,
+    singleServer: options.singleServer ?? parsed.singleServer,
+  })
+  const { tls } = options
+  if (tls !== undefined) {
+    // Ignoring the option would leave the user believing that the connection is encrypted.
+    if (!parsed.tls)
+      throw new TypeError(`The option tls requires a rediss or valkeys URL, got ${maskUrl(url)}`)
+    warnUnknownOptions(tls, TLS_OPTIONS, warn)
+  }
+  const Engine = settings.waitsAfterFailover
+    ? (loaded ?? (await import('./protected-engine.ts'))).ProtectedEngine
+    : RedisEngine
+  const connect = () => transportFromUrl(parsed, transportOptions, tls, loaded)
+  const writes = replicas && new ReplicaWrites(await connect(), replicas)
+  const located = { ...settings, url: addressOf(url, options.database) }
+  const engine = new Engine(new Requests(await connect(), located, writes))
+  warnUnknownOptions(givenOptions, CONNECT_OPTIONS, warn)
+  return engine
+}

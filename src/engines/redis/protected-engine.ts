@@ -1,0 +1,89 @@
+import type {
+  EntryStatus,
+  InspectOptions,
+  LockState,
+  QueueEntry,
+  Records,
+  RecordWrite,
+} from '../../core/contract/engine.ts'
+import { abortable } from '../../core/util/abort.ts'
+import { asText } from './commands/replies.ts'
+import type { Requests } from './commands/requests.ts'
+import { RedisEngine } from './engine.ts'
+import { Handshakes } from './protection/handshake.ts'
+import { LeaseProtection } from './protection/lease-protection.ts'
+import { recoveryLayer } from './protection/recovery-layer.ts'
+import { RedisRecords, WRITE_RECORD } from './records.ts'
+
+/** The engine for `afterFailover: 'wait'`, whose locks stay exclusive if a server loses data. */
+export class ProtectedEngine extends RedisEngine {
+  override readonly records: Records
+  readonly #handshakes: Handshakes
+  readonly #leases: LeaseProtection
+  readonly #isReadOnly: boolean | undefined
+
+  constructor(requests: Requests) {
+    super(requests)
+    this.#isReadOnly = requests.settings.isReadOnly
+    this.#handshakes = new Handshakes(requests, {
+      connected: () => this.#leases.restoreAll(),
+      isReclaiming: () => this.#leases.isRestoring,
+    })
+    this.#leases = new LeaseProtection(requests, this.#handshakes, this.calls, this)
+    this.calls.layers.push(recoveryLayer(requests, this.#handshakes, this.#leases))
+    this.records = new ProtectedRecords(requests, this.#leases)
+  }
+
+  override wait(entry: QueueEntry, signal: AbortSignal): Promise<EntryStatus> {
+    const accept = (status: EntryStatus): EntryStatus | Promise<EntryStatus> =>
+      status.state === 'held'
+        ? abortable(signal, () => this.#leases.acceptPushed(entry, status))
+        : status
+    return super.wait(entry, signal).then(accept)
+  }
+
+  override async inspect(name: string, options?: InspectOptions): Promise<LockState | null> {
+    const state = await super.inspect(name, options)
+    const lock = state ?? { name, kind: 'mutex', capacity: 1, holders: [], waiters: [], waiting: 0 }
+    const remainingMs = await this.#handshakes.pauseOn(this.shardOf(name), 'inspect', name)
+    return remainingMs > 0 ? { ...lock, recovery: { remainingMs, scope: 'server' } } : state
+  }
+
+  override close(): Promise<void> {
+    this.#leases.close()
+    return super.close()
+  }
+
+  protected override sendRelease(entry: QueueEntry, force: boolean): Promise<boolean> {
+    return this.#leases.release(entry, force)
+  }
+
+  /** A handshake also samples the clock. */
+  protected override syncClock(operation: string, lock?: string, minMs = 0): Promise<unknown> {
+    if (this.#isReadOnly) return super.syncClock(operation, lock, minMs)
+    return this.#handshakes.perform('', operation, lock, minMs)
+  }
+
+  protected override async handshakes(): Promise<Handshakes> {
+    return this.#handshakes
+  }
+}
+
+/** A write reclaims its lease if a failover lost it, and waits for the replicas. */
+class ProtectedRecords extends RedisRecords {
+  readonly #leases: LeaseProtection
+
+  constructor(requests: Requests, leases: LeaseProtection) {
+    super(requests)
+    this.#leases = leases
+  }
+
+  override async write(entry: QueueEntry, record: RecordWrite): Promise<boolean> {
+    let result = await this.store(entry, record)
+    if (!result && (await this.#leases.reclaimNow(entry))) result = await this.store(entry, record)
+    if (result === undefined) return false
+    const written = { server: result.server, replicationId: asText(result.reply[1]) }
+    if (written.replicationId) await this.#leases.replicateWrite(WRITE_RECORD, entry.name, written)
+    return true
+  }
+}

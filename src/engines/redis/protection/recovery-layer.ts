@@ -1,0 +1,131 @@
+import type { QueueEntry } from '../../../core/contract/engine.ts'
+import type { CallLayer, KnownLease, Statuses, Steps } from '../calls/call.ts'
+import { transientError } from '../commands/errors.ts'
+import type { Requests } from '../commands/requests.ts'
+import type { ScriptCall } from '../commands/script-calls.ts'
+import { type Handshakes, pauseEndFor, type ServerState } from './handshake.ts'
+import type { LeaseProtection } from './lease-protection.ts'
+import { isLong, pauseFor } from './spans.ts'
+
+/** Handshakes that one call may repeat because the replication ID changed. */
+const MAX_HANDSHAKE_RETRIES = 5
+
+/** By server: the handshake that a call's `recovery` argument was built from. */
+type States = Map<string, ServerState | undefined>
+
+/**
+ * Implements `afterFailover: 'wait'` for each call. The call follows a handshake and carries its
+ * result, which the script verifies. The leases that it grants or renews are then protected.
+ */
+export function recoveryLayer(
+  requests: Requests,
+  handshakes: Handshakes,
+  leases: LeaseProtection,
+): CallLayer {
+  const { transport } = requests
+
+  /** Makes a handshake precede the call, and repeats both if the replication ID has changed. */
+  function requireHandshake<T>(
+    call: Steps<unknown, T>,
+    entry: QueueEntry,
+    resend: () => Promise<T>,
+  ): void {
+    const { operation, lock, prepare, read } = call
+    let retries = 0
+    call.prepare = () => {
+      const server = requests.serverOf(entry.name)
+      const handshake = handshakes.ensure(server, pauseFor(entry), operation, entry.name)
+      return prepare ? (handshake?.then(prepare) ?? prepare()) : handshake
+    }
+    call.read = (result) => {
+      if (result.reply[0] !== 'history') return read(result)
+      if (retries++ === MAX_HANDSHAKE_RETRIES) {
+        const problem = 'successive commands reach different servers that do not share their data'
+        throw transientError(operation, lock, 'none', problem)
+      }
+      return handshakes.perform(result.server, operation, lock).then(resend)
+    }
+  }
+
+  /**
+   * Builds a script call with its `recovery` argument (see lua/includes/recovery.lua), and fills
+   * `states`. `lostOn` returns the lease that a server may have lost.
+   */
+  function withRecovery(
+    entry: QueueEntry,
+    states: States,
+    build: (recovery: string | undefined) => ScriptCall,
+    lostOn?: (state?: ServerState) => KnownLease | undefined,
+  ): ScriptCall {
+    const owner = requests.serverOf(entry.name)
+    const callFor = (server: string, asking = false): ScriptCall => {
+      // A node that is importing its first slot cannot store a record, so the source's applies.
+      const isNewNode = asking && transport.firstSlotOf(server) === undefined
+      const state = handshakes.stateOf(isNewNode ? owner : server)
+      states.set(server, state)
+      const recovery = handshakes.recoveryArgument(state, pauseFor(entry), lostOn?.(state))
+      return build(isNewNode ? recovery?.replace(/^\w+/, '*') : recovery)
+    }
+    states.clear()
+    if (transport.topology !== 'cluster') return callFor(owner)
+    return { ...callFor(owner), argsFor: (server, asking) => callFor(server, asking).args }
+  }
+
+  return {
+    acquire(call, resend) {
+      const { claim, lease, script, read } = call
+      const states: States = new Map()
+      call.script = (keys, sent, context) => {
+        const build = (recovery?: string) => script(keys, sent, { ...context, recovery })
+        return withRecovery(claim, states, build, () => lease)
+      }
+      call.read = (result) => {
+        const status = read(result)
+        // A promise is a failure, or a later attempt whose reply passes through here itself.
+        if (!('state' in status) || status.state !== 'held') return status
+        const state = states.get(result.server)
+        return leases.acceptGrant(claim, status, state, lease !== undefined)
+      }
+      requireHandshake(call, claim, resend)
+    },
+
+    renew(call, resend) {
+      const { entries, script, read } = call
+      const longest = entries.reduce((a, b) => (pauseFor(b) > pauseFor(a) ? b : a))
+      const states: States = new Map()
+      let known: readonly ReturnType<LeaseProtection['leaseOf']>[] = []
+      call.script = (targets, context) => {
+        known = entries.map((entry) => leases.leaseOf(entry))
+        const build = (recovery?: string) => script(targets, { ...context, recovery })
+        return withRecovery(longest, states, build)
+      }
+      call.read = (result) => {
+        const state = states.get(result.server)
+        return Promise.all(
+          (read(result) as Statuses).map((status, index) =>
+            leases.afterRenewal(entries[index] as QueueEntry, status, known[index], state),
+          ),
+        )
+      }
+      requireHandshake(call, longest, resend)
+    },
+
+    release(call, resend) {
+      const { lease, script } = call
+      call.script = (keys, entry, context) => {
+        const build = (recovery?: string) => script(keys, entry, { ...context, recovery })
+        // Describing the lease disables the fast handoff, so do it only if it may be lost.
+        return withRecovery(entry, new Map(), build, (state) =>
+          lease?.replicationId === state?.replicationId ? undefined : lease,
+        )
+      }
+      requireHandshake(call, call.entry, resend)
+    },
+
+    /** A request has one pause. Long leases wait for replicas, which must not delay short ones. */
+    groupOf(entry) {
+      const state = handshakes.stateOfLock(entry.name)
+      return state ? `${pauseEndFor(state, pauseFor(entry))} ${isLong(entry)}` : ''
+    },
+  }
+}

@@ -1,0 +1,45 @@
+import type { Engine, QueueEntry } from '../../../core/contract/engine.ts'
+import type { CallLayer } from '../calls/call.ts'
+import { replicaError } from '../commands/errors.ts'
+
+/** Implements the `replicas` option: a grant or renewal counts only if enough replicas have it. */
+export function replicaLayer(engine: Pick<Engine, 'release'>): CallLayer {
+  return {
+    acquire(call) {
+      const { script, read, lock } = call
+      call.needsReplicas = true
+      call.script = (keys, claim, context) => script(keys, forcingWrite(claim), context)
+      call.read = (result) => {
+        const { shortfall } = result
+        if (shortfall === undefined) return read(result)
+        // Treat a reclaimed lease like an unconfirmed renewal: do not roll it back.
+        if (call.lease) throw replicaError('renew', lock, 'unknown', shortfall)
+        return engine.release(call.claim, { force: true }).then(
+          () => Promise.reject(replicaError('acquire', lock, 'none', shortfall)),
+          () => Promise.reject(replicaError('acquire', lock, 'unknown', shortfall)),
+        )
+      }
+    },
+    renew(call) {
+      const { script, readEntry } = call
+      call.script = (targets, context) =>
+        script(
+          targets.map(({ keys, entry }) => ({ keys, entry: forcingWrite(entry) })),
+          context,
+        )
+      call.readEntry = (entry, reply, result) => {
+        const { shortfall } = result
+        if (reply[0] !== 'held' || shortfall === undefined) return readEntry(entry, reply, result)
+        return { state: 'unknown', error: replicaError('renew', entry.name, 'unknown', shortfall) }
+      }
+    },
+  }
+}
+
+/**
+ * Adds 1 ms to the TTL. A pushed grant was written on the releaser's connection, so WAIT covers it
+ * only after a write on ours, and the scripts skip the write unless it extends the lease.
+ */
+function forcingWrite<T extends QueueEntry>(entry: T): T {
+  return { ...entry, ttlMs: entry.ttlMs + 1 }
+}
