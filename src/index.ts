@@ -42,7 +42,7 @@ export type {
   JobTiming,
   SkippedTicks,
 } from './core/jobs/history.ts'
-export type { OnceOptions } from './core/jobs/once.ts'
+export type { ForgetResultOptions, OnceOptions } from './core/jobs/once.ts'
 export type { JsonResult } from './core/jobs/once-result.ts'
 export type {
   PauseJobResult,

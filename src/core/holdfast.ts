@@ -19,7 +19,13 @@ import type { StorageLocation } from './contract/location.ts'
 import type { LockReport } from './contract/report.ts'
 import { CONTROLS_NAME } from './jobs/controls.ts'
 import { deleteHistory, type History, type JobRun } from './jobs/history.ts'
-import { type OnceOptions, once } from './jobs/once.ts'
+import {
+  type ForgetResultOptions,
+  forgetResult,
+  inspectResult,
+  type OnceOptions,
+  once,
+} from './jobs/once.ts'
 import type { JsonResult } from './jobs/once-result.ts'
 import {
   forgetWarning,
@@ -119,7 +125,12 @@ export class Holdfast implements AsyncDisposable {
     return endLockRecovery(this.#runtime, report)
   }
 
-  /** @internal For `holdfast watch`, which already knows the names. */
+  /** @internal For `holdfast show`, which must not see the value. */
+  inspectResult(key: string): Promise<{ expiresAt: number | null } | null> {
+    return inspectResult(this.#runtime, key)
+  }
+
+  /** @internal For `holdfast watch` and `show`, which already know the names. */
   async deadlocksOf(locks: readonly string[]): Promise<Deadlock[]> {
     return (await readLocks(this.#runtime, locks)).deadlocks
   }
@@ -232,6 +243,19 @@ export class Holdfast implements AsyncDisposable {
     options?: OnceOptions,
   ): Promise<JsonResult<T>> {
     return once(this.#runtime, key, work, options)
+  }
+
+  /**
+   * Deletes the result of `once`, so that the next call runs its work, and resolves to whether
+   * there was one. It first waits for work in progress, and deletes that result too. Rejects with
+   * `UnsupportedError` if the engine stores no results, or like `Lock.run`.
+   * @example
+   * ```ts
+   * await holdfast.forgetResult(`charge:${orderId}`)
+   * ```
+   */
+  async forgetResult(key: string, options: ForgetResultOptions = {}): Promise<boolean> {
+    return await forgetResult(this.#runtime, this.mutex(key), options)
   }
 
   /**

@@ -75,14 +75,19 @@ export function describeOwner({ about, ...entry }: HolderReport | WaiterReport):
     : `a minimum hold, lock delay or guarded transaction after ${owner}`
 }
 
-/** The local time `heldMs` ago, with the date unless it is today. */
-export function formatStartTime(heldMs: number, now: Date = new Date()): string {
-  if (heldMs === 0) return '?'
-  const start = new Date(now.getTime() - heldMs)
+/** The time `heldMs` ago. */
+export function formatStartTime(heldMs: number): string {
+  return heldMs === 0 ? '?' : formatTime(new Date(Date.now() - heldMs))
+}
+
+/** The local time and its zone, with the date unless it is today. */
+export function formatTime(date: Date): string {
   const pad = (n: number): string => String(n).padStart(2, '0')
-  const time = `${pad(start.getHours())}:${pad(start.getMinutes())}:${pad(start.getSeconds())}`
-  if (start.toDateString() === now.toDateString()) return time
-  return `${start.getFullYear()}-${pad(start.getMonth() + 1)}-${pad(start.getDate())} ${time}`
+  // An offset, because abbreviations such as IST are ambiguous.
+  const [clock, offset] = date.toTimeString().split(' GMT') as [string, string]
+  const time = `${clock} ${offset.startsWith('+0000') ? 'UTC' : offset.slice(0, 5)}`
+  if (date.toDateString() === new Date().toDateString()) return time
+  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${time}`
 }
 
 /** Shown in the HOST column during a cooldown. */

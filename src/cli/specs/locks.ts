@@ -73,7 +73,8 @@ export const SHOW: CommandSpec = {
   usage: ['show <name> [options]'],
   description: [
     "Prints each holder's host, process, hold time, fencing token and remaining TTL, " +
-      'followed by the queue of waiters. It changes nothing.',
+      'followed by the queue of waiters. It also reports a deadlock that the lock is part of, ' +
+      'and a stored result of once(), without its value. It changes nothing.',
   ],
   options: [...CONNECTION_OPTIONS, jsonOption('the lock'), HELP_OPTION],
   examples: [

@@ -90,7 +90,7 @@ export class OnceCall implements Contender {
     const { key, timeoutMs, throughOutages, isSaving } = this.#request
     if (isSaving) return null
     const { reentry } = this.#runtime
-    if (reentry.find(key, SHAPE, 1) !== undefined) throw selfDeadlock(key)
+    assertNotWithin(this.#runtime, 'once', key)
     // A task that holds other locks needs its own queue entry, or deadlock detection would miss it.
     if (timeoutMs === 0 || reentry.inCriticalSection) return null
     const turns = this.#store.turnsOf(`${throughOutages} ${key}`)
@@ -250,10 +250,11 @@ export class OnceCall implements Contender {
   }
 }
 
-function selfDeadlock(lock: string): HoldfastError {
-  return new HoldfastError(
+export function assertNotWithin({ reentry }: Runtime, method: string, lock: string): void {
+  if (reentry.find(lock, SHAPE, 1) === undefined) return
+  throw new HoldfastError(
     'HOLDFAST_DEADLOCK',
-    `once(${quote(lock)}) would wait for itself, because the enclosing work holds the lock of ` +
+    `${method}(${quote(lock)}) would wait for itself, because the enclosing work holds the lock of ` +
       'that name. Use a different key.',
     { lock },
   )

@@ -27,6 +27,8 @@ export type JsonResult<T> = 0 extends 1 & T
 
 /** The stored format. Without `value` or `problem`, the result is `undefined`. */
 interface StoredResult {
+  /** For display, in Unix milliseconds on the engine's clock. Earlier versions omit it. */
+  readonly expiresAt?: number
   readonly fingerprint?: string | undefined
   readonly value?: unknown
   /** Why there is no value, although the work has completed. */
@@ -60,6 +62,15 @@ export function encodeResult(
 
 export function encodeProblem(problem: string, fingerprint: string | undefined): string {
   return JSON.stringify({ fingerprint, problem })
+}
+
+/** Adds the expiry time to an encoded result, without parsing its value again. */
+export function withExpiry(text: string, expiresAt: number): string {
+  return `{"expiresAt":${expiresAt}${text === '{}' ? '' : ','}${text.slice(1)}`
+}
+
+export function expiryOf(text: string): number | null {
+  return (JSON.parse(text) as StoredResult).expiresAt ?? null
 }
 
 /** Returns a new copy for each caller. `result` is the original, if this caller ran the work. */

@@ -1,11 +1,14 @@
 import { sleep } from '../contract/clock.ts'
-import { EngineError, quote } from '../contract/errors.ts'
+import { EngineError, LeaseLostError, quote } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import { readRecord, recordsOf } from '../lease/records.ts'
+import { readRecord, recordsOf, writeRecord } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { retryDelayMs } from '../timing/retry.ts'
-import { encodeProblem } from './once-result.ts'
+import { encodeProblem, withExpiry } from './once-result.ts'
 import { Turns } from './once-turns.ts'
+
+/** Longer than a retention of 1 ms, even on an engine that rounds to milliseconds. */
+const EXPIRY_WAIT_MS = 3
 
 /** The result of completed work. */
 export interface Completion {
@@ -24,6 +27,8 @@ export class ResultStore {
   readonly #reads = new Map<string, Promise<string | null>>()
   readonly #turns = new Map<string, Turns>()
   readonly #emptiedTypes = new Set<string>()
+  /** The engine's time minus the local clock's, at the last read. Every write follows a read. */
+  #offsetMs = 0
 
   constructor(runtime: Runtime) {
     this.runtime = runtime
@@ -50,7 +55,8 @@ export class ResultStore {
   }
 
   async read(key: string): Promise<string | null> {
-    const { value } = await readRecord(this.runtime, 'result', key)
+    const { value, nowMs } = await readRecord(this.runtime, 'result', key)
+    this.#offsetMs = nowMs - this.runtime.clock.now()
     if (value !== null) this.unsaved.delete(key)
     return value
   }
@@ -60,6 +66,25 @@ export class ResultStore {
     const reading = this.#reads.get(key) ?? this.read(key).finally(() => this.#reads.delete(key))
     this.#reads.set(key, reading)
     return reading
+  }
+
+  /**
+   * Engines cannot delete a record, and earlier versions would replay any marker as a result. So
+   * the result is stored again, with the shortest retention, until it has expired.
+   */
+  async forget(lease: Lease): Promise<boolean> {
+    const { runtime } = this
+    const { name, fence, signal } = lease
+    let hasFound = this.unsaved.delete(name)
+    for (let value = await this.read(name); value !== null; value = await this.read(name)) {
+      hasFound = true
+      const isWritten = await writeRecord(runtime, lease, { kind: 'result', value, keepMs: 1 })
+      if (!isWritten) throw new LeaseLostError(name, fence, 'refused')
+      await sleep(runtime.clock, EXPIRY_WAIT_MS, signal)
+    }
+    // A later call must not join a read that began before the result expired.
+    await this.#reads.get(name)?.catch(() => null)
+    return hasFound
   }
 
   /** Resolves to the stored text, or to `null` if the engine no longer has the lease. */
@@ -80,10 +105,11 @@ export class ResultStore {
   }
 
   /** Retries for as long as an outage leaves the lease valid: a release lets the work run again. */
-  async #write(lease: Lease, value: string, keepMs: number): Promise<boolean> {
+  async #write(lease: Lease, text: string, keepMs: number): Promise<boolean> {
     const { runtime } = this
     const { clock, random } = runtime
     const { entry } = lease.keepAlive
+    const value = withExpiry(text, Math.round(clock.now() + this.#offsetMs + keepMs))
     // With one sequence number, the first write wins. Other callers may already have read it.
     const record = { kind: 'result', value, keepMs, sequence: 1 } as const
     const deadline = clock.now() + entry.ttlMs

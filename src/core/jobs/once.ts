@@ -1,7 +1,7 @@
 import { sleep } from '../contract/clock.ts'
 import { LeaseLostError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
-import { MAX_KEEP_MS } from '../lease/records.ts'
+import { MAX_KEEP_MS, readRecord, recordsOf } from '../lease/records.ts'
 import type { Runtime } from '../lease/runtime.ts'
 import { ACQUIRE_OPTION_NAMES, optionNames } from '../options/option-names.ts'
 import {
@@ -11,12 +11,18 @@ import {
   parseThroughOutages,
   parseTimeout,
 } from '../options/options.ts'
-import { checkFunction, checkName, checkString, parseDuration } from '../options/validation.ts'
+import {
+  checkFunction,
+  checkName,
+  checkObject,
+  checkString,
+  parseDuration,
+} from '../options/validation.ts'
 import { backoffMs } from '../timing/backoff.ts'
 import { waitAtMost } from '../timing/timeout.ts'
 import { abortable } from '../util/abort.ts'
-import { OnceCall, type OnceRequest } from './once-call.ts'
-import { decodeResult, type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
+import { assertNotWithin, OnceCall, type OnceRequest } from './once-call.ts'
+import { decodeResult, expiryOf, type JsonResult, MAX_FINGERPRINT_BYTES } from './once-result.ts'
 import { type Completion, ResultStore } from './once-store.ts'
 
 /** Options of `holdfast.once`. `timeoutMs` and `signal` limit the wait, not the caller's own work. */
@@ -28,7 +34,15 @@ export interface OnceOptions extends Omit<AcquireOptions, 'minHoldMs'> {
    * the stored one differs, or only one of the two is set, the call rejects with `FingerprintError`.
    */
   readonly fingerprint?: string | undefined
+  /**
+   * Called just before the call resolves, if the result comes from another call's work. If it
+   * throws, the call rejects with that error.
+   */
+  readonly onReplay?: (() => void) | undefined
 }
+
+/** Options of `holdfast.forgetResult`, which limit the wait for work in progress. */
+export type ForgetResultOptions = Pick<AcquireOptions, 'timeoutMs' | 'signal'>
 
 const DEFAULT_KEEP_MS = 86_400_000
 
@@ -44,9 +58,51 @@ const OPTION_NAMES = optionNames<OnceOptions>('once', {
   ...WAIT_OPTION_NAMES,
   keepMs: true,
   fingerprint: true,
+  onReplay: true,
+})
+
+const FORGET_OPTION_NAMES = optionNames<ForgetResultOptions>('forgetResult', {
+  timeoutMs: true,
+  signal: true,
 })
 
 const stores = new WeakMap<Runtime, ResultStore>()
+
+function storeOf(runtime: Runtime): ResultStore {
+  const store = stores.get(runtime) ?? new ResultStore(runtime)
+  stores.set(runtime, store)
+  return store
+}
+
+/** See `Holdfast.forgetResult`. `mutex` is the key's. */
+export async function forgetResult(
+  runtime: Runtime,
+  mutex: {
+    name: string
+    run<T>(work: (lease: Lease) => Promise<T>, options: AcquireOptions): Promise<T>
+  },
+  options: ForgetResultOptions,
+): Promise<boolean> {
+  checkObject('options', options)
+  runtime.warnUnknownOptions(options, FORGET_OPTION_NAMES)
+  recordsOf(runtime, mutex.name)
+  assertNotWithin(runtime, 'forgetResult', mutex.name)
+  const { timeoutMs, signal } = options
+  return await mutex.run((lease) => storeOf(runtime).forget(lease), {
+    timeoutMs,
+    signal,
+    minHoldMs: 0,
+  })
+}
+
+/** Resolves to `null` if there is no result. `expiresAt` is `null` if it was not recorded. */
+export async function inspectResult(
+  runtime: Runtime,
+  key: string,
+): Promise<{ expiresAt: number | null } | null> {
+  const { value } = await readRecord(runtime, 'result', key)
+  return value === null ? null : { expiresAt: expiryOf(value) }
+}
 
 /** See `Holdfast.once`. */
 export async function once<T>(
@@ -58,13 +114,16 @@ export async function once<T>(
   checkName(key)
   checkFunction('work', work)
   const request = { key, work, ...parseOptions(runtime, options) }
+  const { onReplay } = options
+  if (onReplay !== undefined) checkFunction('onReplay', onReplay)
   const closing = runtime.closingError(key)
   if (closing !== undefined) throw closing
-  const store = stores.get(runtime) ?? new ResultStore(runtime)
-  stores.set(runtime, store)
+  const store = storeOf(runtime)
   const call = new OnceCall(store, request)
   try {
-    return (await call.run()) as JsonResult<T>
+    const result = await call.run()
+    if (call.completion === undefined) onReplay?.()
+    return result as JsonResult<T>
   } catch (error) {
     const { completion } = call
     if (completion === undefined) throw error

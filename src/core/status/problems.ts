@@ -60,7 +60,7 @@ function sinceLastGrantMs({ holders }: LockReport): number {
 }
 
 /** Every heading, badge and event of `holdfast status` and the UI takes its words from here. */
-function deadlockProblem(deadlock: Deadlock): Problem {
+export function deadlockProblem(deadlock: Deadlock): Problem {
   return {
     type: 'deadlock',
     title: 'Deadlock',

@@ -1,0 +1,74 @@
+import { connect } from 'holdfast'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { startPostgres } from '../support/postgres.ts'
+import { startServer } from '../support/servers.ts'
+import { Desk, until } from './support.ts'
+
+async function setUp(url?: string) {
+  const desk = new Desk()
+  desk.url = url ?? `sqlite:${desk.file('locks.db')}`
+  const holdfast = await connect(desk.url)
+  onTestFinished(() => holdfast.close().then(() => desk.clear()))
+  return { desk, holdfast }
+}
+
+async function showAndForget(url?: string): Promise<void> {
+  const { desk, holdfast } = await setUp(url)
+  const before = Date.now()
+  await holdfast.once('paid', () => 'SECRET', { keepMs: 172_800_000, fingerprint: 'SECRET' })
+  const [text, json] = [
+    await desk.ask(['show', 'paid']),
+    await desk.ask(['show', 'paid', '--json']),
+  ]
+  expect(text).toMatchObject({ code: 1, err: '' })
+  expect(text.out).toMatch(
+    /A result of once\(\) is stored until \d{4}-\d\d-\d\d \d\d:\d\d:\d\d \S+\./,
+  )
+  expect(text.out + json.out).not.toContain('SECRET')
+  const storedAt = JSON.parse(json.out).result.expiresAt - 172_800_000
+  expect(storedAt).toBeGreaterThan(before - 1000)
+  expect(storedAt).toBeLessThan(Date.now() + 1000)
+  expect(await holdfast.forgetResult('paid')).toBe(true)
+  expect((await desk.ask(['show', 'paid'])).out).toBe('paid: no holders or waiters.\n')
+  expect(await holdfast.once('paid', () => 'again')).toBe('again')
+  await holdfast.close()
+}
+
+describe('a result of once is shown without its value until it is forgotten', () => {
+  it('on SQLite', () => showAndForget())
+
+  it('on Redis', { tags: ['redis'] }, async () => {
+    await using server = await startServer()
+    await showAndForget(server.url)
+  })
+
+  it('on PostgreSQL', { tags: ['postgresql'] }, async () => {
+    await using server = await startPostgres()
+    await showAndForget(server.url)
+  })
+})
+
+it('names the deadlock that a lock is part of', async () => {
+  const { desk, holdfast } = await setUp()
+  const [a, b, queue] = [holdfast.mutex('a'), holdfast.mutex('b'), holdfast.mutex('queue')]
+  await queue.acquire()
+  const calls = [a.run(() => b.acquire()), b.run(() => a.acquire()), queue.acquire()]
+  void Promise.allSettled(calls)
+  await until(async () => (await holdfast.deadlocks()).length === 1, { what: 'the deadlock' })
+  expect((await desk.ask(['show', 'b'])).out).toMatch(/deadlock of a, b\./i)
+  expect(JSON.parse((await desk.ask(['show', 'a', '--json'])).out).deadlock.locks).toEqual([
+    'a',
+    'b',
+  ])
+  expect((await desk.ask(['show', 'queue'])).out).not.toMatch(/deadlock/i)
+})
+
+it.for([
+  ['UTC', 'UTC'],
+  ['Asia/Kolkata', '+0530'],
+] as const)('prints times in %s with their zone', async ([TZ, zone]) => {
+  const { desk, holdfast } = await setUp()
+  await holdfast.mutex('a').acquire()
+  const { out } = await desk.holdfast(['show', 'a'], { TZ }).end()
+  expect(/\d\d:\d\d:\d\d (\S+)/.exec(out)?.[1]).toBe(zone)
+})
