@@ -74,11 +74,11 @@ describe('runJob', () => {
   it('starts one run on one replica within 5 s, and does not move the schedule', async () => {
     for (const _ of [1, 2, 3]) start(MINUTE)
     await until(10)
-    const run = { tick: 10_000, requestedAt: 10_000, manual: true }
+    const run = { tick: 10_001, requestedAt: 10_001, manual: true }
     expect(await settle(operator.runJob('job'))).toMatchObject({ status: 'started', run })
     expect(cluster.clock.now()).toBeLessThan(15_000)
     await until(121)
-    expect(calls).toEqual(['10/1m', '60/1', '120/1'])
+    expect(calls).toEqual(['10.001/1m', '60/1', '120/1'])
     expect(await cluster.report()).toMatchObject({ requested: [], skipped: [], manual: false })
   })
 
@@ -90,11 +90,11 @@ describe('runJob', () => {
       expect(await settle(operator.runJob('job'))).toEqual({ status: 'queued' })
     }
     await until(79)
-    expect((await cluster.report()).requested).toEqual([{ requestedAt: 61_000, tick: 61_000 }])
+    expect((await cluster.report()).requested).toEqual([{ requestedAt: 61_001, tick: 61_001 }])
     await until(85)
     await settle(operator.runJob('job'))
     await until(119)
-    expect(calls).toEqual(['60/1', '61/1m', '85/1m'])
+    expect(calls).toEqual(['60/1', '61.001/1m', '85.001/1m'])
   })
 
   it('is not starved by a job that always has a tick to catch up on', async () => {
@@ -102,7 +102,7 @@ describe('runJob', () => {
     start({ everyMs: 1000, catchUp: true })
     await until(1.5).then(() => settle(operator.runJob('job')))
     await until(7)
-    expect(calls).toEqual(['1/1', '1.5/1m', '6/1'])
+    expect(calls).toEqual(['1/1', '1.501/1m', '6/1'])
   })
 
   it('reports that no process runs the job, and runs it when one starts', async () => {
@@ -110,7 +110,7 @@ describe('runJob', () => {
     expect(await settle(operator.runJob('job'))).toEqual({ status: 'pending' })
     start(MINUTE)
     await until(20)
-    expect(calls).toEqual(['1/1m'])
+    expect(calls).toEqual(['1.001/1m'])
   })
 
   it('does not blame missing processes if another lease holds the mutex', async () => {
@@ -133,7 +133,7 @@ describe('runJob', () => {
     const warn = vi.spyOn(holdfast.runtime, 'warn')
     expect(await settle(holdfast.runJob('job'))).toMatchObject({ status: 'started' })
     await until(600)
-    expect(calls).toEqual(['0.2/1m'])
+    expect(calls).toEqual(['0.201/1m'])
     expect(await cluster.report()).toMatchObject({ manual: true, nextTick: null, overdue: false })
     expect(warn).not.toHaveBeenCalled()
   })
@@ -147,7 +147,7 @@ describe('runJob', () => {
   })
 
   it.each([
-    [false, '70/1m'],
+    [false, '70.001/1m'],
     [true, '60/2m'],
   ])('clears a failure (retryFailed: %s)', async (retryFailed, call) => {
     failOnce()
@@ -170,7 +170,7 @@ describe('runJob', () => {
     }
     start(MINUTE)
     await until(90)
-    expect(calls).toEqual(['60/1', '60/2m', '70.001/1m'])
+    expect(calls).toEqual(['60/1', '60/2m', '70.003/1m'])
   })
 
   it('repeats a killed run, which is still stored as running', async () => {
@@ -206,7 +206,7 @@ describe('runJob', () => {
     start({ everyMs: 100_000, retries: 1, retryDelayMs: 20_000 })
     await until(101).then(() => settle(operator.runJob('job')))
     await until(199)
-    expect(calls).toEqual(['100/1', '101/1m', '101/2m', '100/2'])
+    expect(calls).toEqual(['100/1', '101.001/1m', '101.001/2m', '100/2'])
   })
 
   it('stops waiting when its signal aborts', async () => {
@@ -269,7 +269,7 @@ describe('pauseJob', () => {
     await until(1).then(() => operator.pauseJob('job'))
     await settle(operator.runJob('job'))
     await until(61)
-    expect(calls).toEqual(['1.001/1m'])
+    expect(calls).toEqual(['1.003/1m'])
   })
 
   it('survives a new timing and the expiry of the history, unlike a request', async () => {
@@ -444,7 +444,7 @@ describe('removing a job', () => {
     expect(await operator.forgetJob('job')).toBe(true)
     expect(warn).toHaveBeenCalledWith(expect.objectContaining({ code: 'job-forgotten' }))
     await until(59)
-    expect(calls).toEqual(['2.5/1m'])
+    expect(calls).toEqual(['2.501/1m'])
     expect(await cluster.report()).not.toHaveProperty('lastSuccess')
   })
 })

@@ -31,7 +31,7 @@ it('skips a tick whose mutex was held past the deadline, but not a manual run', 
   await cluster.observer.runJob('job', { timeoutMs: 0 })
   await until(75).then(() => lease.release())
   await until(121)
-  expect(await cluster.runs()).toEqual(['50000/1 succeeded', '120000/1 succeeded'])
+  expect(await cluster.runs()).toEqual(['50001/1 succeeded', '120000/1 succeeded'])
   expect((await cluster.report()).skipped).toEqual([{ from: 60_000, to: 60_000, reason: 'late' }])
 })
 

@@ -167,7 +167,7 @@ function planTick(
   if (last?.oncePerMs !== undefined && isSameTick(last.tick, tick, last.oncePerMs)) {
     return { history: skipUntil(alone, ticks, tick, 'once-per'), wakeAt }
   }
-  // It ran before the engine's clock was set back, or was requested in that very millisecond.
+  // It ran before the engine's clock was set back.
   if (history.runs.some((run) => run.tick === tick)) {
     return { history: moveCursor(alone, ticks, tick), wakeAt }
   }

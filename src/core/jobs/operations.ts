@@ -182,7 +182,9 @@ async function control(
     if (stored === undefined && !isPaused(shared.get(name))) return { status: 'unknown' }
     const history = withControls(stored ?? NO_HISTORY, shared.get(name))
     const { controls, runs, schedule } = history
-    const revision = Math.max((controls?.revision ?? 0) + 1, nowMs)
+    const time = Math.max((controls?.revision ?? 0) + 1, nowMs)
+    // An odd time keeps the `tick` of a manual run apart from scheduled ones.
+    const revision = time + 1 - (time % 2)
     const fields = change(history, revision, nowMs)
     if (fields?.resumedAt === undefined && 'oncePerMs' in schedule) {
       return { status: stored ? 'once-per' : 'unknown' }
