@@ -157,7 +157,7 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     }
     if (fileName === `${LIBRARIES_CHUNK}.js`) {
       writeFileSync(join(fresh, 'cli/THIRD-PARTY-LICENSES.md'), licenceNotices(moduleIds))
-    } else if (fileName === `schedule/index${ending}`) {
+    } else if (fileName === `schedule/schedule${ending}`) {
       const notices = licenceNotices(moduleIds.filter(isLibrary), 'holdfast/schedule')
       writeFileSync(join(fresh, 'schedule/THIRD-PARTY-LICENSES.md'), notices)
     } else if (fileName === `ui/index${ending}`) {

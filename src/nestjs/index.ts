@@ -5,3 +5,4 @@ export {
   type HoldfastModuleAsyncOptions,
   type HoldfastModuleOptions,
 } from './module.ts'
+export { Scheduled, type ScheduledDecorator } from './scheduled.ts'

@@ -80,6 +80,6 @@ function warnIfCron(
     severity: 'warning',
     seen: `${target.constructor.name}.${String(key)} has both @Cron and @Locked.`,
     endangers: 'Every replica runs each tick, one after the other.',
-    advice: 'To run each tick once, replace both with schedule() from "holdfast/schedule".',
+    advice: 'To run each tick once, replace both with @Scheduled from "holdfast/nestjs".',
   })
 }

@@ -1,4 +1,5 @@
 import type { DynamicModule, FactoryProvider } from '@nestjs/common'
+import { ModulesContainer } from '@nestjs/core'
 import { optionalDuration } from '../core/options/options.ts'
 import { checkFunction, checkObject } from '../core/options/validation.ts'
 import {
@@ -8,6 +9,7 @@ import {
   type Engine,
   type Holdfast,
 } from '../index.ts'
+import { startScheduled } from './scheduled.ts'
 import { RunningWork, shutdownModules } from './shutdown.ts'
 
 /** The injection token: `@Inject(HOLDFAST) private readonly holdfast: Holdfast`. */
@@ -16,6 +18,8 @@ export const HOLDFAST: unique symbol = Symbol.for('holdfast.nestjs')
 const CONNECTION = Symbol('holdfast connection')
 
 const RUNNING_WORK = Symbol('holdfast running work')
+
+const SCHEDULES = Symbol('holdfast schedules')
 
 const DEFAULT_FINISH_MS = 10_000
 
@@ -67,6 +71,13 @@ export class HoldfastModule {
           inject: [CONNECTION],
           useFactory: ({ holdfast, finishMs }: Connection) =>
             new RunningWork(holdfast.runtime, finishMs),
+        },
+        {
+          provide: SCHEDULES,
+          inject: [HOLDFAST, { token: ModulesContainer, optional: true }],
+          useFactory: (holdfast: Holdfast, modules?: ModulesContainer) => ({
+            onApplicationBootstrap: () => startScheduled(holdfast, modules),
+          }),
         },
       ],
       exports: [HOLDFAST, RUNNING_WORK],

@@ -53,5 +53,6 @@ it('ships a permissive licence for each library, including indirect ones', () =>
 it('bundles croner into holdfast/schedule, with its licence', () => {
   const read = (file: string): string => readFileSync(join(root, 'dist/schedule', file), 'utf8')
   expect(read('THIRD-PARTY-LICENSES.md')).toMatch(/^## croner \S+ \(MIT\)$[\s\S]*Copyright/m)
-  for (const file of ['index.js', 'index.cjs']) expect(read(file)).not.toMatch(/["']croner["']/)
+  for (const file of ['schedule.js', 'schedule.cjs'])
+    expect(read(file)).not.toMatch(/["']croner["']/)
 })

@@ -42,7 +42,7 @@ export const LAYERS: Readonly<Record<string, readonly string[]>> = {
   testing: ['core', 'system', 'node:'],
   opentelemetry: ['core', 'node:', 'npm:@opentelemetry/api'],
   schedule: ['core', 'npm:croner'],
-  nestjs: ['core', 'index.ts', 'npm:@nestjs/common', 'npm:@nestjs/core'],
+  nestjs: ['core', 'index.ts', 'schedule', 'npm:@nestjs/common', 'npm:@nestjs/core'],
   'compat/shared': COMPAT,
   'compat/redis-semaphore': COMPAT,
   'compat/redlock': COMPAT,

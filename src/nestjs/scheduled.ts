@@ -1,0 +1,86 @@
+import { Logger } from '@nestjs/common'
+import type { ModulesContainer } from '@nestjs/core'
+import { quote } from '../core/contract/errors.ts'
+import { checkName, checkObject } from '../core/options/validation.ts'
+import type { Holdfast } from '../index.ts'
+import {
+  type JobErrorContext,
+  type JobRunContext,
+  type ScheduleOptions,
+  schedule,
+  type Timing,
+} from '../schedule/index.ts'
+
+/** Decorates a method that takes the context of a job, or nothing. */
+export type ScheduledDecorator = <M extends (context: JobRunContext) => unknown>(
+  target: object,
+  key: string | symbol,
+  descriptor: TypedPropertyDescriptor<M>,
+) => void
+
+interface Declaration {
+  readonly target: object
+  readonly key: string | symbol
+  readonly name: string
+  readonly options: Timing & ScheduleOptions
+}
+
+const declarations: Declaration[] = []
+
+/**
+ * Passes a method of a provider or controller to `schedule` when the application starts, so that
+ * each tick runs on one replica. Without `onError`, failures go to NestJS's logger.
+ * @example
+ * ```ts
+ * class Reports {
+ *   @Scheduled('report', { cron: '30 2 * * *', retries: 2 })
+ *   async build({ tick, signal }: JobRunContext) {}
+ * }
+ * ```
+ */
+export function Scheduled(name: string, options: Timing & ScheduleOptions): ScheduledDecorator {
+  checkName(name)
+  checkObject('options', options)
+  return (target, key, descriptor: PropertyDescriptor | undefined) => {
+    if (typeof descriptor?.value !== 'function' || typeof target === 'function') {
+      throw new TypeError('@Scheduled needs an instance method and "experimentalDecorators".')
+    }
+    declarations.push({ target, key, name, options })
+  }
+}
+
+/** Starts the jobs of an application's providers and controllers. They stop with the Holdfast. */
+export function startScheduled(holdfast: Holdfast, modules: ModulesContainer | undefined): void {
+  if (declarations.length === 0) return
+  if (modules === undefined) {
+    throw new Error('@Scheduled needs the same copy of @nestjs/core as the application.')
+  }
+  const wrappers = [...modules.values()].flatMap(({ providers, controllers }) => [
+    ...providers.values(),
+    ...controllers.values(),
+  ])
+  // An alias has the same instance as its provider.
+  const byInstance = new Map(wrappers.map((wrapper) => [wrapper.instance as object, wrapper]))
+  const jobs = declarations.flatMap((declaration) =>
+    [...byInstance]
+      .filter(([instance]) => Object.prototype.isPrototypeOf.call(declaration.target, instance))
+      .map(([instance, wrapper]) => ({ ...declaration, instance, wrapper })),
+  )
+  for (const { name, wrapper } of jobs) {
+    if (wrapper.isDependencyTreeStatic() && !wrapper.isTransient) continue
+    throw new TypeError(
+      `Job ${quote(name)} is in ${wrapper.name}, which is transient or request-scoped. ` +
+        'Move @Scheduled to a singleton provider.',
+    )
+  }
+  for (const { name, options, instance, key } of jobs) {
+    // The method is looked up late, so that other decorators apply in any order.
+    const job = (context: JobRunContext): unknown =>
+      Reflect.get(instance, key).call(instance, context)
+    schedule(holdfast, name, { ...options, onError: options.onError ?? logFailure }, job)
+  }
+}
+
+function logFailure(error: unknown, { name }: JobErrorContext): void {
+  new Logger(`Holdfast job ${name}`).error(error)
+}

@@ -1,0 +1,85 @@
+// @module-tag ecosystem
+import { Injectable, Logger, type Provider, Scope, type Type } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import type { Holdfast } from 'holdfast'
+import { MemoryStore, memory } from 'holdfast/memory'
+import { HOLDFAST, HoldfastModule, Locked, Scheduled } from 'holdfast/nestjs'
+import type { JobRunContext } from 'holdfast/schedule'
+import { expect, it, vi } from 'vitest'
+import { until } from '../support/until.ts'
+
+type Options = Parameters<typeof Scheduled>[1]
+
+/** Decorators are applied by hand, because Node cannot run their syntax. */
+function service(options: Options, work: (context: JobRunContext) => unknown) {
+  class Reports {
+    readonly work = work
+    async build(context: JobRunContext): Promise<unknown> {
+      return await this.work(context)
+    }
+  }
+  const method = { value: Reflect.get(Reports.prototype, 'build') }
+  Scheduled('report', options)(Reports.prototype, 'build', method)
+  Locked('database')(Reports.prototype, 'build', method)
+  Object.defineProperty(Reports.prototype, 'build', method)
+  return Reports
+}
+
+function start(parts: { providers?: Provider[]; controllers?: Type[] }, store = new MemoryStore()) {
+  const feature = { module: class Feature {}, ...parts }
+  const imports = [feature, HoldfastModule.forRoot({ engine: memory({ store }) })]
+  const options = { logger: false, abortOnError: false } as const
+  return NestFactory.createApplicationContext({ module: class App {}, imports }, options)
+}
+
+it('runs each tick on one of three replicas, and stops with them', async () => {
+  const ticks: number[] = []
+  const Reports = service({ everyMs: 50 }, ({ tick }) => ticks.push(tick.getTime()))
+  const store = new MemoryStore()
+  const apps = await Promise.all([1, 2, 3].map(() => start({ providers: [Reports] }, store)))
+  await until(() => ticks.length >= 5, { what: 'five ticks' })
+  await Promise.all(apps.map((app) => app.close()))
+  expect(ticks).toEqual([...new Set(ticks)])
+})
+
+it.each(['a subclass', 'an alias', 'a controller'])(
+  'schedules %s once, and applies an outer decorator',
+  async (kind) => {
+    using warn = vi.spyOn(process, 'emitWarning')
+    let isLocked: boolean | undefined
+    const Reports = service({ manual: true }, async () => {
+      isLocked = (await holdfast.inspect('database')) !== null
+    })
+    const app = await start(
+      {
+        'a subclass': { providers: [class extends Reports {}] },
+        'an alias': { providers: [Reports, { provide: 'alias', useExisting: Reports }] },
+      }[kind] ?? { controllers: [Reports] },
+    )
+    const holdfast = app.get<Holdfast>(HOLDFAST)
+    expect(await holdfast.runJob('report')).toMatchObject({ status: 'started' })
+    await app.close()
+    expect([isLocked, warn.mock.calls]).toEqual([true, []])
+  },
+)
+
+it('logs a failure with the logger of NestJS', async () => {
+  using log = vi.spyOn(Logger.prototype, 'error')
+  const error = new Error('no disk')
+  const app = await start({ providers: [service({ everyMs: 20 }, () => Promise.reject(error))] })
+  await until(() => log.mock.calls.length > 0, { what: 'a failure' })
+  await app.close()
+  expect(log).toHaveBeenCalledWith(error)
+})
+
+it('fails at startup instead of leaving a job unscheduled', async () => {
+  for (const scope of [Scope.REQUEST, Scope.TRANSIENT]) {
+    const Reports = service({ everyMs: 1000 }, () => {})
+    Injectable({ scope })(Reports)
+    await expect(start({ providers: [Reports] })).rejects.toThrow('Move @Scheduled to a singleton')
+  }
+  const invalid = service({ cron: 'often' }, () => {})
+  await expect(start({ providers: [invalid] })).rejects.toThrow('cron must be')
+  const decorate = Scheduled('report', { everyMs: 1000 })
+  expect(() => decorate({}, 'field', undefined as never)).toThrow('instance method')
+})
