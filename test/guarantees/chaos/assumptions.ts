@@ -5,7 +5,7 @@ import type { Check, Violation } from './violation.ts'
 const MAX_PAUSE_MS = 60_000
 
 /** What can go wrong if the engine forgets a stored result, job history or a release. */
-const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'stale report', 'order']
+const OUTCOMES: readonly Check[] = ['repeat', 'omission', 'stale report', 'control', 'order']
 /** What can go wrong if it forgets a lease. */
 const EXCLUSION: readonly Check[] = ['overlap', 'revoked']
 

@@ -285,6 +285,38 @@ describe('ticks', () => {
   })
 })
 
+describe('job controls', () => {
+  const control = (action: string, at: number, result: object = { status: 'changed' }) => [
+    note('control', at, { call: at, name: 'w', action }),
+    note('control-end', at + 10, { call: at, ...result }),
+  ]
+  const ran = (tick: number, manual = false) =>
+    call('a', tick, tick + 1, { input: { tick, attempt: 1, manual }, output: 'returned' })
+  const check = (operations: Operation[], ...notes: Note[][]) =>
+    violated({ operations, notes: notes.flat() }, 'schedule', { periodsMs: [1000] })
+  const request = control('run', 1200, { status: 'pending' })
+  const [pause, resume] = [control('pause', 1200), control('resume', 2500)]
+  const paused = (to: number) => [
+    note('skipped', to, { name: 'w', from: to, to, reason: 'paused' }),
+  ]
+
+  it('start each request once, before any later tick', () => {
+    expect(check([ran(1201, true), ran(2000)], request)).toEqual([])
+    expect(check([ran(2000)], request)).toEqual(['omission'])
+    expect(check([ran(1201, true), ran(1301, true)], request)).toEqual(['repeat'])
+  })
+
+  it('skip ticks during a pause, and only then', () => {
+    expect(check([ran(1000), ran(3000)], pause, resume, paused(2000))).toEqual([])
+    expect(check([ran(2000)], pause, resume)).toEqual(['control'])
+    expect(check([], pause, resume, paused(3000))).toEqual(['control'])
+  })
+
+  it('fail only with a cause', () => {
+    expect(check([], control('pause', 1200, { error: 'broken' }))).toEqual(['failure'])
+  })
+})
+
 describe('liveness and footprint', () => {
   it.each<Partial<History>>([
     { recoveries: [{ from: 0, to: 1, limitMs: 1, stuck: [{ process: 'a', workload: 'w' }] }] },

@@ -14,6 +14,8 @@ export type Check =
   | 'false report'
   /** Like a false report, but losing stored data can cause it. */
   | 'stale report'
+  /** A pause that was ignored, or that nothing asked for. */
+  | 'control'
   | 'failure'
   | 'order'
   // The other two groups

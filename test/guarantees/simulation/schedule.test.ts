@@ -26,6 +26,8 @@ const PERIOD_MS = 60_000
 const TICK = PERIOD_MS
 const TICKS = [1, 2, 3].map((index) => index * PERIOD_MS)
 const END = 3.9 * PERIOD_MS
+/** Just before the victim polls the controls, so that it is the first to see the request. */
+const REQUEST = 79_001
 /** More than pass between any two boundaries. */
 const MICROTASKS = 40
 
@@ -131,6 +133,8 @@ interface Scenario {
   readonly options?: Partial<Options>
   /** Whether a second machine, with a slower network, is up from the start. */
   readonly hasPeer: boolean
+  /** Whether to interrupt a manual run instead of a tick. */
+  readonly hasRequest?: boolean
   readonly prepare?: (stage: Stage) => void
   readonly event: (stage: Stage) => void
   /** The first violation, besides those that apply to every scenario. */
@@ -149,6 +153,15 @@ const everyTickRan = (world: World) =>
 const everyTickSucceeded = ({ calls }: World) =>
   TICKS.some((tick) => !calls.some((call) => call.tick === tick && call.hasReturned)) &&
   'a tick did not succeed'
+
+const operator = ({ world }: Stage) => new Machine(world, 0).holdfast
+
+const requestRan = (world: World) =>
+  everyTickRan(world) || (world.startsOf(REQUEST) !== 1 && 'the request did not run exactly once')
+
+/** The same event during a manual run. */
+const withRequest = (scenario: Scenario | undefined, check: Scenario['check'] = requestRan) =>
+  ({ ...scenario, hasRequest: true, check }) as Scenario
 
 const LATER = { everyMs: undefined, cron: '30 * * * * *' }
 
@@ -240,6 +253,42 @@ const SCENARIOS: Record<string, Scenario> = {
   },
 }
 
+Object.assign(SCENARIOS, {
+  'a graceful shutdown during a manual run': withRequest(
+    SCENARIOS['a graceful shutdown beside a second machine'],
+  ),
+  'close() during a manual run': withRequest(SCENARIOS['close() without finishMs']),
+  'a network that hangs during a manual run': withRequest(
+    SCENARIOS['a network that hangs for longer than the lease'],
+  ),
+  'a kill during a manual run, with retries': withRequest(
+    SCENARIOS['a kill, with retries'],
+    ({ calls }) =>
+      !calls.some(({ tick, hasReturned }) => tick === REQUEST && hasReturned) &&
+      'the request was lost',
+  ),
+  'a request during a tick': {
+    hasPeer: true,
+    event: (stage) => stage.world.settles('runJob', operator(stage).runJob('job')),
+    check: (world, { runs }) =>
+      everyTickRan(world) ||
+      (runs.filter(({ manual }) => manual).length !== 1 && 'the request did not run exactly once'),
+  },
+  'a pause during a tick': {
+    hasPeer: true,
+    event: (stage) => {
+      const { world } = stage
+      world.settles('pauseJob', operator(stage).pauseJob('job'))
+      world.clock.setTimer(() => void operator(stage).resumeJob('job'), 1.5 * PERIOD_MS)
+    },
+    check: (world, { skipped }) =>
+      (world.startsOf(2 * TICK) > 0 && 'a tick ran during the pause') ||
+      (!skipped.some(({ to, reason }) => to === 2 * TICK && reason === 'paused') &&
+        'the pause is not in the history') ||
+      (world.startsOf(3 * TICK) !== 1 && 'the job did not resume'),
+  },
+} satisfies Record<string, Scenario>)
+
 /** `oncePer` records its start as the tick. */
 const isNear = (a: number, b: number) => Math.abs(a - b) < 1000
 
@@ -272,7 +321,8 @@ async function simulate(scenario: Scenario, start: number, boundary: number, mic
   if (scenario.hasPeer)
     new Machine(world, 5 + Math.floor(world.random.fraction() * 20)).schedule(options)
   scenario.prepare?.(stage)
-  await clock.advance(TICK - 100 - clock.now())
+  await clock.advance((scenario.hasRequest ? REQUEST : TICK - 100) - clock.now())
+  if (scenario.hasRequest) world.settles('runJob', operator(stage).runJob('job'))
   let left = boundary
   const after = (count: number): unknown =>
     count === 0 ? scenario.event(stage) : Promise.resolve(count - 1).then(after)

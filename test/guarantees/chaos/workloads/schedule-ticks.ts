@@ -31,6 +31,9 @@ interface Job {
   readonly skipped: readonly Note<SkippedTicks>[]
 }
 
+/** The tick of a manual run is odd, unless it repeats a scheduled one. */
+const isScheduled = (tick: number): boolean => tick % 2 === 0
+
 export function* checkTicks(
   history: History,
   id: string,
@@ -47,7 +50,11 @@ export function* checkTicks(
     }
     yield* checkRuns(history, job)
     yield* checkReports(history, job, options)
-    yield* checkAccounting(history, job, options)
+    const scheduled = {
+      runs: runs.filter(({ input }) => isScheduled(input.tick)),
+      reported: job.reported.filter(({ data }) => isScheduled(data.tick)),
+    }
+    yield* checkAccounting(history, { ...job, ...scheduled }, options)
   }
 }
 
@@ -58,7 +65,7 @@ function* checkRuns({ epochMs }: History, { lock, runs, reported }: Job): Iterab
     const from = tick - epochMs
     for (const [index, { id, input, invokedAt: to, process }] of attempts.entries()) {
       // The margin covers the slewing of the wall clock during a run.
-      if (to < from - 50) {
+      if (isScheduled(tick) && to < from - 50) {
         yield {
           check: 'false report',
           message: `${id} was early`,
@@ -101,7 +108,7 @@ function* checkReports(history: History, job: Job, options: TickOptions): Iterab
   }
   for (const { id, input, invokedAt } of runs) {
     const skip = skipped.find(({ data }) => data.from <= input.tick && input.tick <= data.to)
-    if (skip === undefined) continue
+    if (skip === undefined || !isScheduled(input.tick)) continue
     // A range can also cover the ticks of another timing.
     const isEnd = [skip.data.from, skip.data.to].includes(input.tick)
     if (options.periodsMs.length > 1 && !isEnd) continue

@@ -1,6 +1,7 @@
-import type { JobContext } from 'holdfast/schedule'
+import type { JobRunContext } from 'holdfast/schedule'
 import type { Client } from '../worker/client.ts'
 import { SHORT_TTLS_MS, type Workload } from '../workload.ts'
+import { checkControls, operate } from './schedule-controls.ts'
 import { checkTicks, type TickOptions } from './schedule-ticks.ts'
 
 interface Options extends TickOptions {
@@ -8,6 +9,8 @@ interface Options extends TickOptions {
   readonly catchUp: boolean
   /** If not shared, each process has jobs of its own, so it must keep running them itself. */
   readonly isShared: boolean
+  /** Whether the processes also pause their jobs and ask for manual runs. */
+  readonly hasControls: boolean
 }
 
 const MAX_HOLD_MS = 5000
@@ -24,23 +27,28 @@ export const workload: Workload<Options> = {
     retries: random.pick([0, 0, 3]),
     catchUp: random.chance(0.5),
     isShared: random.chance(0.7),
+    hasControls: random.chance(0.6),
   }),
 
-  async run(client, { ttlMs, jobs, periodsMs, retries, catchUp, isShared }) {
+  async run(client, { ttlMs, jobs, periodsMs, retries, catchUp, isShared, hasControls }) {
     const { slot, deployment } = client.settings
     const everyMs = periodsMs[deployment.revision % periodsMs.length] ?? 0
     const options = { everyMs, ttlMs, retries, catchUp, maxHoldMs: MAX_HOLD_MS, retryDelayMs: 100 }
-    for (let index = 0; index < jobs; index++) {
-      const name = `${client.id}:${isShared ? '' : `slot${slot}-`}${index}`
+    const prefix = `${client.id}:${isShared ? '' : `slot${slot}-`}`
+    const names = Array.from({ length: jobs }, (_, index) => `${prefix}${index}`)
+    for (const name of names) {
       scheduleJob(client, name, options, async (work) => {
         await work(client.random.chance(0.05) ? 1.5 * everyMs : client.random.between(0, 100))
         if (client.random.chance(0.05)) throw new Error('The job failed.')
       })
     }
-    await watchReports(client)
+    await Promise.all([watchReports(client), hasControls && operate(client, names)])
   },
 
-  check: checkTicks,
+  *check(history, id, options) {
+    yield* checkTicks(history, id, options)
+    yield* checkControls(history, id)
+  },
 }
 
 /** Records each run as an operation whose output says whether the job returned. */
@@ -50,8 +58,8 @@ export function scheduleJob(
   options: { everyMs: number; ttlMs: number; maxHoldMs?: number },
   job: (work: (ms: number) => Promise<void>) => Promise<void>,
 ): void {
-  const run = async ({ tick, attempt, fence, signal }: JobContext): Promise<void> => {
-    const call = client.begin('job', name, { tick: tick.getTime(), attempt, fence })
+  const run = async ({ tick, attempt, fence, signal, manual }: JobRunContext): Promise<void> => {
+    const call = client.begin('job', name, { tick: tick.getTime(), attempt, fence, manual })
     const lease = {
       fence,
       signal,
