@@ -67,6 +67,8 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
   readonly #listener: AcquisitionListener
   readonly #waits: boolean
   readonly #ticket: number | undefined
+  /** Whether `Admission` counts the call. One with a ticket already has a queue position. */
+  readonly #needsAdmission: boolean
   #phase: Phase = UNSENT
   /** Set if the call is part of a burst. */
   #slot: BacklogSlot | undefined
@@ -79,6 +81,7 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
     this.#listener = listener
     this.#waits = request.timeoutMs > 0
     this.#ticket = request.ticket
+    this.#needsAdmission = this.#waits && request.ticket === undefined && !listener.isSilent
     this.entry = listener.nested?.firstEntry ?? request.entry
     this.deadline = listener.deadline ?? Number.POSITIVE_INFINITY
     this.throughOutages = this.#waits && request.throughOutages === true
@@ -101,11 +104,6 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
   get #progress(): Progress {
     this.#knownProgress ??= new Progress(this.#runtime, this, this.#listener)
     return this.#knownProgress
-  }
-
-  /** Whether `Admission` counts the call. One with a ticket already has a queue position. */
-  get #needsAdmission(): boolean {
-    return this.#waits && this.#ticket === undefined && !this.#listener.isSilent
   }
 
   /** Starts the acquisition, for a call that was made at `startedAt`. */
@@ -141,7 +139,7 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
       identity: entry.identity,
       fence: entry.fence,
       queued: this.#waits ? onStored : undefined,
-      isOver: () => this.isSettled,
+      isOver: () => this.#phase === SETTLED,
     })
     const phase = new PendingClaim(this.#runtime, this, now)
     phase.mayBeStored = progress?.hasReply === true

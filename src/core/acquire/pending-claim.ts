@@ -51,7 +51,6 @@ export class PendingClaim {
         outcome: 'none',
       })
     }
-    const onReply = (status: EntryStatus): void => this.#onReply(status)
     const retry = (error: unknown): Promise<void> =>
       requests
         .retry(error, attempt, startedAt, {
@@ -60,8 +59,8 @@ export class PendingClaim {
           retryForMs: listener.throughOutages ? Number.POSITIVE_INFINITY : requestTimeoutMs,
           onFailure: (failure) => this.#onFailure(failure),
         })
-        .then(onReply, (failure: unknown) => this.#onError(failure as Error))
-    this.#done = requests.limiterFor(info.lock).send(attempt, info, onReply, retry)
+        .then(this.#onReply, (failure: unknown) => this.#onError(failure as Error))
+    this.#done = requests.limiterFor(info.lock).send(attempt, info, this.#onReply, retry)
   }
 
   /** Removes the entry, but only after the reply, because a release must not overtake its claim. */
@@ -71,7 +70,7 @@ export class PendingClaim {
     if (this.#done !== undefined) this.#runtime.background.add(this.#entry.name, this.#done)
   }
 
-  #onReply(status: EntryStatus): void {
+  readonly #onReply = (status: EntryStatus): void => {
     const { clock } = this.#runtime
     try {
       this.mayBeStored = status.state !== 'absent'

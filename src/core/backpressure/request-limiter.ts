@@ -56,7 +56,7 @@ export class RequestLimiter {
 
   /** Whether a call that starts new work would have to queue. */
   get isFull(): boolean {
-    return this.#mustQueue(this.#normal)
+    return this.#normal.size > 0 || !this.#hasRoom(this.#normal)
   }
 
   /** Makes the call synchronously if there is room. The handlers save a `then` on the result. */
@@ -72,7 +72,7 @@ export class RequestLimiter {
     const { operation } = info
     const isUrgent = operation === 'release' || operation === 'renew' || operation === 'write'
     const queue = isUrgent ? this.#urgent : this.#normal
-    if (turn === undefined && this.#mustQueue(queue)) {
+    if (turn === undefined && (queue.size > 0 || !this.#hasRoom(queue))) {
       return new Promise<T>((resolve) => {
         this.enqueue(() => resolve(this.send(call, info)), queue)
       }).then(onReply, onError)
@@ -105,10 +105,6 @@ export class RequestLimiter {
 
   get #hasQueued(): boolean {
     return this.#urgent.size > 0 || this.#normal.size > 0
-  }
-
-  #mustQueue(queue: LinkedList<QueuedRequest>): boolean {
-    return queue.size > 0 || !this.#hasRoom(queue)
   }
 
   #hasRoom(queue: LinkedList<QueuedRequest>): boolean {

@@ -14,7 +14,9 @@ export interface OwnerInfo {
   readonly callSite?: string
 }
 
-export function serializeOwnerInfo(about: OwnerInfo): string {
+export function serializeOwnerInfo(
+  about: { [Key in keyof OwnerInfo]: OwnerInfo[Key] | undefined },
+): string {
   return JSON.stringify(about)
 }
 

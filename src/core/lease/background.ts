@@ -1,9 +1,9 @@
 /** Cleanup that outlives its call, such as the removal of a cancelled waiter's entry. */
 export class BackgroundTasks {
-  readonly #byLock = new Map<string, Set<Promise<void>>>()
+  readonly #byLock = new Map<string, Set<Promise<unknown>>>()
 
   /** `work` must not reject. */
-  add(lock: string, work: Promise<void>): void {
+  add(lock: string, work: Promise<unknown>): void {
     const tasks = this.#byLock.get(lock) ?? new Set()
     const task = work.finally(() => {
       tasks.delete(task)
@@ -29,7 +29,7 @@ export class BackgroundTasks {
     while (this.#byLock.size > 0) await Promise.all(this.#tasks())
   }
 
-  #tasks(lock?: string): Iterable<Promise<void>> {
+  #tasks(lock?: string): Iterable<Promise<unknown>> {
     if (lock !== undefined) return this.#byLock.get(lock) ?? []
     return [...this.#byLock.values()].flatMap((tasks) => [...tasks])
   }

@@ -82,7 +82,8 @@ export class Runtime {
   inheritedHolds: readonly HeldLease[] | undefined
   /** Set by `close({ finishMs })`: running work may finish, but no new work starts. */
   draining = false
-  #isClosed = false
+  /** Whether the Holdfast is closing or closed. Still `false` while it drains. */
+  closed = false
   readonly host: string
   readonly pid: number
   readonly #defaultOwnerInfo: string
@@ -127,11 +128,6 @@ export class Runtime {
     }
   }
 
-  /** Whether the Holdfast is closing or closed. Still `false` while it drains. */
-  get closed(): boolean {
-    return this.#isClosed
-  }
-
   /** Aborts when `closed` becomes true. */
   get closing(): AbortSignal {
     return this.#closing.signal
@@ -149,7 +145,7 @@ export class Runtime {
 
   /** Rejects all further calls. */
   startClosing(): void {
-    this.#isClosed = true
+    this.closed = true
     this.#closing.abort(closedError())
   }
 
@@ -212,9 +208,13 @@ export class Runtime {
   }): QueueEntry {
     const { name, shape, permits, settings, note, identity } = request
     if (settings.onWaiter !== undefined) this.assertQueues(name)
-    const callSite = settings.recordCallSite
-      ? (request.callSite ?? this.captureCallSite())
-      : undefined
+    const { label, recordCallSite } = settings
+    const callSite = recordCallSite ? (request.callSite ?? this.captureCallSite()) : undefined
+    // The common case is cached, because every acquisition needs it.
+    const about =
+      label === undefined && note === undefined && callSite === undefined
+        ? this.#defaultOwnerInfo
+        : serializeOwnerInfo({ host: this.host, pid: this.pid, label, note, callSite })
     const waitTtlMs = Math.min(settings.ttlMs, MAX_WAIT_TTL_MS)
     return {
       name,
@@ -227,25 +227,8 @@ export class Runtime {
       grantTtlMs: settings.renew ? waitTtlMs : settings.ttlMs,
       minHoldMs: settings.minHoldMs,
       lockDelayMs: settings.lockDelayMs,
-      about: this.#ownerInfo(settings.label, note, callSite),
+      about,
     }
-  }
-
-  /** The common case is cached, because every acquisition needs it. */
-  #ownerInfo(
-    label: string | undefined,
-    note: string | undefined,
-    callSite: string | undefined,
-  ): string {
-    if (label === undefined && note === undefined && callSite === undefined)
-      return this.#defaultOwnerInfo
-    return serializeOwnerInfo({
-      host: this.host,
-      pid: this.pid,
-      ...(label === undefined ? {} : { label }),
-      ...(note === undefined ? {} : { note }),
-      ...(callSite === undefined ? {} : { callSite }),
-    })
   }
 
   /** Retries a release until the engine replies or the entry must have expired. */
@@ -256,15 +239,10 @@ export class Runtime {
       lock: name,
       retryForMs: Math.max(ttlMs + lockDelayMs, waitTtlMs) + this.requestTimeoutMs,
     })
-    this.background.add(
-      name,
-      releasing.then(
-        () => undefined,
-        (error: unknown) => {
-          if (!this.requests.closed) this.reportError(name, error)
-        },
-      ),
-    )
+    const onError = (error: unknown): void => {
+      if (!this.requests.closed) this.reportError(name, error)
+    }
+    this.background.add(name, releasing.catch(onError))
   }
 
   /** Stops every timer and background call. */

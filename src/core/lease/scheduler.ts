@@ -72,7 +72,7 @@ export class Schedule implements ListNode<Schedule> {
   hasFailed = false
   /** Set by the first tick. Most participants are removed sooner, and never pay for the heaps. */
   nodes: Nodes | undefined
-  /** Replaces the deadline of a waiter that timed out while the event loop was blocked. */
+  /** Replaces the deadline of a call that timed out while the event loop was blocked. */
   grace: Timer | undefined
   list: object | undefined
   previous: Schedule | undefined
@@ -80,10 +80,6 @@ export class Schedule implements ListNode<Schedule> {
 
   constructor(participant: Participant) {
     this.participant = participant
-  }
-
-  get deadline(): number {
-    return this.grace === undefined ? this.participant.deadline : Number.POSITIVE_INFINITY
   }
 
   /** Renewals of a lease may overlap, but a waiter has at most one poll in flight. */
@@ -169,7 +165,7 @@ export class Scheduler {
       this.#dequeue(schedule)
       this.#index(schedule)
     }
-    this.#armFor(Math.min(schedule.plannedAt, schedule.deadline))
+    this.#armFor(schedule.plannedAt)
   }
 
   /** Polls immediately, or right after a poll in flight, whose reply may already be stale. */
@@ -300,7 +296,7 @@ export class Scheduler {
   #index(schedule: Schedule): void {
     const { nodes } = schedule
     if (nodes === undefined) return
-    this.#deadlines.set(nodes.deadline, schedule.deadline)
+    this.#deadlines.set(nodes.deadline, schedule.participant.deadline)
     if (nodes.queue !== undefined) return
     const { plannedAt, slackMs } = schedule
     this.#planned.set(nodes.renewal, plannedAt)
@@ -308,9 +304,9 @@ export class Scheduler {
   }
 
   #checkDeadline(schedule: Schedule, now: number, isLate: boolean): void {
-    // A deadline may move later without notice.
-    if (schedule.deadline > now) return this.#index(schedule)
     const { participant } = schedule
+    // A deadline may move later without notice.
+    if (participant.deadline > now) return this.#index(schedule)
     const expire = (): void => {
       this.remove(participant)
       participant.expire?.()
@@ -320,13 +316,13 @@ export class Scheduler {
   }
 
   #enqueue(schedule: Schedule): void {
-    const { leased } = schedule.participant
+    const { leased, deadline } = schedule.participant
     const { first, retry } = leased ? this.#holders : this.#waiters
     const nodes = schedule.nodes as Nodes
     this.#planned.delete(nodes.renewal)
     nodes.queue = schedule.hasFailed || schedule.inFlight > 0 ? retry : first
     // A lease with a short TTL overtakes a backlog of longer ones.
-    const key = leased ? Math.min(schedule.deadline, Number.MAX_VALUE) : schedule.plannedAt
+    const key = leased ? Math.min(deadline, Number.MAX_VALUE) : schedule.plannedAt
     nodes.queue.set(nodes.renewal, key)
   }
 

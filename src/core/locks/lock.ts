@@ -34,6 +34,14 @@ export interface LockRequest {
   readonly identity?: string
 }
 
+/** The options that each method accepts. */
+const OPTION_NAMES = { acquire: OPTIONS.acquire, try: OPTIONS.tryAcquire, run: OPTIONS.run }
+const WITH_PERMITS = {
+  acquire: OPTIONS.acquirePermits,
+  try: OPTIONS.tryPermits,
+  run: OPTIONS.runPermits,
+}
+
 /**
  * The methods common to all locks. A lock object is only a name with default options: it has no
  * state, locally or on the engine, and callers may share it. `Extra` adds kind-specific options.
@@ -45,6 +53,7 @@ export class Lock<Extra = unknown> {
   readonly #permits: (options: unknown) => number
   readonly #settings: LeaseSettings
   readonly #handover: HandoverLimits | undefined
+  readonly #optionNames: typeof OPTION_NAMES
 
   /** @internal */
   constructor(
@@ -64,6 +73,7 @@ export class Lock<Extra = unknown> {
     this.#permits = lock.permits
     this.#settings = settings
     this.#handover = lock.handover
+    this.#optionNames = lock.shape.kind === 'semaphore' ? WITH_PERMITS : OPTION_NAMES
   }
 
   /**
@@ -77,8 +87,7 @@ export class Lock<Extra = unknown> {
    * ```
    */
   acquire(options?: AcquireOptions & Extra): Promise<Lease> {
-    const names = this.#isSemaphore ? OPTIONS.acquirePermits : OPTIONS.acquire
-    return this.#start(options, names, (result) => this.#requireLease(result))
+    return this.#start(options, this.#optionNames.acquire, (result) => this.#requireLease(result))
   }
 
   /**
@@ -91,7 +100,7 @@ export class Lock<Extra = unknown> {
    * ```
    */
   tryAcquire(options?: TryOptions & Extra): Promise<Lease | null> {
-    const names = this.#isSemaphore ? OPTIONS.tryPermits : OPTIONS.tryAcquire
+    const names = this.#optionNames.try
     return this.#start(options, names, (result) => (result instanceof Lease ? result : null), 0)
   }
 
@@ -123,7 +132,7 @@ export class Lock<Extra = unknown> {
     options?: RunOptions & Extra,
   ): Promise<T> {
     const runtime = this.#runtime
-    runtime.warnUnknownOptions(options, this.#runOptions)
+    runtime.warnUnknownOptions(options, this.#optionNames.run)
     // Validate the options even if the enclosing lease makes them irrelevant.
     parseTimeout(options)
     leaseSettings(options, this.#settings)
@@ -150,14 +159,10 @@ export class Lock<Extra = unknown> {
     work: (lease: Lease) => T | PromiseLike<T>,
     options?: RunOptions & Extra,
   ): Promise<T> {
-    return this.#start(options, this.#runOptions, (result) => {
+    return this.#start(options, this.#optionNames.run, (result) => {
       const lease = this.#requireLease(result)
       return runAndRelease(this.#runtime, lease, [lease], work)
     })
-  }
-
-  get #runOptions(): OptionNames {
-    return this.#isSemaphore ? OPTIONS.runPermits : OPTIONS.run
   }
 
   /**
@@ -226,10 +231,6 @@ export class Lock<Extra = unknown> {
   /** @internal For helpers built on this lock, such as `oncePer`. */
   get runtime(): Runtime {
     return this.#runtime
-  }
-
-  get #isSemaphore(): boolean {
-    return this.#shape.kind === 'semaphore'
   }
 
   /** Not async: an extra await would let other code block between checking and using a lease. */

@@ -11,46 +11,39 @@ export interface ListNode<T> {
  * garbage collection. The `steady` benchmark scenario measures that cost.
  */
 export class LinkedList<T extends ListNode<T>> {
-  #first: T | undefined
+  /** Only the list may write these two. */
+  first: T | undefined
+  size = 0
   #last: T | undefined
-  #size = 0
-
-  get first(): T | undefined {
-    return this.#first
-  }
-
-  get size(): number {
-    return this.#size
-  }
 
   /** Appends a member, which must not be in any list. */
   add(member: T): void {
     member.list = this
     member.previous = this.#last
-    if (this.#last === undefined) this.#first = member
+    if (this.#last === undefined) this.first = member
     else this.#last.next = member
     this.#last = member
-    this.#size += 1
+    this.size += 1
   }
 
   /** Returns whether the member was in this list. */
   delete(member: T): boolean {
     if (member.list !== this) return false
     const { previous, next } = member
-    if (previous === undefined) this.#first = next
+    if (previous === undefined) this.first = next
     else previous.next = next
     if (next === undefined) this.#last = previous
     else next.previous = previous
     member.list = undefined
     member.previous = undefined
     member.next = undefined
-    this.#size -= 1
+    this.size -= 1
     return true
   }
 
   toArray(): T[] {
     const members: T[] = []
-    for (let member = this.#first; member !== undefined; member = member.next) members.push(member)
+    for (let member = this.first; member !== undefined; member = member.next) members.push(member)
     return members
   }
 }
