@@ -21,7 +21,10 @@ export interface TickOptions {
   readonly retries: number
 }
 
-type Run = Operation<{ tick: number; attempt: number; fence: number }, 'returned' | 'threw'>
+type Run = Operation<
+  { tick: number; attempt: number; fence: number; manual?: boolean },
+  'returned' | 'threw'
+>
 type Reported = Note<JobRun & { name: string }>
 
 interface Job {
@@ -108,7 +111,8 @@ function* checkReports(history: History, job: Job, options: TickOptions): Iterab
   }
   for (const { id, input, invokedAt } of runs) {
     const skip = skipped.find(({ data }) => data.from <= input.tick && input.tick <= data.to)
-    if (skip === undefined || !isScheduled(input.tick)) continue
+    // `runJob` can repeat an interrupted claim that its process then hands back too late to run.
+    if (skip === undefined || input.manual) continue
     // A range can also cover the ticks of another timing.
     const isEnd = [skip.data.from, skip.data.to].includes(input.tick)
     if (options.periodsMs.length > 1 && !isEnd) continue
