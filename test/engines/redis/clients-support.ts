@@ -157,7 +157,6 @@ export async function openPort(
   return {
     user,
     run,
-    client: port.client,
     topology: port.topology,
     keyPrefix: port.keyPrefix,
     serverOf: (...all) => port.serverOf(...all),

@@ -55,7 +55,6 @@ const TOPOLOGIES = {
   'a Cluster'(clock: SimulatedClock, rng: Rng, mutation: Mutation): Topology {
     const world = new SimulatedCluster(clock, rng)
     const profile = {
-      client: 'simulated',
       keyPrefix: '',
       seeds: () => world.addresses,
       translate: (address: Address) => address,
@@ -83,7 +82,6 @@ const TOPOLOGIES = {
         ),
       )
     const profile = {
-      client: 'simulated',
       topology: 'single',
       keyPrefix: '',
       dialCommands: dial('commands'),

@@ -1,7 +1,7 @@
 import { slotOfKey } from '../clients/base/slots.ts'
-import type { RedisFailure, Transport } from '../clients/base/transport.ts'
+import type { RedisFailure } from '../clients/base/transport.ts'
 import { asText } from '../commands/replies.ts'
-import type { RedisSettings } from '../options/options.ts'
+import type { Requests } from '../commands/requests.ts'
 
 /** What is known about the way from this process to the server of a lock. */
 export type RoutingMode =
@@ -22,35 +22,35 @@ const RETRY_AFTER_DISCONNECT_MS = 60_000
  * proxy may route a script by its first key, and would then grant the others on the wrong shard.
  */
 export class KeyGroups {
-  readonly #transport: Transport
-  readonly #settings: RedisSettings
-  #mode: RoutingMode
+  mode: RoutingMode
+  readonly #requests: Requests
   #check: Promise<void> | undefined
   #retryAt = Number.NEGATIVE_INFINITY
 
-  constructor(transport: Transport, settings: RedisSettings) {
-    this.#transport = transport
-    this.#settings = settings
-    if (transport.topology === 'cluster') this.#mode = 'cluster'
-    else if (settings.singleServer) this.#mode = 'declared'
-    else this.#mode = 'unchecked'
+  constructor(requests: Requests) {
+    const { transport, settings } = requests
+    this.#requests = requests
+    if (transport.topology === 'cluster') this.mode = 'cluster'
+    else if (settings.singleServer) this.mode = 'declared'
+    else this.mode = 'unchecked'
     transport.onDisconnect(() => {
-      if (['direct', 'indirect', 'unreported'].includes(this.#mode)) this.#mode = 'unchecked'
+      if (['direct', 'indirect', 'unreported'].includes(this.mode)) this.mode = 'unchecked'
     })
   }
 
   of(name: string): number | string {
-    if (this.#mode === 'direct' || this.#mode === 'declared') return ALL_LOCKS
-    if (this.#mode !== 'cluster') return name
-    return slotOfKey(this.#transport.keyPrefix + this.#settings.prefix + name)
+    if (this.mode === 'direct' || this.mode === 'declared') return ALL_LOCKS
+    if (this.mode !== 'cluster') return name
+    return slotOfKey(this.#requests.keyPrefix + name)
   }
 
   /** Returns a promise, which never rejects, if the current connection has yet to be checked. */
   identify(): Promise<void> | undefined {
-    if (this.#mode !== 'unchecked' || this.#settings.clock.now() < this.#retryAt) return undefined
+    if (this.mode !== 'unchecked' || this.#requests.settings.clock.now() < this.#retryAt)
+      return undefined
     this.#check ??= this.#checkConnection().then((mode) => {
       this.#check = undefined
-      if (this.#mode === 'unchecked') this.#mode = mode
+      if (this.mode === 'unchecked') this.mode = mode
     })
     return this.#check
   }
@@ -61,22 +61,18 @@ export class KeyGroups {
    */
   separate(names: readonly string[]): boolean {
     const areDifferent = new Set(names).size > 1
-    if (areDifferent) this.#mode = 'sharded'
+    if (areDifferent) this.mode = 'sharded'
     return areDifferent
-  }
-
-  get mode(): RoutingMode {
-    return this.#mode
   }
 
   /** No proxy is in between if the server sees both ends of the socket as this process does. */
   async #checkConnection(): Promise<RoutingMode> {
-    const { clock, commandTimeoutMs: timeoutMs } = this.#settings
+    const { clock, commandTimeoutMs: timeoutMs } = this.#requests.settings
     try {
-      const reply = await this.#transport.command('client', ['info'], { timeoutMs })
+      const reply = await this.#requests.transport.command('client', ['info'], { timeoutMs })
       // Valkey 9 formats the address of a Unix socket like an IPv6 host.
       const client = asText(reply).replaceAll(/\[(\/\S*:0)]:0/g, '$1')
-      const { local, remote } = this.#transport.endpoints?.() ?? {}
+      const { local, remote } = this.#requests.transport.endpoints?.() ?? {}
       if (local === undefined) return 'unreported'
       return client.includes(` addr=${local} laddr=${remote} `) ? 'direct' : 'indirect'
     } catch (error) {

@@ -6,7 +6,13 @@ import type {
 } from '../../../core/contract/engine.ts'
 import { EngineError } from '../../../core/contract/errors.ts'
 
-type Statuses = readonly (EntryStatus | Unknown)[]
+export type Statuses = readonly (EntryStatus | Unknown)[]
+
+interface Batch<G> {
+  readonly group: G
+  /** Positions in the list of entries. */
+  readonly indexes: number[]
+}
 
 /** Limited because a running script blocks the server. */
 const MAX_BATCH_SIZE = 500
@@ -21,15 +27,24 @@ export async function renewInBatches<G>(
   renew: (entries: readonly QueueEntry[], group: G) => Promise<Statuses>,
   onStatus?: StatusListener,
 ): Promise<Statuses> {
-  const batches = splitIntoBatches(entries, groupOf)
-  const [first, ...others] = batches
-  if (first !== undefined && others.length === 0) return await renew(first.entries, first.group)
+  const batches: Batch<G>[] = []
+  const open = new Map<G, Batch<G>>()
+  for (const [index, entry] of entries.entries()) {
+    const group = groupOf(entry)
+    const batch = open.get(group) ?? { group, indexes: [] }
+    if (batch.indexes.push(index) === 1) batches.push(batch)
+    if (batch.indexes.length < MAX_BATCH_SIZE) open.set(group, batch)
+    else open.delete(group)
+  }
+  if (batches.length === 1 && batches[0]) return await renew([...entries], batches[0].group)
   const statuses: (EntryStatus | Unknown)[] = []
   await Promise.all(
-    batches.map(async ({ group, entries: members, indexes }) => {
-      const results = await renew(members, group).catch((error: unknown) =>
-        toUnknown(members, error),
-      )
+    batches.map(async ({ group, indexes }) => {
+      const members = indexes.map((index) => entries[index] as QueueEntry)
+      const results = await renew(members, group).catch((error: unknown): Statuses => {
+        if (!(error instanceof EngineError)) throw error
+        return members.map(() => ({ state: 'unknown', error }))
+      })
       for (const [position, index] of indexes.entries()) {
         const status = results[position] ?? { state: 'absent' }
         statuses[index] = status
@@ -38,36 +53,4 @@ export async function renewInBatches<G>(
     }),
   )
   return statuses
-}
-
-function toUnknown(entries: readonly QueueEntry[], error: unknown): Statuses {
-  if (!(error instanceof EngineError)) throw error
-  return entries.map(() => ({ state: 'unknown', error }))
-}
-
-interface Batch<G> {
-  readonly group: G
-  readonly entries: QueueEntry[]
-  /** Positions of the entries in the original list. */
-  readonly indexes: number[]
-}
-
-function splitIntoBatches<G>(
-  entries: readonly QueueEntry[],
-  groupOf: (entry: QueueEntry) => G,
-): Batch<G>[] {
-  const batches: Batch<G>[] = []
-  const open = new Map<G, Batch<G>>()
-  for (const [index, entry] of entries.entries()) {
-    const group = groupOf(entry)
-    let batch = open.get(group)
-    if (batch === undefined || batch.entries.length === MAX_BATCH_SIZE) {
-      batch = { group, entries: [], indexes: [] }
-      open.set(group, batch)
-      batches.push(batch)
-    }
-    batch.entries.push(entry)
-    batch.indexes.push(index)
-  }
-  return batches
 }

@@ -8,7 +8,7 @@ import { ShapeError } from '../../../core/contract/errors.ts'
 import { renewalTimeoutMs } from '../../shared/timeouts.ts'
 import { Dispatcher } from '../batching/dispatcher.ts'
 import { KeyGroups } from '../batching/key-groups.ts'
-import { renewInBatches } from '../batching/renewals.ts'
+import { renewInBatches, type Statuses } from '../batching/renewals.ts'
 import type { Reply } from '../clients/base/transport.ts'
 import { isCrossShard } from '../clients/protocol/failure.ts'
 import { describeAclError } from '../commands/acl-errors.ts'
@@ -18,14 +18,7 @@ import { asText, parseAcquireReply, parseRenewReply, parseShape } from '../comma
 import type { Requests, ScriptResult } from '../commands/requests.ts'
 import { type ScriptCall, scriptsFor } from '../commands/script-calls.ts'
 import type { Waiters } from '../waiting/waiters.ts'
-import type {
-  AcquireCall,
-  CallLayer,
-  KnownLease,
-  ReleaseCall,
-  RenewCall,
-  Statuses,
-} from './call.ts'
+import type { AcquireCall, CallLayer, KnownLease, ReleaseCall, RenewCall } from './call.ts'
 
 /** Turns acquires, renewals and releases into script calls, and their replies into statuses. */
 export class LockCalls {
@@ -39,12 +32,11 @@ export class LockCalls {
   readonly #dispatcher: Dispatcher
 
   constructor(requests: Requests, waiters: Waiters, syncClock: (lock: string) => Promise<unknown>) {
-    const { transport, settings } = requests
     this.#requests = requests
     this.#waiters = waiters
     this.#syncClock = syncClock
-    this.retention = new FenceRetention(transport, settings)
-    this.keyGroups = new KeyGroups(transport, settings)
+    this.retention = new FenceRetention(requests)
+    this.keyGroups = new KeyGroups(requests)
     this.#dispatcher = new Dispatcher(requests, this.retention, this.keyGroups)
   }
 
@@ -138,7 +130,7 @@ export class LockCalls {
       },
       read: ({ reply, server }) => {
         if (reply.length > 1) this.#requests.clocks.of(server).record(sentAt, Number(reply[1]))
-        if (reply.length > 2) waiters.deliver(asText(reply[2]))
+        if (reply.length > 2) waiters.channels.deliver(asText(reply[2]))
         return reply[0] === 1
       },
     }

@@ -17,14 +17,9 @@ export type DetectedClient =
 
 export function transportFor(client: RedisClient, options: TransportOptions): Transport {
   const detected = detect(client, 'redis')
-  switch (detected.library) {
-    case 'ioredis':
-      return ioredisTransport(detected.client, options)
-    case 'node-redis':
-      return nodeRedisTransport(detected.client, options)
-    case 'valkey-glide':
-      return glideTransport(detected.client, options)
-  }
+  if (detected.library === 'ioredis') return ioredisTransport(detected.client, options)
+  if (detected.library === 'node-redis') return nodeRedisTransport(detected.client, options)
+  return glideTransport(detected.client, options)
 }
 
 /**

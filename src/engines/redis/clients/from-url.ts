@@ -12,9 +12,6 @@ import { createDial } from './protocol/resp-connection.ts'
 import { type Credentials, type ServerTarget, withServerName } from './protocol/target.ts'
 import type { SentinelMonitor } from './sentinel/monitor.ts'
 
-/** Shown in error messages and CLIENT LIST. */
-const CLIENT_NAME = 'holdfast'
-
 /**
  * TLS settings. `ca` replaces Node's trusted certificate authorities; `cert` and `key` are the
  * client certificate for mutual TLS. All three contain PEM data.
@@ -58,7 +55,7 @@ export async function transportFromUrl(
     },
     tls: url.tls,
     credentials: () => credentials,
-    name: CLIENT_NAME,
+    name: 'holdfast',
   })
   const keyPrefix = ''
   if (url.topology === 'cluster') {
@@ -66,10 +63,7 @@ export async function transportFromUrl(
       createDial(() => targetAt(node), purpose, options.access)
     const translate = (address: Address): Address => address
     const { ClusterTransport } = loaded ?? (await import('./cluster/transport.ts'))
-    return new ClusterTransport(
-      { client: CLIENT_NAME, keyPrefix, seeds: () => url.addresses, translate, dial },
-      options,
-    )
+    return new ClusterTransport({ keyPrefix, seeds: () => url.addresses, translate, dial }, options)
   }
   const [first] = url.addresses
   const server = () => ({
@@ -83,12 +77,7 @@ export async function transportFromUrl(
       : undefined
   const resolveTarget =
     monitor?.resolver((name) => ({ ...targetAt(parseAddress(name)), db })) ?? server
-  const profile = {
-    client: CLIENT_NAME,
-    topology: url.topology,
-    keyPrefix,
-    close: () => monitor?.close(),
-  } as const
+  const profile = { topology: url.topology, keyPrefix, close: () => monitor?.close() } as const
   return serverTransport(profile, resolveTarget, options)
 }
 

@@ -50,7 +50,6 @@ class ConnectionGroup {
  * not keep the process running.
  */
 export class SharedTransport extends TransportEvents implements Transport {
-  readonly client: string
   readonly topology: Transport['topology']
   readonly keyPrefix: string
   readonly #userClient: RedisClient
@@ -69,7 +68,6 @@ export class SharedTransport extends TransportEvents implements Transport {
     this.#extraKey = extraKey
     this.#group = this.#findGroup()
     const { transport } = this.#group
-    this.client = transport.client
     this.topology = transport.topology
     this.keyPrefix = transport.keyPrefix
   }
@@ -81,10 +79,6 @@ export class SharedTransport extends TransportEvents implements Transport {
 
   serverOf(key: string): string {
     return this.#group.transport.serverOf(key)
-  }
-
-  get reconnectsSilently(): boolean {
-    return this.#group.transport.reconnectsSilently ?? false
   }
 
   firstSlotOf(server: string): number | undefined {

@@ -1,10 +1,10 @@
 import { EngineError } from '../../../core/contract/errors.ts'
 import { DEFAULT_FENCE_TTL_MS } from '../../shared/fence-ttl.ts'
-import { RedisFailure, type Transport } from '../clients/base/transport.ts'
+import { RedisFailure } from '../clients/base/transport.ts'
 import { isCrossShard } from '../clients/protocol/failure.ts'
-import type { RedisSettings } from '../options/options.ts'
 import { isKeyDenied } from './acl-errors.ts'
 import { clockMarkKey, createKeyCache, type LockKeys } from './keys.ts'
+import type { Requests } from './requests.ts'
 
 const DAY_MS = 86_400_000
 
@@ -18,16 +18,14 @@ export class FenceRetention {
   ttlMs: number
   /** The TTL for a proposed token, which is ahead of the clock and so of the mark. */
   readonly uncoveredTtlMs: number
-  readonly #transport: Transport
-  readonly #settings: RedisSettings
+  readonly #requests: Requests
   #usesMark: boolean
   #permissionCheck: Promise<void> | undefined
 
-  constructor(transport: Transport, settings: RedisSettings) {
-    const { prefix, fenceTtlMs, waitsAfterFailover } = settings
-    const { keyPrefix, topology } = transport
-    this.#transport = transport
-    this.#settings = settings
+  constructor(requests: Requests) {
+    const { prefix, fenceTtlMs, waitsAfterFailover } = requests.settings
+    const { keyPrefix, topology } = requests.transport
+    this.#requests = requests
     this.uncoveredTtlMs = fenceTtlMs ?? DAY_MS
     // Only a lock's own fence key shows that a lost lease was superseded and cannot be reclaimed.
     this.ttlMs = fenceTtlMs ?? (waitsAfterFailover ? DAY_MS : DEFAULT_FENCE_TTL_MS)
@@ -54,8 +52,9 @@ export class FenceRetention {
 
   /** The server does not always say which key it denied. */
   async #checkPermission(key: string): Promise<void> {
-    const routing = { key, timeoutMs: this.#settings.commandTimeoutMs }
-    await this.#transport.command('eval', ['return 1', 1, key], routing).catch((error: unknown) => {
+    const { transport, settings } = this.#requests
+    const routing = { key, timeoutMs: settings.commandTimeoutMs }
+    await transport.command('eval', ['return 1', 1, key], routing).catch((error: unknown) => {
       if (isKeyDenied(error)) this.#dropMark()
     })
     this.#permissionCheck = undefined
@@ -65,6 +64,6 @@ export class FenceRetention {
     if (!this.#usesMark) return
     this.#usesMark = false
     this.ttlMs = this.uncoveredTtlMs
-    this.keys = createKeyCache(this.#settings.prefix, this.#transport.keyPrefix)
+    this.keys = createKeyCache(this.#requests.settings.prefix, this.#requests.transport.keyPrefix)
   }
 }

@@ -25,6 +25,12 @@ interface Write {
 }
 
 /**
+ * The unsent writes, by connections, which engines may share, and then by server. A server has an
+ * entry while its writes are being sent.
+ */
+const queues = new WeakMap<object, Map<string, Write[]>>()
+
+/**
  * Pipelines writes with a WAIT. WAIT covers only its own connection's writes and blocks that
  * connection, so these writes use dedicated connections. Writes that arrive during a WAIT are sent
  * afterwards as one batch with a single WAIT.
@@ -47,10 +53,18 @@ export class ReplicaWrites {
   ): Promise<ConfirmedReply> {
     const server = await this.#serverFor(options)
     const transport = this.transport
-    const queue = queueFor(server, transport, this.settings)
+    const connections = transport.connections ?? transport
+    const byServer = queues.get(connections) ?? new Map<string, Write[]>()
+    queues.set(connections, byServer)
     // Do not follow Cluster redirections: the WAIT would not cover a write on another connection.
     const pinned = { ...options, server, pinned: true }
-    return await queue.send({ transport, name, args, needsReplicas, options: pinned })
+    return await new Promise((resolve, reject) => {
+      const write = { transport, name, args, needsReplicas, options: pinned, resolve, reject }
+      if (byServer.get(server)?.push(write)) return
+      byServer.set(server, [write])
+      // Batch the writes of this tick.
+      atEndOfTick(() => void this.#drain(byServer, server))
+    })
   }
 
   async close(): Promise<void> {
@@ -67,57 +81,20 @@ export class ReplicaWrites {
     const problem = "no Cluster node serves the key's slot"
     throw new RedisFailure('unavailable', false, problem)
   }
-}
 
-/** Keyed by the connections, which ports may share, and then by server. */
-const queues = new WeakMap<object, Map<string, ServerQueue>>()
-
-function queueFor(server: string, transport: Transport, settings: ReplicaSettings): ServerQueue {
-  const connections = transport.connections ?? transport
-  const byServer = queues.get(connections) ?? new Map<string, ServerQueue>()
-  const queue = byServer.get(server) ?? new ServerQueue(settings, server)
-  queues.set(connections, byServer.set(server, queue))
-  return queue
-}
-
-/** Batches the writes on one connection. */
-class ServerQueue {
-  readonly #settings: ReplicaSettings
-  readonly #server: string
-  #queue: Write[] = []
-  #busy = false
-
-  constructor(settings: ReplicaSettings, server: string) {
-    this.#settings = settings
-    this.#server = server
+  async #drain(byServer: Map<string, Write[]>, server: string): Promise<void> {
+    const queue = byServer.get(server) ?? []
+    while (queue.length > 0) await this.#sendBatch(queue.splice(0), server)
+    byServer.delete(server)
   }
 
-  send(write: Omit<Write, 'resolve' | 'reject'>): Promise<ConfirmedReply> {
-    return new Promise((resolve, reject) => {
-      this.#queue.push({ ...write, resolve, reject })
-      if (this.#busy) return
-      this.#busy = true
-      // Batch the writes of this tick.
-      atEndOfTick(() => void this.#drain())
-    })
-  }
-
-  async #drain(): Promise<void> {
-    while (this.#queue.length > 0) {
-      const writes = this.#queue
-      this.#queue = []
-      await this.#sendBatch(writes)
-    }
-    this.#busy = false
-  }
-
-  async #sendBatch(writes: readonly Write[]): Promise<void> {
-    const { min, timeoutMs } = this.#settings
+  async #sendBatch(writes: readonly Write[], server: string): Promise<void> {
+    const { min, timeoutMs } = this.settings
     const maxTimeoutMs = Math.max(...writes.map(({ options }) => options.timeoutMs))
     const replies = writes.map(({ transport, name, args, options }) =>
       transport.command(name, args, options),
     )
-    const routing = { timeoutMs: timeoutMs + maxTimeoutMs, server: this.#server, pinned: true }
+    const routing = { timeoutMs: timeoutMs + maxTimeoutMs, server, pinned: true }
     const { transport } = writes[0] as Write
     const count = transport.command('wait', [min, timeoutMs], routing).then(Number)
     // Avoid an unhandled rejection if no write needs the count.

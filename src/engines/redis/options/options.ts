@@ -10,6 +10,7 @@ import {
 } from '../../../core/options/validation.ts'
 import { systemClock } from '../../../system/clock.ts'
 import { systemRandom } from '../../../system/random.ts'
+import { defined } from '../clients/base/defined.ts'
 import type { AccessOptions, TransportOptions } from '../clients/base/transport.ts'
 import type { TlsOptions } from '../clients/from-url.ts'
 import { type ReplicaOptions, type ReplicaSettings, resolveReplicaOptions } from './replicas.ts'
@@ -187,10 +188,5 @@ function resolveAccessOptions(options: RedisOptions): AccessOptions {
   if (address !== undefined && typeof address !== 'function') {
     throw new TypeError(`address must be a function, got ${formatValue(address)}`)
   }
-  return {
-    ...(username === undefined ? {} : { username }),
-    ...(password === undefined ? {} : { password }),
-    ...(database === undefined ? {} : { database }),
-    ...(address === undefined ? {} : { address }),
-  }
+  return defined({ username, password, database, address })
 }

@@ -1,5 +1,6 @@
 import type { QueueEntry } from '../../../core/contract/engine.ts'
-import type { CallLayer, KnownLease, Statuses, Steps } from '../calls/call.ts'
+import type { Statuses } from '../batching/renewals.ts'
+import type { CallLayer, KnownLease, Steps } from '../calls/call.ts'
 import { transientError } from '../commands/errors.ts'
 import type { Requests } from '../commands/requests.ts'
 import type { ScriptCall } from '../commands/script-calls.ts'

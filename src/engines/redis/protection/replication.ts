@@ -2,17 +2,8 @@ import { type Clock, sleep } from '../../../core/contract/clock.ts'
 import { backoffMs } from '../../../core/timing/backoff.ts'
 import { responsiveNow } from '../../../core/timing/timeout.ts'
 import { RedisFailure, type Transport } from '../clients/base/transport.ts'
+import type { ServerState } from './handshake.ts'
 import { RECORD_TTL_MS } from './spans.ts'
-
-/** A handshake's position in the replication stream, and how many replicas should reach it. */
-interface Position {
-  readonly server: string
-  /** Key of the recovery record. */
-  readonly key: string
-  readonly replicationId: string
-  readonly offset: number
-  readonly replicas: number
-}
 
 const WAIT_MS = 25
 const MAX_POLL_MS = 100
@@ -26,7 +17,7 @@ export class Replication {
   readonly #clock: Clock
   readonly #timeoutMs: number
   /** Leases that share a handshake also share its waits, by timeout. */
-  readonly #waits = new WeakMap<Position, Map<number, Promise<number>>>()
+  readonly #waits = new WeakMap<ServerState, Map<number, Promise<number>>>()
   /** The latest WAIT of each server. At most one is in flight, and one queued behind it. */
   readonly #requests = new Map<string, { phase: 'queued' | 'sent'; done: Promise<void> }>()
 
@@ -40,14 +31,14 @@ export class Replication {
    * Resolves to the number of replicas that have every write before the handshake, once all do or
    * `withinMs` has passed. The count comes from INFO, which also identifies the server.
    */
-  confirm(state: Position, withinMs: number): Promise<number> {
+  confirm(state: ServerState, withinMs: number): Promise<number> {
     const waits = this.#waits.get(state) ?? new Map<number, Promise<number>>()
     const wait = waits.get(withinMs) ?? this.#poll(state, withinMs)
     this.#waits.set(state, waits.set(withinMs, wait))
     return wait
   }
 
-  async #poll(state: Position, withinMs: number): Promise<number> {
+  async #poll(state: ServerState, withinMs: number): Promise<number> {
     const { server, replicationId, offset, replicas } = state
     const routing = { server, timeoutMs: this.#timeoutMs }
     const deadline = responsiveNow(this.#clock) + withinMs
@@ -72,7 +63,7 @@ export class Replication {
   }
 
   /** WAIT only makes replicas acknowledge sooner, so it may fail or be denied. Never rejects. */
-  #requestAcknowledgement({ server, key, replicas }: Position): Promise<void> {
+  #requestAcknowledgement({ server, key, replicas }: ServerState): Promise<void> {
     const latest = this.#requests.get(server)
     if (latest?.phase === 'queued') return latest.done
     const routing = { server, timeoutMs: this.#timeoutMs + WAIT_MS, pinned: true, blocking: true }

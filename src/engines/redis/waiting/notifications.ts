@@ -1,14 +1,6 @@
 import { startTimeout } from '../../../core/timing/timeout.ts'
 import type { Mailboxes } from '../../shared/mailboxes.ts'
-import type { Transport } from '../clients/base/transport.ts'
-import type { RedisSettings } from '../options/options.ts'
-
-/** Neither callback may throw. */
-export interface ChannelListener {
-  message(text: string): void
-  /** A subscription started or ended. Waiters must poll, which also updates their channel. */
-  changed(): void
-}
+import type { Requests } from '../commands/requests.ts'
 
 interface ChannelState {
   readonly subscription: { close(): Promise<void> }
@@ -22,22 +14,28 @@ const SUBSCRIBE_TIMEOUT_MS = 250
 
 /** The subscriptions on which waiters receive grants: one, or one per primary on a Cluster. */
 export class GrantChannels {
-  readonly #transport: Transport
-  readonly #settings: RedisSettings
-  readonly #listener: ChannelListener
+  readonly #requests: Requests
+  readonly #mailboxes: Mailboxes
   readonly #channels = new Map<string, ChannelState>()
   /** Saves a concatenation per acquire. */
   #lastMarked = { channel: '', name: '?' }
 
-  constructor(transport: Transport, settings: RedisSettings, listener: ChannelListener) {
-    this.#transport = transport
-    this.#settings = settings
-    this.#listener = listener
+  constructor(requests: Requests, mailboxes: Mailboxes) {
+    this.#requests = requests
+    this.#mailboxes = mailboxes
+    requests.transport.onTopologyChange(() =>
+      mailboxes.wakeMoved(({ name }) => this.storedName(name)),
+    )
+  }
+
+  /** A notification cannot prove that replicas have confirmed a grant. */
+  deliver(text: string): void {
+    deliver(this.#mailboxes, text, this.#requests.replicas === undefined)
   }
 
   channelOf(lock: string): string {
-    const { channel, prefix } = this.#settings
-    const transport = this.#transport
+    const { transport, settings } = this.#requests
+    const { channel, prefix } = settings
     return transport.topology === 'cluster' ? transport.channelFor(channel, prefix + lock) : channel
   }
 
@@ -70,7 +68,7 @@ export class GrantChannels {
         state.hasTimedOut = true
         wake()
       }
-      const timer = startTimeout(this.#settings.clock, onTimeout, SUBSCRIBE_TIMEOUT_MS)
+      const timer = startTimeout(this.#requests.settings.clock, onTimeout, SUBSCRIBE_TIMEOUT_MS)
       state.awaitingReady.add(wake)
     })
     return state.isReady
@@ -86,17 +84,18 @@ export class GrantChannels {
     const channel = this.channelOf(lock)
     const existing = this.#channels.get(channel)
     if (existing !== undefined) return existing
-    const subscription = this.#transport.subscribe(channel, {
-      message: (text) => this.#listener.message(text),
+    const subscription = this.#requests.transport.subscribe(channel, {
+      message: (text) => this.deliver(text),
+      // Waiters poll when a subscription starts or ends, which also updates their channel.
       ready: () => {
         state.isReady = true
         state.hasTimedOut = false
-        this.#listener.changed()
+        this.#mailboxes.wakeAll()
         wakeAll(state)
       },
       broken: () => {
         state.isReady = false
-        this.#listener.changed()
+        this.#mailboxes.wakeAll()
       },
     })
     const state: ChannelState = {

@@ -8,7 +8,7 @@ import type {
 import { EngineError } from '../../../core/contract/errors.ts'
 import { Mailboxes } from '../../shared/mailboxes.ts'
 import type { Requests } from '../commands/requests.ts'
-import { deliver, GrantChannels } from './notifications.ts'
+import { GrantChannels } from './notifications.ts'
 
 const UNSUBSCRIBED_POLL_MS = 250
 
@@ -20,26 +20,12 @@ export class Waiters {
   readonly mailboxes: Mailboxes = new Mailboxes()
   readonly channels: GrantChannels
   readonly #engine: Pick<Engine, 'renew'>
-  /** False if replicas must confirm a grant, which a notification cannot prove. */
-  readonly #trustsGrants: boolean
   #nextPoll: { entries: QueueEntry[]; statuses: ReturnType<Engine['renew']> } | undefined
   #closed = false
 
   constructor(requests: Requests, engine: Pick<Engine, 'renew'>) {
-    const { transport, settings } = requests
     this.#engine = engine
-    this.#trustsGrants = requests.replicas === undefined
-    this.channels = new GrantChannels(transport, settings, {
-      message: (text) => this.deliver(text),
-      changed: () => this.mailboxes.wakeAll(),
-    })
-    transport.onTopologyChange(() => {
-      this.mailboxes.wakeMoved(({ name }) => this.channels.storedName(name))
-    })
-  }
-
-  deliver(text: string): void {
-    deliver(this.mailboxes, text, this.#trustsGrants)
+    this.channels = new GrantChannels(requests, this.mailboxes)
   }
 
   /** Computes the waiter's expiry as the server stored it. Grant notifications must echo it. */

@@ -69,15 +69,11 @@ export interface SubscriptionListener {
  * a MULTI or an offline queue on the user's client cannot delay a renewal.
  */
 export interface Transport {
-  /** The library name for error messages, such as `ioredis`. */
-  readonly client: string
   readonly topology: 'single' | 'sentinel' | 'cluster'
   /** The key prefix of the user's client. It does not apply to channels. */
   readonly keyPrefix: string
   /** Identical for transports that share connections; absent if they are not shared. */
   readonly connections?: object
-  /** The library reconnects internally, so a disconnect is reported late or never. */
-  readonly reconnectsSilently?: boolean
   /**
    * An opaque name for the primary that currently owns `key`; empty outside a Cluster. Locks on the
    * same server share its clock.

@@ -54,17 +54,20 @@ const READERS: Record<keyof UrlParameters, readonly [ParameterReader, string]> =
 
 const TLS_PARAMETERS = ['ca', 'cert', 'key', 'serverName', 'rejectUnauthorized'] as const
 
-export interface ParseContext {
-  readonly tls: boolean
-  /** Decodes percent-encoding. */
-  readonly decode: (part: string) => string
-  readonly invalid: (problem: string) => Error
+/** Its message completes "The Redis URL…", and must not quote any part of the URL. */
+export class InvalidUrl extends Error {}
+
+export function decode(part: string): string {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    throw new InvalidUrl(
+      'has a % that is not followed by two hex digits. Write %25 for a literal %',
+    )
+  }
 }
 
-export function parseParameters(
-  query: string,
-  { tls, decode, invalid }: ParseContext,
-): UrlParameters {
+export function parseParameters(query: string, tls: boolean): UrlParameters {
   const values: Partial<Record<keyof UrlParameters, unknown>> = {}
   for (const pair of query.split('&')) {
     if (pair === '') continue
@@ -73,16 +76,17 @@ export function parseParameters(
     const value = rest.join('=')
     if (!Object.hasOwn(READERS, name)) {
       const known = [...Object.keys(READERS), ...SETTINGS.map((setting) => setting.name)].join(', ')
-      throw invalid(`has an unknown parameter. Valid parameters: ${known}`)
+      throw new InvalidUrl(`has an unknown parameter. Valid parameters: ${known}`)
     }
     const key = name as keyof UrlParameters
     const [read, expected] = READERS[key]
     values[key] = read(value)
-    if (values[key] === undefined) throw invalid(`has an invalid ${key}. It must be ${expected}`)
+    if (values[key] === undefined)
+      throw new InvalidUrl(`has an invalid ${key}. It must be ${expected}`)
   }
   const needsTls = TLS_PARAMETERS.find((name) => !tls && values[name] !== undefined)
   if (needsTls !== undefined)
-    throw invalid(`has ${needsTls}, which requires rediss:// or valkeys://`)
+    throw new InvalidUrl(`has ${needsTls}, which requires rediss:// or valkeys://`)
   const defaults = Object.fromEntries(Object.keys(READERS).map((name) => [name, undefined]))
   return { ...defaults, ...values } as unknown as UrlParameters
 }

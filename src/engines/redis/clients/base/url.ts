@@ -1,6 +1,6 @@
 import { isIP } from 'node:net'
 import type { Address } from './transport.ts'
-import { parseParameters, type UrlParameters } from './url-parameters.ts'
+import { decode, InvalidUrl, parseParameters, type UrlParameters } from './url-parameters.ts'
 
 export interface ParsedRedisUrl extends Omit<UrlParameters, 'db' | 'serverName'> {
   readonly topology: 'single' | 'sentinel' | 'cluster'
@@ -57,21 +57,20 @@ export function parseRedisUrl(text: string): ParsedRedisUrl {
   if (typeof text !== 'string')
     throw new TypeError(`A Redis URL must be a string, got ${typeof text}`)
   const name = schemeOf(text)
-  if (SOCKET_SCHEMES.has(name)) return parseSocketUrl(text)
   const scheme = NETWORK_SCHEMES.get(name)
-  if (scheme === undefined) {
+  if (scheme === undefined && !SOCKET_SCHEMES.has(name)) {
     const known = [...NETWORK_SCHEMES.keys(), ...SOCKET_SCHEMES].join(', ')
     throw new TypeError(`A Redis URL must start with one of ${known}, followed by "://"`)
   }
-  const match = NETWORK_URL.exec(text)
-  if (/\s#[^@]*$/.test(text)) throw invalidUrl(text, 'ends with a comment. Remove it')
-  if (!match) throw invalidUrl(text, UNESCAPED)
+  const invalid = (problem: string) => new TypeError(`The Redis URL ${name}://… ${problem}`)
+  if (scheme && /\s#[^@]*$/.test(text)) throw invalid('ends with a comment. Remove it')
   try {
-    return parseNetworkUrl(text, match, scheme)
+    return scheme ? parseNetworkUrl(text, scheme) : parseSocketUrl(text)
   } catch (error) {
     // The password was read as the port, database or query.
     const rest = text.replace(/[?&](sentinel\w+|ca|cert|key)=[^&]*/g, '')
-    throw /\/\/.*:.*[/?].*@/s.test(rest) ? invalidUrl(text, UNESCAPED) : error
+    const isUnescaped = scheme && /\/\/.*:.*[/?].*@/s.test(rest)
+    throw invalid(isUnescaped ? UNESCAPED : (error as InvalidUrl).message)
   }
 }
 
@@ -79,10 +78,12 @@ const UNESCAPED =
   'cannot be parsed. Percent-encode / ? # @ in the user and password as %2F %3F ' +
   '%23 %40, as in redis://user:pass%2Fword@host:6379'
 
-function parseNetworkUrl(text: string, match: RegExpExecArray, scheme: Scheme): ParsedRedisUrl {
+function parseNetworkUrl(text: string, scheme: Scheme): ParsedRedisUrl {
+  const match = NETWORK_URL.exec(text)
+  if (!match) throw new InvalidUrl(UNESCAPED)
   const [, , user, hosts = '', path = '', query = ''] = match
-  const { db, serverName, ...parameters } = parseQuery(text, query, scheme.tls)
-  const addresses = parseHosts(text, hosts, scheme)
+  const { db, serverName, ...parameters } = parseParameters(query, scheme.tls)
+  const addresses = parseHosts(hosts, scheme)
   const [first] = addresses
   const defaultServerName = scheme.topology === 'single' && isIP(first.host) === 0 ? first.host : ''
   return {
@@ -90,8 +91,8 @@ function parseNetworkUrl(text: string, match: RegExpExecArray, scheme: Scheme): 
     addresses,
     serverName: serverName ?? defaultServerName,
     path: undefined,
-    ...parseUser(text, user),
-    ...parsePath(text, path, scheme, db),
+    ...parseUser(user),
+    ...parsePath(path, scheme, db),
     ...parameters,
   }
 }
@@ -128,120 +129,79 @@ function formatUrl(scheme: string, user: string, url: ParsedRedisUrl): string {
 function parseSocketUrl(text: string): ParsedRedisUrl {
   const match = SOCKET_URL.exec(text)
   if (!match)
-    throw invalidUrl(text, 'needs the absolute path of a socket, such as unix:///run/redis.sock')
+    throw new InvalidUrl('needs the absolute path of a socket, such as unix:///run/redis.sock')
   const [, , user, path = '', query = ''] = match
-  const { db = 0, serverName: _, ...parameters } = parseQuery(text, query, false)
+  const { db = 0, serverName: _, ...parameters } = parseParameters(query, false)
   return {
     topology: 'single',
     tls: false,
     addresses: [{ host: 'localhost', port: DEFAULT_PORT }],
     primaryName: undefined,
     serverName: '',
-    path: decode(text, path),
-    ...parseUser(text, user),
+    path: decode(path),
+    ...parseUser(user),
     db,
     ...parameters,
   }
 }
 
-function parseUser(
-  text: string,
-  user: string | undefined,
-): { username: string | undefined; password: string | undefined } {
-  const [name = '', ...rest] = (user ?? '').split(':')
+function parseUser(user = ''): Pick<ParsedRedisUrl, 'username' | 'password'> {
+  const [name = '', ...rest] = user.split(':')
   const password = rest.join(':')
   return {
-    username: name === '' ? undefined : decode(text, name),
-    password: password === '' ? undefined : decode(text, password),
+    username: name === '' ? undefined : decode(name),
+    password: password === '' ? undefined : decode(password),
   }
 }
 
-function parseHosts(text: string, hosts: string, { topology }: Scheme): [Address, ...Address[]] {
+function parseHosts(hosts: string, { topology }: Scheme): [Address, ...Address[]] {
   const [first = '', ...rest] = hosts.split(',').map((host) => host.trim())
   if (rest.length > 0 && topology === 'single') {
-    throw invalidUrl(
-      text,
+    throw new InvalidUrl(
       'lists several hosts, which requires redis+sentinel:// or redis+cluster://',
     )
   }
   const defaultPort = topology === 'sentinel' ? SENTINEL_PORT : DEFAULT_PORT
-  const parse = (host: string): Address => parseAddress(text, host, defaultPort)
+  const parse = (host: string): Address => parseAddress(host, defaultPort)
   return [parse(first), ...rest.map(parse)]
 }
 
-function parseAddress(text: string, address: string, defaultPort: number): Address {
+function parseAddress(address: string, defaultPort: number): Address {
   const match = HOST.exec(address)
-  if (!match) throw invalidUrl(text, 'has an invalid host')
+  if (!match) throw new InvalidUrl('has an invalid host')
   const [, host = '', port = ''] = match
-  return {
-    host: host === '' ? 'localhost' : parseHost(text, host),
-    port: port === '' ? defaultPort : parsePort(text, port),
-  }
+  const name = parseHost(host || 'localhost')
+  const number = port === '' ? defaultPort : Number(port)
+  if (/^\d*$/.test(port) && number >= 1 && number <= 65_535) return { host: name, port: number }
+  throw new InvalidUrl('has no valid port. Write a number from 1 to 65535 after the host')
 }
 
-function parseHost(text: string, host: string): string {
-  if (!host.startsWith('[')) return decode(text, host)
+function parseHost(host: string): string {
+  if (!host.startsWith('[')) return decode(host)
   const address = host.slice(1, -1)
-  if (isIP(address) !== 6) throw invalidUrl(text, 'has no valid IPv6 address between its brackets')
+  if (isIP(address) !== 6) throw new InvalidUrl('has no valid IPv6 address between its brackets')
   return address
 }
 
-function parsePort(text: string, port: string): number {
-  const value = Number(port)
-  if (!/^\d+$/.test(port) || value < 1 || value > 65_535) {
-    throw invalidUrl(text, 'has no valid port. Write a number from 1 to 65535 after the host')
-  }
-  return value
-}
-
 function parsePath(
-  text: string,
   path: string,
   { topology }: Scheme,
   db = 0,
-): { primaryName: string | undefined; db: number } {
+): Pick<ParsedRedisUrl, 'primaryName' | 'db'> {
   const segments = path.split('/').slice(1)
-  const name = topology === 'sentinel' ? decode(text, segments.shift() ?? '') : undefined
+  const name = topology === 'sentinel' ? decode(segments.shift() ?? '') : undefined
   if (name === '') {
-    throw invalidUrl(text, 'needs the name of the primary after the hosts, such as /mymaster')
+    throw new InvalidUrl('needs the name of the primary after the hosts, such as /mymaster')
   }
   const dbText = segments.join('/')
-  const database = dbText === '' ? db : parseDb(text, dbText)
+  if (!/^\d{0,9}$/.test(dbText))
+    throw new InvalidUrl('has no valid database. Write its number after the host, such as /0')
+  const database = dbText === '' ? db : Number(dbText)
   if (topology === 'cluster' && database !== 0)
-    throw invalidUrl(text, 'selects a database, but a Cluster has only database 0')
+    throw new InvalidUrl('selects a database, but a Cluster has only database 0')
   return { primaryName: name, db: database }
-}
-
-function parseDb(text: string, db: string): number {
-  if (!/^\d{1,9}$/.test(db)) {
-    throw invalidUrl(text, 'has no valid database. Write its number after the host, such as /0')
-  }
-  return Number(db)
-}
-
-function parseQuery(text: string, query: string, tls: boolean): UrlParameters {
-  return parseParameters(query, {
-    tls,
-    decode: (part) => decode(text, part),
-    invalid: (problem) => invalidUrl(text, problem),
-  })
-}
-
-function decode(text: string, part: string): string {
-  try {
-    return decodeURIComponent(part)
-  } catch {
-    throw invalidUrl(
-      text,
-      'has a % that is not followed by two hex digits. Write %25 for a literal %',
-    )
-  }
 }
 
 function schemeOf(text: string): string {
   return /^([a-z+]+):\/\//i.exec(text)?.[1]?.toLowerCase() ?? ''
-}
-
-function invalidUrl(text: string, problem: string): TypeError {
-  return new TypeError(`The Redis URL ${schemeOf(text)}://… ${problem}`)
 }

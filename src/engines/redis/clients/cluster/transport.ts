@@ -29,7 +29,6 @@ const REFRESH_INTERVAL_MS = 5000
 
 /** How to connect to a Cluster, derived from a URL or the user's client. */
 export interface ClusterProfile {
-  readonly client: string
   readonly keyPrefix: string
   /** The nodes from which discovery starts. */
   seeds(): readonly Address[] | Promise<readonly Address[]>
@@ -38,7 +37,6 @@ export interface ClusterProfile {
   dial(node: Address, purpose: Purpose): Dial
   /** For GLIDE, which supports sharded subscriptions only on a client for the whole Cluster. */
   readonly dialSubscriptions?: Dial
-  readonly reconnectsSilently?: boolean
 }
 
 /** A subscription that follows its slot from node to node. */
@@ -57,10 +55,8 @@ interface ClusterSubscription {
  * Cluster clients each retry, queue and distribute commands differently.
  */
 export class ClusterTransport extends TransportEvents implements Transport {
-  readonly client: string
   readonly topology = 'cluster'
   readonly keyPrefix: string
-  readonly reconnectsSilently: boolean
   readonly #profile: ClusterProfile
   readonly #options: TransportOptions
   readonly #topology: Topology
@@ -80,9 +76,7 @@ export class ClusterTransport extends TransportEvents implements Transport {
     validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
       throw new TypeError('A Cluster has only database 0: remove the database option')
-    this.client = profile.client
     this.keyPrefix = profile.keyPrefix
-    this.reconnectsSilently = profile.reconnectsSilently ?? false
     this.#profile = profile
     this.#options = options
     this.#topology = new Topology({

@@ -107,7 +107,6 @@ beforeEach(() => {
   }
   port = new ServerTransport(
     {
-      client: 'fake',
       topology: 'single',
       keyPrefix: '',
       dialCommands: dial(dialled),

@@ -68,15 +68,13 @@ export class Commands {
         timeoutMs: options.timeoutMs,
         onReply: (reply) => {
           if (command.connection === this.#reconnector.live) this.replyCount += 1
-          command.group?.remove(command)
-          resolve(reply)
+          if (this.#pending.take(command)) resolve(reply)
         },
         onError: (error) => this.#handleError(command, error),
         reject,
         connection: undefined,
         replyCountAtSend: 0,
         dueAt: 0,
-        group: undefined,
         list: undefined,
         previous: undefined,
         next: undefined,
@@ -139,7 +137,7 @@ export class Commands {
     this.replyCount = 0
     const unsent = this.#unsent
     this.#unsent = []
-    for (const command of unsent) if (command.group) this.#send(connection, command)
+    for (const command of unsent) if (command.list) this.#send(connection, command)
     this.#listener.onConnect()
   }
 
@@ -152,8 +150,7 @@ export class Commands {
   #handleError(command: PendingCommand, error: unknown): void {
     const failure = toFailure(error, true)
     if (failure.kind !== 'connection' && command.connection === this.live) this.replyCount += 1
-    command.group?.remove(command)
-    command.reject(failure)
+    if (this.#pending.take(command)) command.reject(failure)
     // After a failover, only a new connection can reach the new primary. Do not wait for in-flight
     // commands to drain: under steady load they never do.
     const isDemoted =
@@ -182,8 +179,7 @@ export class Commands {
   }
 
   #takeUnsent(): PendingCommand[] {
-    const unsent = this.#unsent.filter(({ group }) => group !== undefined)
-    for (const command of unsent) command.group?.remove(command)
+    const unsent = this.#unsent.filter((command) => this.#pending.take(command))
     this.#unsent = []
     return unsent
   }

@@ -19,76 +19,17 @@ export interface PendingCommand extends Command, ListNode<PendingCommand> {
   connection: Connection | undefined
   replyCountAtSend: number
   dueAt: number
-  /** `undefined` once the command has settled. */
-  group: TimeoutGroup | undefined
 }
 
 /** Commands with the same timeout expire in insertion order, so they can share one timer. */
-class TimeoutGroup {
-  readonly #clock: Clock
-  readonly #timeoutMs: number
-  readonly #onTimeout: (command: PendingCommand) => void
-  readonly #onEmpty: (timeoutMs: number) => void
-  readonly #pending = new LinkedList<PendingCommand>()
-  #timer: Timer | undefined
-
-  constructor(
-    clock: Clock,
-    timeoutMs: number,
-    onTimeout: (command: PendingCommand) => void,
-    onEmpty: (timeoutMs: number) => void,
-  ) {
-    this.#clock = clock
-    this.#timeoutMs = timeoutMs
-    this.#onTimeout = onTimeout
-    this.#onEmpty = onEmpty
-  }
-
-  add(command: PendingCommand): void {
-    command.group = this
-    command.dueAt = responsiveNow(this.#clock) + this.#timeoutMs
-    this.#pending.add(command)
-    this.#timer ??= startIoTimeout(this.#clock, this.#sweep, this.#timeoutMs)
-  }
-
-  remove(command: PendingCommand): void {
-    this.#pending.delete(command)
-    command.group = undefined
-  }
-
-  removeAll(): PendingCommand[] {
-    const commands = this.#pending.toArray()
-    for (const command of commands) this.remove(command)
-    return commands
-  }
-
-  close(): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
-  }
-
-  readonly #sweep = (): void => {
-    this.#timer = undefined
-    const now = responsiveNow(this.#clock)
-    for (
-      let command = this.#pending.first;
-      command && command.dueAt <= now;
-      command = this.#pending.first
-    ) {
-      this.remove(command)
-      this.#onTimeout(command)
-    }
-    // A timeout callback may have added a command, which starts a new timer.
-    if (this.#timer) return
-    const { first } = this.#pending
-    if (first) this.#timer = startIoTimeout(this.#clock, this.#sweep, first.dueAt - now)
-    else this.#onEmpty(this.#timeoutMs)
-  }
+interface TimeoutGroup {
+  readonly commands: LinkedList<PendingCommand>
+  timer: Timer | undefined
 }
 
 /**
  * Tracks unsettled commands and their timeouts. Most commands have the same timeout, so each costs
- * a linked-list insertion instead of a timer.
+ * a linked-list insertion instead of a timer. A command has settled once its `list` is unset.
  */
 export class PendingCommands {
   readonly #clock: Clock
@@ -102,24 +43,46 @@ export class PendingCommands {
   }
 
   add(command: PendingCommand): void {
-    let group = this.#groups.get(command.timeoutMs)
-    if (!group) {
-      group = new TimeoutGroup(this.#clock, command.timeoutMs, this.#onTimeout, this.#deleteGroup)
-      this.#groups.set(command.timeoutMs, group)
+    const { timeoutMs } = command
+    let group = this.#groups.get(timeoutMs)
+    if (group === undefined) {
+      group = { commands: new LinkedList(), timer: undefined }
+      this.#groups.set(timeoutMs, group)
     }
-    group.add(command)
+    command.dueAt = responsiveNow(this.#clock) + timeoutMs
+    group.commands.add(command)
+    if (group.timer === undefined) this.#sweepAfter(timeoutMs, group, timeoutMs)
+  }
+
+  /** Returns `false` if the command has already settled. */
+  take(command: PendingCommand): boolean {
+    return (command.list as LinkedList<PendingCommand> | undefined)?.delete(command) ?? false
   }
 
   takeAll(): PendingCommand[] {
-    return [...this.#groups.values()].flatMap((group) => group.removeAll())
+    const all = [...this.#groups.values()].flatMap(({ commands }) => commands.toArray())
+    return all.filter((command) => this.take(command))
   }
 
   close(): void {
-    for (const group of this.#groups.values()) group.close()
+    for (const { timer } of this.#groups.values()) timer?.cancel()
     this.#groups.clear()
   }
 
-  readonly #deleteGroup = (timeoutMs: number): void => {
-    this.#groups.delete(timeoutMs)
+  #sweepAfter(delayMs: number, group: TimeoutGroup, timeoutMs: number): void {
+    const { commands } = group
+    const sweep = (): void => {
+      group.timer = undefined
+      const now = responsiveNow(this.#clock)
+      for (let due = commands.first; due && due.dueAt <= now; due = commands.first) {
+        commands.delete(due)
+        this.#onTimeout(due)
+      }
+      // A timeout callback may have added a command, which starts a new timer.
+      if (group.timer) return
+      if (commands.first) this.#sweepAfter(commands.first.dueAt - now, group, timeoutMs)
+      else this.#groups.delete(timeoutMs)
+    }
+    group.timer = startIoTimeout(this.#clock, sweep, delayMs)
   }
 }

@@ -16,12 +16,10 @@ import { ServerConnections, type ServerRoute } from './server-connections.ts'
 
 /** How to connect to the server, derived from a URL or the user's client. */
 export interface ServerProfile {
-  readonly client: string
   readonly topology: 'single' | 'sentinel'
   readonly keyPrefix: string
   readonly dialCommands: Dial
   readonly dialSubscriptions: Dial
-  readonly reconnectsSilently?: boolean
   /** Releases resources that the connections share, such as a Sentinel monitor. */
   close?(): void
 }
@@ -39,10 +37,8 @@ export function serverTransport(
 
 /** The transport for a standalone server or a Sentinel-managed primary. */
 export class ServerTransport extends TransportEvents implements Transport {
-  readonly client: string
   readonly topology: Transport['topology']
   readonly keyPrefix: string
-  readonly reconnectsSilently: boolean
   readonly #profile: ServerProfile
   readonly #server: ServerConnections
   /** Keeps the process running between reconnect attempts, when no socket does. */
@@ -52,9 +48,7 @@ export class ServerTransport extends TransportEvents implements Transport {
   constructor(profile: ServerProfile, options: TransportOptions) {
     super()
     this.#profile = profile
-    this.client = profile.client
     this.topology = profile.topology
-    this.reconnectsSilently = profile.reconnectsSilently ?? false
     this.keyPrefix = profile.keyPrefix
     const { dialCommands, dialSubscriptions } = profile
     const route: ServerRoute = {

@@ -142,10 +142,7 @@ export class Subscriptions {
 
   #handleConnect(connection: Connection): void {
     this.#sawActivity = true
-    this.#heartbeatTimer = this.#options.clock.setTimer(
-      () => this.#heartbeat(connection),
-      HEARTBEAT_MS,
-    )
+    this.#scheduleHeartbeat(connection)
     for (const name of this.#channels.keys()) this.#subscribe(connection, name)
   }
 
@@ -159,13 +156,12 @@ export class Subscriptions {
     })
   }
 
-  #heartbeat(connection: Connection): void {
-    if (!this.#sawActivity) this.#expectReply(connection, request(connection, 'ping'), () => {})
-    this.#sawActivity = false
-    this.#heartbeatTimer = this.#options.clock.setTimer(
-      () => this.#heartbeat(connection),
-      HEARTBEAT_MS,
-    )
+  #scheduleHeartbeat(connection: Connection): void {
+    this.#heartbeatTimer = this.#options.clock.setTimer(() => {
+      if (!this.#sawActivity) this.#expectReply(connection, request(connection, 'ping'), () => {})
+      this.#sawActivity = false
+      this.#scheduleHeartbeat(connection)
+    }, HEARTBEAT_MS)
   }
 
   /** Drops the connection if `reply` rejects or takes longer than the connect timeout. */

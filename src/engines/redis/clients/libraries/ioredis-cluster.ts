@@ -1,6 +1,7 @@
 import { lookup, type SrvRecord } from 'node:dns'
 import { lookup as lookupAll } from 'node:dns/promises'
 import { isIP } from 'node:net'
+import { defined } from '../base/defined.ts'
 import type { Address } from '../base/transport.ts'
 import { NotSent } from '../protocol/failure.ts'
 import type { IoredisOptions } from './ioredis.ts'
@@ -48,8 +49,7 @@ export async function seedAddresses(client: IoredisCluster): Promise<readonly Ad
 export async function nodeOptions(client: IoredisCluster, node: Address): Promise<IoredisOptions> {
   const { redisOptions = {} } = client.options
   const overrides = (await findSeed(client, node))?.overrides ?? {}
-  const defined = Object.entries(overrides).filter(([, value]) => value !== undefined)
-  const options: IoredisOptions = { ...redisOptions, ...Object.fromEntries(defined) }
+  const options: IoredisOptions = { ...redisOptions, ...defined(overrides) }
   return { ...options, tls: expandTlsProfile(client, node, options.tls || undefined) }
 }
 

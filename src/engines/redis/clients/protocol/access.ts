@@ -1,5 +1,6 @@
 import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import { defined } from '../base/defined.ts'
 import type { AccessOptions, Address } from '../base/transport.ts'
 import { ErrorWithAdvice, messageOf } from './failure.ts'
 import type { Credentials, Login, ResolveTarget, ServerTarget } from './target.ts'
@@ -82,10 +83,7 @@ function overrideCredentials(
     // Skip the client's provider if it is not needed: it may be broken.
     if (username !== undefined && password !== undefined) return { username, password }
     const onChange = (next: Credentials) => authenticate({ ...next, ...overrides })
-    const overrides = {
-      ...(username === undefined ? {} : { username }),
-      ...(password === undefined ? {} : { password }),
-    }
+    const overrides = defined({ username, password })
     const login: Login | undefined = await clientCredentials?.(onChange)
     return { ...login, ...overrides }
   }

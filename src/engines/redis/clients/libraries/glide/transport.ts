@@ -1,4 +1,5 @@
 import { loadPackage } from '../../../../../system/packages.ts'
+import { defined } from '../../base/defined.ts'
 import type { Address, Transport, TransportOptions } from '../../base/transport.ts'
 import { ClusterTransport } from '../../cluster/transport.ts'
 import { ServerTransport } from '../../connection/server-transport.ts'
@@ -25,17 +26,8 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
     const loadClasses = () => ({ Client, ...loadBatch() })
     const dial: Dial = (listener) =>
       new GlideConnection(listener, options, config, loadClasses, 'subscribe')
-    return new ServerTransport(
-      {
-        client: 'valkey-glide',
-        topology: 'single',
-        keyPrefix: '',
-        reconnectsSilently: true,
-        dialCommands: dial,
-        dialSubscriptions: dial,
-      },
-      options,
-    )
+    const dials = { dialCommands: dial, dialSubscriptions: dial }
+    return new ServerTransport({ topology: 'single', keyPrefix: '', ...dials }, options)
   }
   // Use a standalone client per node, because the Cluster client hides which node is down.
   const loadStandalone = () => {
@@ -44,9 +36,7 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
   }
   return new ClusterTransport(
     {
-      client: 'valkey-glide',
       keyPrefix: '',
-      reconnectsSilently: true,
       seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
       translate: (address) => address,
       dial: (node: Address) => (listener) => {
@@ -73,14 +63,10 @@ function rejectAddressOption({ access }: TransportOptions): void {
 async function withAccess(config: Config, { access = {} }: TransportOptions): Promise<Config> {
   const { username, database } = access
   const password = await resolvePassword(access)
-  const credentials =
-    username === undefined && password === undefined
-      ? config.credentials
-      : {
-          ...config.credentials,
-          ...(username === undefined ? {} : { username }),
-          ...(password === undefined ? {} : { password }),
-        }
+  const isUnchanged = username === undefined && password === undefined
+  const credentials = isUnchanged
+    ? config.credentials
+    : { ...config.credentials, ...defined({ username, password }) }
   return { ...config, credentials, databaseId: database ?? config.databaseId }
 }
 
