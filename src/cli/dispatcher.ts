@@ -18,7 +18,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   list: async () => (await import('./commands/list.ts')).list,
   show: async () => (await import('./commands/show.ts')).show,
   watch: async () => (await import('./commands/watch/index.ts')).watch,
-  jobs: async () => (await import('./commands/jobs.ts')).jobs,
+  jobs: async () => (await import('./commands/jobs/index.ts')).jobs,
   ui: async () => (await import('./commands/ui.ts')).ui,
   release: async () => (await import('./commands/release.ts')).release,
   recovery: async () => (await import('./commands/recovery.ts')).recovery,

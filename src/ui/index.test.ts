@@ -5,6 +5,7 @@ import { memory } from '../engines/memory/index.ts'
 import { createHoldfast } from '../index.ts'
 import { SimulatedClock } from '../testing/index.ts'
 import { type CreateUiOptions, createUi, serveUi } from './index.ts'
+import { JOB_ACTIONS } from './protocol/job-actions.ts'
 import type { Meta, Query, Views } from './protocol/views.ts'
 
 const ORIGIN = 'http://app.test'
@@ -158,6 +159,16 @@ describe('views', () => {
     expect((await view('blocking')).data.total).toBe(1)
   })
 
+  it('shows notes, and counts no owner as a process', async () => {
+    const { holdfast, view } = setUp()
+    await holdfast.election('leader').campaign({ note: 'http://me:secret@host', label: 'token=a' })
+    await holdfast.mutex('draft').ownedBy('alice').tryAcquire({ ttlMs: 60_000 })
+    const { meta, data } = await view('lock', { name: 'leader' })
+    expect(data.holders.items).toMatchObject([{ note: 'http://…@host', label: 'token=…' }])
+    expect(meta.counts).toMatchObject({ locks: 2, processes: 1 })
+    expect((await view('locks', { search: 'alice' })).data.matches).toBe(1)
+  })
+
   it('groups names, and clamps any offset', async () => {
     const { holdfast, view } = setUp()
     const shards = Array.from({ length: 60 }, (_, n) => `shard-${n}`)
@@ -217,6 +228,38 @@ describe('force release', () => {
     expect(await (await release(query, headers)).json()).toEqual({ released: true })
     expect(await (await release(query)).json()).toEqual({ released: false })
     expect([first.signal.aborted, second.signal.aborted]).toEqual([false, true])
+  })
+})
+
+describe('job control', () => {
+  it.each<[string, CreateUiOptions, string, string, number]>([
+    ['by default', { allowJobControl: undefined }, 'a', ORIGIN, 403],
+    ['outside the prefix', { prefix: 'b' }, 'a', ORIGIN, 403],
+    ['from another origin', {}, 'a', 'http://other.test', 403],
+    ['without a name', {}, '', ORIGIN, 400],
+  ])('is rejected %s', async (_, options, name, origin, status) => {
+    const { holdfast, release } = setUp({ allowJobControl: true, ...options })
+    const calls = (['runJob', 'pauseJob', 'resumeJob'] as const).map((method) =>
+      vi.spyOn(holdfast, method),
+    )
+    for (const resource of Object.keys(JOB_ACTIONS)) {
+      expect((await release({ resource, name }, { origin })).status).toBe(status)
+    }
+    for (const call of calls) expect(call).not.toHaveBeenCalled()
+  })
+
+  it('does not enable force release', async () => {
+    const { release } = setUp({ allowJobControl: true })
+    expect((await release({ name: 'a', fence: 1 })).status).toBe(403)
+  })
+
+  it('warns of a replica that ignores controls', async () => {
+    const { holdfast, release } = setUp({ allowJobControl: true })
+    const ignoredBy = { host: 'old', pid: 7 }
+    vi.spyOn(holdfast, 'pauseJob').mockResolvedValue({ status: 'changed', ignoredBy })
+    expect(await (await release({ resource: 'pause', name: 'a' })).text()).toContain(
+      'Process 7 on old',
+    )
   })
 })
 

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { globSync } from 'tinyglobby'
 import { afterAll, expect, it } from 'vitest'
 import { Desk, main } from '../cli/support.ts'
 import { root } from '../support/packed.ts'
@@ -48,6 +49,15 @@ it('ships a permissive licence for each library, including indirect ones', () =>
   )
   for (const [, name, licence] of libraries) expect(['MIT', 'ISC'], name).toContain(licence)
   for (const notice of notices.split(/^## /m).slice(1)) expect(notice).toContain('Copyright')
+})
+
+it('bundles cronstrue only into holdfast/ui, with its licence', () => {
+  const notices = readFileSync(join(root, 'dist/ui/THIRD-PARTY-LICENSES.md'), 'utf8')
+  expect(notices).toMatch(/^## cronstrue \S+ \(MIT\)$[^#]*Copyright/m)
+  const files = globSync('**/*.{js,cjs}', { cwd: join(root, 'dist') }).filter((file) =>
+    readFileSync(join(root, 'dist', file), 'utf8').includes('use24HourTimeFormat'),
+  )
+  expect(files.sort()).toEqual(['ui/index.cjs', 'ui/index.js'])
 })
 
 it('bundles croner into holdfast/schedule, with its licence', () => {

@@ -24,6 +24,7 @@ export async function ui(
   const options = {
     port: readInteger('--port', stringOption(parsed, 'port') ?? '0', 0, 65_535),
     allowForceRelease: parsed.options['allow-force-release'] === true,
+    allowJobControl: parsed.options['allow-job-control'] === true,
     prefix,
     intervalMs: readDurationMs('--interval', stringOption(parsed, 'interval') ?? '1s', 50, 60_000),
     longWaitMs: durationOption(parsed, 'long-wait'),

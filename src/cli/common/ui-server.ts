@@ -19,10 +19,14 @@ export async function runUiServer(
 ): Promise<void> {
   let holdfast: Holdfast | undefined
   try {
+    const allowed = [
+      ...(options.allowForceRelease ? ['force release'] : []),
+      ...(options.allowJobControl ? ['job control'] : []),
+    ]
     // Connects lazily, so that the page also opens during an outage.
-    holdfast = createHoldfast({ url: url ?? 'sqlite:', readOnly: !options.allowForceRelease })
+    holdfast = createHoldfast({ url: url ?? 'sqlite:', readOnly: allowed.length === 0 })
     const server = await serveUi(holdfast, options)
-    const mode = options.allowForceRelease ? 'force release enabled' : 'read-only'
+    const mode = allowed.length > 0 ? `${allowed.join(' and ')} enabled` : 'read-only'
     stdout.write(
       json
         ? `${jsonLine({ type: 'listening', url: server.url })}\n`

@@ -8,15 +8,34 @@ import {
 
 export const JOBS: CommandSpec = {
   name: 'jobs',
-  summary: 'List scheduled jobs and their last runs.',
-  usage: ['jobs [prefix] [options]', 'jobs --forget <name> [options]'],
+  summary: 'List and control scheduled jobs.',
+  usage: [
+    'jobs [prefix] [options]',
+    'jobs --run-now|--retry-failed <name> [options]',
+    'jobs --pause|--resume|--forget <name> [options]',
+  ],
   description: [
     'Prints the latest run of each job of schedule(), oncePer() and holdfast run --once-per, with ' +
       'its tick, host, duration and outcome. Times are in UTC.',
+    'Jobs of schedule() can also be run, paused and resumed, after a confirmation. The ' +
+      'processes that schedule a job run it; this command does not wait for the end of the run.',
   ],
   options: [
-    { name: 'runs', text: 'Print the last 20 runs of each job, and its skipped ticks.' },
+    {
+      name: 'runs',
+      text: 'Print the last 20 runs of each job, its skipped ticks and its failure.',
+    },
     OVERDUE_GRACE_OPTION,
+    { name: 'run-now', value: 'name', text: 'Run a job once, without moving its schedule.' },
+    { name: 'retry-failed', value: 'name', text: "Run a job's failed tick again." },
+    {
+      name: 'wait',
+      value: 'time',
+      text: 'How long to wait for that run to start; 10 seconds by default.',
+    },
+    { name: 'pause', value: 'name', text: "Skip a job's ticks until it is resumed." },
+    { name: 'resume', value: 'name', text: 'End the pause of a job.' },
+    { name: 'yes', short: 'y', text: 'Skip the confirmation prompt.' },
     { name: 'forget', value: 'name', text: 'Delete the history of a job that was retired.' },
     ...CONNECTION_OPTIONS,
     jsonOption('each job'),
@@ -25,6 +44,14 @@ export const JOBS: CommandSpec = {
   examples: [
     { text: 'Check whether the backup ran.', line: 'holdfast jobs backup --runs' },
     { text: 'Monitor all jobs by the exit code.', line: 'holdfast jobs --grace 10m --json' },
+    { text: 'Rerun the failed backup.', line: 'holdfast jobs --retry-failed backup --yes' },
   ],
-  exitCodes: [['1', 'A job has failed or is overdue, or no job has the given prefix or name.']],
+  exitCodes: [
+    [
+      '1',
+      'A job that is not paused has failed or is overdue, no job has the given prefix or name, ' +
+        'or a control was declined or does not apply.',
+    ],
+    ['75', 'No process started the run within --wait, or a lock was unavailable.'],
+  ],
 }

@@ -14,14 +14,13 @@ export const UI: CommandSpec = {
     'Serves a live page with deadlocks, long waits, holders, queues, processes and jobs, until ' +
       'Ctrl-C. It listens on 127.0.0.1 only, and prints a link with a random access token. To ' +
       'open it from another machine, forward the port with ssh -L.',
-    'With a prefix, it reads only the locks and jobs whose names start with it.',
+    'The page is read-only by default. With a prefix, it reads only the locks and jobs ' +
+      'whose names start with it.',
   ],
   options: [
     { name: 'port', value: 'n', text: 'The port to listen on; a free one by default.' },
-    {
-      name: 'allow-force-release',
-      text: 'Let viewers force-release leases. Without it, the page is read-only.',
-    },
+    { name: 'allow-force-release', text: 'Let viewers force-release leases.' },
+    { name: 'allow-job-control', text: 'Let viewers run, rerun, pause and resume jobs.' },
     {
       name: 'interval',
       value: 'time',

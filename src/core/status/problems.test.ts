@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
+import { schedule } from '../../schedule/index.ts'
 import { UnsupportedError } from '../contract/errors.ts'
 import { oncePer } from '../locks/once-per.ts'
 import type { StatusOptions } from '../options/options.ts'
@@ -63,6 +64,17 @@ it('lists failed, interrupted and overdue jobs', async () => {
   const failures = ['job-failed failing', 'job-interrupted killed']
   expect(await problems()).toEqual(failures)
   expect(await problems({ graceMs: 0 })).toEqual([...failures, 'job-overdue late'])
+})
+
+it('does not list a paused job, even if it has failed', async () => {
+  const { clock, holdfast, problems } = setUp()
+  const timing = { everyMs: 1000, onError() {} }
+  const handle = schedule(holdfast, 'a', timing, () => Promise.reject(new Error('full')))
+  await clock.advance(1500)
+  expect(await problems()).toEqual(['job-failed a'])
+  await holdfast.pauseJob('a')
+  expect(await problems()).toEqual([])
+  await handle.stop()
 })
 
 it('lists unreadable jobs, unless the engine cannot store any', async () => {

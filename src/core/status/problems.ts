@@ -70,8 +70,9 @@ export function deadlockProblem(deadlock: Deadlock): Problem {
   }
 }
 
-/** A job has at most one problem. A failure takes precedence over being overdue. */
+/** A failure takes precedence over being overdue. An operator already knows of a paused job. */
 export function jobProblem(job: JobReport): Problem | undefined {
+  if (job.paused) return undefined
   const subject = { names: [job.name], job }
   if (job.failed) {
     return job.runs.find(({ outcome }) => outcome !== 'running')?.outcome === 'interrupted'

@@ -4,7 +4,8 @@ import { useHashLocation } from 'wouter-preact/use-hash-location'
 import { Screen } from './components/layout.tsx'
 import { nameFrom } from './lib/routes.ts'
 import { Blocking } from './pages/blocking.tsx'
-import { JobRuns, Jobs } from './pages/jobs.tsx'
+import { JobPage } from './pages/job.tsx'
+import { Jobs } from './pages/jobs.tsx'
 import { Lock } from './pages/lock.tsx'
 import { Locks } from './pages/locks.tsx'
 import { Overview } from './pages/overview.tsx'
@@ -29,7 +30,7 @@ render(
         <Route path="/processes/:name">{named(Process)}</Route>
         <Route path="/timeline" component={Timeline} />
         <Route path="/jobs" component={Jobs} />
-        <Route path="/jobs/:name">{named(JobRuns)}</Route>
+        <Route path="/jobs/:name">{named(JobPage)}</Route>
         <Route>
           <Screen title="Page not found">
             <a href="#/">Go to the overview</a>

@@ -56,18 +56,14 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
           Holdfast
         </div>
         <Sections counts={meta?.counts} />
-        {meta && (
-          <small class="mode">
-            {meta.allowForceRelease ? 'Force release enabled' : 'Read-only'}
-          </small>
-        )}
+        {meta && <small class="mode">{modeOf(meta)}</small>}
       </nav>
       <header class="topbar">
         <code class="muted">{meta?.location}</code>
         <Freshness {...connection} />
         <button type="button" onClick={() => setPaused(!isPaused)}>
           <Icon name={isPaused ? 'play' : 'pause'} />
-          {isPaused ? 'Resume' : 'Pause'}
+          {isPaused ? 'Resume' : 'Pause'} updates
         </button>
       </header>
       <main ref={main} tabIndex={-1} class={connection.isStale ? 'stale' : ''}>
@@ -89,6 +85,12 @@ export function Shell({ children }: { children: ComponentChildren }): VNode {
       </main>
     </ConnectionContext.Provider>
   )
+}
+
+function modeOf({ allowForceRelease, allowJobControl }: Meta): string {
+  if (allowForceRelease && allowJobControl) return 'All controls enabled'
+  if (allowForceRelease) return 'Force release enabled'
+  return allowJobControl ? 'Job control enabled' : 'Read-only'
 }
 
 function Sections({ counts }: { counts: Counts | undefined }): VNode {

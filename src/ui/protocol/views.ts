@@ -69,6 +69,16 @@ export interface DeadlockStep extends Owner {
   readonly waitsFor: string
 }
 
+/** An error with its causes. */
+export interface Failure {
+  readonly name?: string
+  readonly message: string
+  readonly code?: string
+  readonly stack?: string
+  readonly cause?: Failure
+  readonly errors?: readonly Failure[]
+}
+
 export interface Run {
   readonly tick: number
   readonly attempt: number
@@ -76,7 +86,10 @@ export interface Run {
   readonly durationMs: number | undefined
   readonly process: string
   readonly outcome: 'running' | 'succeeded' | 'failed' | 'interrupted'
+  readonly manual: boolean
   readonly error: string | undefined
+  /** Only in the view of one job. */
+  readonly failure?: Failure | undefined
 }
 
 export interface Job {
@@ -87,6 +100,13 @@ export interface Job {
     | { readonly oncePerMs: number }
   readonly failed: boolean
   readonly overdue: boolean
+  readonly paused: boolean
+  readonly pausedAt: number | undefined
+  /** Whether it runs only on request. */
+  readonly manual: boolean
+  /** When the oldest run that has not started yet was requested. */
+  readonly requestedAt: number | undefined
+  readonly lastSuccessAt: number | undefined
   readonly nextTick: number | null
   readonly checkedAt: number
   readonly runs: readonly Run[]
@@ -94,6 +114,7 @@ export interface Job {
     readonly from: number
     readonly to: number
     readonly reason?: string
+    readonly attempt?: number
   }[]
 }
 
@@ -147,6 +168,7 @@ export type EventType =
   | 'long-wait'
   | 'force-released'
   | 'job-failed'
+  | 'job-controlled'
   | 'acquired'
   | 'released'
   | 'queued'
@@ -217,6 +239,7 @@ export interface Views {
     readonly events: Page<TimelineEvent>
   }
   readonly jobs: { readonly jobs: Page<Job>; readonly unavailable: string | undefined }
+  readonly job: { readonly job: Job | undefined; readonly unavailable: string | undefined }
 }
 
 /** The parameters of a view. Each view ignores those that it has no use for. */
@@ -242,6 +265,7 @@ export interface Counts {
 export interface Meta {
   readonly location: string
   readonly allowForceRelease: boolean
+  readonly allowJobControl: boolean
   readonly intervalMs: number
   /** Why the latest sample failed. The data is then that of the last successful sample. */
   readonly error: string | undefined

@@ -3,9 +3,11 @@ import { secureHeaders } from 'hono/secure-headers'
 import { formatLocation } from '../../core/contract/location.ts'
 import { checkInteger, checkName } from '../../core/options/validation.ts'
 import type { Holdfast } from '../../index.ts'
+import { JOB_ACTIONS, type JobAction } from '../protocol/job-actions.ts'
 import type { Meta } from '../protocol/views.ts'
 import { type Access, checkAccess } from './access.ts'
 import { assets } from './assets.ts'
+import { describeJobAction, performJobAction } from './job-actions.ts'
 import type { UiSettings } from './options.ts'
 import type { Sampler } from './sampler.ts'
 import { safeMessage, toHolder } from './snapshot.ts'
@@ -59,15 +61,19 @@ export function createApp(parts: Parts, access: Access): Hono {
     })
   }
   app.post('/release', (c) => release(c, parts))
+  for (const action of Object.keys(JOB_ACTIONS) as JobAction[]) {
+    app.post(`/${action}`, (c) => controlJob(c, action, parts))
+  }
   return app.onError((error, c) => c.text(safeMessage(error), 500))
 }
 
 function metaOf({ holdfast, sampler, settings }: Parts): Meta {
-  const { prefix, allowForceRelease, intervalMs } = settings
+  const { prefix, allowForceRelease, allowJobControl, intervalMs } = settings
   const filter = prefix && `, names starting with ${JSON.stringify(prefix)}`
   return {
     location: formatLocation(holdfast.location) + filter,
     allowForceRelease,
+    allowJobControl,
     intervalMs,
     error: sampler.error,
     sampleAgeMs: sampler.ageMs,
@@ -76,7 +82,7 @@ function metaOf({ holdfast, sampler, settings }: Parts): Meta {
 }
 
 async function release(c: Context, { holdfast, sampler, settings }: Parts): Promise<Response> {
-  if (!settings.allowForceRelease) return c.text('This UI is read-only.', 403)
+  if (!settings.allowForceRelease) return c.text('This UI does not allow force release.', 403)
   const name = c.req.query('name')
   const fence = Number(c.req.query('fence'))
   try {
@@ -99,4 +105,23 @@ async function release(c: Context, { holdfast, sampler, settings }: Parts): Prom
     sampler.refresh()
   }
   return c.json({ released: broken.length > 0 })
+}
+
+async function controlJob(c: Context, action: JobAction, parts: Parts): Promise<Response> {
+  const { holdfast, sampler, settings } = parts
+  if (!settings.allowJobControl) return c.text('This UI does not allow job control.', 403)
+  const name = c.req.query('name')
+  try {
+    checkName(name)
+  } catch (error) {
+    return c.text(safeMessage(error), 400)
+  }
+  if (!name.startsWith(settings.prefix)) {
+    return c.text(`This UI controls only jobs with the prefix "${settings.prefix}".`, 403)
+  }
+  const reply = describeJobAction(action, await performJobAction(holdfast, action, name))
+  const title = JOB_ACTIONS[action].label
+  sampler.timeline.add({ type: 'job-controlled', title, lock: name, detail: reply.message })
+  sampler.refresh()
+  return c.json(reply)
 }

@@ -13,9 +13,11 @@ import { DEFAULT_LONG_WAIT_MS } from '../../core/status/status.ts'
 export interface UiOptions {
   /** Lets every viewer force-release leases. Default: `false`. */
   readonly allowForceRelease?: boolean | undefined
+  /** Lets every viewer run, rerun, pause and resume scheduled jobs. Default: `false`. */
+  readonly allowJobControl?: boolean | undefined
   /**
    * Shows only locks and jobs whose names have this prefix, and the locks that their waiters hold.
-   * Only locks with the prefix can be released. Default: all names.
+   * Only those with the prefix can be changed. Default: all names.
    */
   readonly prefix?: string | undefined
   /** The shortest pause between two samples: 50 to 60000. Default: 1000. */
@@ -40,6 +42,7 @@ export type UiSettings = { readonly [K in keyof UiOptions]-?: NonNullable<UiOpti
 
 const SHARED = {
   allowForceRelease: true,
+  allowJobControl: true,
   prefix: true,
   intervalMs: true,
   longWaitMs: true,
@@ -57,12 +60,13 @@ export const SERVE_OPTIONS: OptionNames = optionNames<ServeUiOptions>('serveUi',
 export function parseSettings(options: UiOptions): UiSettings {
   checkObject('options', options)
   const { prefix = '', intervalMs = 1000, longWaitMs = DEFAULT_LONG_WAIT_MS } = options
-  const { allowForceRelease = false } = options
+  const { allowForceRelease = false, allowJobControl = false } = options
   checkOptionalBoolean('allowForceRelease', allowForceRelease)
+  checkOptionalBoolean('allowJobControl', allowJobControl)
   checkString('prefix', prefix)
   checkInteger('intervalMs', intervalMs, 50, 60_000)
   checkInteger('longWaitMs', longWaitMs, 0, MAX_MS)
-  return { allowForceRelease, prefix, intervalMs, longWaitMs }
+  return { allowForceRelease, allowJobControl, prefix, intervalMs, longWaitMs }
 }
 
 export function parseHosts(hosts: unknown): string[] | undefined {

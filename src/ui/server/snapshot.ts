@@ -3,7 +3,7 @@
  * lets its bearer release the lease, and a foreign key's value may be a secret.
  */
 import { isElection, jobProblem } from '../../core/status/problems.ts'
-import { redact } from '../../core/status/redact.ts'
+import { redact, redactReport } from '../../core/status/redact.ts'
 import { groupBy } from '../../core/util/graph.ts'
 import type {
   ContendedLock,
@@ -41,8 +41,8 @@ export interface Snapshot {
   readonly locks: ReadonlyMap<string, Lock>
   readonly processes: ReadonlyMap<string, readonly ProcessEntry[]>
   readonly problems: readonly Problem[]
-  /** Jobs with a problem first. */
-  readonly jobs: readonly Job[]
+  /** Jobs with a problem first, then paused ones. A view must pass them through `toJob`. */
+  readonly jobs: readonly JobReport[]
   readonly jobsError: string | undefined
 }
 
@@ -69,14 +69,14 @@ export function toSnapshot(status: StatusReport): Snapshot {
     [...holders, ...waiters].map((entry) => ({ lock: summary, entry })),
   )
   const byName = new Map(locks.map((lock) => [lock.summary.name, lock]))
-  const rank = (job: JobReport): number => (jobProblem(job) ? 0 : 1)
+  const rank = (job: JobReport): number => (jobProblem(job) ? 0 : job.paused ? 1 : 2)
   return {
     locks: byName,
     processes: groupBy(entries, ({ entry }) =>
       entry.process === undefined ? [] : [entry.process],
     ),
     problems: status.problems.map((problem) => toProblem(problem, byName)),
-    jobs: status.jobs.toSorted((a, b) => rank(a) - rank(b)).map(toJob),
+    jobs: status.jobs.toSorted((a, b) => rank(a) - rank(b)),
     jobsError: status.jobsError && safeMessage(status.jobsError),
   }
 }
@@ -180,32 +180,32 @@ function toProblem(problem: CoreProblem, locks: Snapshot['locks']): Problem {
   }
 }
 
-function toJob({
-  name,
-  schedule,
-  failed,
-  overdue,
-  nextTick,
-  checkedAt,
-  skipped,
-  runs,
-}: JobReport): Job {
+/** A failure can have kilobytes of text, so lists leave it out. */
+export function toJob(job: JobReport, withFailures = false): Job {
+  const { name, schedule, failed, overdue, paused, pausedAt, manual, nextTick, checkedAt } = job
   return {
     name,
     schedule,
     failed,
     overdue,
+    paused,
+    pausedAt,
+    manual,
     nextTick,
     checkedAt,
-    skipped,
-    runs: runs.map(({ tick, attempt, startedAt, durationMs, outcome, host, pid, error }) => ({
-      tick,
-      attempt,
-      startedAt,
-      durationMs,
-      outcome,
-      process: `${host}:${pid}`,
-      error: error && safeMessage(error),
+    requestedAt: job.requested[0]?.requestedAt,
+    lastSuccessAt: job.lastSuccess?.endedAt,
+    skipped: job.skipped,
+    runs: job.runs.map((run) => ({
+      tick: run.tick,
+      attempt: run.attempt,
+      startedAt: run.startedAt,
+      durationMs: run.durationMs,
+      outcome: run.outcome,
+      manual: run.manual === true,
+      process: `${run.host}:${run.pid}`,
+      error: run.error && redact(run.error),
+      failure: withFailures ? redactReport(run.failure) : undefined,
     })),
   }
 }

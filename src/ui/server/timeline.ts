@@ -1,5 +1,6 @@
-import type { ActivityPoint, EventType, Holder, Job, TimelineEvent } from '../protocol/views.ts'
-import type { Lock, Snapshot } from './snapshot.ts'
+import type { JobReport } from '../../index.ts'
+import type { ActivityPoint, EventType, Holder, TimelineEvent } from '../protocol/views.ts'
+import { type Lock, type Snapshot, safeMessage } from './snapshot.ts'
 
 const MAX_EVENTS = 2000
 const MAX_POINTS = 600
@@ -58,13 +59,17 @@ export class Timeline {
       this.add({ type: hasQueue ? 'queued' : 'drained', lock })
   }
 
-  #compareJobs(before: readonly Job[], after: readonly Job[]): void {
-    const lastEnded = ({ runs }: Job) => runs.find(({ outcome }) => outcome !== 'running')
+  #compareJobs(before: readonly JobReport[], after: readonly JobReport[]): void {
+    const lastEnded = ({ runs }: JobReport) => runs.find(({ outcome }) => outcome !== 'running')
     const known = new Map(before.map((job) => [job.name, lastEnded(job)?.startedAt]))
     for (const job of after.filter(({ failed }) => failed)) {
       const run = lastEnded(job)
       if (run?.startedAt === known.get(job.name)) continue
-      this.add({ type: 'job-failed', lock: job.name, detail: run?.error ?? run?.outcome })
+      this.add({
+        type: 'job-failed',
+        lock: job.name,
+        detail: safeMessage(run?.error ?? run?.outcome),
+      })
     }
   }
 

@@ -13,7 +13,13 @@ import type {
   Views,
 } from '../protocol/views.ts'
 import { Graphs } from './graphs.ts'
-import { deadlockSteps, hasBlockedWaiters, type ProcessEntry, type Snapshot } from './snapshot.ts'
+import {
+  deadlockSteps,
+  hasBlockedWaiters,
+  type ProcessEntry,
+  type Snapshot,
+  toJob,
+} from './snapshot.ts'
 import type { Timeline } from './timeline.ts'
 
 interface Source {
@@ -119,12 +125,19 @@ export const VIEWS: { readonly [K in keyof Views]: (source: Source, query: Query
     return { activity: timeline.activity, events: page(events, offset) }
   },
 
-  jobs({ snapshot }, { name, search, offset }) {
+  jobs({ snapshot }, { search, offset }) {
     const matches = matcher(search)
-    const jobs = snapshot.jobs.filter((job) =>
-      name === undefined ? matches(job.name) : job.name === name,
+    const found = page(
+      snapshot.jobs.filter(({ name }) => matches(name)),
+      offset,
     )
-    return { jobs: page(jobs, offset), unavailable: snapshot.jobsError }
+    const jobs = { ...found, items: found.items.map((job) => toJob(job)) }
+    return { jobs, unavailable: snapshot.jobsError }
+  },
+
+  job({ snapshot }, { name }) {
+    const job = snapshot.jobs.find((each) => each.name === name)
+    return { job: job && toJob(job, true), unavailable: snapshot.jobsError }
   },
 }
 

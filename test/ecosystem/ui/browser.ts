@@ -56,9 +56,21 @@ export async function forceRelease(page: Page): Promise<void> {
 }
 
 /** The violations of the given axe rules, or of all default rules. */
-export async function violations(page: Page, runOnly?: string[]): Promise<string[]> {
+async function violations(page: Page, runOnly?: string[]): Promise<string[]> {
   if (await page.evaluate('!window.axe')) await page.evaluate(axe.source)
   const options = JSON.stringify({ resultTypes: ['violations'], preload: false, runOnly })
   const found = await page.evaluate<axe.Result[]>(`axe.run(${options}).then((r) => r.violations)`)
   return found.map(({ id, nodes: [node] }) => `${id}: ${node?.html} ${node?.failureSummary}`)
+}
+
+/** Runs axe in a wide, light layout and in a narrow, dark one. */
+export async function expectAccessible(page: Page, title: string): Promise<void> {
+  await page.emulateMedia({ colorScheme: 'light' })
+  await page.setViewportSize({ width: 1280, height: 800 })
+  expect(await violations(page), title).toEqual([])
+  await page.emulateMedia({ colorScheme: 'dark' })
+  await page.setViewportSize({ width: 360, height: 800 })
+  const rules = ['color-contrast', 'scrollable-region-focusable']
+  expect(await violations(page, rules), title).toEqual([])
+  expect(await page.evaluate('document.documentElement.scrollWidth'), title).toBe(360)
 }

@@ -6,7 +6,7 @@ import { connect, type Holdfast } from 'holdfast'
 import { afterAll, assert, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Desk, type Run, until } from '../../cli/support.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
-import { forceRelease, see, useBrowser, violations, visit } from './browser.ts'
+import { expectAccessible, forceRelease, see, useBrowser, visit } from './browser.ts'
 
 const LONG_TIMEOUTS = { ttlMs: 600_000, requestTimeoutMs: 60_000, commandTimeoutMs: 30_000 }
 const open = useBrowser()
@@ -103,25 +103,13 @@ describe('an incident in three processes', () => {
 
     await visit(page, 'Jobs')
     await page.getByRole('link', { name: 'nightly' }).click()
-    await see(page, new RegExp(`Failed.*is full.*:${runs.reporting.pid}`), 'tr')
+    await see(page, new RegExp(`Failed.*:${runs.reporting.pid}.*is full`), 'tbody')
   })
 
   it('passes axe in light, dark and narrow layouts', async () => {
     const page = await open(link)
     // Paused, a page loads its data once and then does not change under axe.
     await page.getByRole('button', { name: 'Pause' }).click()
-    const check = async (title: string) => {
-      await page.emulateMedia({ colorScheme: 'light' })
-      await page.setViewportSize({ width: 1280, height: 800 })
-      expect(await violations(page), title).toEqual([])
-      await page.emulateMedia({ colorScheme: 'dark' })
-      await page.setViewportSize({ width: 360, height: 800 })
-      expect(
-        await violations(page, ['color-contrast', 'scrollable-region-focusable']),
-        title,
-      ).toEqual([])
-      expect(await page.evaluate('document.documentElement.scrollWidth'), title).toBe(360)
-    }
     const titles = {
       '': 'Overview',
       locks: 'Locks',
@@ -134,11 +122,11 @@ describe('an incident in three processes', () => {
     for (const [path, title] of Object.entries(titles)) {
       await page.goto(`${link}#/${path}`)
       await see(page, new RegExp(`^${title}$`), 'main:has(.card) h1')
-      await check(title)
+      await expectAccessible(page, title)
     }
     await page.getByRole('button', { name: 'Force release…' }).click()
     await page.getByRole('dialog').waitFor()
-    await check('dialog')
+    await expectAccessible(page, 'dialog')
   })
 
   it('ends the deadlock with the keyboard alone', async () => {

@@ -1,4 +1,4 @@
-import { isElection, jobProblem } from '../../../core/status/problems.ts'
+import { isElection } from '../../../core/status/problems.ts'
 import { groupBy } from '../../../core/util/graph.ts'
 import type {
   ContendedLock,
@@ -45,7 +45,8 @@ export function statusToJson(report: StatusReport): object {
     oldestHolds: oldestHolds(report)
       .slice(0, MAX_JSON_HOLDS)
       .map(({ name, holder }) => ({ name, ...holderToJson(holder) })),
-    jobs: jobs.filter(jobProblem),
+    jobs: jobs.filter(({ failed, overdue }) => failed || overdue),
+    pausedJobs: jobs.filter(({ paused }) => paused).map(({ name }) => name),
     jobsError,
   }
 }
@@ -69,6 +70,7 @@ export function formatStatus(report: StatusReport, location: string, io: Command
   const listed = new Set(problems.flatMap(({ names }) => names))
   const waits = contended.filter((lock) => !isElection(lock) && !listed.has(lock.name))
   const holds = oldestHolds({ locks: locks.filter((lock) => !isElection(lock)) })
+  const paused = jobs.filter((job) => job.paused)
   const summary = [
     `Engine    ${location}`,
     `Problems  ${problems.length || 'none found'}`,
@@ -82,6 +84,7 @@ export function formatStatus(report: StatusReport, location: string, io: Command
       ...section(style.bad(title), group, (each) => formatProblem(each, report), 'status --json'),
       ...(group[0]?.advice ? wrap(indent(group[0].advice)) : []),
     ]),
+    ...section(style.bold('Paused jobs'), paused, ({ name }) => [name], 'jobs'),
     ...section(style.bold('Short waits'), waits, formatWait, 'list --waiting --sort wait'),
     ...section(style.bold('Oldest holds'), holds, formatHold, 'list --sort held'),
   ]

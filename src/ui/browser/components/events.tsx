@@ -16,6 +16,7 @@ const EVENTS: Readonly<Record<EventType, readonly [Tone, string?]>> = {
   'long-wait': ['warning', 'Long wait'],
   'force-released': ['danger', 'Force released'],
   'job-failed': ['danger', 'Job failed'],
+  'job-controlled': ['info'],
   acquired: ['success', 'Acquired'],
   released: ['neutral', 'Released or expired'],
   queued: ['info', 'Queue formed'],

@@ -1,4 +1,4 @@
-import type { ComponentChildren, VNode } from 'preact'
+import { type ComponentChildren, Fragment, type VNode } from 'preact'
 
 export interface Column<T> {
   readonly title: string
@@ -12,9 +12,11 @@ interface TableProps<T> {
   readonly columns: readonly (Column<T> | false)[]
   /** Keeps the focus on its row when live updates reorder the rows. */
   readonly rowKey?: (row: T) => string | number
+  /** Content below a row, as wide as the table. */
+  readonly below?: (row: T) => VNode | false
 }
 
-export function Table<T>({ label, rows, columns, rowKey }: TableProps<T>): VNode {
+export function Table<T>({ label, rows, columns, rowKey, below }: TableProps<T>): VNode {
   const shown = columns.filter((column) => column !== false)
   return (
     <table aria-label={label}>
@@ -28,15 +30,25 @@ export function Table<T>({ label, rows, columns, rowKey }: TableProps<T>): VNode
         </tr>
       </thead>
       <tbody>
-        {rows.map((row, index) => (
-          <tr key={rowKey?.(row) ?? index}>
-            {shown.map(({ title, cell, isNumeric }) => (
-              <td key={title} data-title={title} class={isNumeric ? 'numeric' : ''}>
-                {cell(row, index)}
-              </td>
-            ))}
-          </tr>
-        ))}
+        {rows.map((row, index) => {
+          const extra = below?.(row)
+          return (
+            <Fragment key={rowKey?.(row) ?? index}>
+              <tr>
+                {shown.map(({ title, cell, isNumeric }) => (
+                  <td key={title} data-title={title} class={isNumeric ? 'numeric' : ''}>
+                    {cell(row, index)}
+                  </td>
+                ))}
+              </tr>
+              {extra && (
+                <tr class="below">
+                  <td colSpan={shown.length}>{extra}</td>
+                </tr>
+              )}
+            </Fragment>
+          )
+        })}
       </tbody>
     </table>
   )

@@ -3,6 +3,8 @@ import { useContext, useEffect, useState } from 'preact/hooks'
 import { type Meta, PAGE_HEADER, type Query, type Reply, type Views } from '../../protocol/views.ts'
 
 const REQUEST_TIMEOUT_MS = 15_000
+/** A job control may wait for a lock, and then for the start of the run. */
+const ACTION_TIMEOUT_MS = 60_000
 const MAX_POLL_INTERVAL_MS = 2000
 
 export interface Connection {
@@ -28,7 +30,7 @@ export async function request<T>(resource: string, query: object, method = 'GET'
   for (const [key, value] of Object.entries({ ...query, resource })) {
     url.searchParams.set(key, value)
   }
-  const signal = AbortSignal.timeout(REQUEST_TIMEOUT_MS)
+  const signal = AbortSignal.timeout(method === 'GET' ? REQUEST_TIMEOUT_MS : ACTION_TIMEOUT_MS)
   const headers = { [PAGE_HEADER]: '1' }
   const response = await fetch(url, { method, headers, signal, redirect: 'manual' }).catch(() => {
     throw new Error('The server of this page does not respond.')

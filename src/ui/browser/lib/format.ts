@@ -1,4 +1,4 @@
-import type { Holder, Job, LockSummary, Owner } from '../../protocol/views.ts'
+import type { Holder, LockSummary, Owner } from '../../protocol/views.ts'
 
 const UNITS = [
   ['d', 86_400_000],
@@ -21,13 +21,32 @@ export function relativeTime(at: number, now: number): string {
   return at > now ? `in ${duration(at - now)}` : `${duration(now - at)} ago`
 }
 
-const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium' })
-const DATE_TIME = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' })
+const formats = new Map<string, Intl.DateTimeFormat>()
+
+function format(at: number, options: Intl.DateTimeFormatOptions): string {
+  const key = JSON.stringify(options)
+  const clock = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const
+  const known =
+    formats.get(key) ??
+    new Intl.DateTimeFormat(undefined, { ...clock, timeZoneName: 'short', ...options })
+  formats.set(key, known)
+  return known.format(at)
+}
+
+/** The date, time and zone. Without `timeZone`, or if the browser lacks it, in its own zone. */
+export function dateTime(at: number, timeZone?: string): string {
+  const year = new Date(at).getFullYear() === new Date().getFullYear() ? undefined : 'numeric'
+  const date = { year, month: 'short', day: 'numeric' } as const
+  try {
+    return format(at, { ...date, timeZone })
+  } catch {
+    return format(at, date)
+  }
+}
 
 /** Includes the date unless it is today. */
 export function time(at: number): string {
-  const isToday = new Date(at).toDateString() === new Date().toDateString()
-  return (isToday ? TIME : DATE_TIME).format(at)
+  return new Date(at).toDateString() === new Date().toDateString() ? format(at, {}) : dateTime(at)
 }
 
 export function count(n: number, noun: string): string {
@@ -59,10 +78,4 @@ export function ownerName(owner: Owner | Holder): string {
 
 export function kindName({ kind, capacity }: LockSummary): string {
   return kind === 'semaphore' ? `semaphore, ${count(capacity, 'permit')}` : kind
-}
-
-export function scheduleName({ schedule }: Job): string {
-  if ('cron' in schedule) return `${schedule.cron} (${schedule.timezone})`
-  if ('everyMs' in schedule) return `every ${duration(schedule.everyMs)}`
-  return `once per ${duration(schedule.oncePerMs)}`
 }

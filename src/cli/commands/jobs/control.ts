@@ -1,0 +1,87 @@
+import { formatLocation } from '../../../core/contract/location.ts'
+import { redactReport } from '../../../core/status/redact.ts'
+import type { Holdfast } from '../../../index.ts'
+import { JOB_ACTIONS, type JobAction } from '../../../ui/protocol/job-actions.ts'
+import { describeJobAction, performJobAction } from '../../../ui/server/job-actions.ts'
+import { type Arguments, durationOption, stringOption } from '../../common/arguments.ts'
+import { confirm, needsConfirmation } from '../../common/confirm.ts'
+import { CliError, EXIT, usageError } from '../../common/exit.ts'
+import { onWarning } from '../../common/warnings.ts'
+import type { CommandStreams } from '../../terminal/streams.ts'
+import { jsonLine, visible } from '../../terminal/text.ts'
+
+/** Resolves to the exit code. */
+type Control = (holdfast: Holdfast) => Promise<number>
+
+const FLAGS = [...(Object.keys(JOB_ACTIONS) as JobAction[]), 'forget'] as const
+const EXIT_CODES = { done: EXIT.ok, pending: EXIT.timeout, refused: EXIT.failed }
+
+/** The change that the flags ask for, if any. Throws for invalid usage before it connects. */
+export function readControl(
+  args: Arguments,
+  prefix: string,
+  { stdout, stderr }: CommandStreams,
+): Control | undefined {
+  const [action, other] = FLAGS.filter((flag) => stringOption(args, flag) !== undefined)
+  if (action === undefined) return undefined
+  if (other !== undefined) throw usageError(`--${action} and --${other} cannot be combined.`)
+  if (prefix !== '') throw usageError(`--${action} takes one name and no prefix.`)
+  const name = stringOption(args, action) as string
+  const print = (result: object, message: string, warning: string | undefined): void => {
+    const { json } = args.options
+    stdout.write(`${json ? jsonLine({ name, ...result }) : visible(message)}\n`)
+    if (warning === undefined) return
+    const line = json
+      ? jsonLine({ type: 'warning', command: 'jobs', message: warning })
+      : `holdfast jobs: warning: ${visible(warning)}`
+    stderr.write(`${line}\n`)
+  }
+  if (action === 'forget') {
+    return async (holdfast) => {
+      const scheduled = await forget(holdfast, name)
+      const warning =
+        'A process still schedules this job, so it comes back. Use --pause to stop it.'
+      print(
+        { forgotten: true, scheduled },
+        `Deleted the history of ${name}.`,
+        scheduled ? warning : undefined,
+      )
+      return EXIT.ok
+    }
+  }
+  const timeoutMs = durationOption(args, 'wait')
+  const isInteractive = needsConfirmation(args)
+  return async (holdfast) => {
+    const { effect, question } = JOB_ACTIONS[action]
+    const notice = `${visible(`Job ${name} in ${formatLocation(holdfast.location)}`)}\n${effect}`
+    if (isInteractive && !(await confirm(notice, question, stderr))) return EXIT.failed
+    const result = await performJobAction(holdfast, action, name, { timeoutMs })
+    if (result.status === 'unknown') throw unknownJob(holdfast, name)
+    const { outcome, message, warning } = describeJobAction(action, result)
+    print(redactReport(result), `${name}: ${message}`, warning)
+    return EXIT_CODES[outcome]
+  }
+}
+
+/** Resolves to whether a process still schedules the job. Its history is deleted either way. */
+async function forget(holdfast: Holdfast, name: string): Promise<boolean> {
+  try {
+    const { status } = await holdfast.retireJob(name)
+    if (status === 'unknown') throw unknownJob(holdfast, name)
+    if (status === 'forgotten') return false
+    // The library's own warning is advice for callers of its API.
+    onWarning(() => {})
+    await holdfast.forgetJob(name)
+    return true
+  } catch (error) {
+    if ((error as { code?: unknown }).code !== 'HOLDFAST_ACQUIRE_TIMEOUT') throw error
+    const advice = 'Check it with holdfast show, and retry when it is free.'
+    const quoted = JSON.stringify(name)
+    throw new CliError(EXIT.timeout, `the lock of job ${quoted} is unavailable. ${advice}`)
+  }
+}
+
+function unknownJob({ location }: Holdfast, name: string): CliError {
+  const where = formatLocation(location)
+  return new CliError(EXIT.failed, `no job is named ${JSON.stringify(name)} in ${where}.`)
+}

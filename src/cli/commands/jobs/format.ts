@@ -1,0 +1,150 @@
+import type { JobFailure, JobReport, JobRun } from '../../../index.ts'
+import { hardWrap } from '../../terminal/layout.ts'
+import { type Column, formatTable, type TableOptions } from '../../terminal/table.ts'
+import { duration, visible } from '../../terminal/text.ts'
+
+const RUN_COLUMNS: readonly Column[] = [
+  { title: 'TICK' },
+  { title: 'HOST', minWidth: 8, dropPriority: 1 },
+  { title: 'DURATION', alignRight: true, dropPriority: 1 },
+]
+
+/** The last cell is incomplete: the error follows it. */
+interface Row {
+  readonly cells: readonly string[]
+  readonly error: string | undefined
+}
+
+/** One row per job, with its latest run. */
+export function formatJobTable(jobs: readonly JobReport[], options: TableOptions): string[] {
+  const columns = [
+    { title: 'JOB', minWidth: 8, preferredWidth: 24 },
+    { title: 'STATUS' },
+    ...RUN_COLUMNS,
+    { title: 'NEXT', dropPriority: 3 },
+    { title: 'SCHEDULE', dropPriority: 4 },
+    { title: 'ERROR', minWidth: 12, dropPriority: 2 },
+  ]
+  const rows = jobs.map((job) => {
+    const [run] = job.runs
+    const cells = run === undefined ? ['', '', ''] : runCells(run, job)
+    return {
+      cells: [job.name, formatStatus(job), ...cells, formatNext(job), formatTiming(job), ''],
+      error: lastEnded(job)?.error,
+    }
+  })
+  return formatRows(columns, rows, options)
+}
+
+/** A heading for each job, followed by its runs, skipped ticks and current failure. */
+export function formatJobHistory(jobs: readonly JobReport[], options: TableOptions): string[] {
+  const columns = [
+    ...RUN_COLUMNS,
+    { title: 'ATTEMPT', alignRight: true, dropPriority: 2 },
+    { title: 'OUTCOME', minWidth: 11, preferredWidth: 30 },
+  ]
+  const sections = jobs.flatMap((job) => {
+    const runs = job.runs.map((run) => {
+      const outcome = run.manual ? `${run.outcome} (manual)` : run.outcome
+      const cells = [...runCells(run, job), String(run.attempt), outcome]
+      return { tick: run.tick, cells, error: run.error }
+    })
+    const skipped = job.skipped.map(({ from, to, reason, attempt = '' }) => {
+      const range = from === to ? 'skipped' : `skipped through ${formatTime(to)}`
+      const outcome = reason === undefined ? range : `${range}: ${reason}`
+      return {
+        tick: from,
+        cells: [formatTime(from), '', '', `${attempt}`, outcome],
+        error: undefined,
+      }
+    })
+    const entries = [...runs, ...skipped].sort((a, b) => b.tick - a.tick)
+    const heading = visible(`${job.name} (${formatTiming(job)}): ${formatStatus(job)}`)
+    const failure = job.failed ? lastEnded(job)?.failure : undefined
+    return [
+      '',
+      heading,
+      ...(entries.length === 0 ? [] : formatRows(columns, entries, options)),
+      ...(failure ? ['', 'Last failure:', ...formatFailure(failure, '')] : []),
+    ]
+  })
+  return sections.slice(1)
+}
+
+/** If the table would cut or drop an error, every error goes below its row instead. */
+function formatRows(
+  columns: readonly Column[],
+  rows: readonly Row[],
+  options: TableOptions,
+): string[] {
+  const table = (cellsOf: (row: Row) => readonly string[]): string[] =>
+    formatTable(
+      columns,
+      rows.map((row) => cellsOf(row).map(visible)),
+      options,
+    )
+  const inline = table(({ cells, error }) =>
+    cells.with(-1, [cells.at(-1), error].filter(Boolean).join(': ')),
+  )
+  if (
+    rows.every(({ error = '' }, index) => inline[index + 1]?.endsWith(visible(error).trimEnd()))
+  ) {
+    return inline
+  }
+  return table(({ cells }) => cells).flatMap((line, index) => {
+    const error = rows[index - 1]?.error
+    return error ? [line, ...hardWrap(visible(error), options.width - 2).map(indent)] : line
+  })
+}
+
+/** Like Node's own output, and not wrapped, so that terminals can link the paths. */
+function formatFailure(failure: JobFailure, prefix: string): string[] {
+  const { name = 'Error', code, message, stack, cause, errors = [] } = failure
+  const title = `${prefix}${name}${code ? ` [${code}]` : ''}${message && `: ${message}`}`
+  return [
+    ...[title, ...(stack ? [stack] : [])].flatMap((text) => text.split(/\r?\n/)).map(visible),
+    ...errors.flatMap((each, index) => formatFailure(each, `${index + 1}. `)),
+    ...(cause ? formatFailure(cause, 'Caused by ') : []),
+  ].map(indent)
+}
+
+function indent(line: string): string {
+  return `  ${line}`
+}
+
+function lastEnded({ runs }: JobReport): JobRun | undefined {
+  return runs.find(({ outcome }) => outcome !== 'running')
+}
+
+function runCells(run: JobRun, { checkedAt }: JobReport): string[] {
+  const ms = run.outcome === 'running' ? Math.max(0, checkedAt - run.startedAt) : run.durationMs
+  const elapsed = ms === undefined ? '' : ms === 0 ? '0 ms' : duration(ms)
+  return [formatTime(run.tick), run.host, elapsed]
+}
+
+function formatStatus({ runs: [run], failed, overdue, paused }: JobReport): string {
+  const outcome = run?.outcome ?? 'not run yet'
+  const status = failed && outcome === 'running' ? 'failed, running again' : outcome
+  const flag = paused ? 'paused' : overdue && 'overdue'
+  if (!flag) return status
+  return outcome === 'succeeded' ? flag : `${status}, ${flag}`
+}
+
+function formatNext({ nextTick, checkedAt, requested, paused, manual }: JobReport): string {
+  if (requested.length > 0) return 'requested'
+  if (paused || manual) return ''
+  if (nextTick === null) return 'never'
+  const distance = duration(Math.abs(nextTick - checkedAt))
+  return nextTick > checkedAt ? `in ${distance}` : `${distance} ago`
+}
+
+function formatTiming({ schedule: timing, manual }: JobReport): string {
+  if (manual) return 'manual'
+  if ('cron' in timing) return `${timing.cron} ${timing.timezone}`
+  if ('everyMs' in timing) return `every ${duration(timing.everyMs)}`
+  return `once per ${duration(timing.oncePerMs)}`
+}
+
+function formatTime(time: number): string {
+  return new Date(time).toISOString().replace(/\.\d+/, '')
+}

@@ -1,0 +1,41 @@
+import type { VNode } from 'preact'
+import type { Job, Run } from '../../protocol/views.ts'
+import { Badge, Empty, type Tone } from './layout.tsx'
+
+export const OUTCOMES: Readonly<Record<Run['outcome'], readonly [Tone, string]>> = {
+  running: ['info', 'Running'],
+  succeeded: ['success', 'Succeeded'],
+  failed: ['danger', 'Failed'],
+  interrupted: ['warning', 'Interrupted'],
+}
+
+/** The time so far, if the run is in progress. */
+export function durationOf(run: Run, { checkedAt }: Job): number | undefined {
+  return run.outcome === 'running' ? Math.max(0, checkedAt - run.startedAt) : run.durationMs
+}
+
+export function Outcome({ outcome }: Pick<Run, 'outcome'>): VNode {
+  const [tone, text] = OUTCOMES[outcome]
+  return <Badge tone={tone}>{text}</Badge>
+}
+
+export function JobState({ job: { runs, failed, overdue, paused } }: { job: Job }): VNode {
+  const [run] = runs
+  return (
+    <span class="badges">
+      {paused && <Badge tone="neutral">Paused</Badge>}
+      {run ? <Outcome outcome={run.outcome} /> : <Badge tone="neutral">Not run yet</Badge>}
+      {failed && run?.outcome === 'running' && <Badge tone="danger">Previous run failed</Badge>}
+      {overdue && <Badge tone="warning">Overdue</Badge>}
+    </span>
+  )
+}
+
+export function NoJobs({ unavailable }: { unavailable: string | undefined }): VNode {
+  if (unavailable) return <Empty title="Job history is unavailable">{unavailable}</Empty>
+  return (
+    <Empty title="No jobs found">
+      Jobs of <code>schedule</code>, <code>oncePer</code> and <code>--once-per</code> appear here.
+    </Empty>
+  )
+}

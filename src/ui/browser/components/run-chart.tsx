@@ -1,0 +1,45 @@
+import type { VNode } from 'preact'
+import type { Job } from '../../protocol/views.ts'
+import { dateTime, duration } from '../lib/format.ts'
+import { zoneOf } from '../lib/schedule.ts'
+import { durationOf, OUTCOMES } from './jobs.tsx'
+import { Card } from './layout.tsx'
+
+/** One bar per run, oldest first. Its height is the duration, and its colour the outcome. */
+export function RunChart({ job }: { job: Job }): VNode {
+  const bars = job.runs.toReversed().map((run) => ({
+    outcome: run.outcome,
+    ms: durationOf(run, job),
+    start: dateTime(run.startedAt, zoneOf(job)),
+  }))
+  const longestMs = Math.max(1, ...bars.map(({ ms = 0 }) => ms))
+  const legend = Object.entries(OUTCOMES).flatMap(([outcome, [tone]]) => {
+    const { length } = bars.filter((bar) => bar.outcome === outcome)
+    return length === 0 ? [] : { tone, text: `${length} ${outcome}` }
+  })
+  const summary = `${legend.map(({ text }) => text).join(', ')}; longest ${duration(longestMs)}`
+  const aside = legend.map(({ tone, text }) => (
+    <small key={tone} class="legend">
+      <i class={tone} /> {text}
+    </small>
+  ))
+  return (
+    <Card title="Durations" aside={aside}>
+      <div class="chart">
+        <small>{duration(longestMs)}</small>
+        <div class="bars" role="img" aria-label={summary}>
+          {bars.map(({ outcome, ms, start }, index) => (
+            <i
+              key={index}
+              class={OUTCOMES[outcome][0]}
+              style={{ height: `${(100 * (ms ?? 0)) / longestMs}%` }}
+              title={`${start}: ${outcome}, ${duration(ms)}`}
+            />
+          ))}
+        </div>
+        <small>{bars[0]?.start}</small>
+        <small>{bars.length > 1 && bars.at(-1)?.start}</small>
+      </div>
+    </Card>
+  )
+}

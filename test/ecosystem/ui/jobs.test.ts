@@ -1,0 +1,124 @@
+// @module-tag ecosystem
+// @module-tag chromium
+// @module-tag redis
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { connect, type Holdfast } from 'holdfast'
+import type { Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest'
+import { Desk, type Run, root, until } from '../../cli/support.ts'
+import { type RunningServer, startServer } from '../../support/servers.ts'
+import { expectAccessible, see, useBrowser, visit } from './browser.ts'
+
+const open = useBrowser()
+let server: RunningServer
+let desk: Desk
+let holdfast: Holdfast
+let replicas: Run[]
+let serial = 0
+
+beforeAll(async () => {
+  server = await startServer()
+})
+afterAll(() => server.stop())
+beforeEach(async () => {
+  const url = `${server.url}/${serial++}?requestTimeoutMs=60000`
+  desk = new Desk()
+  desk.url = url
+  holdfast = await connect(url)
+  const worker = join(root, 'test/cli/job-worker.mjs')
+  replicas = [1, 2].map(() => desk.run(process.execPath, [worker, url]))
+  await until(async () => (await holdfast.jobs()).length === 2, { what: 'both jobs' })
+})
+afterEach(async () => {
+  await holdfast.close()
+  desk.clear()
+})
+
+const report = async (prefix: string) => (await holdfast.jobs({ prefix }))[0]!
+const starts = () => replicas.flatMap(({ out }) => out.match(/invoices \d+/g) ?? [])
+
+async function openJob(name: string, ...flags: string[]): Promise<Page> {
+  const run = desk.holdfast(['ui', '--interval=300ms', ...flags])
+  const link = await until(() => /http:\S+/.exec(run.out)?.[0], { what: 'the link' })
+  return await open(`${link}#/jobs/${name}`, { timezoneId: 'America/New_York' })
+}
+
+async function press(page: Page, label: string, answer = label): Promise<void> {
+  await page.getByRole('button', { name: `${label}…` }).click()
+  await page.getByRole('dialog').getByRole('button', { name: answer }).click()
+  await page.locator('dialog').waitFor({ state: 'detached' })
+}
+
+it('runs a job, shows its failure as text, and reruns the failed tick', async () => {
+  for (const file of ['slow', 'broken']) writeFileSync(desk.file(file), '')
+  const page = await openJob('invoices', '--allow-job-control')
+  await see(page, /At 02:30, Monday through Friday.*\(Asia\/Tokyo\)/, '.heading')
+  await see(page, /Jan 1, 2999, 02:30:00 GMT\+9\s*Dec 31, 2998, 12:30:00 EST/, 'tr')
+  expect(await page.getByRole('table', { name: 'Next ticks' }).locator('tr').count()).toBe(6)
+
+  await press(page, 'Run now', 'Cancel')
+  expect([(await report('invoices')).requested, starts()]).toEqual([[], []])
+  await press(page, 'Run now')
+  await see(page, /Running for \d+s/)
+  await see(page, /Running\s*Manual.*\ds$/, 'tr')
+
+  rmSync(desk.file('slow'))
+  await see(page, 'Last failure')
+  const failure = await page.locator('.card > .failure').innerText()
+  expect(failure).toContain(
+    'TypeError: <img src=x onerror=alert(1)> was refused\nby https://api.example/?to=a@b.example',
+  )
+  expect(failure).toMatch(/at sendInvoices.*Caused by AggregateError.*ECONNREFUSED.*api_key=…/s)
+  await page.getByRole('img', { name: '1 failed' }).waitFor()
+  await page.locator('summary').click()
+  expect(await page.locator('main img').count()).toBe(0)
+  expect(await page.content()).not.toContain('hunter2')
+  await expectAccessible(page, 'a failed job')
+
+  rmSync(desk.file('broken'))
+  await press(page, 'Rerun failed tick')
+  await page.getByRole('img', { name: '1 succeeded, 1 failed' }).waitFor()
+  const { tick } = (await report('invoices')).runs[1]!
+  expect(starts()).toEqual([`invoices ${tick}`, `invoices ${tick}`])
+  expect(await page.getByText(/Last failure|Rerun failed tick/).count()).toBe(0)
+})
+
+it('pauses every replica, and resumes', async () => {
+  const page = await openJob('heartbeat', '--allow-job-control')
+  await press(page, 'Pause job')
+  await see(page, 'The job is now paused', '[role=status]')
+  await see(page, 'Paused for')
+  const skipped = async () =>
+    (await report('heartbeat')).skipped.find(({ reason }) => reason === 'paused')
+  await visit(page, 'Overview')
+  await see(page, 'No problems found')
+  await page.goBack()
+  await until(skipped, { what: 'skipped ticks' })
+
+  await press(page, 'Resume job')
+  await see(page, 'The job was paused', 'td')
+  const { from, to } = (await skipped())!
+  const ticks = async () => (await report('heartbeat')).runs.map(({ tick }) => tick)
+  await until(async () => (await ticks()).some((tick) => tick > to), { what: 'a later run' })
+  expect((await ticks()).filter((tick) => tick >= from && tick <= to)).toEqual([])
+  await visit(page, 'Timeline')
+  await see(page, /Resume job.*Pause job/, '.events')
+})
+
+it('says if no process runs the job', async () => {
+  for (const replica of replicas) replica.kill('SIGKILL')
+  const page = await openJob('invoices', '--allow-job-control')
+  await press(page, 'Run now')
+  await see(page, 'No process has started the run', '[role=status]')
+  await see(page, 'A requested run has not started yet')
+})
+
+it.each([[[]], [['--allow-force-release']]])('has no job controls with %j', async (flags) => {
+  const page = await openJob('heartbeat', ...flags)
+  await see(page, 'Last runs')
+  expect(await page.locator('main button').count()).toBe(0)
+  const pause = `fetch(location.search + '&resource=pause&name=heartbeat', { method: 'POST' })`
+  expect(await page.evaluate(`${pause}.then((reply) => reply.text())`)).toContain('does not allow')
+  expect((await report('heartbeat')).paused).toBe(false)
+})
