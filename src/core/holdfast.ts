@@ -548,7 +548,7 @@ export class Holdfast implements AsyncDisposable {
 
   async #releaseAll(): Promise<void> {
     const runtime = this.#runtime
-    await Promise.all(runtime.scheduler.participants.map((participant) => participant.shutdown?.()))
+    await Promise.all(runtime.scheduler.participants.flatMap((each) => each.shutdown?.() ?? []))
     await runtime.leases.whenIdle()
     await runtime.background.drain()
   }

@@ -359,7 +359,10 @@ export class KeepAlive<L extends Fenced = Fenced> implements Participant {
   dispose(options?: ReleaseOptions): Promise<LeaseLostError | undefined> {
     return this.release(options).then(
       (wasHeld) => (wasHeld ? undefined : this.#lossBeforeRelease),
-      (error: unknown) => void this.#host.reportError(this.#entry.name, error),
+      (error: unknown) => {
+        this.#host.reportError(this.#entry.name, error)
+        return undefined
+      },
     )
   }
 
