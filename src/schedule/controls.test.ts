@@ -209,6 +209,28 @@ describe('runJob', () => {
     expect(calls).toEqual(['100/1', '101.001/1m', '101.001/2m', '100/2'])
   })
 
+  it('is handed back by a process that shuts down as it claims it', async () => {
+    const { holdfast } = start(MINUTE)
+    await until(1)
+    const write = records(holdfast).write.bind(records(holdfast))
+    vi.spyOn(records(holdfast), 'write').mockImplementationOnce((...args) => {
+      void holdfast.close({ finishMs: 1000 })
+      return write(...args)
+    })
+    expect(await settle(operator.runJob('job'))).toEqual({ status: 'pending' })
+    expect(await cluster.report()).toMatchObject({ runs: [], requested: [{ tick: 1001 }] })
+    start(MINUTE)
+    await until(20)
+    expect(calls).toEqual(['1.001/1m'])
+  })
+
+  it('reports a job that is forgotten while it waits as unknown', async () => {
+    await abandon()
+    vi.spyOn(operator.runtime, 'warn').mockImplementation(() => {})
+    cluster.clock.setTimer(() => void operator.forgetJob('job'), 500)
+    expect(await settle(operator.runJob('job'))).toEqual({ status: 'unknown' })
+  })
+
   it('stops waiting when its signal aborts', async () => {
     await abandon()
     const controller = new AbortController()
@@ -293,6 +315,24 @@ describe('pauseJob', () => {
     expect([calls, (await cluster.report()).paused]).toEqual([['60/1'], true])
   })
 
+  it.each([
+    ['pauseJob', 'resumeJob', false],
+    ['resumeJob', 'pauseJob', true],
+    ['pauseJob', 'runJob', true],
+  ] as const)('merges a lost %s with a later %s', async (lost, later, paused) => {
+    start(MINUTE)
+    await until(1)
+    if (lost === 'resumeJob') await operator.pauseJob('job')
+    await until(5)
+    const snapshot = JSON.stringify(await stored())
+    await operator[lost]('job')
+    await until(10).then(() => overwriteControls('{}'))
+    await cluster.overwrite('job', snapshot)
+    await settle<unknown>(operator[later]('job'))
+    await until(61)
+    expect([(await cluster.report()).paused, calls.includes('60/1')]).toEqual([paused, !paused])
+  })
+
   it('stays ended if the clock of the engine is set back', async () => {
     start(MINUTE)
     await until(1).then(() => operator.pauseJob('job'))
@@ -345,10 +385,11 @@ describe('every control', () => {
     expect(await cluster.report()).toMatchObject({ paused: false })
   })
 
-  it('rejects if the engine refuses the write', async () => {
+  it('reports no success if the engine refuses the write', async () => {
     await abandon()
     vi.spyOn(records(operator), 'write').mockResolvedValue(false)
     await expect(operator.pauseJob('job')).rejects.toMatchObject({ reason: 'refused' })
+    expect(await operator.forgetJob('job')).toBe(false)
   })
 })
 

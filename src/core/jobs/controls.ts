@@ -58,10 +58,14 @@ export function isPaused(controls: Controls | undefined): boolean {
  * is newer than the last copy, so it is copied once.
  */
 export function withControls(history: History, shared: Controls | undefined): History {
-  const { revision = 0, requests = [] } = history.controls ?? {}
+  const own: Controls = history.controls ?? { revision: 0, requests: [] }
+  const { revision, requests } = own
   if (shared === undefined || shared.revision <= revision) return history
   const added = shared.requests.filter(({ requestedAt }) => requestedAt > revision)
-  return { ...history, controls: { ...shared, requests: [...requests, ...added] } }
+  // After data loss, a request can be stored beside an outdated pause.
+  const pause = (shared.pauseRevision ?? 0) < (own.pauseRevision ?? 0) ? own : shared
+  const controls = { ...pause, revision: shared.revision, requests: [...requests, ...added] }
+  return { ...history, controls }
 }
 
 /** For a history that starts afresh: it keeps a pause, but cannot know which requests have run. */

@@ -74,6 +74,8 @@ export interface Controls {
   /** The latest pause, which lasts until `resumedAt`. */
   readonly pausedAt?: number
   readonly resumedAt?: number | undefined
+  /** The `revision` of the last call of `pauseJob` or `resumeJob`. */
+  readonly pauseRevision?: number
   /** Oldest first. */
   readonly requests: readonly JobRequest[]
 }

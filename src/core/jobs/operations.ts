@@ -124,9 +124,11 @@ export function setPaused(
   name: string,
   paused: boolean,
 ): Promise<PauseJobResult> {
-  return control(mutex, name, ({ controls }, _, nowMs) => {
-    if (isPaused(controls) === paused) return undefined
-    return paused ? { pausedAt: nowMs, resumedAt: undefined } : { resumedAt: nowMs }
+  return control(mutex, name, ({ controls }, pauseRevision, nowMs) => {
+    // It is stored anyway, or a process could restore an earlier call that the engine has lost.
+    if (isPaused(controls) === paused) return { pauseRevision }
+    if (paused) return { pauseRevision, pausedAt: nowMs, resumedAt: undefined }
+    return { pauseRevision, resumedAt: nowMs }
   })
 }
 
@@ -147,7 +149,7 @@ export async function retireJob(
     const hasReplied = (history?.controls?.revision ?? 0) >= sent
     return hasReplied || history?.runs[0]?.outcome === 'running' || undefined
   }
-  if (status === 'changed' && (await poll(runtime, REPLY_MS, hasProcess))) {
+  if (status === 'unchanged' && (await poll(runtime, REPLY_MS, hasProcess))) {
     return { status: 'scheduled' }
   }
   return { status: (await forget()) ? 'forgotten' : 'unknown' }
@@ -189,11 +191,10 @@ async function control(
     if (fields?.resumedAt === undefined && 'oncePerMs' in schedule) {
       return { status: stored ? 'once-per' : 'unknown' }
     }
-    if (fields !== undefined) {
-      const next = { requests: [], ...controls, ...fields, revision }
-      await writeControls(runtime, lease, shared, [name, next])
-    }
-    return { status: fields ? 'changed' : 'unchanged', ...findOlderProcess(runs) }
+    const next = { requests: [], ...controls, ...fields, revision }
+    if (fields !== undefined) await writeControls(runtime, lease, shared, [name, next])
+    const status = isPaused(next) === isPaused(controls) ? 'unchanged' : 'changed'
+    return { status, ...findOlderProcess(runs) }
   }
   return await mutex.run(update, { timeoutMs: MUTEX_TIMEOUT_MS, signal })
 }
@@ -235,7 +236,10 @@ async function waitForStart(
     return runs[0]?.outcome === 'running' ? { status: 'queued' } : undefined
   }
   const result = await poll(runtime, timeoutMs, check, signal)
-  return result ?? { status: (await inspect(runtime, name)) === null ? 'pending' : 'queued' }
+  if (result !== undefined) return result
+  // The request of a forgotten job never runs.
+  if ((await readHistory(runtime, name)).history === undefined) return { status: 'unknown' }
+  return { status: (await inspect(runtime, name)) === null ? 'pending' : 'queued' }
 }
 
 /** Resolves to the first value of `read`, or to `undefined` after `timeoutMs`. */

@@ -33,6 +33,17 @@ it('publishes each run and skip once, however many processes see it', async () =
   ])
 })
 
+it('does not publish a skipped tick again with the next run', async () => {
+  schedule(cluster.machine(), 'job', MINUTE, () => cluster.work(70_000))
+  await until(255)
+  expect(traces.map(({ outcome }) => outcome)).toEqual([
+    'succeeded',
+    'skipped',
+    'succeeded',
+    'skipped',
+  ])
+})
+
 it('publishes a killed run from the process that finds it', async () => {
   schedule(cluster.machine(KILLED), 'job', MINUTE, () => new Promise(() => {}))
   await until(60.5)
