@@ -1,14 +1,14 @@
 /**
- * Compiles src/ into a clean dist/: the code in few files, without comments and blanks but with all
- * names, the declarations that users can reach, the command line and its man page. Every door has
+ * Builds dist/ from src/: the code without comments but with its names, the public declarations,
+ * the CLI and its man page. Each entry point has four files:
  *
- *   index.cjs        the CommonJS that Node runs, whether the door is required or imported
- *   index.mjs        its names again, for those who import it
- *   index.js         the same sources as ES modules
- *   index.module.js  their names, for bundlers, which give them to both sides
+ *   index.cjs        the CommonJS that Node runs, for both `require` and `import`
+ *   index.mjs        re-exports it for `import`
+ *   index.js         the same code as ES modules
+ *   index.module.js  re-exports those for bundlers, for both `require` and `import`
  *
- * so that no program gets a door twice, with classes and stores that do not know each other. The
- * command line has files of its own, few and quick to load: it starts for every job.
+ * So no program loads two copies of a class or store. The CLI is bundled separately into a few
+ * files that load quickly, because it starts for every job.
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -31,12 +31,12 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const dist = join(root, 'dist')
 const fresh = join(root, 'dist.new')
 const { exports, version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-/** The files behind the subpaths, without `./dist/` and an ending. */
-const doors = Object.values(exports)
-  .filter((door) => door.module !== undefined)
-  .map((door) => /^\.\/dist\/(.+)\.cjs$/.exec(door.default.default)[1])
+/** The entry points' files, without `./dist/` and the extension. */
+const entryPoints = Object.values(exports)
+  .filter((entry) => entry.module !== undefined)
+  .map((entry) => /^\.\/dist\/(.+)\.cjs$/.exec(entry.default.default)[1])
 
-/** Files of the command line that are started or found by their names. */
+/** CLI files that are started or looked up by name. */
 const programs = [
   'cli/main',
   'cli/commands/bench/worker',
@@ -47,11 +47,11 @@ const programs = [
   'cli/commands/demo/worker',
 ]
 
-/** What `holdfast run` needs is one file, and what it needs of an engine another. */
+/** `holdfast run` loads one file for itself, and one for its engine. */
 const programGroups = [
   {
     name: 'cli/run/run',
-    // What both engines need is in neither of their files.
+    // Includes the code that engines share.
     test: /\/(core|system|engines\/shared)\/|\/cli\/(dispatcher|commands\/(run|elect))\.js$/,
     priority: 2,
   },
@@ -83,7 +83,7 @@ const LIBRARIES_CHUNK = 'cli/libraries'
 /** Built-in modules that are slow to load, and that most processes do not need. */
 const SLOW_BUILTINS = ['crypto', 'dns', 'dns/promises', 'fs/promises', 'tls']
 
-/** Programs of a shell. */
+/** Shell scripts. */
 const scripts = ['cli/run/guardian.sh', 'cli/run/init.sh']
 
 const browserCode = await buildBrowserCode()
@@ -113,7 +113,7 @@ function compile(folder) {
  * @param {{ format: 'esm' | 'cjs', ending: string, names: string[], isProgram?: boolean }} wanted
  */
 async function bundle(compiled, { format, ending, names, isProgram = false }) {
-  // What only the command line has lies in its folder, where files are of its format.
+  // The CLI's chunks stay in its folder, whose package.json declares their format.
   const home = isProgram ? 'cli' : ''
   const path = (/** @type {string} */ id) => relative(compiled, id)
   const isLibrary = (id = '') => !id.startsWith(compiled) && id.includes('node_modules')
@@ -135,7 +135,7 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     format,
     exports: 'named',
     comments: false,
-    // Stacks name what a reader finds in the sources.
+    // Stack traces keep the names of the sources.
     minify: {
       compress: { keepNames: { function: true, class: true } },
       mangle: false,
@@ -169,7 +169,7 @@ async function bundle(compiled, { format, ending, names, isProgram = false }) {
     } else if (moduleIds.some(isLibrary)) {
       throw new Error(`a library was bundled into ${fileName} instead of ${LIBRARIES_CHUNK}.js`)
     }
-    // The lines stay: Node shows the one that threw. The sources begin none with a tab themselves.
+    // Keep line breaks, because Node prints the line that threw. No string has a leading tab.
     const flush = code.replace(/^\t+/gm, '')
     const text = format === 'cjs' ? toAscii(deferBuiltins(flush)) : flush
     writeFileSync(join(fresh, fileName), isProgram ? withoutImports(text) : text)
@@ -221,40 +221,40 @@ function withoutImports(code) {
 }
 
 /**
- * Writes what `import` gets of a door: the names of its CommonJS file, and their declarations.
- * @param {string} door
+ * Writes an entry point's ES module wrappers and their declarations.
+ * @param {string} entry
  */
-function name(door) {
-  const required = createRequire(import.meta.url)(join(fresh, `${door}.cjs`))
+function writeWrappers(entry) {
+  const required = createRequire(import.meta.url)(join(fresh, `${entry}.cjs`))
   const names = Object.keys(required).filter((each) => each !== 'default')
-  // By its other name: Node and bundlers do not agree on what the default of CommonJS is.
+  // Re-export the default by name: Node and bundlers disagree on a CommonJS default export.
   const same = names.find((each) => required[each] === required.default)
   if (required.default !== undefined && same === undefined) {
-    throw new Error(`the default export of ${door} needs a name as well`)
+    throw new Error(`the default export of ${entry} needs a name as well`)
   }
-  const from = `'./${basename(door)}.cjs'`
+  const from = `'./${basename(entry)}.cjs'`
   const byDefault = same === undefined ? '' : `export { ${same} as default } from ${from}\n`
   writeFileSync(
-    join(fresh, `${door}.mjs`),
+    join(fresh, `${entry}.mjs`),
     `export { ${names.join(', ')} } from ${from}\n${byDefault}`,
   )
-  writeFileSync(join(fresh, `${door}.d.mts`), `export * from ${from}\n${byDefault}`)
+  writeFileSync(join(fresh, `${entry}.d.mts`), `export * from ${from}\n${byDefault}`)
   // A bundler drops the last line, since the package has no side effects. One that copies the files
   // of a package instead, as Nuxt does, follows it to those that Node will ask for.
-  const source = `'./${basename(door)}.js'`
+  const source = `'./${basename(entry)}.js'`
   writeFileSync(
-    join(fresh, `${door}.module.js`),
+    join(fresh, `${entry}.module.js`),
     `export { ${names.join(', ')} } from ${source}\n` +
-      `${byDefault.replace(from, source)}import './${basename(door)}.mjs'\n`,
+      `${byDefault.replace(from, source)}import './${basename(entry)}.mjs'\n`,
   )
 }
 
 /**
- * Copies the declarations of the doors and what those import.
+ * Copies the declarations of the entry points and their imports.
  * @param {string} compiled
  */
-function declare(compiled) {
-  const files = new Set(doors)
+function copyDeclarations(compiled) {
+  const files = new Set(entryPoints)
   for (const file of files) {
     const text = readFileSync(join(compiled, `${file}.d.ts`), 'utf8')
     const own = /((?:from |import\()'\.[^']+)\.[jt]s'/g
@@ -266,24 +266,24 @@ function declare(compiled) {
   }
 }
 
-// The rights of the files go into the package: the same on every machine that builds it.
+// File modes end up in the package, and must not depend on the build machine.
 process.umask(0o022)
 
-// Built beside it and moved, so that a program that runs from dist/ meets the old or the new one.
+// Build next to dist/ and rename, so that a running program never sees a partial build.
 const compiled = join(root, 'dist.new/holdfast')
 rmSync(fresh, { recursive: true, force: true })
 try {
   compile(compiled)
-  await bundle(compiled, { format: 'esm', ending: '.js', names: doors })
-  await bundle(compiled, { format: 'cjs', ending: '.cjs', names: doors })
+  await bundle(compiled, { format: 'esm', ending: '.js', names: entryPoints })
+  await bundle(compiled, { format: 'cjs', ending: '.cjs', names: entryPoints })
   await bundle(compiled, { format: 'cjs', ending: '.js', names: programs, isProgram: true })
-  // Alone: when holdfast was killed, it has to start at once.
+  // A single file, because it must start immediately after holdfast was killed.
   const stopper = { format: 'cjs', ending: '.js', names: ['cli/run/stopper'], isProgram: true }
   await bundle(compiled, stopper)
   writeFileSync(join(fresh, 'cli/package.json'), '{ "type": "commonjs" }\n')
   for (const file of scripts) copyFileSync(join(root, 'src', file), join(fresh, file))
-  declare(compiled)
-  for (const door of doors) name(door)
+  copyDeclarations(compiled)
+  for (const entry of entryPoints) writeWrappers(entry)
   const { manPage } = await import(join(compiled, 'cli/man.js'))
   writeFileSync(join(fresh, 'holdfast.1'), manPage(version))
   chmodSync(join(fresh, 'cli/main.js'), 0o755)

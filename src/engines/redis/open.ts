@@ -1,7 +1,7 @@
 import { warnUnknownOptions } from '../../core/options/option-names.ts'
 import { warn } from '../../system/warnings.ts'
 import { readEngineUrl } from '../shared/url-settings.ts'
-import { addressOf, maskUrl, parseRedisUrl } from './clients/base/url.ts'
+import { formatUrl, maskUrl, parseRedisUrl } from './clients/base/url.ts'
 import { type LoadedTopologies, transportFromUrl } from './clients/from-url.ts'
 import { ReplicaWrites } from './commands/replica-writes.ts'
 import { Requests } from './commands/requests.ts'
@@ -45,8 +45,8 @@ export async function openUrl(
     : RedisEngine
   const connect = () => transportFromUrl(parsed, transportOptions, tls, loaded)
   const writes = replicas && new ReplicaWrites(await connect(), replicas)
-  const located = { ...settings, url: addressOf(url, options.database) }
-  const engine = new Engine(new Requests(await connect(), located, writes))
+  const address = formatUrl(url, { ...parsed, db: options.database ?? parsed.db })
+  const engine = new Engine(new Requests(await connect(), { ...settings, url: address }, writes))
   warnUnknownOptions(givenOptions, CONNECT_OPTIONS, warn)
   return engine
 }

@@ -106,16 +106,12 @@ export function maskUrl(text: string): string {
     return `${schemeOf(text) || 'unknown'}://…`
   }
   const user = url.username === undefined && url.password === undefined ? '' : '***@'
-  return formatUrl(schemeOf(text), user, url)
+  return formatUrl(text, url, user)
 }
 
-/** The servers and database of a valid URL, without credentials. */
-export function addressOf(text: string, database: number | undefined): string {
-  const url = parseRedisUrl(text)
-  return formatUrl(schemeOf(text), '', { ...url, db: database ?? url.db })
-}
-
-function formatUrl(scheme: string, user: string, url: ParsedRedisUrl): string {
+/** Formats the servers and database of `url`, which was parsed from `text`. */
+export function formatUrl(text: string, url: ParsedRedisUrl, user = ''): string {
+  const scheme = schemeOf(text)
   if (url.path !== undefined) {
     return `${scheme}://${user}${url.path}${url.db === 0 ? '' : `?db=${url.db}`}`
   }
