@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { pemProblem } from '../../shared/pem.ts'
 import { parseAddress } from './base/address.ts'
-import type { Address, Transport, TransportOptions } from './base/transport.ts'
+import type { Address, TlsOptions, Transport, TransportOptions } from './base/transport.ts'
 import type { ParsedRedisUrl } from './base/url.ts'
 import type { ClusterTransport } from './cluster/transport.ts'
 import { serverTransport } from './connection/server-transport.ts'
@@ -11,23 +11,6 @@ import type { Dial, Purpose } from './protocol/connection.ts'
 import { createDial } from './protocol/resp-connection.ts'
 import { type Credentials, type ServerTarget, withServerName } from './protocol/target.ts'
 import type { SentinelMonitor } from './sentinel/monitor.ts'
-
-/**
- * TLS settings. `ca` replaces Node's trusted certificate authorities; `cert` and `key` are the
- * client certificate for mutual TLS. All three contain PEM data.
- */
-export interface TlsOptions {
-  readonly ca?: string | Uint8Array | undefined
-  readonly cert?: string | Uint8Array | undefined
-  readonly key?: string | Uint8Array | undefined
-  /** The name to verify the server's certificate against. Default: the host name. */
-  readonly serverName?: string | undefined
-  /**
-   * Set to `false` to accept any certificate, including a self-signed one. Traffic is still
-   * encrypted, but the server is not authenticated. Default: `true`.
-   */
-  readonly rejectUnauthorized?: boolean | undefined
-}
 
 /** Classes that are imported on demand, unless the caller already has them. */
 export interface LoadedTopologies {

@@ -11,8 +11,7 @@ import {
 import { systemClock } from '../../../system/clock.ts'
 import { systemRandom } from '../../../system/random.ts'
 import { defined } from '../clients/base/defined.ts'
-import type { AccessOptions, TransportOptions } from '../clients/base/transport.ts'
-import type { TlsOptions } from '../clients/from-url.ts'
+import type { AccessOptions, TlsOptions, TransportOptions } from '../clients/base/transport.ts'
 import { type ReplicaOptions, type ReplicaSettings, resolveReplicaOptions } from './replicas.ts'
 
 export const DEFAULT_CONNECT_TIMEOUT_MS = 5000

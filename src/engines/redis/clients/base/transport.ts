@@ -149,6 +149,23 @@ export interface AccessOptions {
   readonly address?: ((announced: Address) => Address | Promise<Address>) | undefined
 }
 
+/**
+ * TLS settings. `ca` replaces Node's trusted certificate authorities; `cert` and `key` are the
+ * client certificate for mutual TLS. All three contain PEM data.
+ */
+export interface TlsOptions {
+  readonly ca?: string | Uint8Array | undefined
+  readonly cert?: string | Uint8Array | undefined
+  readonly key?: string | Uint8Array | undefined
+  /** The name to verify the server's certificate against. Default: the host name. */
+  readonly serverName?: string | undefined
+  /**
+   * Set to `false` to accept any certificate, including a self-signed one. Traffic is still
+   * encrypted, but the server is not authenticated. Default: `true`.
+   */
+  readonly rejectUnauthorized?: boolean | undefined
+}
+
 export interface TransportOptions {
   readonly access?: AccessOptions | undefined
   readonly clock: Clock
