@@ -26,6 +26,7 @@ export function startPrometheus(options: {
   bin: string
   targets: readonly string[]
   folder: string
+  ruleFiles?: readonly string[]
 }): Promise<RunningPrometheus>
 
 /** A panel of the dashboard, and its queries. */

@@ -44,13 +44,14 @@ export async function obtainPrometheus() {
 }
 
 /** @type {typeof import('./prometheus.d.mts').startPrometheus} */
-export async function startPrometheus({ bin, targets, folder }) {
+export async function startPrometheus({ bin, targets, folder, ruleFiles = [] }) {
   const port = await freePort()
   const config = join(folder, 'prometheus.yml')
   await writeFile(
     config,
     JSON.stringify({
-      global: { scrape_interval: '1s', scrape_timeout: '1s' },
+      global: { scrape_interval: '1s', scrape_timeout: '1s', evaluation_interval: '1s' },
+      rule_files: ruleFiles,
       scrape_configs: [{ job_name: 'holdfast', static_configs: [{ targets }] }],
     }),
   )

@@ -13,6 +13,8 @@ const NAME = 'holdfast.lock.name'
 export const ACQUIRE_OUTCOME = 'holdfast.acquire.outcome'
 export const HOLD_OUTCOME = 'holdfast.hold.outcome'
 export const RENEWAL_OUTCOME = 'holdfast.renewal.outcome'
+const JOB_NAME = 'holdfast.job.name'
+export const JOB_OUTCOME = 'holdfast.job.outcome'
 export const RECOVERY_SCOPE = 'holdfast.recovery.scope'
 const LOSS_REASON = 'holdfast.loss.reason'
 const ERROR_TYPE = 'error.type'
@@ -27,6 +29,10 @@ export const AHEAD = 'holdfast.line.ahead'
 
 export function lockAttributes(engine: string, kind: string, name: string | undefined): Attributes {
   return { [ENGINE]: engine, [KIND]: kind, ...(name === undefined ? {} : { [NAME]: name }) }
+}
+
+export function jobAttributes(engine: string, name: string | undefined): Attributes {
+  return { [ENGINE]: engine, ...(name === undefined ? {} : { [JOB_NAME]: name }) }
 }
 
 export function lossAttributes(reason: LossReason): Attributes {

@@ -1,14 +1,19 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { diag, type MeterProvider, metrics, type TracerProvider, trace } from '@opentelemetry/api'
 import type { RenewTrace } from '../core/contract/trace.ts'
+import type { Holdfast } from '../core/holdfast.ts'
+import type { JobTrace } from '../core/jobs/outcomes.ts'
 import type { AcquireTrace, HoldTrace } from '../core/lease/traces.ts'
 import { optionNames, warnUnknownOptions } from '../core/options/option-names.ts'
-import { checkFunction, checkObject } from '../core/options/validation.ts'
+import { optionalDuration } from '../core/options/options.ts'
+import { checkFunction, checkObject, formatValue } from '../core/options/validation.ts'
 import { Acquires } from './acquires.ts'
 import { Holds } from './holds.ts'
+import { countRun } from './jobs.ts'
 import { LockNames, type LockNaming } from './lock-names.ts'
 import { Meters } from './meters.ts'
 import { Renewals } from './renewals.ts'
+import { observeStatus } from './status.ts'
 
 export type { LockNaming } from './lock-names.ts'
 
@@ -22,24 +27,36 @@ export interface InstrumentOptions {
   /** Defaults to the global meter provider at the time of the call. */
   readonly meterProvider?: MeterProvider | undefined
   /**
-   * Maps a lock name to the `holdfast.lock.name` attribute; return `undefined` to omit it. Names
+   * Maps a lock's or job's name to its name attribute; return `undefined` to omit it. Names
    * are omitted by default because they often contain user or order IDs. Metrics keep the first 100
    * distinct values and report the rest as `_OTHER`. Error messages contain the lock name, so they
    * are recorded only if this function returns the name unchanged.
    */
   readonly lockName?: LockNaming | undefined
+  /**
+   * Also reports this Holdfast's `status()`, which covers all processes: failed and overdue jobs,
+   * their last success, deadlocks and the longest wait. It may be `readOnly`. Default: none.
+   */
+  readonly monitor?: Holdfast | undefined
+  /**
+   * The minimum time between two reads of that status, which scan all locks and jobs: 1000 to
+   * 2147483647, 30000 by default.
+   */
+  readonly monitorIntervalMs?: number | undefined
 }
 
 const OPTION_NAMES = optionNames<InstrumentOptions>('instrument', {
   tracerProvider: true,
   meterProvider: true,
   lockName: true,
+  monitor: true,
+  monitorIntervalMs: true,
 })
 
 /**
  * Records OpenTelemetry spans and metrics for every Holdfast in this process. Call it once, after
  * starting the SDK. Returns a function that stops recording and ends open spans. Reporting errors
- * go only to OpenTelemetry's `diag`. Throws TypeError for an invalid option.
+ * go only to OpenTelemetry's `diag`. Throws TypeError or RangeError for an invalid option.
  *
  * @example
  * ```ts
@@ -51,11 +68,19 @@ export function instrument(options: InstrumentOptions = {}): () => void {
   warnUnknownOptions(options, OPTION_NAMES, ({ code, seen, endangers, advice }) => {
     process.emitWarning(`${seen} ${endangers} ${advice}`, { type: 'HoldfastWarning', code })
   })
-  const { tracerProvider = trace, meterProvider = metrics, lockName } = options
+  const { tracerProvider = trace, meterProvider = metrics, lockName, monitor } = options
   if (lockName !== undefined) checkFunction('lockName', lockName)
+  if (monitor !== undefined && typeof monitor?.status !== 'function') {
+    throw new TypeError(`monitor must be a Holdfast, got ${formatValue(monitor)}.`)
+  }
+  const intervalMs =
+    optionalDuration('monitorIntervalMs', options.monitorIntervalMs, 1000) ?? 30_000
   const tracer = tracerProvider.getTracer('holdfast', VERSION)
-  const meters = new Meters(meterProvider.getMeter('holdfast', VERSION))
+  const meter = meterProvider.getMeter('holdfast', VERSION)
+  const meters = new Meters(meter)
   const names = new LockNames(lockName)
+  // Jobs have their own limit on names, so that many locks cannot crowd them out.
+  const jobNames = new LockNames(lockName)
   const acquires = new Acquires(tracer, meters, names)
   const holds = new Holds(tracer, meters, names)
   const renewals = new Renewals(meters, names)
@@ -69,7 +94,10 @@ export function instrument(options: InstrumentOptions = {}): () => void {
     ),
     listen<HoldTrace>('tracing:holdfast:hold:asyncEnd', (traced) => holds.end(traced)),
     listen<RenewTrace>('tracing:holdfast:renew:asyncEnd', (traced) => renewals.end(traced)),
+    listen<JobTrace>('holdfast:job', (run) => countRun(meters, jobNames, run)),
+    listen('holdfast:deadlock', () => meters.deadlocks.add(1)),
   ]
+  if (monitor) subscriptions.push(observeStatus(meter, monitor, jobNames, intervalMs))
   return () => {
     for (const end of subscriptions.splice(0)) end()
     acquires.stop()

@@ -23,6 +23,8 @@ export class Meters {
   readonly leases: UpDownCounter
   readonly losses: Counter
   readonly renewals: Counter
+  readonly jobRuns: Counter
+  readonly deadlocks: Counter
 
   constructor(meter: Meter) {
     this.wait = meter.createHistogram('holdfast.wait.duration', {
@@ -61,5 +63,15 @@ export class Meters {
       description: 'Lease renewals, by outcome.',
       unit: '{renewal}',
     })
+    this.jobRuns = meter.createCounter('holdfast.job.runs', {
+      description: 'Runs of scheduled jobs, by outcome.',
+      unit: '{run}',
+    })
+    this.deadlocks = meter.createCounter('holdfast.deadlock.detections', {
+      description: 'Deadlocks that this process found itself in and warned about.',
+      unit: '{deadlock}',
+    })
+    // Otherwise a rate query would miss the first one.
+    this.deadlocks.add(0)
   }
 }

@@ -11,6 +11,7 @@ export const traces: Traces = {
   renew: createTrace('holdfast:renew'),
   waiting: createPublisher('holdfast:waiting'),
   recovering: createPublisher('holdfast:recovering'),
+  deadlock: createPublisher('holdfast:deadlock'),
   job: {
     get watched(): boolean {
       return jobs.hasSubscribers

@@ -1,5 +1,5 @@
 // @module-tag redis
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PrometheusExporter } from '@opentelemetry/exporter-prometheus'
@@ -101,14 +101,18 @@ describe('the dashboard', () => {
     },
   )
 
-  it('queries every exported metric', async () => {
+  it('queries every exported metric that no alert uses', async () => {
+    const alerts = readFileSync(
+      new URL('../../docs/dashboards/alerts.yml', import.meta.url),
+      'utf8',
+    )
     const all = new Set([...(await exported()).keys()].map((name) => name.replace(/_sum$/, '')))
     const isQueried = (name: string) =>
       queries.some(({ expression }) =>
         expression.replaceAll('(_seconds)?', '').includes(name.replace(/_(bucket|count)$/, '')),
       )
     expect(all.size).toBeGreaterThan(10)
-    expect([...all].filter((name) => !isQueried(name))).toEqual([])
+    expect([...all].filter((name) => !isQueried(name) && !alerts.includes(name))).toEqual([])
   })
 
   describe('on a real Prometheus', { tags: ['prometheus'] }, () => {

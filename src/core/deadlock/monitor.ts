@@ -47,6 +47,7 @@ interface Watch {
 interface MonitorHost extends LockSource {
   readonly clock: Clock
   readonly warn: (finding: Finding) => void
+  readonly traces: { deadlock(deadlock: Deadlock): void }
   readonly reentry: { runOutside(work: () => void): void }
 }
 
@@ -150,7 +151,9 @@ export class DeadlockMonitor {
         isNew ||= !watch.isReported
         watch.isReported = true
       }
-      if (isNew) this.#host.warn(deadlockFinding(deadlock))
+      if (!isNew) continue
+      this.#host.warn(deadlockFinding(deadlock))
+      this.#host.traces.deadlock(deadlock)
     }
   }
 }

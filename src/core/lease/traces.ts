@@ -1,3 +1,4 @@
+import type { Deadlock } from '../contract/deadlock.ts'
 import type { Kind, Recovery } from '../contract/engine.ts'
 import type { RenewTrace, Trace } from '../contract/trace.ts'
 import type { Lease } from './lease.ts'
@@ -49,6 +50,8 @@ export interface Traces {
   waiting(trace: AcquireTrace): void
   /** Publishes that an acquisition has met a recovery pause. */
   recovering(trace: AcquireTrace): void
+  /** Publishes a deadlock that this process warns about. */
+  deadlock(deadlock: Deadlock): void
   /** Publishes a `JobTrace`. */
   readonly job: { readonly watched: boolean; publish(trace: object): void }
 }

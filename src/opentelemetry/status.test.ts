@@ -1,0 +1,108 @@
+import { oncePer } from 'holdfast'
+import { instrument } from 'holdfast/opentelemetry'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { rig, watch } from '../../test/support/rig.ts'
+import { Reports } from '../../test/support/telemetry.ts'
+import { sleep } from '../core/contract/clock.ts'
+
+function setUp(lockName = (name: string) => name) {
+  const { clock, process } = rig()
+  const [{ holdfast: app }, { holdfast: monitor }] = [process(), process()]
+  const reports = new Reports({ monitor, lockName })
+  onTestFinished(() => reports.stop())
+  /** The values of a metric, keyed by its job attributes. */
+  const read = async (metric: string) => {
+    const series = await reports.series(`holdfast.${metric}`)
+    const key = ({ 'holdfast.engine': _, ...rest }: object & Record<string, unknown>) =>
+      Object.values(rest).join(' ')
+    return Object.fromEntries(series.map(({ attributes, value }) => [key(attributes), value]))
+  }
+  const run = (name: string, fails = false) =>
+    oncePer(app.mutex(name), 1000, () => (fails ? Promise.reject(new Error('no')) : 1)).catch(
+      () => {},
+    )
+  return { clock, app, monitor, reports, read, run }
+}
+
+it('reports the runs, failures and last success of jobs, and clears a removed job', async () => {
+  const { clock, app, read, run } = setUp()
+  await run('good')
+  await run('bad', true)
+  expect(await read('job.runs')).toMatchObject({
+    'good succeeded': 1,
+    'good failed': 0,
+    'bad failed': 1,
+  })
+  expect(await read('job.failed')).toEqual({ good: 0, bad: 1 })
+  expect(await read('job.overdue')).toEqual({ good: 0, bad: 0 })
+  const [good] = await app.jobs({ prefix: 'good' })
+  expect(await read('job.last_success')).toEqual({
+    good: Number(good?.lastSuccess?.endedAt) / 1000,
+  })
+  await clock.advance(70_000)
+  await app.forgetJob('bad')
+  expect(await read('job.failed')).toEqual({ good: 0, bad: 0 })
+  expect(await read('job.overdue')).toEqual({ good: 1, bad: 0 })
+})
+
+it('limits job names separately from lock names', async () => {
+  const { app, read, run } = setUp()
+  for (let index = 0; index < 100; index++) await app.mutex(`lock ${index}`).run(() => {})
+  for (let index = 0; index < 110; index++) await run(`job ${index}`, true)
+  const failed = await read('job.failed')
+  expect(Object.keys(failed)).toHaveLength(101)
+  expect(failed).toMatchObject({ 'job 0': 1, _OTHER: 10 })
+})
+
+it('reports deadlocks and the longest wait, which is never that of a candidate', async () => {
+  const { clock, app, read } = setUp()
+  await app.election('leader').campaign()
+  watch(app.election('leader').campaign())
+  await clock.advance(20_000)
+  expect([await read('deadlock.count'), await read('wait.longest')]).toEqual([{ '': 0 }, { '': 0 }])
+  expect(await read('deadlock.detections')).toEqual({ '': 0 })
+  const cycle = app.mutex('cycle')
+  watch(cycle.run(() => cycle.run(() => {})))
+  await clock.advance(30_000)
+  expect([await read('deadlock.count'), await read('wait.longest')]).toEqual([
+    { '': 1 },
+    { '': 30 },
+  ])
+  expect(await read('deadlock.detections')).toEqual({ '': 1 })
+})
+
+it('reads once per interval, less often if that is slow, and not after it is stopped', async () => {
+  const { clock, monitor, reports, read } = setUp()
+  const report = await monitor.status()
+  const status = vi.spyOn(monitor, 'status')
+  const collectFor = async (seconds: number) => {
+    status.mockClear()
+    for (let second = 0; second < seconds; second++) {
+      await Promise.all([read('status.up'), clock.advance(1000)])
+    }
+    return status.mock.calls.length
+  }
+  expect(await collectFor(90)).toBe(3)
+  status.mockImplementation(() => sleep(clock, 10_000).then(() => report))
+  expect(await collectFor(190)).toBe(2)
+  reports.end()
+  expect(await collectFor(200)).toBe(0)
+})
+
+it.for(['list', 'records'])('is down and keeps its values while %s fails', async (part) => {
+  const { clock, monitor, read, run } = setUp()
+  await run('bad', true)
+  expect(await read('status.up')).toEqual({ '': 1 })
+  const { engine } = monitor
+  const source: { list: (...args: never[]) => Promise<unknown> } =
+    (part === 'records' && engine.records) || engine
+  vi.spyOn(source, 'list').mockRejectedValue(new Error('broken'))
+  await clock.advance(30_000)
+  expect(await read('status.up')).toEqual({ '': 0 })
+  expect(await read('job.failed')).toEqual({ bad: 1 })
+})
+
+it('rejects invalid options', () => {
+  expect(() => instrument({ monitor: Promise.resolve() as never })).toThrow('must be a Holdfast')
+  expect(() => instrument({ monitorIntervalMs: 30 })).toThrow(RangeError)
+})

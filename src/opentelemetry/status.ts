@@ -1,0 +1,99 @@
+import { type BatchObservableResult, diag, type Meter } from '@opentelemetry/api'
+import type { Holdfast } from '../core/holdfast.ts'
+import { isElection } from '../core/status/problems.ts'
+import type { StatusReport } from '../core/status/status.ts'
+import { waitAtMost } from '../core/timing/timeout.ts'
+import { ENGINE, jobAttributes } from './attributes.ts'
+import type { LockNames } from './lock-names.ts'
+
+/** A collection reports the previous status rather than run into its own timeout. */
+const MAX_WAIT_MS = 500
+
+/** However many locks there are, reading them keeps the engine busy for a tenth of the time. */
+const PAUSE_PER_READ_MS = 9
+
+/** The jobs that share a value of the name attribute. */
+interface JobGroup {
+  failed: number
+  overdue: number
+  /** The oldest among them. */
+  lastSuccessMs?: number
+}
+
+/** Reports `holdfast.status()` as gauges. Returns a function that stops it. */
+export function observeStatus(
+  meter: Meter,
+  holdfast: Holdfast,
+  names: LockNames,
+  intervalMs: number,
+): () => void {
+  const gauge = (name: string, unit: string, description: string) =>
+    meter.createObservableGauge(`holdfast.${name}`, { unit, description })
+  const gauges = {
+    up: gauge('status.up', '', '1 if the last read of the locks and jobs succeeded, otherwise 0.'),
+    deadlocks: gauge('deadlock.count', '{deadlock}', 'Deadlocks among all processes.'),
+    longestWait: gauge('wait.longest', 's', 'Longest current wait, except for elections.'),
+    failed: gauge('job.failed', '{job}', 'Jobs whose last run failed or was interrupted.'),
+    overdue: gauge('job.overdue', '{job}', 'Jobs whose next tick is overdue.'),
+    lastSuccess: gauge('job.last_success', 's', 'Unix time at which the job last succeeded.'),
+  }
+  const { clock } = holdfast.runtime
+  const groups = new Map<string | undefined, JobGroup>()
+  let last = { up: 0, deadlocks: 0, longestWait: 0 }
+  let nextReadAt = Number.NEGATIVE_INFINITY
+  let reading: Promise<void> | undefined
+  let hasRead = false
+
+  const groupJobs = ({ jobs }: StatusReport): void => {
+    // The SDK may repeat a series that is no longer observed, so a removed job must report 0.
+    for (const label of groups.keys()) groups.set(label, { failed: 0, overdue: 0 })
+    for (const { name, failed, overdue, lastSuccess } of jobs) {
+      const label = names.forMetric(names.forSpan(name))
+      const group = groups.get(label) ?? { failed: 0, overdue: 0 }
+      group.failed += Number(failed)
+      group.overdue += Number(overdue)
+      if (lastSuccess) {
+        group.lastSuccessMs = Math.min(lastSuccess.endedAt, group.lastSuccessMs ?? Infinity)
+      }
+      groups.set(label, group)
+    }
+  }
+
+  const read = async (): Promise<void> => {
+    const startedAt = clock.now()
+    nextReadAt = Number.POSITIVE_INFINITY
+    try {
+      const report = await holdfast.status()
+      const isComplete = !report.problems.some((problem) => 'error' in problem)
+      if (isComplete) groupJobs(report)
+      const longestMs = report.contended.find((lock) => !isElection(lock))?.longestWaitMs ?? 0
+      const deadlocks = report.problems.filter(({ type }) => type === 'deadlock').length
+      last = { up: Number(isComplete), deadlocks, longestWait: longestMs / 1000 }
+    } catch (error) {
+      diag.error('holdfast: reading the status failed', error)
+      last.up = 0
+    }
+    hasRead = true
+    const pauseMs = (clock.now() - startedAt) * PAUSE_PER_READ_MS
+    nextReadAt = Math.max(startedAt + intervalMs, clock.now() + pauseMs)
+  }
+
+  const collect = async (result: BatchObservableResult): Promise<void> => {
+    if (clock.now() >= nextReadAt) reading = read()
+    await waitAtMost(clock, reading as Promise<void>, MAX_WAIT_MS)
+    if (!hasRead) return
+    const { engine } = holdfast.location
+    for (const name of ['up', 'deadlocks', 'longestWait'] as const) {
+      result.observe(gauges[name], last[name], { [ENGINE]: engine })
+    }
+    for (const [label, { failed, overdue, lastSuccessMs }] of groups) {
+      const attributes = jobAttributes(engine, label)
+      result.observe(gauges.failed, failed, attributes)
+      result.observe(gauges.overdue, overdue, attributes)
+      if (lastSuccessMs) result.observe(gauges.lastSuccess, lastSuccessMs / 1000, attributes)
+    }
+  }
+
+  meter.addBatchObservableCallback(collect, Object.values(gauges))
+  return () => meter.removeBatchObservableCallback(collect, Object.values(gauges))
+}
