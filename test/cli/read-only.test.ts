@@ -102,7 +102,8 @@ describe('on SQLite', () => {
 
   it('creates neither a mistyped file nor its folders, and says that it is missing', async () => {
     const text = await readEverything(`sqlite:${desk.file('no/such/locks.db')}`)
-    expect(text.match(/there\s+is\s+no\s+such\s+database/g)).toHaveLength(5)
+    expect(text.match(/there\s+is\s+no\s+such\s+database\)/g)).toHaveLength(5)
+    expect((await desk.ask(['status', '--check'])).code).toBe(1)
     expect(await watchAndServe()).toContain('there is no such database')
     expect(desk.has('no')).toBe(false)
   })
@@ -200,7 +201,7 @@ describe('on PostgreSQL', { tags: ['postgresql'] }, () => {
   it('installs no schema, and says that it is missing', async () => {
     const url = (await postgres.database('empty'))()
     const text = await readEverything(url)
-    expect(text.match(/schema\s+holdfast\s+is\s+not\s+installed/g)).toHaveLength(5)
+    expect(text.match(/schema\s+holdfast\s+is\s+not\s+installed\)/g)).toHaveLength(5)
     expect(await watchAndServe()).toContain('the schema holdfast is not installed')
     expect(await query(url, "SELECT 1 FROM pg_namespace WHERE nspname = 'holdfast'")).toEqual([])
   })

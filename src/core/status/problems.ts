@@ -1,5 +1,6 @@
 import type { Deadlock } from '../contract/deadlock.ts'
 import type { Recovery } from '../contract/engine.ts'
+import type { StorageLocation } from '../contract/location.ts'
 import type { LockReport } from '../contract/report.ts'
 import type { JobReport } from '../jobs/reports.ts'
 import type { ContendedLock } from './blockers.ts'
@@ -8,7 +9,7 @@ import type { ContendedLock } from './blockers.ts'
 export type Problem = {
   /** A heading, such as "Deadlock". Programs should compare `type` instead. */
   readonly title: string
-  /** The locks or the job concerned. Empty for `recovery` and `jobs-unreadable`. */
+  /** The locks or the job concerned. Empty if the problem concerns the whole store. */
   readonly names: readonly string[]
   /** What to do about it, if the problem itself does not say. */
   readonly advice?: string
@@ -17,10 +18,11 @@ export type Problem = {
   | { readonly type: 'deadlock'; readonly deadlock: Deadlock }
   | { readonly type: 'long-wait'; readonly lock: ContendedLock }
   | { readonly type: 'job-failed' | 'job-interrupted' | 'job-overdue'; readonly job: JobReport }
-  | { readonly type: 'jobs-unreadable'; readonly error: string }
+  | { readonly type: 'store-missing' | 'jobs-unreadable'; readonly error: string }
 )
 
 interface Observations {
+  readonly location: StorageLocation
   readonly recovery: Recovery | null
   readonly locks: readonly LockReport[]
   readonly deadlocks: readonly Deadlock[]
@@ -34,6 +36,11 @@ export function isElection({ kind }: { readonly kind: string }): boolean {
 
 /** Causes come first. A lock that a recovery pause or a deadlock explains is not listed again. */
 export function lockProblems(seen: Observations, longWaitMs: number): Problem[] {
+  const { missing: error } = seen.location
+  if (error !== undefined) {
+    const advice = 'Check the URL. If it is right, no process has used a lock there yet.'
+    return [{ type: 'store-missing', title: 'Nothing to read', names: [], error, advice }]
+  }
   // The pause may have ended between the reads of the locks and of the server.
   const recovery = seen.recovery ?? seen.locks.find((lock) => lock.recovery)?.recovery
   const deadlocked = new Set(seen.deadlocks.flatMap(({ locks }) => locks))

@@ -124,7 +124,7 @@ export type Problem = { readonly title: string; readonly advice: string | undefi
   | { readonly type: 'deadlock'; readonly steps: readonly DeadlockStep[]; readonly total: number }
   | { readonly type: 'long-wait'; readonly lock: LockSummary }
   | { readonly type: 'job-failed' | 'job-interrupted' | 'job-overdue'; readonly job: Job }
-  | { readonly type: 'jobs-unreadable'; readonly error: string }
+  | { readonly type: 'store-missing' | 'jobs-unreadable'; readonly error: string }
 )
 
 export interface ProcessSummary {

@@ -173,6 +173,7 @@ function toProblem(problem: CoreProblem, locks: Snapshot['locks']): Problem {
       const { summary } = locks.get(problem.lock.name) as Lock
       return { type: problem.type, title, advice, lock: summary }
     }
+    case 'store-missing':
     case 'jobs-unreadable':
       return { type: problem.type, title, advice, error: redact(problem.error) }
     default:

@@ -15,6 +15,7 @@ const STYLES: Readonly<Record<Problem['type'], readonly [Tone, IconName, listedA
   'job-failed': ['danger', 'calendar', '#/jobs'],
   'job-interrupted': ['danger', 'calendar', '#/jobs'],
   'job-overdue': ['warning', 'calendar', '#/jobs'],
+  'store-missing': ['warning', 'alert', '#/locks'],
   'jobs-unreadable': ['warning', 'alert', '#/jobs'],
 }
 
