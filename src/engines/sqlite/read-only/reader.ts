@@ -1,5 +1,6 @@
 import { closedError } from '../../../core/contract/errors.ts'
 import { systemClock } from '../../../system/clock.ts'
+import { nextTick } from '../../../system/timers.ts'
 import { FULL_GUARANTEES } from '../../shared/guarantees.ts'
 import type { Reader } from '../../shared/read-only.ts'
 import type { SqliteConnection } from '../driver/binding.ts'
@@ -15,22 +16,43 @@ import { readSnapshot } from './snapshot.ts'
 /** A page blocks the event loop. */
 const MAX_PAGE_SIZE = 500
 
+type Work<T = unknown> = (snapshot: {
+  readonly db: SqliteConnection
+  readonly inspect: ReturnType<typeof lockInspector>
+}) => T
+
 /** Reads the file without registering in it. It stays closed between calls. */
 export function sqliteReader(options: SqliteOptions): Reader {
   const { binding, path, machine, wallMicros } = resolveSettings(options, systemClock)
   let isMissing = false
   let isClosed = false
   const wallMs = (): number => Math.floor(wallMicros() / 1000)
-  const read = async <T>(operation: string, empty: T, work: (db: SqliteConnection) => T) => {
+  let batch: { works: Work[]; results: Promise<unknown[] | undefined> } | undefined
+
+  /** Calls made together share a snapshot, because opening the file costs more than reading. */
+  const readBatch = async (works: Work[]): Promise<unknown[] | undefined> => {
+    await new Promise<void>((resolve) => nextTick(resolve))
+    batch = undefined
     if (isClosed) throw closedError()
+    const results = readSnapshot(binding, path, (db) => {
+      const snapshot = { db, inspect: lockInspector(db, machine, wallMicros()) }
+      return works.map((work) => work(snapshot))
+    })
+    isMissing = results === undefined
+    return results
+  }
+
+  const read = async <T>(operation: string, empty: T, work: Work<T>): Promise<T> => {
+    const works = batch?.works ?? []
+    batch ??= { works, results: readBatch(works) }
+    const index = works.push(work) - 1
     try {
-      const result = readSnapshot(binding, path, work)
-      isMissing = result === undefined
-      return result ?? empty
+      return ((await batch.results)?.[index] as T | undefined) ?? empty
     } catch (error) {
       throw toEngineError({ operation, lock: undefined }, path, error, 'none')
     }
   }
+
   return {
     name: 'sqlite',
     guarantees: FULL_GUARANTEES,
@@ -39,11 +61,11 @@ export function sqliteReader(options: SqliteOptions): Reader {
     },
     records: {
       read: (kind, name) =>
-        read('read record', { value: null, nowMs: wallMs() }, (db) =>
+        read('read record', { value: null, nowMs: wallMs() }, ({ db }) =>
           readRecord(new RecordTable(db), kind, name, wallMs()),
         ),
       list: (kind, query) =>
-        read('list', { names: [] }, (db) =>
+        read('list', { names: [] }, ({ db }) =>
           listRecords(new RecordTable(db), kind, query, wallMs()),
         ),
     },
@@ -53,16 +75,14 @@ export function sqliteReader(options: SqliteOptions): Reader {
         if (!error.transient) throw error
       })
     },
-    inspect: (name, options) =>
-      read('inspect', null, (db) => lockInspector(db, machine, wallMicros())(name, options)),
+    inspect: (name, options) => read('inspect', null, ({ inspect }) => inspect(name, options)),
     list: ({ prefix, cursor = '', limit }) =>
-      read('list', { names: [] }, (db) => {
+      read('list', { names: [] }, ({ db, inspect }) => {
         const size = Math.min(limit, MAX_PAGE_SIZE)
         const rows = db.prepare(STATEMENTS.lockNames).all(cursor, encode(prefix), size)
         const page = rows
           .map((row) => decode(row['name'] as string))
           .filter((name) => name.startsWith(prefix))
-        const inspect = lockInspector(db, machine, wallMicros())
         const names = page.filter((name) => inspect(name, { maxWaiters: 0 }) !== null)
         return page.length < size ? { names } : { names, cursor: encode(page.at(-1) as string) }
       }),
