@@ -189,8 +189,7 @@ export class Acquisition implements GrantSource, BacklogCall, WaiterListener {
     const error = this.#unusedGrants.onExpired(this.#runtime, grant)
     if (error !== undefined) this.fail(error)
     else if (hasCooldown(entry)) this.#restart()
-    // The engine may still have the grant, in which case a poll recovers it.
-    else this.#runtime.scheduler.schedule(this.#queue(now), 0)
+    else this.#queue(now).recover()
   }
 
   #onWaiting(status: Waiting, now: number): void {

@@ -1,6 +1,7 @@
+import { tracingChannel } from 'node:diagnostics_channel'
 import { EngineError } from 'holdfast'
 import { memory } from 'holdfast/memory'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { rig, watch } from '../../../test/support/rig.ts'
 
 function setup() {
@@ -52,6 +53,25 @@ describe('a call that is cancelled in the middle of a step', () => {
     expect([call.error, (await other.inspect('m'))?.waiting]).toEqual(['cancelled', 0])
     expect(wait).not.toHaveBeenCalled()
   })
+
+  it('ends once if close() reaches it afterwards', async () => {
+    const { clock, holdfast } = setup()
+    const mutex = holdfast.mutex('m', { handover: true })
+    await mutex.acquire()
+    const controller = new AbortController()
+    const onEnd = vi.fn(() => controller.abort('cancelled'))
+    const { asyncEnd } = tracingChannel('holdfast:acquire')
+    asyncEnd.subscribe(onEnd)
+    onTestFinished(() => void asyncEnd.unsubscribe(onEnd))
+    const calls = [watch(mutex.acquire()), watch(mutex.acquire({ signal: controller.signal }))]
+    watch(holdfast.close())
+    await clock.advance(0)
+    expect(calls.map(({ error }) => error)).toMatchObject([
+      { code: 'HOLDFAST_CLOSED' },
+      'cancelled',
+    ])
+    expect(onEnd).toHaveBeenCalledTimes(2)
+  })
 })
 
 it('lists the leases of parent processes in the entry of a waiting call', async () => {
@@ -61,4 +81,30 @@ it('lists the leases of parent processes in the entry of a waiting call', async 
   acquire()
   await clock.advance(0)
   expect((await engine.inspect('m'))?.waiters[0]?.about).toContain('"holds":[["parent","abc"]]')
+})
+
+it('keeps the process alive while it recovers a grant that arrived expired', async () => {
+  const { clock, engine, acquire } = setup()
+  const send = engine.acquire.bind(engine)
+  engine.acquire = async (claim) => ({ ...(await send(claim)), deadline: clock.now() })
+  const renew = engine.renew.bind(engine)
+  const setTimer = clock.setTimer.bind(clock)
+  const awaited = new Set<object>()
+  clock.setTimer = (action, ms, isAwaited?: boolean) => {
+    const timer = setTimer(action, ms)
+    if (isAwaited) awaited.add(timer)
+    const cancel = () => {
+      awaited.delete(timer)
+      timer.cancel()
+    }
+    return { cancel }
+  }
+  let awaitedAtPoll = 0
+  engine.renew = (entries) => {
+    awaitedAtPoll = awaited.size
+    return renew(entries)
+  }
+  const call = acquire()
+  await clock.advance(0)
+  expect([call.value?.held, awaitedAtPoll, awaited.size]).toEqual([true, 1, 0])
 })

@@ -1,3 +1,4 @@
+import type { Timer } from '../contract/clock.ts'
 import type { EntryStatus, Held, QueueEntry, Unknown, Waiting } from '../contract/engine.ts'
 import { type EngineError, ReplicaError } from '../contract/errors.ts'
 import type { Runtime } from '../lease/runtime.ts'
@@ -34,6 +35,8 @@ export class Waiter implements Participant {
   #failures = 0
   /** Set while an `Engine.wait` call is pending. */
   #wait: AbortController | undefined
+  /** Keeps the process alive in place of that call. */
+  #processRef: Timer | undefined
 
   constructor(runtime: Runtime, entry: QueueEntry, listener: WaiterListener, now: number) {
     this.#runtime = runtime
@@ -53,9 +56,18 @@ export class Waiter implements Participant {
     if (this.#wait === undefined) void this.#listen()
   }
 
+  /** Polls at once for a grant that arrived expired, because the engine may still have it. */
+  recover(): void {
+    const { clock, scheduler, requestTimeoutMs } = this.#runtime
+    this.#processRef?.cancel()
+    this.#processRef = clock.setTimer(() => {}, this.entry.waitTtlMs + requestTimeoutMs, true)
+    scheduler.schedule(this, 0)
+  }
+
   /** Ignores all later replies and notifications. The entry stays in the queue. */
   stop(): void {
     this.#runtime.scheduler.remove(this)
+    this.#processRef?.cancel()
     this.#wait?.abort(STOPPED)
   }
 

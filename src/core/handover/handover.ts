@@ -86,7 +86,7 @@ export class Handover implements GrantSource, HandoverHooks {
   }
 
   cancel(reason: Error, caller: Caller): void {
-    this.#waiters.delete(caller)
+    if (!this.#waiters.delete(caller)) return
     caller.fail(reason)
     this.#markers?.withdraw(caller)
     if (this.#waiters.size === 0) this.#acquisition?.fail(reason)

@@ -2,10 +2,10 @@ import { existsSync } from 'node:fs'
 import { closedError, HoldfastError } from '../../../core/contract/errors.ts'
 import { backoffMs } from '../../../core/timing/backoff.ts'
 import { isLogging, logCommand } from '../../../system/command-log.ts'
+import { atEndOfTick } from '../../../system/tick.ts'
 import {
   clearTimeout,
   monotonicMs,
-  nextTick,
   queueMicrotask,
   setImmediate,
   setTimeout,
@@ -222,8 +222,8 @@ export class Database {
     this.#scheduled = true
     this.#consecutiveFlushes += 1
     if (this.#consecutiveFlushes < MAX_CONSECUTIVE_FLUSHES) {
-      // The callers of a batch resume several microtasks apart; nextTick batches them again.
-      const defer = this.#wasBatch ? nextTick : queueMicrotask
+      // The callers of a batch resume one at a time; the end of the tick batches them again.
+      const defer = this.#wasBatch ? atEndOfTick : queueMicrotask
       defer(() => this.#flush())
     } else {
       this.#consecutiveFlushes = 0
