@@ -218,8 +218,8 @@ export class ClusterTransport extends TransportEvents implements Transport {
 
   #ownerOf({ key }: Routing): string | undefined {
     const { map } = this.#topology
-    const [first] = map?.primaries ?? []
-    return key === undefined ? first : map?.owner(slotOfKey(this.keyPrefix + key))
+    if (key === undefined) return map?.primaries.values().next().value
+    return map?.owner(slotOfKey(this.keyPrefix + key))
   }
 
   /** Returns the target node. Only MOVED updates the map; ASK applies to a single command. */

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { engineError } from '../../commands/errors.ts'
 import { type Command, request } from './connection.ts'
 import { toFailure } from './failure.ts'
@@ -30,7 +30,8 @@ async function scripted(script: Script, welcome = '') {
         .slice(1)) {
         const words = frame.split('\r\n').filter((_, at) => at % 2 === 1)
         told.push(words.join(' '))
-        socket.write(`${script[words[0] ?? ''] ?? '+OK'}\r\n`)
+        const reply = script[words[0] ?? ''] ?? '+OK'
+        if (reply !== '') socket.write(`${reply}\r\n`)
       }
     })
     return undefined
@@ -113,6 +114,30 @@ describe('a connection greets its server', () => {
     expect(told).toEqual(['hello 2', 'get x'])
     connection.destroy()
     expect(made.map(({ destroyed }) => destroyed)).toEqual([true])
+  })
+})
+
+describe('batching of writes', () => {
+  /** The number of commands in each write, if `count` are sent after a read with `replies`. */
+  async function writesAfter(replies: number, count: number): Promise<number[]> {
+    const { port } = await scripted({ silent: '', flush: '+OK\r\n'.repeat(replies).trim() })
+    const socket = connect(port, '127.0.0.1')
+    const { connection } = open(() => at(1, { createSocket: async () => socket }))
+    await connection.open()
+    const send = (name: string, length: number) =>
+      Promise.all(Array.from({ length }, () => request(connection, name)))
+    await Promise.all([send('silent', replies - 1), send('flush', 1)])
+    const write = vi.spyOn(socket, 'write')
+    await send('ping', count)
+    return write.mock.calls.map(([text]) => String(text).split('ping').length - 1)
+  }
+
+  it('writes the first command after a single reply at once', async () => {
+    expect(await writesAfter(1, 20)).toEqual([1, 16, 3])
+  })
+
+  it('batches all commands after several replies', async () => {
+    expect(await writesAfter(2, 20)).toEqual([16, 4])
   })
 })
 

@@ -31,9 +31,12 @@ export const traffic: { commands: number } = { commands: 0 }
 let readBuffer: Buffer | undefined
 const READ_BUFFER_BYTES = 65_536
 
-/** Small batches let the server process one write while this process prepares the next. */
-const MAX_COMMANDS_PER_WRITE = 8
-const MAX_BUFFERED_BYTES = 2048
+/**
+ * A write costs both sides as much as several commands. These limits still let the server process
+ * one write while this process prepares the next.
+ */
+const MAX_COMMANDS_PER_WRITE = 16
+const LARGE_COMMAND_BYTES = 2048
 
 /** `access` overrides the settings that `resolve` returns. */
 export function createDial(resolve: ResolveTarget, purpose: Purpose, access?: AccessOptions): Dial {
@@ -65,8 +68,9 @@ class RespConnection implements Connection {
   /** The queue of in-flight commands. Replies arrive in the same order. */
   #head: Command | undefined
   #tail: Command | undefined
-  /** True if nothing has been written since the last read. */
+  /** True if the last read had at most one reply, and nothing has been written since. */
   #writeImmediately = true
+  #repliesInRead = 0
   #batch = ''
   #batchSize = 0
   /** The first element of a Pub/Sub message. Set by the first subscription. */
@@ -254,8 +258,8 @@ class RespConnection implements Connection {
   }
 
   /**
-   * Writes the first command after a reply immediately, because it is usually the only one and
-   * latency matters. Later commands are batched.
+   * Writes the first command after a single reply immediately, because it is usually the only one
+   * and latency matters. Other commands are batched.
    */
   #write(frame: string): void {
     if (this.#writeImmediately) {
@@ -268,7 +272,7 @@ class RespConnection implements Connection {
     this.#isFlushScheduled = true
     this.#batch += frame
     this.#batchSize += 1
-    if (this.#batchSize === MAX_COMMANDS_PER_WRITE || this.#batch.length > MAX_BUFFERED_BYTES)
+    if (this.#batchSize === MAX_COMMANDS_PER_WRITE || frame.length > LARGE_COMMAND_BYTES)
       this.#flush()
   }
 
@@ -286,6 +290,7 @@ class RespConnection implements Connection {
 
   readonly #receive = (length: number, bytes: Uint8Array): boolean => {
     this.#writeImmediately = true
+    this.#repliesInRead = 0
     this.#hasReceivedData = true
     try {
       this.#reader.read(bytes as Buffer, length)
@@ -306,6 +311,7 @@ class RespConnection implements Connection {
     }
     const command = this.#head
     if (command === undefined) throw new Error('the server sent an unsolicited reply')
+    if (++this.#repliesInRead > 1) this.#writeImmediately = false
     this.#head = command.nextInFlight
     // Unlink it: a command in the old generation would keep all later commands alive until the next
     // full garbage collection.
