@@ -17,6 +17,7 @@ function read(text: string, pieceBytes = Number.POSITIVE_INFINITY): (Reply | Err
 
 const ANSWERS: readonly (readonly [string, Reply])[] = [
   [':1796000000000000\r\n', 1_796_000_000_000_000],
+  [':9007199254740991\r\n', Number.MAX_SAFE_INTEGER],
   [':-3\r\n', -3],
   ['+OK\r\n', 'OK'],
   ['$4\r\nheld\r\n', 'held'],
@@ -52,6 +53,10 @@ describe('the answers of a server', () => {
     expect(() => read('HTTP/1.1 400 Bad Request\r\n')).toThrow('not valid RESP')
     expect(() => read('H')).toThrow('not valid RESP')
     expect(() => read('+OK\r\nH')).toThrow('not valid RESP')
+  })
+
+  it.each(['$', '$-', '$-2', '$1x', '$1.5', '*', '*-2', '* 1'])('cannot start with %j', (line) => {
+    expect(() => read(`${line}\r\n`)).toThrow('not valid RESP')
   })
 
   it('end, or are not read for ever', () => {

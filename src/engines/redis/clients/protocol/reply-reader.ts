@@ -10,6 +10,8 @@ const BULK_STRING = 36
 const ARRAY = 42
 const SIMPLE_STRING = 43
 const ERROR = 45
+const MINUS = 45
+const ZERO = 48
 
 const TYPES: ReadonlySet<number> = new Set([INTEGER, BULK_STRING, ARRAY, SIMPLE_STRING, ERROR])
 /** The first byte of a TLS alert record. */
@@ -63,39 +65,27 @@ export class ReplyReader {
    */
   #parseValue(text: string, offset: number, end: number): number {
     const type = text.charCodeAt(offset)
-    const head = text.slice(offset + 1, end)
     const next = end + 2
-    switch (type) {
-      case INTEGER:
-        this.#emit(Number(head))
-        return next
-      case BULK_STRING: {
-        if (head === '-1') break
-        const last = next + parseLength(head)
-        if (text.length < last + 2) {
-          this.#neededBytes = last + 2
-          return 0
-        }
-        this.#emit(decodeUtf8(text.slice(next, last)))
-        return last + 2
-      }
-      case ARRAY:
-        if (head === '-1') break
-        if (head === '0') this.#emit([])
-        else this.#partialArrays.push({ values: [], length: parseLength(head) })
-        return next
-      case SIMPLE_STRING:
-        this.#emit(decodeUtf8(head))
-        return next
-      case ERROR:
-        this.#emit(
-          this.#partialArrays.length > 0 ? decodeUtf8(head) : new ErrorReply(decodeUtf8(head)),
-        )
-        return next
-      default:
-        throw protocolError(type)
+    if (type === SIMPLE_STRING || type === ERROR) {
+      const line = decodeUtf8(text.slice(offset + 1, end))
+      this.#emit(type === ERROR && this.#partialArrays.length === 0 ? new ErrorReply(line) : line)
+      return next
     }
-    this.#emit(null)
+    if (type !== INTEGER && type !== BULK_STRING && type !== ARRAY) throw protocolError(type)
+    const number = parseInteger(text, offset + 1, end)
+    if (type === INTEGER) this.#emit(number)
+    else if (number === -1) this.#emit(null)
+    else if (!(number >= 0)) throw protocolError()
+    else if (type === BULK_STRING) {
+      const last = next + number
+      if (text.length < last + 2) {
+        this.#neededBytes = last + 2
+        return 0
+      }
+      this.#emit(decodeUtf8(text.slice(next, last)))
+      return last + 2
+    } else if (number === 0) this.#emit([])
+    else this.#partialArrays.push({ values: [], length: number })
     return next
   }
 
@@ -123,9 +113,17 @@ function protocolError(type?: number): Error {
   return new ErrorWithAdvice("the server's reply is not valid RESP", advice)
 }
 
-function parseLength(head: string): number {
-  if (!/^\d+$/.test(head)) throw protocolError()
-  return Number(head)
+/** NaN if the range is not an integer. `Number` would need a substring and a call into C++. */
+function parseInteger(text: string, start: number, end: number): number {
+  const isNegative = text.charCodeAt(start) === MINUS
+  const first = isNegative ? start + 1 : start
+  let value = first === end ? Number.NaN : 0
+  for (let index = first; index < end; index++) {
+    const digit = text.charCodeAt(index) - ZERO
+    if (digit < 0 || digit > 9) return Number.NaN
+    value = value * 10 + digit
+  }
+  return isNegative ? -value : value
 }
 
 function decodeUtf8(bytes: string): string {
