@@ -30,7 +30,12 @@ export {
 export type { Expectations, Finding, Severity } from './core/contract/finding.ts'
 export type { StorageLocation } from './core/contract/location.ts'
 export type { OwnerInfo } from './core/contract/owner-info.ts'
-export type { HolderReport, LockReport, WaiterReport } from './core/contract/report.ts'
+export type {
+  HolderReport,
+  LocalWaiters,
+  LockReport,
+  WaiterReport,
+} from './core/contract/report.ts'
 export type { RenewedEntry, RenewTrace } from './core/contract/trace.ts'
 export type { Holdfast } from './core/holdfast.ts'
 export type { JobFailure } from './core/jobs/failure.ts'

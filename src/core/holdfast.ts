@@ -9,6 +9,7 @@ import {
   list,
   names,
 } from './admin/inspection.ts'
+import { readNotices, withLocalWaiters } from './admin/notices.ts'
 import { endRecovery, readRecovery } from './admin/recovery.ts'
 import { readDeadlocks, readLocks } from './admin/scan.ts'
 import { sleep } from './contract/clock.ts'
@@ -133,6 +134,11 @@ export class Holdfast implements AsyncDisposable {
   /** @internal For `holdfast watch` and `show`, which already know the names. */
   async deadlocksOf(locks: readonly string[]): Promise<Deadlock[]> {
     return (await readLocks(this.#runtime, locks)).deadlocks
+  }
+
+  /** @internal For the CLI, which counts waiters as `status` does. */
+  async withLocalWaiters(locks: readonly LockReport[]): Promise<LockReport[]> {
+    return withLocalWaiters(locks, await readNotices(this.#runtime))
   }
 
   /** The engine that stores the locks. */

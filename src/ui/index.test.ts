@@ -39,7 +39,8 @@ describe('sampling', () => {
       await Promise.all(Array.from({ length: viewers }, (_, n) => view('lock', { name: `${n}` })))
       await clock.advance(1000)
     }
-    expect([list.mock.calls.length, inspect.mock.calls.length]).toEqual([4, 4])
+    // Each sample inspects the lock and the notices.
+    expect([list.mock.calls.length, inspect.mock.calls.length]).toEqual([4, 8])
   })
 
   it('runs only while there are viewers, and records the gap', async () => {

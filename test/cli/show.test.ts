@@ -48,6 +48,38 @@ describe('a result of once is shown without its value until it is forgotten', ()
   })
 })
 
+async function countLocalWaiters(url?: string): Promise<void> {
+  const { desk, holdfast } = await setUp(url)
+  const hang = () => new Promise<never>(() => {})
+  void Promise.allSettled([1, 2, 3, 4].map(() => holdfast.once('paid', hang)))
+  await until(async () => (await holdfast.status()).contended[0]?.waiting === 3, {
+    what: 'the notice',
+  })
+  expect((await desk.ask(['show', 'paid'])).out).toMatch(
+    /3 waiters.*3 calls waiting inside process \d+/s,
+  )
+  expect(JSON.parse((await desk.ask(['list', '--waiting', '--json'])).out)).toMatchObject({
+    name: 'paid',
+    waiting: 3,
+    localWaiters: [{ pid: process.pid, count: 3 }],
+  })
+  await holdfast.close()
+}
+
+describe('the calls that wait inside another process are counted', () => {
+  it('on SQLite', () => countLocalWaiters())
+
+  it('on Redis', { tags: ['redis'] }, async () => {
+    await using server = await startServer()
+    await countLocalWaiters(server.url)
+  })
+
+  it('on PostgreSQL', { tags: ['postgresql'] }, async () => {
+    await using server = await startPostgres()
+    await countLocalWaiters(server.url)
+  })
+})
+
 it('names the deadlock that a lock is part of', async () => {
   const { desk, holdfast } = await setUp()
   const [a, b, queue] = [holdfast.mutex('a'), holdfast.mutex('b'), holdfast.mutex('queue')]

@@ -159,7 +159,9 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
     oncePer(holdfast.mutex('nightly'), 3_600_000, () => Promise.reject(new Error('disk full'))),
   ).rejects.toThrow('disk full')
   const workers = await opposite('warn', 1)
-  await until(() => workers.some(({ err }) => err.includes('Deadlock')), { what: 'the warning' })
+  await until(() => workers.some(({ err }) => err.includes('Possible deadlock')), {
+    what: 'the warning',
+  })
 
   const { out } = await desk.ask(['status'])
   // Long host names and paths can wrap.
@@ -189,7 +191,7 @@ it('shows the deadlock, root blocker and failed job among 300 locks', {
   const screen = desk.terminal(`"${process.execPath}" "${main}" watch`)
   await until(
     () =>
-      /samples every.*Deadlock: x, y.*[xy] +mutex.*[xy] +mutex.*hung +mutex.*a0 /s.test(screen.out),
+      /samples every.*deadlock: x, y.*[xy] +mutex.*[xy] +mutex.*hung +mutex.*a0 /s.test(screen.out),
     { what: 'troubled locks at the top' },
   )
 })

@@ -5,6 +5,7 @@ import { parseArguments, readLockName } from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
 import { explainEmpty } from '../common/empty-result.ts'
 import { EXIT } from '../common/exit.ts'
+import { inspectLocks } from '../common/inspection.ts'
 import { formatLockDetails, formatTime, lockToJson } from '../common/lock-format.ts'
 import { SHOW } from '../specs/locks.ts'
 import { hardWrap } from '../terminal/layout.ts'
@@ -24,7 +25,7 @@ export async function show(args: readonly string[], io: CommandStreams): Promise
   const url = resolveUrl(parsed, io.env)
   const json = parsed.options['json'] === true
   return await withHoldfast(url, { readOnly: true }, async (holdfast) => {
-    const report = await holdfast.inspect(name)
+    const [report = null] = await inspectLocks(holdfast, [name])
     const stored = await readResult(holdfast, name)
     const deadlocks = report?.waiting ? await holdfast.deadlocksOf([name]) : []
     const deadlock = deadlocks.find(({ locks }) => locks.includes(name))

@@ -22,5 +22,5 @@ export async function inspectLocks(
       .map(async (name) => await holdfast.inspect(name))
     for (const report of await Promise.all(batch)) if (report !== null) reports.push(report)
   }
-  return reports
+  return reports.length === 0 ? reports : await holdfast.withLocalWaiters(reports)
 }

@@ -28,6 +28,7 @@ export function lockToJson(name: string, report: LockReport | null): object {
       holds,
     })),
     waiting,
+    localWaiters: report.localWaiters?.map(({ about, ...group }) => ({ ...about, ...group })),
     ...recoveryField(report.recovery),
   }
 }
@@ -190,7 +191,7 @@ const WAITER_COLUMNS: readonly Column[] = [
 
 /** A summary of one lock, followed by tables of its holders and waiters. */
 export function formatLockDetails(report: LockReport, style: TableOptions): string[] {
-  const { holders, waiters, waiting } = report
+  const { holders, waiters, waiting, localWaiters = [] } = report
   const pause = formatPause(report).flatMap((line) => hardWrap(line, style.width))
   if (pause.length > 0 && !hasEntries(report)) return pause
   const showsPermits = report.kind === 'semaphore' || report.kind === 'read-write'
@@ -220,7 +221,12 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
     waitCell(waitedMs),
     visible(holds.map(({ name }) => name).join(', ')),
   ])
-  const hidden = waiting - waiters.length
+  const hidden = localWaiters.reduce((rest, group) => rest - group.count, waiting - waiters.length)
+  const local = localWaiters.map(
+    ({ about, count: calls, waitedMs }) =>
+      `${count(calls, 'call')} waiting inside ` +
+      `${describeOwner({ about, identity: 'a process', permits: 1 })}, longest ${duration(waitedMs)}`,
+  )
   const title =
     `${visible(report.name)}: ${describeKind(report)}, ${count(holders.length, 'holder')}, ` +
     count(waiting, 'waiter')
@@ -235,6 +241,7 @@ export function formatLockDetails(report: LockReport, style: TableOptions): stri
       ? []
       : ['', 'Waiting:', ...formatTable(selectColumns(WAITER_COLUMNS), waiterRows, style)]),
     ...(hidden > 0 ? [`… and ${hidden} more`] : []),
+    ...local.flatMap((line) => hardWrap(line, style.width)),
     ...[...formatCallSites('holder', holders), ...formatCallSites('waiter', waiters)].flatMap(
       (line) => hardWrap(line, style.width),
     ),

@@ -3,8 +3,10 @@ import type { LockReport } from '../../index.ts'
 type Order = (a: LockReport, b: LockReport) => number
 
 /** Waiters are listed in order of arrival. */
-export function longestWaitMs({ waiters }: LockReport): number | undefined {
-  return waiters.find(({ waitedMs }) => waitedMs !== undefined)?.waitedMs
+export function longestWaitMs({ waiters, localWaiters }: LockReport): number | undefined {
+  const queuedMs = waiters.find(({ waitedMs }) => waitedMs !== undefined)?.waitedMs
+  if (localWaiters === undefined) return queuedMs
+  return Math.max(queuedMs ?? 0, ...localWaiters.map(({ waitedMs }) => waitedMs))
 }
 
 function descending(value: (lock: LockReport) => number): Order {

@@ -9,6 +9,7 @@ import { blockedTotal } from '../timing/timeout.ts'
 import { onAbort } from '../util/abort.ts'
 import type { ListNode } from '../util/linked-list.ts'
 import { NestedCall } from './nested-call.ts'
+import { noticePublisher } from './notice-publisher.ts'
 import type { AcquireRequest } from './request.ts'
 
 /** What a caller waits for: its own `Acquisition`, or a `Handover`. */
@@ -125,6 +126,7 @@ export class Caller implements Participant, ListNode<Caller> {
       publish: (stallMs) => this.#source.publish(this, stallMs),
       reject: (error) => this.#cancel(error),
     })
+    noticePublisher(this.#runtime).start()
     this.request.onQueued?.()
   }
 

@@ -26,6 +26,14 @@ export interface Deadlock {
   /** The processes of the participants, without duplicates. */
   readonly processes: readonly Pick<OwnerInfo, 'host' | 'pid'>[]
   readonly participants: readonly DeadlockParticipant[]
+  /**
+   * Set if the cycle may end by itself, because a call in it may not be awaited. Such a cycle never
+   * rejects a call. It is absent only if a participant has `onDeadlock: 'reject'`, which declares
+   * that nested calls are awaited.
+   */
+  readonly possible?: true
+  /** Set with `possible` if the cycle assumes which task holds a lease from `acquire`. */
+  readonly inferred?: true
 }
 
 /** What a call inside a critical section adds to its owner info. */

@@ -72,8 +72,9 @@ export class AcquireTimeoutError extends HoldfastError {
     const { recovery } = details
     const pause = recovery ? `; ${describeRecovery(recovery)}` : ''
     const { deadlock } = details
+    const cycle = deadlock?.possible ? 'possible deadlock' : 'deadlock'
     const advice = deadlock
-      ? `It is part of a deadlock: ${describeDeadlock(deadlock)}. ${DEADLOCK_ADVICE}`
+      ? `It is part of a ${cycle}: ${describeDeadlock(deadlock)}. ${DEADLOCK_ADVICE}`
       : timeoutAdvice(timeoutMs, blockedMs, recovery)
     super(
       'HOLDFAST_ACQUIRE_TIMEOUT',

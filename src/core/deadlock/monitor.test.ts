@@ -64,7 +64,7 @@ describe.each([{ handover: false }, HANDOVER])('opposite lock orders with %o', (
     const error = calls[0]!.error as AcquireTimeoutError
     expect(error).toBeInstanceOf(AcquireTimeoutError)
     expect(error.deadlock?.locks).toEqual(['a', 'b'])
-    expect(error.message).toMatch(/part of a deadlock(?!.*timeoutMs)/)
+    expect(error.message).toMatch(/part of a possible deadlock(?!.*timeoutMs)/)
   })
 
   it('rejects exactly one participant', async () => {
@@ -169,7 +169,8 @@ it('does not report a cycle that the second read no longer finds', async () => {
   const stale = await p.engine.inspect('a')
   nest(p.mutex('a'), p.mutex('a'))
   await clock.advance(100)
-  vi.spyOn(p.engine, 'inspect').mockResolvedValueOnce(stale)
+  // The first read is for the notices.
+  vi.spyOn(p.engine, 'inspect').mockResolvedValueOnce(null).mockResolvedValueOnce(stale)
   expect(await p.deadlocks()).toEqual([])
   expect(await p.deadlocks()).toHaveLength(1)
 })

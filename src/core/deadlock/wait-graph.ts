@@ -155,5 +155,6 @@ export function toDeadlock(cycle: Cycle): Deadlock {
     locks: [...names].sort(),
     processes: [...processes].map((text) => JSON.parse(text) as Deadlock['processes'][number]),
     participants,
+    ...(cycle.every(({ waiter }) => waiter.onDeadlock === undefined) && { possible: true }),
   }
 }

@@ -20,7 +20,8 @@ function withCallCounts(options: Parameters<ReturnType<typeof rig>['process']>[0
     const original = one.engine[call].bind(one.engine) as (...args: unknown[]) => Promise<unknown>
     Object.assign(one.engine, {
       [call]: (...args: unknown[]) => {
-        calls[call] += 1
+        // Notices about stalled calls use a lock of their own.
+        if (!(args[0] as { name?: string }).name?.endsWith('/waits')) calls[call] += 1
         return original(...args)
       },
     })

@@ -1,4 +1,5 @@
 import { acquire } from '../acquire/acquire.ts'
+import { noticePublisher } from '../acquire/notice-publisher.ts'
 import { markCompleted, runReentrant } from '../acquire/run.ts'
 import { acquireAndStart } from '../acquire/start.ts'
 import { overloadTimeout } from '../backpressure/request-limiter.ts'
@@ -97,7 +98,9 @@ export class OnceCall implements Contender {
     this.#turns = turns
     const turn = turns.join(this)
     const timeoutError = () => (turns.first as Contender).timeoutError(timeoutMs)
-    const outcome = await this.#within(this.#remainingMs, timeoutError, () => turn)
+    const unfollow = turns.hasFollowers ? noticePublisher(this.#runtime).follow(key) : undefined
+    const waiting = this.#within(this.#remainingMs, timeoutError, () => turn)
+    const outcome = await (unfollow ? waiting.finally(unfollow) : waiting)
     if (outcome instanceof Error) throw outcome
     return outcome
   }

@@ -35,7 +35,8 @@ describe('once', () => {
     const results = await Promise.all(calls)
     expect(results.every(({ id }) => id === 7)).toBe(true)
     expect(new Set(results).size).toBe(4000)
-    expect([work, acquire, read].map(({ mock }) => mock.calls.length)).toEqual([1, 1, 2])
+    const claims = acquire.mock.calls.filter(([{ name }]) => name === 'k')
+    expect([work.mock.calls.length, claims.length, read.mock.calls.length]).toEqual([1, 1, 2])
     expect(await a.inspect('k')).toBeNull()
   })
 

@@ -1,4 +1,5 @@
 import { Caller } from '../acquire/caller.ts'
+import { noticePublisher } from '../acquire/notice-publisher.ts'
 import type { Timer } from '../contract/clock.ts'
 import { AcquireTimeoutError, EngineError } from '../contract/errors.ts'
 import type { Lease } from '../lease/lease.ts'
@@ -112,6 +113,8 @@ type Outcome = { readonly value: unknown } | { readonly failure: Error }
 interface Waiter {
   /** Calls the waiter's `get` and `create` under the lease, in the waiter's async context. */
   readonly serve: (lease: Lease) => Promise<unknown>
+  /** Set if another waiter's queue entry or lease stood for this one when it began to wait. */
+  readonly unfollow: (() => void) | undefined
 }
 
 /** Overlapping calls for one lock. They share one queue entry and its outcome. */
@@ -149,8 +152,12 @@ class CallGroup {
     deadline: number,
   ): Promise<Outcome | undefined> {
     const { timeoutMs, signal } = options
-    const { clock } = this.#lock.runtime
-    const waiter = { serve: inCallerContext((lease: Lease) => this.#getOrCreate(source, lease)) }
+    const { runtime, name } = this.#lock
+    const { clock } = runtime
+    const waiter = {
+      serve: inCallerContext((lease: Lease) => this.#getOrCreate(source, lease)),
+      unfollow: this.#attempt && noticePublisher(runtime).follow(name),
+    }
     let timer: Timer | undefined
     const timeout = new Promise<Outcome>((resolve) => {
       if (timeoutMs === 0 || timeoutMs === Number.POSITIVE_INFINITY) return
@@ -174,7 +181,11 @@ class CallGroup {
     } finally {
       timer?.cancel()
       this.#waiters.delete(waiter)
-      if (this.#waiters.size === 0 && this.#creator === undefined) {
+      waiter.unfollow?.()
+      const [next] = this.#waiters
+      // The queue entry now stands for the next waiter.
+      if (this.#creator === undefined) next?.unfollow?.()
+      if (next === undefined && this.#creator === undefined) {
         this.#cancel?.abort()
         this.#attempt = undefined
       }

@@ -32,8 +32,11 @@ export interface ContendedLock {
   readonly rootBlocker: RootBlocker | null
 }
 
-function longestWaitMs({ waiters }: LockReport): number | null {
-  const longest = waiters.reduce((max, { waitedMs = -1 }) => Math.max(max, waitedMs), -1)
+function longestWaitMs({ waiters, localWaiters = [] }: LockReport): number | null {
+  const longest = [...waiters, ...localWaiters].reduce(
+    (max, { waitedMs = -1 }) => Math.max(max, waitedMs),
+    -1,
+  )
   return longest < 0 ? null : longest
 }
 

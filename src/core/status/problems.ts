@@ -43,18 +43,23 @@ export function lockProblems(seen: Observations, longWaitMs: number): Problem[] 
   }
   // The pause may have ended between the reads of the locks and of the server.
   const recovery = seen.recovery ?? seen.locks.find((lock) => lock.recovery)?.recovery
-  const deadlocked = new Set(seen.deadlocks.flatMap(({ locks }) => locks))
   const reports = new Map(seen.locks.map((report) => [report.name, report]))
-  const longWaits = seen.contended.filter(({ name, longestWaitMs }) => {
+  const slow = seen.contended.filter(({ name, longestWaitMs }) => {
     const report = reports.get(name) as LockReport
-    if (isElection(report) || report.recovery || deadlocked.has(name)) return false
+    if (isElection(report) || report.recovery) return false
     return (longestWaitMs ?? sinceLastGrantMs(report)) >= longWaitMs
   })
+  // An inferred cycle only explains a long wait, so a wrong guess raises no alarm of its own.
+  const deadlocks = seen.deadlocks.filter(
+    ({ inferred, locks }) => !inferred || slow.some(({ name }) => locks.includes(name)),
+  )
+  const deadlocked = new Set(deadlocks.flatMap(({ locks }) => locks))
+  const longWaits = slow.filter(({ name }) => !deadlocked.has(name))
   return [
     ...(recovery
       ? [{ type: 'recovery', title: 'Recovery pause', names: [], recovery } as const]
       : []),
-    ...seen.deadlocks.map(deadlockProblem),
+    ...deadlocks.map(deadlockProblem),
     ...longWaits.map(
       (lock): Problem => ({ type: 'long-wait', title: 'Long wait', names: [lock.name], lock }),
     ),
@@ -68,13 +73,16 @@ function sinceLastGrantMs({ holders }: LockReport): number {
 
 /** Every heading, badge and event of `holdfast status` and the UI takes its words from here. */
 export function deadlockProblem(deadlock: Deadlock): Problem {
-  return {
-    type: 'deadlock',
-    title: 'Deadlock',
-    names: deadlock.locks,
-    advice: 'If the nested calls are awaited, stop one participant, then fix the lock order.',
-    deadlock,
-  }
+  const title = deadlock.possible ? 'Possible deadlock' : 'Deadlock'
+  return { type: 'deadlock', title, names: deadlock.locks, advice: adviceFor(deadlock), deadlock }
+}
+
+function adviceFor({ possible, inferred }: Deadlock): string {
+  if (!possible) return 'Holdfast rejects one of the calls. Fix the lock order.'
+  const condition = inferred
+    ? 'A lease from acquire() may belong to another task of its process, which is only slow.'
+    : 'It ends by itself if a nested call is not awaited.'
+  return `${condition} If it persists, stop one participant, then fix the lock order.`
 }
 
 /** A failure takes precedence over being overdue. An operator already knows of a paused job. */

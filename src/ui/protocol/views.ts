@@ -37,6 +37,8 @@ export interface Holder extends Owner {
 }
 
 export interface Waiter extends Owner {
+  /** Set if this stands for that many calls that wait inside their process. `permits` is 0. */
+  readonly localCalls?: number
   readonly permits: number
   readonly waitedMs: number | undefined
   /** The names of the locks that the waiting task holds. */

@@ -10,6 +10,7 @@ import type {
   Problem as CoreProblem,
   HolderReport,
   JobReport,
+  LocalWaiters,
   LockReport,
   OwnerInfo,
   StatusReport,
@@ -61,7 +62,7 @@ export function toSnapshot(status: StatusReport): Snapshot {
     return {
       summary: summarize(report, holders, queue, problemsOf.get(report.name)?.[0]),
       holders,
-      waiters: report.waiters.map(toWaiter),
+      waiters: [...report.waiters.map(toWaiter), ...(report.localWaiters ?? []).map(toLocalWaiter)],
     }
   })
   locks.sort((a, b) => LOCK_STATES.indexOf(a.summary.state) - LOCK_STATES.indexOf(b.summary.state))
@@ -115,6 +116,10 @@ export function toHolder({
     ttlMs: Number.isFinite(ttlMs) ? ttlMs : undefined,
     ...toOwner(type === 'lease' ? about : {}),
   }
+}
+
+function toLocalWaiter({ about, count, waitedMs }: LocalWaiters): Waiter {
+  return { permits: 0, waitedMs, holds: [], localCalls: count, ...toOwner(about) }
 }
 
 function toOwner({ host = 'unknown', pid, label, note, callSite, owner }: OwnerInfo): Owner {

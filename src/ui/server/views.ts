@@ -197,7 +197,10 @@ function summarizeProcess(
     process,
     labels: labels.length > MAX_LABELS ? [...labels.slice(0, MAX_LABELS), '…'] : labels,
     holding: holds.length,
-    waiting: entries.length - holds.length,
+    waiting: entries.reduce(
+      (sum, { entry }) => sum + ('fence' in entry ? 0 : (entry.localCalls ?? 1)),
+      0,
+    ),
     blocking: locks.reduce((sum, { waiting }) => sum + waiting, 0),
     oldestHoldMs:
       holds.reduce((max, { entry }) => Math.max(max, entry.heldMs ?? 0), 0) || undefined,

@@ -157,7 +157,7 @@ describe('an incident in three processes', () => {
     await activate('Force release')
     await until(() => runs.checkout.out.includes('transferred'), { what: 'the other side to run' })
     await see(page, /Force released.*billing/, '.events li')
-    await see(page, 'Deadlock ended', '.events li')
+    await see(page, 'Possible deadlock ended', '.events li')
     await page.goBack()
     expect(await page.getByRole('searchbox').inputValue()).toBe('LET:B')
   })

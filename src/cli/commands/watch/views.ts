@@ -158,7 +158,8 @@ export class LogView implements WatchView {
 }
 
 function describeDeadlocked(names: ReadonlySet<string>): string {
-  return `Deadlock: ${truncate(visible([...names].join(', ')), 120)}. See holdfast status.`
+  const list = truncate(visible([...names].join(', ')), 120)
+  return `Possible deadlock: ${list}. See holdfast status.`
 }
 
 /** Covers holders and waiters but not TTLs, so that renewals do not count as changes. */

@@ -122,7 +122,8 @@ function Holders({ lock, holders, onRelease }: HoldersProps): VNode {
 
 function Queue({ lock, page }: { lock: LockSummary; page: Page<Waiter> }): VNode {
   const waiters = page.items
-  const shown = page.total < lock.waiting ? `First ${page.total} of ` : ''
+  const hasLocal = waiters.some(({ localCalls }) => localCalls)
+  const shown = page.total < lock.waiting && !hasLocal ? `First ${page.total} of ` : ''
   return (
     <Card title="Queue" aside={shown + count(lock.waiting, 'waiter')}>
       <Table
@@ -143,10 +144,11 @@ function Queue({ lock, page }: { lock: LockSummary; page: Page<Waiter> }): VNode
   )
 }
 
-function ownerCell(owner: Owner): VNode {
+function ownerCell({ localCalls, ...owner }: Owner & Pick<Waiter, 'localCalls'>): VNode {
   return (
     <>
       <OwnerLink owner={owner} />
+      {localCalls && <small class="line">{count(localCalls, 'call')} inside this process</small>}
       {owner.note && <small class="line">Note: {visible(owner.note)}</small>}
       <CallSite owner={owner} />
     </>
@@ -155,7 +157,10 @@ function ownerCell(owner: Owner): VNode {
 
 function permitsColumn({ kind, capacity }: LockSummary): Column<{ permits: number }> | false {
   if (kind === 'read-write') {
-    return { title: 'Mode', cell: ({ permits }) => (permits === capacity ? 'write' : 'read') }
+    const mode = (permits: number): string => (permits === capacity ? 'write' : 'read')
+    return { title: 'Mode', cell: ({ permits }) => (permits === 0 ? '–' : mode(permits)) }
   }
-  return kind === 'semaphore' && { title: 'Permits', isNumeric: true, cell: (row) => row.permits }
+  return (
+    kind === 'semaphore' && { title: 'Permits', isNumeric: true, cell: (row) => row.permits || '–' }
+  )
 }

@@ -1,0 +1,47 @@
+import type { Engine, HolderState, Shape } from './engine.ts'
+import { NAMESPACE_MARKER } from './namespace.ts'
+import { type OwnerInfo, parseOwnerInfo } from './owner-info.ts'
+
+/** Part of the storage format. Listings omit it, and no application can use it. */
+const NOTICE_LOCK = `${NAMESPACE_MARKER}/waits`
+
+/** Without semaphores, each notice needs a mutex of its own. */
+const MUTEX_COUNT = 16
+
+/** What only a process knows about its stalled calls. It is stored as the owner info of a lease. */
+export interface Notice extends Pick<OwnerInfo, 'host' | 'pid'> {
+  /** Identifies the Holdfast, whose notices overlap while one replaces the other. */
+  readonly source: string
+  /** The calls that wait without a queue entry. */
+  readonly local: readonly (readonly [lock: string, count: number, waitedMs: number])[]
+  /** Calls whose task may hold leases from `acquire`. `about` lists those as `holds`. */
+  readonly suspects: readonly Suspect[]
+}
+
+export type Suspect = readonly [lock: string, identity: string, permits: number, about: string]
+
+/** The locks whose holders carry the notices. */
+export function noticeLocks({ guarantees }: Engine): { names: string[]; shape: Shape } {
+  if (guarantees.kinds.includes('semaphore')) {
+    return { names: [NOTICE_LOCK], shape: { kind: 'semaphore', capacity: 100_000 } }
+  }
+  const names = Array.from({ length: MUTEX_COUNT }, (_, index) => `${NOTICE_LOCK}/${index}`)
+  return { names, shape: { kind: 'mutex', capacity: 1 } }
+}
+
+/** Brings the waiting times up to date. Text in any other format yields nothing. */
+export function parseNotice({ about, heldMs }: HolderState): Notice[] {
+  try {
+    const { source, local, suspects } = JSON.parse(about) as Notice
+    return [
+      {
+        ...parseOwnerInfo(about),
+        source,
+        local: local.map(([lock, count, waitedMs]) => [lock, count, waitedMs + heldMs]),
+        suspects: suspects.map(([...fields]) => fields),
+      },
+    ]
+  } catch {
+    return []
+  }
+}
