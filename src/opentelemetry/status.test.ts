@@ -1,5 +1,6 @@
 import { oncePer } from 'holdfast'
 import { instrument } from 'holdfast/opentelemetry'
+import { schedule } from 'holdfast/schedule'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { rig, watch } from '../../test/support/rig.ts'
 import { Reports } from '../../test/support/telemetry.ts'
@@ -13,8 +14,7 @@ function setUp(lockName = (name: string) => name) {
   /** The values of a metric, keyed by its job attributes. */
   const read = async (metric: string) => {
     const series = await reports.series(`holdfast.${metric}`)
-    const key = ({ 'holdfast.engine': _, ...rest }: object & Record<string, unknown>) =>
-      Object.values(rest).join(' ')
+    const key = (attributes: object) => Object.values(attributes).slice(1).join(' ')
     return Object.fromEntries(series.map(({ attributes, value }) => [key(attributes), value]))
   }
   const run = (name: string, fails = false) =>
@@ -43,6 +43,19 @@ it('reports the runs, failures and last success of jobs, and clears a removed jo
   await app.forgetJob('bad')
   expect(await read('job.failed')).toEqual({ good: 0, bad: 0 })
   expect(await read('job.overdue')).toEqual({ good: 1, bad: 0 })
+})
+
+it('does not count a paused job as failed', async () => {
+  const { clock, app, read } = setUp()
+  const job = schedule(app, 'bad', { everyMs: 1000, onError() {} }, () =>
+    Promise.reject(new Error('no')),
+  )
+  await clock.advance(1500)
+  expect(await read('job.failed')).toEqual({ bad: 1 })
+  watch(app.pauseJob('bad'))
+  await clock.advance(30_000)
+  expect(await read('job.failed')).toEqual({ bad: 0 })
+  await job.stop()
 })
 
 it('limits job names separately from lock names', async () => {

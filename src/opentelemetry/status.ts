@@ -33,7 +33,7 @@ export function observeStatus(
     up: gauge('status.up', '', '1 if the last read of the locks and jobs succeeded, otherwise 0.'),
     deadlocks: gauge('deadlock.count', '{deadlock}', 'Deadlocks among all processes.'),
     longestWait: gauge('wait.longest', 's', 'Longest current wait, except for elections.'),
-    failed: gauge('job.failed', '{job}', 'Jobs whose last run failed or was interrupted.'),
+    failed: gauge('job.failed', '{job}', 'Unpaused jobs whose last run failed or was interrupted.'),
     overdue: gauge('job.overdue', '{job}', 'Jobs whose next tick is overdue.'),
     lastSuccess: gauge('job.last_success', 's', 'Unix time at which the job last succeeded.'),
   }
@@ -47,10 +47,10 @@ export function observeStatus(
   const groupJobs = ({ jobs }: StatusReport): void => {
     // The SDK may repeat a series that is no longer observed, so a removed job must report 0.
     for (const label of groups.keys()) groups.set(label, { failed: 0, overdue: 0 })
-    for (const { name, failed, overdue, lastSuccess } of jobs) {
+    for (const { name, failed, overdue, paused, lastSuccess } of jobs) {
       const label = names.forMetric(names.forSpan(name))
       const group = groups.get(label) ?? { failed: 0, overdue: 0 }
-      group.failed += Number(failed)
+      group.failed += Number(failed && !paused)
       group.overdue += Number(overdue)
       if (lastSuccess) {
         group.lastSuccessMs = Math.min(lastSuccess.endedAt, group.lastSuccessMs ?? Infinity)
