@@ -157,6 +157,7 @@ export async function openPort(
   return {
     user,
     run,
+    client: port.client,
     topology: port.topology,
     keyPrefix: port.keyPrefix,
     serverOf: (...all) => port.serverOf(...all),

@@ -55,6 +55,7 @@ const TOPOLOGIES = {
   'a Cluster'(clock: SimulatedClock, rng: Rng, mutation: Mutation): Topology {
     const world = new SimulatedCluster(clock, rng)
     const profile = {
+      client: 'simulated',
       keyPrefix: '',
       seeds: () => world.addresses,
       translate: (address: Address) => address,
@@ -82,6 +83,7 @@ const TOPOLOGIES = {
         ),
       )
     const profile = {
+      client: 'simulated',
       topology: 'single',
       keyPrefix: '',
       dialCommands: dial('commands'),

@@ -46,7 +46,10 @@ export async function transportFromUrl(
       createDial(() => targetAt(node), purpose, options.access)
     const translate = (address: Address): Address => address
     const { ClusterTransport } = loaded ?? (await import('./cluster/transport.ts'))
-    return new ClusterTransport({ keyPrefix, seeds: () => url.addresses, translate, dial }, options)
+    return new ClusterTransport(
+      { client: 'holdfast', keyPrefix, seeds: () => url.addresses, translate, dial },
+      options,
+    )
   }
   const [first] = url.addresses
   const server = () => ({
@@ -60,7 +63,12 @@ export async function transportFromUrl(
       : undefined
   const resolveTarget =
     monitor?.resolver((name) => ({ ...targetAt(parseAddress(name)), db })) ?? server
-  const profile = { topology: url.topology, keyPrefix, close: () => monitor?.close() } as const
+  const profile = {
+    client: 'holdfast',
+    topology: url.topology,
+    keyPrefix,
+    close: () => monitor?.close(),
+  } as const
   return serverTransport(profile, resolveTarget, options)
 }
 

@@ -50,6 +50,7 @@ class ConnectionGroup {
  * not keep the process running.
  */
 export class SharedTransport extends TransportEvents implements Transport {
+  readonly client: string
   readonly topology: Transport['topology']
   readonly keyPrefix: string
   readonly #userClient: RedisClient
@@ -69,6 +70,7 @@ export class SharedTransport extends TransportEvents implements Transport {
     this.#group = this.#findGroup()
     const { transport } = this.#group
     this.topology = transport.topology
+    this.client = transport.client
     this.keyPrefix = transport.keyPrefix
   }
 

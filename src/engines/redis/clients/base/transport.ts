@@ -69,6 +69,8 @@ export interface SubscriptionListener {
  * a MULTI or an offline queue on the user's client cannot delay a renewal.
  */
 export interface Transport {
+  /** The library whose settings it uses, such as `ioredis`. */
+  readonly client: string
   readonly topology: 'single' | 'sentinel' | 'cluster'
   /** The key prefix of the user's client. It does not apply to channels. */
   readonly keyPrefix: string

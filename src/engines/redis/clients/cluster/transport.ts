@@ -29,6 +29,7 @@ const REFRESH_INTERVAL_MS = 5000
 
 /** How to connect to a Cluster, derived from a URL or the user's client. */
 export interface ClusterProfile {
+  readonly client: string
   readonly keyPrefix: string
   /** The nodes from which discovery starts. */
   seeds(): readonly Address[] | Promise<readonly Address[]>
@@ -55,6 +56,7 @@ interface ClusterSubscription {
  * Cluster clients each retry, queue and distribute commands differently.
  */
 export class ClusterTransport extends TransportEvents implements Transport {
+  readonly client: string
   readonly topology = 'cluster'
   readonly keyPrefix: string
   readonly #profile: ClusterProfile
@@ -76,6 +78,7 @@ export class ClusterTransport extends TransportEvents implements Transport {
     validateKeyPrefix(profile.keyPrefix)
     if (options.access?.database)
       throw new TypeError('A Cluster has only database 0: remove the database option')
+    this.client = profile.client
     this.keyPrefix = profile.keyPrefix
     this.#profile = profile
     this.#options = options

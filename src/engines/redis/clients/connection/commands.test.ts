@@ -107,6 +107,7 @@ beforeEach(() => {
   }
   port = new ServerTransport(
     {
+      client: 'fake',
       topology: 'single',
       keyPrefix: '',
       dialCommands: dial(dialled),

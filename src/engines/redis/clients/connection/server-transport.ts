@@ -16,6 +16,7 @@ import { ServerConnections, type ServerRoute } from './server-connections.ts'
 
 /** How to connect to the server, derived from a URL or the user's client. */
 export interface ServerProfile {
+  readonly client: string
   readonly topology: 'single' | 'sentinel'
   readonly keyPrefix: string
   readonly dialCommands: Dial
@@ -37,6 +38,7 @@ export function serverTransport(
 
 /** The transport for a standalone server or a Sentinel-managed primary. */
 export class ServerTransport extends TransportEvents implements Transport {
+  readonly client: string
   readonly topology: Transport['topology']
   readonly keyPrefix: string
   readonly #profile: ServerProfile
@@ -49,6 +51,7 @@ export class ServerTransport extends TransportEvents implements Transport {
     super()
     this.#profile = profile
     this.topology = profile.topology
+    this.client = profile.client
     this.keyPrefix = profile.keyPrefix
     const { dialCommands, dialSubscriptions } = profile
     const route: ServerRoute = {

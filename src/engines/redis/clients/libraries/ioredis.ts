@@ -85,6 +85,7 @@ function primaryTransport(client: IoredisClient, options: TransportOptions): Tra
     monitor?.resolver((name) => ({ ...primaryTarget(name, userClient.options), db: db() })) ??
     (() => ({ ...targetOf(userClient.options), db: db() }))
   const profile = {
+    client: 'ioredis',
     topology: isSentinel ? 'sentinel' : 'single',
     keyPrefix: ioredisPrefix(client),
     close: () => monitor?.close(),
@@ -162,6 +163,7 @@ function clusterTransport(client: IoredisClient, options: TransportOptions): Tra
     createDial(() => resolveTarget(node), purpose, options.access)
   return new ClusterTransport(
     {
+      client: 'ioredis',
       keyPrefix: ioredisPrefix(client),
       seeds: () => seedAddresses(userClient),
       translate(address) {

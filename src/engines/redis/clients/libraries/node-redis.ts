@@ -86,7 +86,11 @@ export function nodeRedisTransport(client: NodeRedisClient, options: TransportOp
   if ('getMasterNode' in client) return sentinelTransport(client, options)
   const userClient = client as unknown as Client
   const resolveTarget = () => targetOf(userClient.options)
-  const profile = { topology: 'single', keyPrefix: nodeRedisPrefix(client) } as const
+  const profile = {
+    client: 'node-redis',
+    topology: 'single',
+    keyPrefix: nodeRedisPrefix(client),
+  } as const
   return serverTransport(profile, resolveTarget, options)
 }
 
@@ -109,6 +113,7 @@ function clusterTransport(client: NodeRedisClient, options: TransportOptions): T
   }
   return new ClusterTransport(
     {
+      client: 'node-redis',
       keyPrefix: nodeRedisPrefix(client),
       seeds: () => [
         ...(userClient._options?.rootNodes ?? []).map(rootAddress),
@@ -171,7 +176,11 @@ function sentinelTransport(client: NodeRedisClient, options: TransportOptions): 
     provider.close()
   }
   const keyPrefix = nodeRedisPrefix(client)
-  return serverTransport({ topology: 'sentinel', keyPrefix, close }, resolveTarget, options)
+  return serverTransport(
+    { client: 'node-redis', topology: 'sentinel', keyPrefix, close },
+    resolveTarget,
+    options,
+  )
 }
 
 function primaryOf(client: SentinelClient<Client>): Address {

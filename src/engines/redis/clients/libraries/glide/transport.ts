@@ -27,7 +27,10 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
     const dial: Dial = (listener) =>
       new GlideConnection(listener, options, config, loadClasses, 'subscribe')
     const dials = { dialCommands: dial, dialSubscriptions: dial }
-    return new ServerTransport({ topology: 'single', keyPrefix: '', ...dials }, options)
+    return new ServerTransport(
+      { client: 'valkey-glide', topology: 'single', keyPrefix: '', ...dials },
+      options,
+    )
   }
   // Use a standalone client per node, because the Cluster client hides which node is down.
   const loadStandalone = () => {
@@ -36,6 +39,7 @@ export function glideTransport(client: GlideLikeClient, options: TransportOption
   }
   return new ClusterTransport(
     {
+      client: 'valkey-glide',
       keyPrefix: '',
       seeds: () => configOf(client).addresses.map(({ host, port = 6379 }) => ({ host, port })),
       translate: (address) => address,
