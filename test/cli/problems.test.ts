@@ -64,4 +64,10 @@ it('prints no secret of a job error or a label', async () => {
       expect(out).not.toContain('hunter2')
     }
   }
+  const { err } = await desk.holdfast(['run', '--once-per=1h', 'export', '--', 'true']).end()
+  expect(err).toContain('password=… -p… api_key=…')
+  const cycle = holdfast.mutex('cycle', { label: 'token=hunter2' })
+  watch(cycle.run(() => cycle.acquire()))
+  await queued('cycle')
+  expect((await desk.ask(['doctor', '--json'])).out).toMatch(/Deadlock: .*token=…/)
 })

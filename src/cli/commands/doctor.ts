@@ -1,3 +1,4 @@
+import { redact } from '../../core/status/redact.ts'
 import type { Finding } from '../../index.ts'
 import { parseArguments, readPositionals } from '../common/arguments.ts'
 import { resolveUrl, withHoldfast } from '../common/connection.ts'
@@ -41,11 +42,12 @@ function isSerious({ severity }: Finding): boolean {
   return severity !== 'note'
 }
 
-/** A finding may quote a driver error that contains the URL. */
+/** A finding may quote a driver error that contains the URL, and a deadlock has labels. */
 function redactFinding(finding: Finding, url: string | undefined): Finding {
-  const redact = (text: string): string => redactSecrets(text, url ?? '')
-  const { seen, endangers, advice } = finding
-  return { ...finding, seen: redact(seen), endangers: redact(endangers), advice: redact(advice) }
+  const mask = (text: string): string => redactSecrets(text, url ?? '')
+  const { code, endangers, advice } = finding
+  const seen = code === 'deadlock' ? redact(finding.seen) : finding.seen
+  return { ...finding, seen: mask(seen), endangers: mask(endangers), advice: mask(advice) }
 }
 
 function formatFindings(findings: readonly Finding[], style: Style, width: number): string[] {

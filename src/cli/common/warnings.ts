@@ -1,3 +1,5 @@
+import { redact } from '../../core/status/redact.ts'
+
 /** The code of warnings about unknown URL options. `diagnose()` does not report these. */
 export const UNKNOWN_OPTION = 'unknown-option'
 
@@ -16,7 +18,9 @@ export function onWarningDaily(scope: string, listener: (message: string) => voi
   onWarning((message, code) => {
     // Each deadlock is a new incident. The last two sentences are advice for API users.
     if (code === 'deadlock') {
-      return listener(message.replace(/([^.]*\.){2}$/, ' Nest locks in the same order everywhere.'))
+      return listener(
+        redact(message).replace(/([^.]*\.){2}$/, ' Nest locks in the same order everywhere.'),
+      )
     }
     const delivery = import('./warning-throttle.ts').then(({ shouldLogWarning }) => {
       // Prefer the code, since messages contain changing numbers. Unknown options share one code.

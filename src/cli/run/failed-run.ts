@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { redact } from '../../core/status/redact.ts'
 import { EngineError, type HolderReport, type JobRun } from '../../index.ts'
 import { effectiveLockDelayMs } from './acquire.ts'
 import type { RunOptions } from './options.ts'
@@ -44,7 +45,7 @@ async function endMinimumHold({ holdfast }: Session, name: string, run: JobRun):
 
 function describe({ outcome, host, error }: JobRun): string {
   const what = outcome === 'failed' ? 'failed' : 'was interrupted'
-  return `this period's run ${what} on ${host}${error === undefined ? '' : ` (${error})`}`
+  return `this period's run ${what} on ${host}${error === undefined ? '' : ` (${redact(error)})`}`
 }
 
 /** Keeps the exit code 0 of a skipped command from passing for the job's success. */

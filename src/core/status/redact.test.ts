@@ -12,6 +12,7 @@ it.each([
   ['GET /v1?api_key=abc&page=2&access_token=def', 'GET /v1?api_key=…&page=2&access_token=…'],
   ['{"user":"me","clientSecret":"a\\"b"}', '{"user":"me","clientSecret":…}'],
   ["{ apiKey: 'abc' }", '{ apiKey: … }'],
+  ['{"password":"cut off', '{"password":…'],
   ['mysqldump -uroot -pSECRET shop', 'mysqldump -uroot -p… shop'],
   ["mysql -p'a b' shop", 'mysql -p… shop'],
   ['deploy --api-key abc --force', 'deploy --api-key … --force'],

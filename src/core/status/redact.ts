@@ -1,22 +1,25 @@
 const SECRET_NAME =
   /(?:passw(?:or)?d|pwd|secret|token|auth|signature|\bsig|(?:api|access|private|secret)[_-]?key)/
-const QUOTED = /'[^'\n]*'|"(?:\\.|[^"\\\n])*"/
+    .source
+/** A stored message may have been cut before the closing quote. */
+const QUOTED = /'[^'\n]*'?|"(?:\\.|[^"\\\n])*"?/.source
+const WEB_SCHEME = /\b(?:http|ws)s?/.source
 /** In a web address, an @ after the host belongs to the path or the query. */
-const WEB_HOST = /(?:…@|(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?[/?#])/
+const WEB_HOST = /(?:…@|(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?[/?#])/.source
 /** Its password may contain an unescaped / or @, so it ends only at a query or the next URL. */
-const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/)[^\s"])+/
+const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/)[^\s"])+/.source
 
 /** Each pattern captures the text to keep, and matches the secret that follows it. */
 const SECRETS: readonly RegExp[] = [
-  new RegExp(`(\\b(?:http|ws)s?://)[^\\s"/?#]+(?=@)`, 'gi'),
-  new RegExp(`(?!(?<=\\b(?:http|ws)s?)://${WEB_HOST.source})(://)${USERINFO.source}(?=@)`, 'gi'),
-  new RegExp(`(${SECRET_NAME.source}=)(?:${QUOTED.source}|[^\\s&"']+)`, 'gi'),
+  new RegExp(`(${WEB_SCHEME}://)[^\\s"/?#]+(?=@)`, 'gi'),
+  new RegExp(`(://)(?!(?<=${WEB_SCHEME}://)${WEB_HOST})${USERINFO}(?=@)`, 'gi'),
+  new RegExp(`(${SECRET_NAME}=)(?:${QUOTED}|[^\\s&"']+)`, 'gi'),
   // Requires quotes, because "Invalid token: expired" has no secret.
-  new RegExp(`(${SECRET_NAME.source}["']?: ?)(?:${QUOTED.source})`, 'gi'),
-  new RegExp(`(--[\\w-]{0,20}${SECRET_NAME.source} )(?:${QUOTED.source}|[^\\s-]\\S*)`, 'gi'),
+  new RegExp(`(${SECRET_NAME}["']?: ?)(?:${QUOTED})`, 'gi'),
+  new RegExp(`(--[\\w-]{0,20}${SECRET_NAME} )(?:${QUOTED}|[^\\s-]\\S*)`, 'gi'),
   /(\b(?:authorization|x-api-key)["']?[:=] ?["']?(?:basic |bearer |token )?)[^\s"']+/gi,
   // The password flag of mysql, but not the options of find.
-  new RegExp(`((?:^|[\\s"'])-p)(?!rint|ath\\b|rune\\b|erm\\b)(?:${QUOTED.source}|\\S{3,})`, 'g'),
+  new RegExp(`((?:^|[\\s"'])-p)(?!rint|ath\\b|rune\\b|erm\\b)(?:${QUOTED}|\\S{3,})`, 'g'),
 ]
 
 /** The fields of reports that hold an application's free text. */

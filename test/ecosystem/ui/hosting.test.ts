@@ -1,12 +1,15 @@
 // @module-tag ecosystem
 // @module-tag chromium
+import { once } from 'node:events'
 import { cpSync, mkdirSync, readdirSync } from 'node:fs'
+import { createServer, request as forward } from 'node:http'
 import { join } from 'node:path'
 import { connect } from 'holdfast'
 import { build } from 'rolldown'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Desk, type Run, root, until } from '../../cli/support.ts'
 import { ecosystemFolder } from '../../support/ecosystem.ts'
+import { freePort } from '../../support/ports.ts'
 import { startPostgres } from '../../support/postgres.ts'
 import { Program } from '../../support/program.ts'
 import { startServer } from '../../support/servers.ts'
@@ -62,6 +65,29 @@ describe('examples/ui', () => {
     })
     await signInAndRelease(file, server.url, '/')
   })
+})
+
+it('releases behind a plain HTTP proxy that drops the port from Host', async () => {
+  const url = `sqlite:${desk.file('proxied.db')}`
+  await using holdfast = await connect(url, { ttlMs: 600_000 })
+  await holdfast.mutex('report').acquire()
+  const ui = desk.holdfast(['ui', '--allow-force-release', '--url', url])
+  const link = new URL(await until(() => /http:\S+/.exec(ui.out)?.[0], { what: 'the link' }))
+  const port = await freePort()
+  const proxy = createServer((request, response) => {
+    // Over plain HTTP, browsers send Sec-Fetch-Site only to the loopback address.
+    const { 'sec-fetch-site': _, ...sent } = request.headers
+    const headers = { ...sent, host: link.hostname }
+    forward(link.origin + request.url, { method: request.method, headers }, (reply) => {
+      reply.pipe(response.writeHead(reply.statusCode!, reply.headers))
+    })
+      .on('error', () => response.destroy())
+      .end()
+  }).listen(port, '127.0.0.1')
+  onTestFinished(() => proxy.close().closeAllConnections())
+  await once(proxy, 'listening')
+  await forceRelease(await open(`http://127.0.0.1:${port}/${link.search}#/locks/report`))
+  expect(await holdfast.inspect('report')).toBeNull()
 })
 
 describe('holdfast demo --ui', { tags: ['linux'] }, () => {
