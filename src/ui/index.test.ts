@@ -30,6 +30,17 @@ function setUp(options: CreateUiOptions = {}) {
   return { clock, engine, holdfast, ui, send, view, release, events }
 }
 
+it('counts the calls that wait inside a process', async () => {
+  const { clock, holdfast, view } = setUp()
+  for (const _ of [1, 2, 3, 4]) void holdfast.once('paid', forever)
+  await clock.advance(1500)
+  expect((await view('lock', { name: 'paid' })).data).toMatchObject({
+    summary: { state: 'contended', waiting: 3 },
+    waiters: { items: [{ localCalls: 3, waitedMs: 1500 }] },
+  })
+  expect(JSON.stringify((await view('processes')).data)).toContain('"waiting":3')
+})
+
 describe('sampling', () => {
   it.each([1, 25])('reads the engine once per interval for %i viewers', async (viewers) => {
     const { clock, engine, holdfast, view } = setUp()
