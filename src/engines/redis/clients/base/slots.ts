@@ -8,9 +8,19 @@ export function hashTag(key: string): string | undefined {
   return close > open + 1 ? key.slice(open + 1, close) : undefined
 }
 
-/** The Cluster slot of `key`, which must include the client's key prefix. */
+let lastKey = ''
+let lastSlot = 0
+
+/**
+ * The Cluster slot of `key`, which must include the client's key prefix. Caches the last result,
+ * because each layer of a call asks for the same key.
+ */
 export function slotOfKey(key: string): number {
-  return slotOf(hashTag(key) ?? key)
+  if (key !== lastKey) {
+    lastSlot = slotOf(hashTag(key) ?? key)
+    lastKey = key
+  }
+  return lastSlot
 }
 
 /** By slot: one more than the lowest number whose base-36 form hashes to it, or 0 if not found. */
@@ -33,7 +43,7 @@ export function slotOf(text: string): number {
   return crc16(text) % SLOT_COUNT
 }
 
-/** The CRC of each byte. A call on a Cluster hashes its key several times. */
+/** The CRC of each byte. */
 let crcTable: Uint16Array | undefined
 
 function crcOfByte(byte: number): number {
