@@ -1,9 +1,9 @@
 import type {
+  Absent,
   EntryStatus,
   Kind,
   LockState,
   Occupant,
-  Recovery,
   Shape,
   Waiting,
 } from '../../../core/contract/engine.ts'
@@ -39,14 +39,11 @@ export function parseAcquireReply(
   if (reply[0] === 'held') return parseHeld(reply, sentAt)
   if (reply[0] === 'waiting') {
     const [, ahead, pollMs, , ticket, holder, ours, about, pauseMs] = reply
-    return {
-      ...parseWaiting(ahead, pollMs, ticket, pauseMs),
-      ...parseOccupant(holder, ours, about),
-    }
+    return withOccupant(parseWaiting(ahead, pollMs, ticket, pauseMs), holder, ours, about)
   }
   if (reply[0] !== 'absent') throw unexpectedReplyError('acquire', lock, reply)
   const [, , holder, ours, about, pauseMs] = reply
-  return { state: 'absent', ...parseOccupant(holder, ours, about), ...parseRecovery(pauseMs) }
+  return withOccupant(withRecovery<Absent>({ state: 'absent' }, pauseMs), holder, ours, about)
 }
 
 /** Parses one entry's part of a renew reply. */
@@ -66,37 +63,35 @@ function parseHeld([, fence, ttlMs]: readonly Reply[], sentAt: number): EntrySta
 }
 
 function parseWaiting(ahead?: Reply, pollMs?: Reply, ticket?: Reply, pauseMs?: Reply): Waiting {
-  return {
-    state: 'waiting',
-    ahead: Number(ahead),
-    ticket: Number(ticket),
-    lookMs: Math.min(Number(pollMs), Number(pauseMs ?? pollMs)),
-    ...parseRecovery(pauseMs),
-  }
+  const lookMs = Math.min(Number(pollMs), Number(pauseMs ?? pollMs))
+  return withRecovery<Waiting>(
+    { state: 'waiting', ahead: Number(ahead), ticket: Number(ticket), lookMs },
+    pauseMs,
+  )
 }
 
-function parseRecovery(pauseMs: Reply | undefined): { recovery?: Recovery } {
-  return pauseMs === undefined
-    ? {}
-    : { recovery: { remainingMs: Number(pauseMs), scope: 'server' } }
+function withRecovery<T extends Waiting | Absent>(status: T, pauseMs: Reply | undefined): T {
+  if (pauseMs === undefined) return status
+  return { ...status, recovery: { remainingMs: Number(pauseMs), scope: 'server' } }
 }
 
-function parseOccupant(
+/** Modifies `status`, because a spread would be the slowest step of reading a waiter's reply. */
+function withOccupant<T extends { occupant?: Occupant }>(
+  status: T,
   holder: Reply | undefined,
   ours: Reply | undefined,
   about: Reply | undefined,
-): { occupant?: Occupant } {
-  if (holder === '' || holder === undefined) return {}
+): T {
+  if (holder === '' || holder === undefined) return status
   const identity = asText(holder)
   // The prefix ~ marks a cooldown, which has no holder.
   const isCooldown = ours === 1 && identity.startsWith('~')
-  return {
-    occupant: {
-      identity: isCooldown ? '' : identity,
-      ours: ours === 1,
-      about: parseOwnerInfo(about),
-    },
+  status.occupant = {
+    identity: isCooldown ? '' : identity,
+    ours: ours === 1,
+    about: parseOwnerInfo(about),
   }
+  return status
 }
 
 /** Parses "<kind> <capacity>". */
