@@ -62,7 +62,7 @@ describe('a call that is cancelled in the middle of a step', () => {
     const onEnd = vi.fn(() => controller.abort('cancelled'))
     const { asyncEnd } = tracingChannel('holdfast:acquire')
     asyncEnd.subscribe(onEnd)
-    onTestFinished(() => void asyncEnd.unsubscribe(onEnd))
+    onTestFinished(() => asyncEnd.unsubscribe(onEnd))
     const calls = [watch(mutex.acquire()), watch(mutex.acquire({ signal: controller.signal }))]
     watch(holdfast.close())
     await clock.advance(0)
