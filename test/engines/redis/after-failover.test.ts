@@ -37,7 +37,7 @@ const locks: Readonly<
 type Lock = ReturnType<Holdfast['mutex']>
 
 describe('a server that lost the newest leases', () => {
-  it('gives them back to their holders, and to nobody else', async () => {
+  it('restores them to their holders, and grants the locks to no other caller', async () => {
     await using pair = await startPair()
     const [one, other] = await two(pair.url)
     await using _one = one
@@ -65,7 +65,7 @@ describe('a server that lost the newest leases', () => {
     }
   })
 
-  it('grants the lock of a holder that is gone when its lease is over', async () => {
+  it('grants the lock of a dead holder only after its lease has expired', async () => {
     await using pair = await startPair()
     const [one, other] = await two(pair.url)
     await using _one = one
@@ -77,7 +77,7 @@ describe('a server that lost the newest leases', () => {
     expect([lease.held, next.held]).toEqual([false, true])
   })
 
-  it('is found out after a restart without data, by those who knew it', async () => {
+  it('is detected after an empty restart by processes that were connected before', async () => {
     await using server = await startServer()
     const [one, other] = await two(server.url)
     await using _one = one
@@ -106,7 +106,7 @@ describe('a server that lost the newest leases', () => {
     await (await other.mutex('a').acquire({ timeoutMs: 30_000 })).release()
   })
 
-  it('gets a long lease back before a caller with a short TTL can take it', async () => {
+  it('restores a long lease before a caller with a short TTL can acquire the lock', async () => {
     await using server = await startServer()
     const [one, other] = await two(server.url)
     await using _one = one
@@ -133,7 +133,7 @@ describe('a server that lost the newest leases', () => {
     expect(await released).toEqual([true, true, true])
   })
 
-  it('gives none back that was broken by hand', async () => {
+  it('does not restore a force-released lease', async () => {
     await using server = await startServer()
     const [one, other] = await two(server.url)
     await using _one = one
@@ -150,7 +150,7 @@ describe('a server that lost the newest leases', () => {
     expect((await other.inspect('a'))?.holders ?? []).toEqual([])
   })
 
-  it('gives one back that replicas must have, once there is a replica again', async () => {
+  it('restores a lease that requires replicas once a replica is available', async () => {
     await using pair = await startPair()
     await endFirstPause(pair.url)
     const options = {
@@ -169,7 +169,7 @@ describe('a server that lost the newest leases', () => {
     expect(lease.held).toBe(true)
   })
 
-  it('is said where the server does not tell its history', async () => {
+  it('causes a no-history finding if the ACL hides the replication ID', async () => {
     await using server = await startServer()
     await server.call(
       'acl',

@@ -210,7 +210,7 @@ describeServers('batching', (name) => {
       expect(String(results[1])).toMatch(/ACL is missing .*\+hset/)
     })
 
-    it('releases on a full server, without letting acquires in behind the release', async () => {
+    it('releases on a full server, without granting the acquires batched after the release', async () => {
       const engine = await openFor(server.url)
       const held = entriesFor(3)
       for (const entry of held) await acquire(engine, entry)

@@ -51,7 +51,7 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
   const names = Array.from({ length: 20 }, (_, index) => `lock ${index} {${index % 3 ? index : ''}`)
   const keyOf = (name: string) => `${user.keyPrefix}holdfast:${name}`
 
-  it('are handed over by a question and a message that stay in the shard', async () => {
+  it('are handed off with two shard-local messages', async () => {
     const [first, second] = [await open(), await open()]
     const some = names.slice(0, 6)
     for (const [turn, name] of [...some, ...some].entries()) {
@@ -91,7 +91,7 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
     expect(found.sort()).toEqual([...names].sort())
   })
 
-  it('are renewed together, slot by slot, while the primary of others is frozen', async () => {
+  it('are renewed slot by slot while one primary is frozen', async () => {
     user = await make(clusterWorld(cluster))
     const engine = redis(user.client, { commandTimeoutMs: 2000 })
     opened.push(engine, user)
@@ -160,7 +160,7 @@ async function* allNames(holdfast: Holdfast): AsyncGenerator<string> {
   }
 }
 
-it('a write that replicas are asked for tells which node of a Cluster ran it', async () => {
+it('a write that waits for replicas reports which Cluster node ran it', async () => {
   const [client] = clients
   if (!client) throw new Error('there is no client')
   const user = await client.make(clusterWorld(cluster))
@@ -177,7 +177,7 @@ it('a write that replicas are asked for tells which node of a Cluster ran it', a
 })
 
 describe.each(clients)('redirections on a Cluster through $title', ({ make }) => {
-  it('are followed: ASK for one command, MOVED for good', async () => {
+  it('are followed: ASK for one command, MOVED permanently', async () => {
     const user = await make(clusterWorld(cluster))
     const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
     opened.push(port, user)
@@ -210,7 +210,7 @@ describe.each(clients)('redirections on a Cluster through $title', ({ make }) =>
   })
 })
 
-it('a node that leaves is told as a break: another server may come back there', async () => {
+it('a demoted node is reported as disconnected, because its address may be reused', async () => {
   const client = new Cluster([...cluster.addresses], { lazyConnect: true })
   const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
   opened.push(port)
@@ -230,7 +230,7 @@ it('a node that leaves is told as a break: another server may come back there', 
   })
 })
 
-it.each(['a{b', '{}', '{'])('a key prefix %j with an open brace is refused', (keyPrefix) => {
+it.each(['a{b', '{}', '{'])('the key prefix %j is rejected for its unclosed brace', (keyPrefix) => {
   const client = new Cluster([{ host: '127.0.0.1', port: 1 }], { lazyConnect: true, keyPrefix })
   expect(() => redis(client)).toThrow(TypeError)
   expect(() => redis(client)).toThrow(/opening brace without a hash tag.* Close it/)
@@ -248,7 +248,7 @@ it('a key prefix that is a hash tag keeps all locks in one slot', async () => {
   }
 })
 
-it('nodes that are reached at other addresses than they tell are translated', async () => {
+it('natMap translates the addresses that nodes announce', async () => {
   const seen: string[] = []
   const natMap = (told: string) => {
     seen.push(told)
@@ -262,11 +262,14 @@ it('nodes that are reached at other addresses than they tell are translated', as
   expect(seen.length).toBeGreaterThan(0)
 })
 
-it.each(clientKinds)('$title for one node of a Cluster says what is wrong', async (kind) => {
-  const owner = await cluster.primaryOf('k')
-  const { server } = await other(owner)
-  await using port = await openPort(kind, { port: server.port })
-  const { failure } = await failureOf(port.run('get', 'k'))
-  expect(failure).toMatchObject({ kind: 'unavailable', mayHaveRun: false })
-  expect(failure.message).toMatch(/use a Cluster client/)
-})
+it.each(clientKinds)(
+  'a standalone $title client on a Cluster node suggests a Cluster client',
+  async (kind) => {
+    const owner = await cluster.primaryOf('k')
+    const { server } = await other(owner)
+    await using port = await openPort(kind, { port: server.port })
+    const { failure } = await failureOf(port.run('get', 'k'))
+    expect(failure).toMatchObject({ kind: 'unavailable', mayHaveRun: false })
+    expect(failure.message).toMatch(/use a Cluster client/)
+  },
+)

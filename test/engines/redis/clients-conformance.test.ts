@@ -69,11 +69,11 @@ describe.each(topologies)('on a %s', (topology) => {
     /** Names that lie all over the slots. */
     const names = Array.from({ length: 30 }, (_, index) => `k${index}`)
 
-    it('says what it is', () => {
+    it('reports its topology and key prefix', () => {
       expect(port).toMatchObject({ topology, keyPrefix: user.keyPrefix })
     })
 
-    it('brings commands and scripts to the server that has the key', async () => {
+    it('routes commands and scripts to the server that owns the key', async () => {
       for (const key of names) {
         expect(await run('set', [key, 'x'], key)).toBe('OK')
         const script = "return { KEYS[1], redis.call('get', KEYS[1]) }"
@@ -86,7 +86,7 @@ describe.each(topologies)('on a %s', (topology) => {
       expect(failure).toMatchObject({ kind: 'noscript', mayHaveRun: false })
     })
 
-    it('names the servers, and which of them has a key', async () => {
+    it('lists the servers, and identifies the one that owns a key', async () => {
       const servers = await port.servers({ timeoutMs: 5000 })
       expect(servers).toHaveLength(topology === 'cluster' ? 3 : 1)
       for (const key of names) expect(servers).toContain(port.serverOf(key))
@@ -96,7 +96,7 @@ describe.each(topologies)('on a %s', (topology) => {
       }
     })
 
-    it('asks no replica, whatever the client would do', async () => {
+    it('never reads from a replica, even if the client is configured to', async () => {
       const readers = async () => {
         const counts = world.servers.map(async (server) => {
           const stats = await server.cli('info', 'commandstats')
@@ -110,7 +110,7 @@ describe.each(topologies)('on a %s', (topology) => {
       expect(await readers()).toBe(before)
     })
 
-    it('hears what a script on the server of the key publishes there', async () => {
+    it('receives messages published on the server that owns the key, and resubscribes', async () => {
       const ear = new Ear()
       await run('get', ['a'], 'a')
       const channel = port.channelFor('news', 'a')
@@ -136,14 +136,14 @@ describe.each(topologies)('on a %s', (topology) => {
       await until(async () => (await publish('late')) === 0, { what: 'nobody to listen any more' })
     })
 
-    it('has one channel for all keys of one server', async () => {
+    it('uses one channel for all keys of a server', async () => {
       await run('get', ['a'], 'a')
       const channels = new Set(names.map((key) => port.channelFor('news', key)))
       const servers = new Set(names.map((key) => port.serverOf(key)))
       expect(channels.size).toBe(servers.size)
     })
 
-    it('sends nothing again that was under way when the connection was cut', async () => {
+    it('does not resend commands that were in flight when the connection dropped', async () => {
       await run('get', ['n'], 'n')
       const server = await world.serverOf(`${user.keyPrefix}n`)
       await server.call('client', 'pause', 60_000, 'write')
@@ -168,7 +168,7 @@ describe.each(topologies)('on a %s', (topology) => {
       expect(await run('get', ['n'], 'n')).toBe(null)
     })
 
-    it('settles in time when the server freezes, and tells of the break', async () => {
+    it('times out if the server freezes, and reports a disconnect', async () => {
       await run('set', ['a', 'x'], 'a')
       const server = await world.serverOf(`${user.keyPrefix}a`)
       const name = port.serverOf('a')
@@ -185,7 +185,7 @@ describe.each(topologies)('on a %s', (topology) => {
       await until(async () => (await run('get', ['a'], 'a')) === 'x', { what: 'an answer' })
     })
 
-    it('leaves nothing open', async () => {
+    it('closes all of its connections', async () => {
       const open = async () => {
         const lists = world.servers.map((server) => server.cli('client', 'list', 'type', 'normal'))
         const pubsub = world.servers.map((server) => server.cli('client', 'list', 'type', 'pubsub'))

@@ -9,7 +9,7 @@ import { clientKinds, failureOf, type OpenPort, openPort } from './clients-suppo
 
 const quickly = { timeoutMs: 200 }
 
-describe.each(clientKinds)('a bad network and $title', (kind) => {
+describe.each(clientKinds)('network faults with $title', (kind) => {
   let server: RunningServer
   let proxy: Proxy
   let port: OpenPort
@@ -37,7 +37,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
   const works = (): Promise<unknown> =>
     until(() => port.run('ping'), { what: 'a command to succeed again' })
 
-  it('a lost answer is told at once, and the command is not repeated', async () => {
+  it('a lost reply fails the command, which is not resent', async () => {
     proxy.cutAfterServer('incr')
     const { failure } = await failureOf(port.run('incr', 'n'))
     expect(failure).toMatchObject({ kind: 'connection', mayHaveRun: true })
@@ -46,7 +46,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     expect(breaks).toBe(1)
   })
 
-  it('a request that is cut off never runs later', async () => {
+  it('a request that was dropped never runs later', async () => {
     proxy.cutBeforeServer('incr')
     const { failure } = await failureOf(port.run('incr', 'n'))
     expect(failure).toMatchObject({ kind: 'connection', mayHaveRun: true })
@@ -54,7 +54,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     expect(await port.run('get', 'n')).toBe(null)
   })
 
-  it('everything under way is told when the connection goes', async () => {
+  it('all commands in flight fail when the connection drops', async () => {
     proxy.blackHole('replies', 'incr')
     const answers = Array.from({ length: 50 }, () => failureOf(port.run('incr', 'n')))
     await until(async () => (await server.call('get', 'n')) === '50', { what: 'all to have run' })
@@ -68,7 +68,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
   })
 
   it.each(['requests', 'replies', 'both'] as const)(
-    'a black hole for %s times out, then a new connection is made',
+    'a black hole for %s causes a timeout and a reconnect',
     async (side) => {
       proxy.blackHole(side, ({ args }) => args[0] === 'incr')
       const { failure, afterMs } = await failureOf(port.command('incr', ['n'], quickly))
@@ -82,7 +82,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     },
   )
 
-  it('a total black hole ends neither in a hang nor in a heap of connections', async () => {
+  it('a total black hole causes neither a hang nor leaked connections', async () => {
     proxy.blackHole('both')
     const first = await failureOf(port.command('incr', ['n'], quickly))
     expect(first.failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
@@ -94,7 +94,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     await until(() => proxy.counters.open === 1, { what: 'only one connection to be left' })
   })
 
-  it('a late answer to a command that timed out is not taken for another', async () => {
+  it('a late reply to a timed-out command is not matched to another command', async () => {
     proxy.blackHole('replies', 'slow')
     await server.call('set', 'slow', 'wrong')
     await port.run('set', 'fast', 'right')
@@ -106,7 +106,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     clearInterval(answers)
   })
 
-  it('a request that arrives late may run late, as was said', async () => {
+  it('a timed-out request may still run, as mayHaveRun reports', async () => {
     proxy.blackHole('requests', 'incr')
     const { failure } = await failureOf(port.command('incr', ['n'], quickly))
     expect(failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
@@ -116,7 +116,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     expect(await port.run('get', 'n')).toBe('1')
   })
 
-  it('a slow network that still brings answers keeps its connection', async () => {
+  it('a slow connection is kept as long as replies arrive', async () => {
     await inStallWindow(100, async (scale) => {
       proxy.heal()
       await works()
@@ -141,7 +141,7 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
     })
   })
 
-  it('refused connections are told at once, and nothing runs later', async () => {
+  it('a refused connection fails commands, which never run later', async () => {
     await proxy.refuse()
     proxy.dropConnections()
     await until(() => breaks === 1, { what: 'the break to be noticed' })
@@ -155,8 +155,8 @@ describe.each(clientKinds)('a bad network and $title', (kind) => {
   })
 })
 
-describe.each(clientKinds)('a server that comes and goes and $title', (kind) => {
-  it('a kill is told within milliseconds and a restart is found by itself', async () => {
+describe.each(clientKinds)('server outages with $title', (kind) => {
+  it('a killed server fails pending commands, and is reconnected after a restart', async () => {
     await using server = await startServer()
     await using port = await openPort(kind, { port: server.port })
     await port.run('set', 'a', '1')
@@ -173,7 +173,7 @@ describe.each(clientKinds)('a server that comes and goes and $title', (kind) => 
     await until(() => port.run('ping'), { what: 'the restart to be found' })
   })
 
-  it('a first command to a server that is not there fails instead of waiting', async () => {
+  it('the first command fails instead of waiting if the server is down', async () => {
     await using server = await startServer()
     await server.kill()
     await using port = await openPort(kind, { port: server.port })
@@ -185,7 +185,7 @@ describe.each(clientKinds)('a server that comes and goes and $title', (kind) => 
     expect(failure.message).toMatch(reason)
   })
 
-  it('a frozen server does not keep a first command longer than its limit', async () => {
+  it('the first command times out and never runs if the server is frozen', async () => {
     await using server = await startServer()
     server.pause()
     await using port = await openPort(kind, { port: server.port }, { connectTimeoutMs: 300 })

@@ -63,8 +63,8 @@ function propertiesOf({ client }: UserClient): string[] {
   return names.sort()
 }
 
-describe.each(clientKinds)('the connections that are made after $title', (kind) => {
-  it('leave the client as it was, connected and working', async () => {
+describe.each(clientKinds)('connections derived from a $title client', (kind) => {
+  it('leave the client unchanged, connected and usable', async () => {
     const port = await openPort(kind, { port: server.port, db: 3, keyPrefix: 'app:' })
     await port.user.connect()
     await port.user.run('client', 'setname', 'user')
@@ -96,7 +96,7 @@ describe.each(clientKinds)('the connections that are made after $title', (kind) 
     expect(await openConnections()).toBe(1)
   })
 
-  it('use its database and put its key prefix before keys', async () => {
+  it('use its database and key prefix', async () => {
     await using port = await openPort(kind, { port: server.port, db: 3, keyPrefix: 'app:' })
     const prefix = kind.hasKeyPrefix ? 'app:' : ''
     expect(port.keyPrefix).toBe(prefix)
@@ -110,7 +110,7 @@ describe.each(clientKinds)('the connections that are made after $title', (kind) 
     expect(await port.run('scan', 0)).toEqual(['0', [`${prefix}k`]])
   })
 
-  it('are not delayed by what the client is blocked in', async () => {
+  it('are not affected by its blocking commands or transactions', async () => {
     await using port = await openPort(kind, { port: server.port })
     await port.user.connect()
     const blocked = port.user.run('blpop', 'queue', '0')
@@ -124,7 +124,7 @@ describe.each(clientKinds)('the connections that are made after $title', (kind) 
     await port.user.run('discard')
   })
 
-  it('are gone after close, from the server and from this process', async () => {
+  it('are closed on the server and in this process after close', async () => {
     await until(() => handles().sockets === 0, { what: 'a quiet process' })
     await until(async () => (await openConnections()) === 0, { what: 'a quiet server' })
     const before = handles()
@@ -145,7 +145,7 @@ describe.each(clientKinds)('the connections that are made after $title', (kind) 
     await expect(port.run('ping')).rejects.toMatchObject({ kind: 'connection', mayHaveRun: false })
   })
 
-  it('are not made at all by a port that is closed while it connects', async () => {
+  it('are abandoned if the transport is closed while connecting', async () => {
     await until(() => handles().sockets === 0, { what: 'a quiet process' })
     const port = await openPort(kind, { port: server.port })
     const answer = failureOf(port.run('incr', 'n'))
@@ -157,7 +157,7 @@ describe.each(clientKinds)('the connections that are made after $title', (kind) 
   })
 })
 
-it('a database that the client of ioredis selected later is used', async () => {
+it('uses the database that an ioredis client selected after connecting', async () => {
   for (const kind of clientKinds.slice(0, 2)) {
     await using port = await openPort(kind, { port: server.port })
     await port.user.connect()
@@ -175,7 +175,7 @@ describe.each([
   const options = { clock: systemClock, connectTimeoutMs: 2000 }
   const limit = { timeoutMs: 2000 }
 
-  it('is that of the first connection, whatever the program selects later', async () => {
+  it('stays that of the first connection, even if the application selects another', async () => {
     const client = new Redis({ port: server.port })
     await client.select(5)
     const port = transportFor(client, options)
@@ -189,7 +189,7 @@ describe.each([
     client.disconnect()
   })
 
-  it('is the selected one, also while the client connects anew', async () => {
+  it('is the selected one, even while the client is reconnecting', async () => {
     const client = new Redis({ port: server.port, retryStrategy: () => 1 })
     await client.select(5)
     const connected = once(client, 'connect')
@@ -209,7 +209,7 @@ describe.each([
 it.each([
   ['ioredis 6', Ioredis6],
   ['ioredis 5', Ioredis5 as unknown as typeof Ioredis6],
-])('a Connector that was given to %s makes the sockets', async (_, Redis) => {
+])('creates sockets with the custom Connector of %s', async (_, Redis) => {
   let made = 0
   class Tunnel extends AbstractConnector {
     override async connect(): Promise<Socket> {
@@ -227,7 +227,7 @@ it.each([
 it.each([
   ['node-redis 6', createClient6],
   ['node-redis 5', createClient5 as unknown as typeof createClient6],
-])('credentials of %s are taken as they change', async (_, createClient) => {
+])('follows the streaming credentials provider of %s', async (_, createClient) => {
   await server.call('acl', 'setuser', 'first', 'on', '>one', '~*', '+@all')
   await server.call('acl', 'setuser', 'second', 'on', '>two', '~*', '+@all')
   let change = (_next: { username: string; password: string }): void => {}
@@ -259,7 +259,7 @@ it.each([
   expect(disposed).toBe(1)
 })
 
-it('a URL is enough', async () => {
+it('connects from a URL without a client library', async () => {
   await server.call('acl', 'setuser', 'worker', 'on', '>a b/c', '~*', '+@all')
   const url = parseRedisUrl(`valkey://worker:a%20b%2Fc@127.0.0.1:${server.port}/2`)
   const port = await transportFromUrl(url, { clock: systemClock, connectTimeoutMs: 2000 })
@@ -316,18 +316,18 @@ describe('a process', () => {
     }
   }
 
-  it.each(clientKinds)('ends by itself after the port of $title was closed', async (kind) => {
+  it.each(clientKinds)('exits after the $title transport is closed', async (kind) => {
     const answer = await child(kind.module, String(server.port), 'close')
     expect(answer).toEqual({ code: 0, said: 'closed' })
   })
 
-  it('hears nothing more of GLIDE once the port was closed', async () => {
+  it('prints no GLIDE logs after the transport is closed', async () => {
     const args = [join(folder, 'child.mjs'), '@valkey/valkey-glide', String(server.port), 'linger']
     const { stdout, stderr } = await run(process.execPath, args, { timeout: 20_000 })
     expect((stdout + stderr).trim()).toBe('closed')
   })
 
-  it.each(clientKinds)('of $title stays alive while the server is away', async (kind) => {
+  it.each(clientKinds)('using $title stays alive while the server is unreachable', async (kind) => {
     await using absent = await startServer()
     await absent.kill()
     const sign = join(folder, `away-${kind.title}-${absent.port}`)

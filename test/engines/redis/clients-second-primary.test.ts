@@ -62,7 +62,7 @@ async function isConnected(server: RunningServer, title: string): Promise<boolea
   )
 }
 
-describe('a primary that was stopped and comes back as a second one', () => {
+describe('a paused primary that resumes after a failover', () => {
   let group: RunningSentinel
   let old: RunningServer
   let now: RunningServer
@@ -97,7 +97,7 @@ describe('a primary that was stopped and comes back as a second one', () => {
     await group.stop()
   })
 
-  it('is left by every client as soon as the Sentinels have another', async () => {
+  it('is abandoned by every client as soon as the Sentinels promote another', async () => {
     for (const { title } of users) {
       await until(() => isConnected(now, title), { what: `${title} to come to the new primary` })
     }
@@ -114,7 +114,7 @@ describe('a primary that was stopped and comes back as a second one', () => {
     }
   })
 
-  it('keeps no lease alive: its holder is told, and others go on at the new one', async () => {
+  it('renews no lease: the holder is notified, and the new primary grants the lock', async () => {
     for (const { title, holdfast, lease } of users) {
       await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
       expect(lease.signal.aborted).toBe(true)
@@ -124,7 +124,7 @@ describe('a primary that was stopped and comes back as a second one', () => {
     }
   })
 
-  it.each(ioredis)('is reached by %s where natMap says', async (_, Redis) => {
+  it.each(ioredis)('has a successor that %s reaches through natMap', async (_, Redis) => {
     await using proxy = await startProxy({ targetPort: now.port })
     const { host, port } = proxy
     const natMap = { [`${now.host}:${now.port}`]: { host, port } }

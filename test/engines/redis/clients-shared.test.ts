@@ -16,8 +16,8 @@ afterAll(() => server.stop())
 const connections = async (): Promise<number> =>
   (await server.cli('client', 'list')).trim().split('\n').length - 1
 
-describe.each(clientKinds)('Holdfasts on one client of $title', (kind) => {
-  it('share two connections, two hundred of them, and end them with the last', async () => {
+describe.each(clientKinds)('Holdfast instances on one $title client', (kind) => {
+  it('share two connections among 200 instances, which the last one closes', async () => {
     const user = await kind.make({ port: server.port })
     const before = await connections()
     const make = (options?: RedisOptions): Holdfast =>
@@ -54,7 +54,7 @@ describe.each(clientKinds)('Holdfasts on one client of $title', (kind) => {
     user.close()
   })
 
-  it('keep what differs apart', async () => {
+  it('stay isolated if their database or prefix differs', async () => {
     const user = await kind.make({ port: server.port })
     const options: RedisOptions[] = [{ database: 1 }, { database: 2 }, { prefix: 'other:' }, {}]
     const all = options.map((each) => createHoldfast({ engine: redis(user.client, each) }))

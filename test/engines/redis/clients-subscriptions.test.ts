@@ -58,7 +58,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
   const ups = (count: number, what: string): Promise<unknown> =>
     until(() => ear.ups >= count, { what })
 
-  it('hears what is published once it is ready, under the very name of the channel', async () => {
+  it('receive messages once ready, without applying the key prefix to the channel', async () => {
     port.subscribe('news', ear)
     expect(ear.ups).toBe(0)
     await ups(1, 'the subscription')
@@ -69,7 +69,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     expect(await port.command('ping', [], { timeoutMs: 10_000 })).toBe('PONG')
   })
 
-  it('serves several listeners and channels over one connection', async () => {
+  it('share one connection among listeners and channels', async () => {
     const others = [new Ear(), new Ear()] as const
     port.subscribe('one', ear)
     port.subscribe('two', others[0])
@@ -88,7 +88,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     expect(others[1].heard).toEqual(['a'])
   })
 
-  it('lets the connection go with the last listener, and makes another for the next', async () => {
+  it('close the connection with the last listener, and reconnect for the next', async () => {
     const subscription = port.subscribe('news', ear)
     await ups(1, 'the subscription')
     await subscription.close()
@@ -101,23 +101,26 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     expect(ear.breaks).toBe(0)
   })
 
-  it.each(['the server kills it', 'the network cuts it'])('heals when %s', async (how) => {
-    const broken: string[] = []
-    port.onDisconnect((name) => broken.push(name))
-    port.subscribe('news', ear)
-    await ups(1, 'the subscription')
-    if (how === 'the network cuts it') proxy.dropConnections()
-    else await server.call('client', 'kill', 'type', 'pubsub')
-    await until(() => ear.breaks === 1, { what: 'the break to be told' })
-    await ups(2, 'the subscription to heal')
-    await server.call('publish', 'news', 'after')
-    await until(() => ear.heard.length > 0, { what: 'the message' })
-    expect(ear).toMatchObject({ ups: 2, breaks: 1, heard: ['after'] })
-    // What sends the messages from now on may be another server, with another clock.
-    expect(broken).toEqual([''])
-  })
+  it.each(['the server kills it', 'the network cuts it'])(
+    'recover from a lost connection when %s',
+    async (how) => {
+      const broken: string[] = []
+      port.onDisconnect((name) => broken.push(name))
+      port.subscribe('news', ear)
+      await ups(1, 'the subscription')
+      if (how === 'the network cuts it') proxy.dropConnections()
+      else await server.call('client', 'kill', 'type', 'pubsub')
+      await until(() => ear.breaks === 1, { what: 'the break to be told' })
+      await ups(2, 'the subscription to heal')
+      await server.call('publish', 'news', 'after')
+      await until(() => ear.heard.length > 0, { what: 'the message' })
+      expect(ear).toMatchObject({ ups: 2, breaks: 1, heard: ['after'] })
+      // What sends the messages from now on may be another server, with another clock.
+      expect(broken).toEqual([''])
+    },
+  )
 
-  it('notices a connection that died in silence', async () => {
+  it('detect a connection that stopped responding', async () => {
     await inStallWindow(300, async (scale) => {
       proxy.heal({ stuck: 'drop' })
       ear = new Ear()
@@ -136,7 +139,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     })
   })
 
-  it('keeps a quiet connection that answers', async () => {
+  it('keep an idle connection that replies to heartbeats', async () => {
     await inStallWindow(300, async (scale) => {
       ear = new Ear()
       proxy.counters.commands.clear()
@@ -151,7 +154,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     })
   })
 
-  it('waits for a server that is not there yet', async () => {
+  it('wait for a server that is not reachable yet', async () => {
     await proxy.refuse()
     port.subscribe('news', ear)
     // A command of the same port that was refused says that connections are tried in vain.
@@ -161,7 +164,7 @@ describe.each(clientKindsByProtocol)('subscriptions through $title', (kind) => {
     await ups(1, 'the subscription')
   })
 
-  it('says nothing more once it is closed', async () => {
+  it('call no listener after the transport is closed', async () => {
     port.subscribe('news', ear)
     await ups(1, 'the subscription')
     await port.close()

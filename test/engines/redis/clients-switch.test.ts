@@ -96,9 +96,9 @@ async function openAll(pair: Pair, options: Partial<TransportOptions> = {}) {
   }
 }
 
-describe('when the roles are switched as planned', () => {
+describe('in a planned switchover', () => {
   it.each([0, 3000])(
-    'a lease and two waiters keep their places at %d calls a second',
+    'a holder keeps its lease and two waiters their order at %d calls per second',
     async (perSecond) => {
       const pair = await start()
       pair.front.delay({ requestMs: 1, replyMs: 1 })
@@ -141,7 +141,7 @@ describe('when the roles are switched as planned', () => {
     },
   )
 
-  it('every client listens at the new primary, and sends nothing for it', async () => {
+  it('every client resubscribes on the new primary without a command to trigger it', async () => {
     const pair = await start()
     await using all = await openAll(pair)
     await pair.switchRoles()
@@ -154,7 +154,7 @@ describe('when the roles are switched as planned', () => {
     expect(all.heard).toHaveLength(clientKinds.length)
   })
 
-  it('a node of a Cluster that names its own address is reached anew there', async () => {
+  it('a Cluster node that keeps its announced address is reconnected at that address', async () => {
     await withStallWindows(async ({ openWindow }) => {
       const pair = await start({ cluster: true })
       await using holdfast = await connect(pair.url, { ttlMs: 3000 })
@@ -179,7 +179,7 @@ describe('when the roles are switched as planned', () => {
   })
 })
 
-it('GLIDE listens at the new primary of a Cluster, and is granted what is free there', async () => {
+it('GLIDE resubscribes on the new primary of a Cluster, and receives its grant', async () => {
   await withTimeWindows(async ({ openWindow }) => {
     const pair = await start({ cluster: true })
     const addresses = [{ host: '127.0.0.1', port: pair.front.port }]
@@ -204,7 +204,7 @@ it('GLIDE listens at the new primary of a Cluster, and is granted what is free t
   })
 })
 
-it('no client is counted among those who listen once its connection was given up', async () => {
+it('the server stops counting a subscriber promptly after its transport is closed', async () => {
   const pair = await start()
   const all = await openAll(pair)
   const channels = [...all.ports.keys()]
@@ -238,8 +238,8 @@ it('a Cluster whose only known primary is gone is found through its replica', as
 /** The old one never is a replica, which would give it away. */
 const asTwoPrimaries: Switch = { by: 'REPLICAOF', old: 'primary' }
 
-describe('when the address leads elsewhere and the server of before lives on as a primary', () => {
-  it('every client goes there within a minute', async () => {
+describe('when the address moves and the old server remains a primary', () => {
+  it('every client moves to the new server within a minute', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       const pair = await start()
       const options = { clock: fastClock(scale), connectTimeoutMs: 300_000 }
@@ -259,7 +259,7 @@ describe('when the address leads elsewhere and the server of before lives on as 
   })
 })
 
-describe('a name', () => {
+describe('a hostname', () => {
   /** Two of its addresses: they share a port, and each leads to one server. */
   let here: Proxy
   let there: Proxy
@@ -284,7 +284,7 @@ describe('a name', () => {
   }
 
   it.each(['a URL', 'node-redis'])(
-    'that leads to another primary is followed by %s, with leases and places',
+    'that resolves to a new primary is followed by %s, with its leases and waiters',
     async (way) => {
       const pair = await start()
       const { primary: old, replica } = pair
@@ -313,7 +313,7 @@ describe('a name', () => {
     },
   )
 
-  it('with several addresses of one server, told in turns, costs no connection', async () => {
+  it('that rotates among the addresses of one server causes no disconnect', async () => {
     const pair = await start()
     const own = await leadTo(pair.primary, pair.primary)
     let looks = 0

@@ -34,7 +34,7 @@ const accepted: readonly (readonly [string, string, () => RedisClient])[] = [
   ['node-redis', 'sentinel', () => createSentinel5(sentinelRootNodes)],
 ]
 
-it.each(accepted)('%s, %s', async (client, topology, make) => {
+it.each(accepted)('accepts %s with the topology %s', async (client, topology, make) => {
   const port = transportFor(make(), options)
   expect(port).toMatchObject({ client, topology, keyPrefix: '' })
   await port.close()
@@ -65,7 +65,7 @@ const refused: readonly (readonly [unknown, RegExp])[] = [
   ],
 ]
 
-it.each(refused)('refuses what is no client (%#)', (given, message) => {
+it.each(refused)('rejects a value that is not a supported client (%#)', (given, message) => {
   expect(() => transportFor(given as RedisClient, options)).toThrow(TypeError)
   expect(() => transportFor(given as RedisClient, options)).toThrow(message)
   expect(() => transportFor(given as RedisClient, options)).not.toThrow(/tops3cret/)

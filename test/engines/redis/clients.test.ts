@@ -24,7 +24,7 @@ describeServers('replies', (name) => {
     })
     afterEach(() => port[Symbol.asyncDispose]())
 
-    it('gives words, numbers, nothing and lists as they are', async () => {
+    it('returns strings, numbers, null and arrays unchanged', async () => {
       expect(await port.run('set', 'a', 'x')).toBe('OK')
       expect(await port.run('get', 'a')).toBe('x')
       expect(await port.run('get', 'b')).toBe(null)
@@ -37,13 +37,13 @@ describeServers('replies', (name) => {
       expect(await port.run('exists', 'nothing')).toBe(0)
     })
 
-    it('keeps names with any character', async () => {
+    it('preserves any character in keys and values', async () => {
       const name = 'a b\0\r\n"{ü€😀}'
       await port.run('set', name, name)
       expect(await port.run('get', name)).toBe(name)
     })
 
-    it('gives what has a type of its own in RESP3 the form it has in RESP2', async () => {
+    it('converts RESP3 types to their RESP2 form', async () => {
       await port.run('hset', 'h', 'f', 'v', 'g', 'w')
       expect(await port.run('hgetall', 'h')).toEqual(['f', 'v', 'g', 'w'])
       await port.run('sadd', 's', 'only')
@@ -58,7 +58,7 @@ describeServers('replies', (name) => {
       expect(list).toEqual([1, ['x']])
     })
 
-    it('runs scripts by digest and says when one is not known', async () => {
+    it('runs scripts by digest and reports an unknown digest', async () => {
       const source = `return { 'held', tonumber(ARGV[1]), KEYS[1] } -- ${kind.title}`
       const { failure } = await failureOf(port.run('evalsha', sha1(source), 1, 'k', 7))
       expect(failure).toMatchObject({ kind: 'noscript', mayHaveRun: false })
@@ -66,7 +66,7 @@ describeServers('replies', (name) => {
       expect(await port.run('evalsha', sha1(source), 1, 'k', 7)).toEqual(['held', 7, 'k'])
     })
 
-    it('tells the refusals of the server apart', async () => {
+    it('classifies server errors by whether the command may have run', async () => {
       await port.run('set', 'a', 'x')
       const wrong = await failureOf(port.run('lpush', 'a', 'y'))
       expect(wrong.failure).toMatchObject({ kind: 'other', mayHaveRun: false })
@@ -81,7 +81,7 @@ describeServers('replies', (name) => {
       expect(unknown.failure).toMatchObject({ kind: 'other', mayHaveRun: false })
     })
 
-    it('says that a database is missing before anything runs in another', async () => {
+    it('fails on an unknown database instead of using another', async () => {
       await using lost = await openPort(kind, { port: server.port, db: 999 })
       const { failure } = await failureOf(lost.run('set', 'stray', '1'))
       expect(failure.mayHaveRun).toBe(false)
@@ -95,7 +95,7 @@ describeServers('replies', (name) => {
   })
 })
 
-describeOnce('states of the server', () => {
+describeOnce('server states', () => {
   let server: RunningServer
   beforeAll(async () => {
     server = await startServer()
@@ -103,47 +103,47 @@ describeOnce('states of the server', () => {
   afterAll(() => server.stop())
   beforeEach(() => server.call('flushall'))
 
-  it.each(clientKinds)('$title is told what its user may not do', async (kind) => {
-    await server.call(
-      'acl',
-      'setuser',
-      'worker',
-      'on',
-      '>pa:ss w#rd',
-      '~app:*',
-      '+@all',
-      '-flushall',
-    )
-    const login = { username: 'worker', password: 'pa:ss w#rd' }
-    await using port = await openPort(kind, { port: server.port, ...login })
-    expect(await port.run('set', 'app:a', '1')).toBe('OK')
-    for (const answer of [port.run('flushall'), port.run('set', 'other', '1')]) {
-      const { failure } = await failureOf(answer)
-      expect(failure).toMatchObject({ kind: 'permission', mayHaveRun: false })
-    }
-    const inside = await failureOf(port.run('eval', "return redis.call('flushall')", 0))
-    expect(inside.failure).toMatchObject({ kind: 'permission', mayHaveRun: true })
-  })
-
   it.each(clientKinds)(
-    '$title is told that the password is wrong, and shows none',
+    '$title reports a permission failure for what the ACL denies',
     async (kind) => {
-      await server.call('acl', 'setuser', 'worker', 'on', 'resetpass', '>right', '~*', '+@all')
-      await using port = await openPort(kind, {
-        port: server.port,
-        username: 'worker',
-        password: 'tops3cret',
-      })
-      const { failure } = await failureOf(port.run('get', 'a'))
-      expect(failure).toMatchObject({ kind: 'permission', mayHaveRun: false })
-      const { inspect } = await import('node:util')
-      expect(inspect(failure, { depth: 9 })).not.toContain('tops3cret')
-      await server.call('acl', 'setuser', 'worker', '>tops3cret')
-      await until(() => port.run('set', 'a', '1'), { what: 'the login to succeed' })
+      await server.call(
+        'acl',
+        'setuser',
+        'worker',
+        'on',
+        '>pa:ss w#rd',
+        '~app:*',
+        '+@all',
+        '-flushall',
+      )
+      const login = { username: 'worker', password: 'pa:ss w#rd' }
+      await using port = await openPort(kind, { port: server.port, ...login })
+      expect(await port.run('set', 'app:a', '1')).toBe('OK')
+      for (const answer of [port.run('flushall'), port.run('set', 'other', '1')]) {
+        const { failure } = await failureOf(answer)
+        expect(failure).toMatchObject({ kind: 'permission', mayHaveRun: false })
+      }
+      const inside = await failureOf(port.run('eval', "return redis.call('flushall')", 0))
+      expect(inside.failure).toMatchObject({ kind: 'permission', mayHaveRun: true })
     },
   )
 
-  it.each(clientKinds)('$title is told that no memory is left', async (kind) => {
+  it.each(clientKinds)('$title reports a wrong password without revealing it', async (kind) => {
+    await server.call('acl', 'setuser', 'worker', 'on', 'resetpass', '>right', '~*', '+@all')
+    await using port = await openPort(kind, {
+      port: server.port,
+      username: 'worker',
+      password: 'tops3cret',
+    })
+    const { failure } = await failureOf(port.run('get', 'a'))
+    expect(failure).toMatchObject({ kind: 'permission', mayHaveRun: false })
+    const { inspect } = await import('node:util')
+    expect(inspect(failure, { depth: 9 })).not.toContain('tops3cret')
+    await server.call('acl', 'setuser', 'worker', '>tops3cret')
+    await until(() => port.run('set', 'a', '1'), { what: 'the login to succeed' })
+  })
+
+  it.each(clientKinds)('$title reports that the server is out of memory', async (kind) => {
     await using full = await startServer({ args: ['--maxmemory', '100kb'] })
     await using port = await openPort(kind, { port: full.port })
     const { failure } = await failureOf(port.run('set', 'a', 'x'))

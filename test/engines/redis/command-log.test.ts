@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { startServer } from '../../support/servers.ts'
 import { compiledLibrary } from '../../support/workers.ts'
 
-it('NODE_DEBUG=holdfast writes each command, and nothing that is secret', async () => {
+it('NODE_DEBUG=holdfast logs each command without secrets', async () => {
   await using server = await startServer()
   await server.call('config', 'set', 'requirepass', 'hidden')
   const cwd = await compiledLibrary()

@@ -29,14 +29,17 @@ async function connected(...args: Parameters<typeof connect>): Promise<Holdfast>
 }
 
 describe('a Unix socket', () => {
-  it.each(['unix', 'redis+unix', 'valkey+unix'])('is reached by %s:', async (scheme) => {
-    const holdfast = await connected(`${scheme}://app:sesame@${path}?db=3`)
-    const lease = await holdfast.mutex('a').acquire()
-    expect(await server.cli('info', 'keyspace')).toMatch(/db3:keys/)
-    await lease.release()
-  })
+  it.each(['unix', 'redis+unix', 'valkey+unix'])(
+    'can be reached with the scheme %s:',
+    async (scheme) => {
+      const holdfast = await connected(`${scheme}://app:sesame@${path}?db=3`)
+      const lease = await holdfast.mutex('a').acquire()
+      expect(await server.cli('info', 'keyspace')).toMatch(/db3:keys/)
+      await lease.release()
+    },
+  )
 
-  it('may stand in HOLDFAST_URL', async () => {
+  it('can be set in HOLDFAST_URL', async () => {
     const before = process.env['HOLDFAST_URL']
     process.env['HOLDFAST_URL'] = `unix://${path}`
     try {
@@ -51,7 +54,7 @@ describe('a Unix socket', () => {
 })
 
 describe('a password function', () => {
-  it('is asked for each connection, and wins over the URL', async () => {
+  it('is called for each connection, and overrides the URL', async () => {
     let asked = 0
     const password = async (): Promise<string> => {
       asked += 1
@@ -72,7 +75,7 @@ describe('a password function', () => {
       () => new Promise<string>(() => {}),
       /credentials provider has not returned yet/,
     ],
-  ])('that %s is told as such', async (_, password, words) => {
+  ])('that %s causes an error that says so', async (_, password, words) => {
     const url = `redis://app@127.0.0.1:${server.port}`
     const options = { password, requestTimeoutMs: 300, commandTimeoutMs: 200 }
     await expect(connect(url, options)).rejects.toThrow(words)
@@ -84,13 +87,13 @@ describe('a password function', () => {
     [{ username: 7 }, /username must be a string/],
     [{ database: -1 }, /database must be/],
     [{ address: 'localhost' }, /address must be a function/],
-  ])('or another option like %j is refused', async (options, words) => {
+  ])('or another option is rejected if invalid: %j', async (options, words) => {
     const made = connect(`redis://127.0.0.1:${server.port}`, options as never)
     await expect(made).rejects.toThrow(words)
   })
 })
 
-it('nodes of a Cluster that have no names to be called by are found', async () => {
+it('finds Cluster nodes that prefer hostnames but announce none', async () => {
   const args = ['--cluster-preferred-endpoint-type', 'hostname']
   await using cluster = await startCluster({ primaries: 2, args })
   const [first] = cluster.nodes
@@ -99,7 +102,7 @@ it('nodes of a Cluster that have no names to be called by are found', async () =
   for (const name of ['a', 'b', 'c', 'd']) await holdfast.mutex(name).run(() => {})
 })
 
-it('a node of a Cluster that is full for a moment is asked again', async () => {
+it('retries a Cluster node that has temporarily reached maxclients', async () => {
   await using cluster = await startCluster({ primaries: 1 })
   const [node] = cluster.nodes
   if (!node) throw new Error('there is no node')

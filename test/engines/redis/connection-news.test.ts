@@ -38,7 +38,7 @@ const waits = async ({ told }: Opened, times = 1): Promise<void> => {
   await until(joined, { what: `${times} to wait` })
 }
 
-describe.each(clients)('news of grants on %s', (way) => {
+describe.each(clients)('grant notifications through %s', (way) => {
   let proxy: Proxy
   let ends: Opened[]
   beforeEach(async () => {
@@ -56,7 +56,7 @@ describe.each(clients)('news of grants on %s', (way) => {
     return one
   }
 
-  it('reach every Holdfast of a process without a look', async () => {
+  it('reach every Holdfast instance in a process without polling', async () => {
     const settings = { ttlMs: LONG_MS }
     const holder = await opened(server.port, settings)
     const [one, two] = [await opened(proxy.port, settings), await opened(proxy.port, settings)]
@@ -82,7 +82,7 @@ describe.each(clients)('news of grants on %s', (way) => {
       'they vanish in a black hole',
       () => proxy.blackHole('both', ({ args }) => args[0] === 'message'),
     ],
-  ])('delay nobody for longer than a look, and cost no place, when %s', async (_, begin) => {
+  ])('fall back to polling and keep the queue order when %s', async (_, begin) => {
     await withStallWindows(async ({ scale, openWindow }) => {
       proxy.heal({ stuck: 'drop' })
       for (const one of ends.splice(0)) await one[Symbol.asyncDispose]()
@@ -118,7 +118,7 @@ describe.each(clients)('news of grants on %s', (way) => {
     })
   })
 
-  it('are missed without harm while the subscription is being killed', async () => {
+  it('that are missed while the subscription is killed do not delay the waiter', async () => {
     const settings = { ttlMs: LONG_MS }
     const holder = await opened(server.port, settings)
     const waiter = await opened(proxy.port, settings)
@@ -138,7 +138,7 @@ describe.each(clients)('news of grants on %s', (way) => {
     expect(proxy.counters.connections).toBe(2 + 3)
   })
 
-  it('do not cost a waiter its place in the line when they cannot reach it', async () => {
+  it('do not cost a waiter its queue position if they cannot reach it', async () => {
     const settings = { ttlMs: LONG_MS, commandTimeoutMs: 10_000, connectTimeoutMs: 10_000 }
     const holder = await opened(server.port, settings)
     const deaf = await opened(proxy.port, settings)
@@ -174,7 +174,7 @@ describe.each(clients)('news of grants on %s', (way) => {
   })
 })
 
-describe('ten thousand places in one process', () => {
+describe('ten thousand holders and waiters in one process', () => {
   it('need two connections and one channel, and are all served', async () => {
     const settings = { ttlMs: 60_000, commandTimeoutMs: 10_000, requestTimeoutMs: 20_000 }
     await using holder = await open('a URL', { port: server.port }, settings)
@@ -201,7 +201,7 @@ describe('ten thousand places in one process', () => {
   })
 })
 
-describe('locks on a client that is busy with something else', () => {
+describe('locks on a client that the application keeps busy', () => {
   const users = [
     {
       title: 'ioredis',
@@ -223,7 +223,7 @@ describe('locks on a client that is busy with something else', () => {
     },
   ]
 
-  it.each(users)('of $title are taken, renewed and handed over meanwhile', async ({ make }) => {
+  it.each(users)('are acquired, renewed and handed off through $title', async ({ make }) => {
     const user = await make()
     const [one, two] = [user.engine(), user.engine()].map((engine) =>
       createHoldfast({ engine, ttlMs: LONG_MS }),

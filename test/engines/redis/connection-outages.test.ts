@@ -32,8 +32,8 @@ const outages: readonly [string, (server: RunningServer, proxy: Proxy) => unknow
   ],
 ]
 
-describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
-  it('does not keep a holder from hearing of its loss before the next is granted', async () => {
+describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => {
+  it('notifies the holder of its loss before the next waiter is granted', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
@@ -66,7 +66,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     })
   })
 
-  it('loses nothing when it is back before the lease is over', async () => {
+  it('keeps a lease if the server returns before it expires', async () => {
     await using server = await startServer()
     await using one = await open(way, { port: server.port }, { commandTimeoutMs: 200 })
     const lease = await take(one.holdfast, 'job', { ttlMs: 3000 })
@@ -79,7 +79,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     expect(await lease.release()).toBe(true)
   })
 
-  it('does not delay the loss, nor the release of what is lost', async () => {
+  it('reports an expired lease on time, and releases it without the server', async () => {
     await using server = await startServer()
     const settings = { ttlMs: 500, requestTimeoutMs: 300 }
     await using one = await open(way, { port: server.port }, settings)
@@ -112,7 +112,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     }
   })
 
-  it('does not keep a close longer than closeTimeoutMs, and what is held ends by itself', async () => {
+  it('closes within closeTimeoutMs, and lets its leases expire', async () => {
     await withStallWindows(async ({ openWindow }) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
@@ -135,7 +135,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     })
   })
 
-  it('takes nothing later that was asked of it while it was frozen', async () => {
+  it('acquires nothing when a frozen server later runs the expired request', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       await using server = await startServer()
       const settings = {
@@ -177,7 +177,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     return seen
   }
 
-  it('runs nothing after it is back that failed while it was away', async () => {
+  it('does not send failed calls after the server returns', async () => {
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300, commandTimeoutMs: 200 }
@@ -205,7 +205,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     expect(await server.cli('keys', '*')).toBe('')
   })
 
-  it('runs nothing that waited for a connection longer than its caller did', async () => {
+  it('does not send calls that timed out waiting for a connection', async () => {
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { requestTimeoutMs: 300, commandTimeoutMs: 200 }
@@ -221,7 +221,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     expect(await server.cli('keys', '*')).toBe('')
   })
 
-  it.each(outages)('keeps close from nothing when it %s', async (_, begin) => {
+  it.each(outages)('still closes when the server %s', async (_, begin) => {
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { ttlMs: LONG_MS, requestTimeoutMs: 1500, commandTimeoutMs: 1000 }
@@ -242,7 +242,7 @@ describe.each(clients)('a server out of reach of a Holdfast on %s', (way) => {
     await one[Symbol.asyncDispose]()
   })
 
-  it('stays a server whose waiters are served after a restart', async () => {
+  it('grants the lock to a waiter after an empty restart', async () => {
     await using server = await startServer()
     await using holder = await open(way, { port: server.port }, { ttlMs: 3000 })
     await using waiter = await open(way, { port: server.port }, { ttlMs: 3000 })
@@ -276,7 +276,7 @@ describe('a process', () => {
   afterAll(() => rm(folder, { recursive: true, force: true }))
 
   it.each([['answers', () => {}] as const, ...outages])(
-    'ends by itself after close when the server %s',
+    'exits after close when the server %s',
     async (_, begin) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
@@ -317,7 +317,7 @@ process.stdin.once('data', async () => {
 console.log('ready')
 `
 
-it('gives the first connection the time that a connection may take', async () => {
+it('limits the first connection by connectTimeoutMs, not by commandTimeoutMs', async () => {
   await using server = await startServer()
   await using proxy = await startProxy({ targetPort: server.port })
   proxy.delay({ requestMs: 150 })

@@ -21,7 +21,7 @@ import { until } from '../../support/until.ts'
 /** So long that nothing in a test becomes free by waiting for the end of a lease. */
 const LONG_MS = 120_000
 
-describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
+describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => {
   let server: RunningServer
   let proxy: Proxy
   let stack: AsyncDisposableStackLike
@@ -56,8 +56,8 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
   const holder = (name: string): Promise<string> => server.cli('get', `holdfast:${name}`)
   const exists = async (name: string): Promise<boolean> => (await holder(name)) !== ''
 
-  describe('when an answer is lost', () => {
-    it('takes the lock once all the same', async () => {
+  describe('when a reply is lost', () => {
+    it('acquires the lock exactly once', async () => {
       const { holdfast } = await far()
       proxy.cutAfterServer(script('acquire'))
       const lease = await take(holdfast, 'job')
@@ -68,7 +68,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(lease.held).toBe(true)
     })
 
-    it('stands in the line once, where it came', async () => {
+    it('joins the queue once, at its original position', async () => {
       const [{ holdfast, told }, others] = [await far(), await near()]
       const lease = await take(others.holdfast, 'job')
       proxy.cutAfterServer(script('acquire'))
@@ -86,7 +86,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(await exists('job')).toBe(false)
     })
 
-    it('has renewed, and loses nothing', async () => {
+    it('completes renew() and keeps the lease', async () => {
       const { holdfast, told } = await far()
       const lease = await take(holdfast, 'job')
       proxy.cutAfterServer(script('renew'))
@@ -96,7 +96,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(told).not.toContain('lost: refused')
     })
 
-    it('retries a renewal of its own until it is confirmed', async () => {
+    it('retries an automatic renewal until it is confirmed', async () => {
       const { holdfast, told } = await far()
       proxy.cutAfterServer(script('renew'), 2)
       const lease = await take(holdfast, 'job', { ttlMs: 3000 })
@@ -107,7 +107,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(await holder('job')).toBe(lease.identity)
     })
 
-    it('has released, says so, and leaves the successor alone', async () => {
+    it('reports a successful release, and does not affect the next holder', async () => {
       const [{ holdfast }, others] = [await far(), await near()]
       const lease = await take(holdfast, 'job')
       const runsBefore = await timesRun(server, 'evalsha')
@@ -124,7 +124,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(await successor.release()).toBe(true)
     })
 
-    it('gives back what it may have taken, after its caller was told of the failure', async () => {
+    it('releases a lock that it may have acquired after the call has failed', async () => {
       await withStallWindows(async ({ scale, openWindow }) => {
         proxy.heal({ stuck: 'drop' })
         const settings = { requestTimeoutMs: 300 * scale, commandTimeoutMs: 150 * scale }
@@ -145,7 +145,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       })
     })
 
-    it('gives back what was granted after its caller cancelled', async () => {
+    it('releases a lock that was granted to a cancelled call', async () => {
       const [{ holdfast }, others] = [await far({ commandTimeoutMs: LONG_MS }), await near()]
       proxy.blackHole('replies', script('acquire'))
       const cancel = new AbortController()
@@ -164,7 +164,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
     it.each([
       ['does not wait', undefined],
       ['waits', 300],
-    ])('takes nothing for a caller that %s and is gone', async (_, timeoutMs) => {
+    ])('acquires nothing for a caller that %s and has given up', async (_, timeoutMs) => {
       const { holdfast } = await far({ requestTimeoutMs: 300, commandTimeoutMs: 300 })
       proxy.delay({ requestMs: 2000, match: script('acquire') })
       const before = await timesRun(server, 'evalsha')
@@ -182,7 +182,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
     })
   })
 
-  describe('when answers are slow', () => {
+  describe('when replies are slow', () => {
     /** Server first: what is left only shrinks until the lease is asked. */
     const expectHonest = async (lease: { name: string; remainingMs: number }) => {
       const serverLeft = Number(await server.call('pttl', `holdfast:${lease.name}`))
@@ -190,7 +190,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(lease.remainingMs).toBeGreaterThan(0)
     }
 
-    it('counts a lease from when it was asked for', async () => {
+    it('measures a lease from when the request was sent', async () => {
       const { holdfast } = await far({ ttlMs: 6000, commandTimeoutMs: 5000, renew: false })
       proxy.delay({ replyMs: 600, match: script('acquire') })
       const lease = await take(holdfast, 'job')
@@ -200,7 +200,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       await expectHonest(lease)
     })
 
-    it('counts a pushed lease from no later than its grant', async () => {
+    it('measures a pushed lease from no later than its grant', async () => {
       const [{ holdfast, told }, others] = [await far({ ttlMs: 5000 }), await near()]
       const lease = await take(others.holdfast, 'job')
       const next = holdfast.mutex('job').acquire()
@@ -212,7 +212,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       await expectHonest(await next)
     })
 
-    it('grants nothing when the answer takes longer than the lease', async () => {
+    it('grants nothing if the reply takes longer than the TTL', async () => {
       const settings = { ttlMs: 300, requestTimeoutMs: 900, commandTimeoutMs: 2000 }
       const { holdfast } = await far(settings)
       proxy.delay({ replyMs: 500, match: script('acquire') })
@@ -223,8 +223,8 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
     })
   })
 
-  describe('when its lease is over', () => {
-    it('releases at once, without an error and without the server', async () => {
+  describe('when its lease has expired', () => {
+    it('releases immediately, without an error or a reply from the server', async () => {
       const { holdfast } = await far({ ttlMs: 50, renew: false })
       const lease = await take(holdfast, 'job')
       await until(() => !lease.held, { what: 'the lease to end' })
@@ -232,7 +232,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(await lease.release()).toBe(false)
     })
 
-    it('hides neither the result nor the error of the work', async () => {
+    it('rejects run() with the error of the callback, or else with LeaseLostError', async () => {
       const { holdfast } = await far({ ttlMs: 50, renew: false })
       const outlast = async () => {
         await until(async () => !(await exists('job')), { what: 'the lease to end' })
@@ -248,7 +248,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
   })
 
   describe('when its caller cancels after the grant', () => {
-    it('keeps the lease, and releases it all the same', async () => {
+    it('keeps the lease, and can still release it', async () => {
       const { holdfast } = await far()
       const cancel = new AbortController()
       const lease = await holdfast.mutex('job').acquire({ signal: cancel.signal })
@@ -258,7 +258,7 @@ describe.each(clients)('over a bad network, a Holdfast on %s', (way) => {
       expect(await exists('job')).toBe(false)
     })
 
-    it('releases when the work ends, well or not', async () => {
+    it('releases when the callback returns or throws', async () => {
       const { holdfast } = await far()
       for (const works of [true, false]) {
         const cancel = new AbortController()

@@ -65,7 +65,7 @@ async function setPassword(server: RunningServer, password: string): Promise<voi
   await server.call('client', 'kill', 'user', 'app')
 }
 
-describe('a Cluster', () => {
+describe('a Cluster client', () => {
   let cluster: RunningCluster
   let nodes: readonly [ClusterNode, ClusterNode]
   /** A lock on each node. */
@@ -98,7 +98,7 @@ describe('a Cluster', () => {
     }
 
     it.each(['never connected', 'just made', 'connected'])(
-      'with a password for each startup node, %s',
+      'works with a different password for each startup node, %s',
       async (state) => {
         const [a, b] = nodes
         await setPassword(a.server, 'for a')
@@ -113,7 +113,7 @@ describe('a Cluster', () => {
       },
     )
 
-    it('whose startup nodes have names that only its own dnsLookup knows', async () => {
+    it('resolves its startup nodes with its own dnsLookup', async () => {
       const looked: string[] = []
       const host = 'nodes.holdfast.invalid'
       const startup = nodes.map(({ port }) => ({ host, port, username: 'app', password: 'sesame' }))
@@ -128,7 +128,7 @@ describe('a Cluster', () => {
       expect(new Set(looked)).toEqual(new Set([host]))
     })
 
-    it('whose nodes are found by SRV records', async () => {
+    it('finds its nodes through SRV records', async () => {
       const asked: string[] = []
       const client = make([{ host: 'srv.holdfast.invalid' }], {
         lazyConnect: true,
@@ -150,7 +150,7 @@ describe('a Cluster', () => {
       expect(new Set(asked)).toEqual(new Set(['srv.holdfast.invalid', 'one.invalid']))
     })
 
-    it('whose password is renewed in its options', async () => {
+    it('picks up a password that was changed in its options', async () => {
       const startup = nodes.map(({ port }) => ({ host: '127.0.0.1', port }))
       const redisOptions = { username: 'app', password: 'sesame' }
       const client = make(startup, { lazyConnect: true, redisOptions })
@@ -165,13 +165,13 @@ describe('a Cluster', () => {
   it.each([
     ['node-redis 6', createCluster6],
     ['node-redis 5', createCluster5 as unknown as typeof createCluster6],
-  ])('of %s takes the password of a function', async (_, createCluster) => {
+  ])('of %s works with a password function', async (_, createCluster) => {
     const rootNodes = nodes.map(({ port }) => ({ socket: { host: '127.0.0.1', port } }))
     const client = createCluster({ rootNodes, defaults: { username: 'app', password: 'old' } })
     await useBoth(holdfastOn(client, { password: () => 'sesame' }))
   })
 
-  it('of GLIDE takes the password of a function', async () => {
+  it('of GLIDE works with a password function', async () => {
     const client = await GlideClusterClient.createClient({
       addresses: nodes.map(({ port }) => ({ host: '127.0.0.1', port })),
       credentials: { username: 'app', password: 'old' },
@@ -181,13 +181,13 @@ describe('a Cluster', () => {
     await useBoth(holdfastOn(client, { password: async () => 'sesame' }))
   })
 
-  it('has one database', () => {
+  it('rejects a database other than 0', () => {
     const client = new Cluster6([{ host: '127.0.0.1', port: nodes[0].port }], { lazyConnect: true })
     expect(() => redis(client, { database: 1 })).toThrow(/Cluster has only database 0/)
   })
 })
 
-describe('one server', () => {
+describe('a standalone client', () => {
   let server: RunningServer
   beforeAll(async () => {
     server = await startServer()
@@ -199,7 +199,7 @@ describe('one server', () => {
   it.each([
     ['ioredis 6', Redis6],
     ['ioredis 5', Redis5 as unknown as typeof Redis6],
-  ])('whose password is renewed in the options of %s', async (_, Redis) => {
+  ])('picks up a password that was changed in the options of %s', async (_, Redis) => {
     const access = { username: 'app', password: 'sesame' }
     const client = new Redis({ port: server.port, ...access, lazyConnect: true })
     const holdfast = holdfastOn(client)
@@ -209,28 +209,31 @@ describe('one server', () => {
     await use(holdfast)
   })
 
-  it.each(clientKinds)('is asked with what a function gives, instead of $title', async (kind) => {
-    let current = 'sesame'
-    let asked = 0
-    const user = await kind.make({ port: server.port, username: 'app', password: 'old' })
-    open.push(() => user.close())
-    const password = async (): Promise<string> => {
-      asked += 1
-      return current
-    }
-    const holdfast = holdfastOn(user.client, { password })
-    await use(holdfast)
-    const before = asked
-    current = 'next'
-    await setPassword(server, 'next')
-    await until(() => use(holdfast).then(() => true), { what: 'the new password to be used' })
-    expect(asked).toBeGreaterThan(before)
-  })
+  it.each(clientKinds)(
+    'uses a password function instead of the password of $title',
+    async (kind) => {
+      let current = 'sesame'
+      let asked = 0
+      const user = await kind.make({ port: server.port, username: 'app', password: 'old' })
+      open.push(() => user.close())
+      const password = async (): Promise<string> => {
+        asked += 1
+        return current
+      }
+      const holdfast = holdfastOn(user.client, { password })
+      await use(holdfast)
+      const before = asked
+      current = 'next'
+      await setPassword(server, 'next')
+      await until(() => use(holdfast).then(() => true), { what: 'the new password to be used' })
+      expect(asked).toBeGreaterThan(before)
+    },
+  )
 
   it.each([
     ['node-redis 6', createClient6],
     ['node-redis 5', createClient5 as unknown as typeof createClient6],
-  ])('keeps its connection when the token service of %s fails', async (_, createClient) => {
+  ])('keeps its connection when the credentials provider of %s fails', async (_, createClient) => {
     const listeners = new Set<{ onError(error: Error): void }>()
     const told: string[] = []
     let asked = 0
@@ -258,7 +261,7 @@ describe('one server', () => {
     await lease.release()
   })
 
-  it('has a new password, which GLIDE alone was told', async () => {
+  it('needs the password option after updateConnectionPassword() of GLIDE', async () => {
     const client = await GlideClient.createClient({
       addresses: [{ host: server.host, port: server.port }],
       credentials: { username: 'app', password: 'sesame' },
@@ -274,14 +277,17 @@ describe('one server', () => {
   it.each([
     ['node-redis 6', createClient6],
     ['node-redis 5', createClient5 as unknown as typeof createClient6],
-  ])('keeps locks in the database that select() of %s chose', async (_, createClient) => {
-    const access = { username: 'app', password: 'sesame' }
-    const client = createClient({ socket: { port: server.port, host: server.host }, ...access })
-    await client.connect()
-    open.push(() => client.destroy())
-    await client.select(5)
-    const lease = await holdfastOn(client, { database: 5 }).mutex('a').acquire()
-    expect(await client.exists('holdfast:a')).toBe(1)
-    await lease.release()
-  })
+  ])(
+    'stores locks in the configured database, matching select() of %s',
+    async (_, createClient) => {
+      const access = { username: 'app', password: 'sesame' }
+      const client = createClient({ socket: { port: server.port, host: server.host }, ...access })
+      await client.connect()
+      open.push(() => client.destroy())
+      await client.select(5)
+      const lease = await holdfastOn(client, { database: 5 }).mutex('a').acquire()
+      expect(await client.exists('holdfast:a')).toBe(1)
+      await lease.release()
+    },
+  )
 })

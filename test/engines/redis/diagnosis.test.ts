@@ -34,7 +34,7 @@ const set = async (server: RunningServer, name: string, value: string | number):
 }
 
 describeServers('a diagnosis', (name) => {
-  it('finds nothing on a sound server, and leaves nothing on it', async () => {
+  it('finds nothing on a healthy server, and leaves no lock behind', async () => {
     await using server = await startServer({ server: name, args: SOUND })
     expect(await diagnose(server.url)).toEqual([])
     expect(await diagnose(server.url, { prefix: '' })).toEqual([])
@@ -47,7 +47,7 @@ describeServers('a diagnosis', (name) => {
     expect(keys.filter((key) => !/~(fence|clock)$/.test(key))).toEqual([])
   })
 
-  it('tells of evicted keys, memory, connections and persistence', async () => {
+  it('reports eviction, memory, connection and persistence risks', async () => {
     await using server = await startServer({ server: name })
     await set(server, 'maxmemory-policy', 'allkeys-lru')
     expect(told(await diagnose(server.url))).toEqual(['warning persistence', 'note eviction'])
@@ -74,7 +74,7 @@ describeServers('a diagnosis', (name) => {
     for (const one of crowd) one.close()
   })
 
-  it('tells how much an append-only file forgets', async () => {
+  it('reports appendfsync settings that can lose writes', async () => {
     await using server = await startServer({ server: name, args: SOUND })
     await set(server, 'appendfsync', 'everysec')
     expect(told(await diagnose(server.url))).toEqual(['note appendfsync'])
@@ -82,7 +82,7 @@ describeServers('a diagnosis', (name) => {
     expect(told(await diagnose(server.url))).toEqual(['warning appendfsync'])
   })
 
-  it('tells of replicas: as a target, missing, and behind', async () => {
+  it('reports a connection to a replica, too few replicas, and asynchronous replication', async () => {
     await using primary = await startServer({ server: name, args: SOUND })
     await set(primary, 'min-replicas-to-write', 1)
     const refused = await diagnose(primary.url, { requestTimeoutMs: 500 })
@@ -102,7 +102,7 @@ describeServers('a diagnosis', (name) => {
     })
   })
 
-  it('tells of a server that cannot save', async () => {
+  it('reports a server that cannot save', async () => {
     await using server = await startServer({ server: name, args: SOUND })
     await set(server, 'save', '3600 1')
     await mkdir(join(server.dir, 'dump.rdb', 'in-the-way'), { recursive: true })
@@ -116,7 +116,7 @@ describeServers('a diagnosis', (name) => {
     await rm(join(server.dir, 'dump.rdb'), { recursive: true })
   })
 
-  it('tells of a node of a Cluster', async () => {
+  it('reports a Cluster node used as a standalone server', async () => {
     await using server = await startServer({
       server: name,
       args: [...SOUND, '--cluster-enabled', 'yes'],
@@ -134,7 +134,7 @@ describeServers('a diagnosis', (name) => {
     expect(told(await diagnose(server.url))).toEqual(['danger cluster-node'])
   })
 
-  it('names the commands that a user may not call', async () => {
+  it('lists the commands that the ACL denies', async () => {
     await using server = await startServer({ server: name, args: SOUND })
     const rules = ['on', '>pw', '~*', '&*', '+@all']
     const as = (user: string): string => server.url.replace('//', `//${user}:pw@`)
@@ -167,7 +167,7 @@ describeServers('a diagnosis', (name) => {
     }
   })
 
-  it('names the commands that a server lacks', async () => {
+  it('lists the commands that the server lacks', async () => {
     const args = [...SOUND, '--rename-command', 'zrank', '', '--rename-command', 'publish', '']
     await using server = await startServer({ server: name, args })
     const [finding] = await diagnose(server.url, { requestTimeoutMs: 300 })
@@ -181,14 +181,14 @@ describeOnce('a diagnosis', () => {
     vi.useRealTimers()
   })
 
-  it('tells of a server that went away', async () => {
+  it('reports an unreachable server', async () => {
     await using server = await startServer({ args: SOUND })
     await using holdfast = await connect(server.url, { requestTimeoutMs: 300 })
     await server.kill()
     expect(told(await holdfast.diagnose())).toEqual(['danger unreachable'])
   })
 
-  it('compares the time of an answer with the times that depend on it', async () => {
+  it('reports latency that is high relative to the TTL and the command timeout', async () => {
     await using server = await startServer({ args: SOUND })
     const proxy = await startProxy({ targetPort: server.port })
     await using holdfast = await connect(proxy.url, { ttlMs: 1700, commandTimeoutMs: 1700 })
@@ -201,7 +201,7 @@ describeOnce('a diagnosis', () => {
     await proxy.stop()
   })
 
-  it('tells of clocks that are far apart', async () => {
+  it('reports clock skew', async () => {
     await using server = await startServer({ args: SOUND })
     await using holdfast = await connect(server.url)
     const { now } = Date
@@ -212,7 +212,7 @@ describeOnce('a diagnosis', () => {
     expect(findings[0]?.seen).toMatch(/ (35|36)\d{5} ms apart/)
   })
 
-  it('tells of other keys where locks have no prefix', async () => {
+  it('reports unrelated keys if locks have no prefix', async () => {
     await using server = await startServer({ args: SOUND })
     await server.call('set', 'a lock of the plain recipe', 'x', 'px', 60_000)
     expect(await diagnose(server.url, { prefix: '' })).toEqual([])
@@ -240,7 +240,7 @@ describeOnce('connect', () => {
     await new Promise((resolve) => setImmediate(resolve))
   }
 
-  it('warns once of what is dangerous, and only of that', async () => {
+  it('warns once about dangerous settings, and about nothing else', async () => {
     process.on('warning', note)
     await using server = await startServer()
     await settled(server)
@@ -259,7 +259,7 @@ describeOnce('connect', () => {
     ])
   })
 
-  it('works without the right to look', async () => {
+  it('works without permission to run INFO', async () => {
     process.on('warning', note)
     await using server = await startServer()
     await server.call('acl', 'setuser', 'blind', 'on', '>pw', '~*', '&*', '+@all', '-info')

@@ -29,7 +29,7 @@ async function errorOf(promise: Promise<unknown>): Promise<unknown> {
   throw new Error('expected a rejection')
 }
 
-describeServers('what went wrong', (name) => {
+describeServers('error handling', (name) => {
   let server: RunningServer
   let proxy: Proxy
   const open: AsyncDisposable[] = []
@@ -54,7 +54,7 @@ describeServers('what went wrong', (name) => {
     await proxy.stop()
   })
 
-  describe('is told apart:', () => {
+  describe('distinguishes the outcome:', () => {
     it('busy', async () => {
       const mutex = (await holdfast({ label: 'nightly' })).mutex('m')
       await mutex.acquire()
@@ -67,7 +67,7 @@ describeServers('what went wrong', (name) => {
       expect((error as AcquireTimeoutError).ahead).toBeUndefined()
     })
 
-    it('timed out in the line', async () => {
+    it('timed out in the queue', async () => {
       const mutex = (await holdfast()).mutex('m')
       const lease = await mutex.acquire()
       const error = await errorOf(mutex.acquire({ timeoutMs: 1000 }))
@@ -76,7 +76,7 @@ describeServers('what went wrong', (name) => {
       expect(error).toMatchObject({ occupant: { identity: lease.identity, ours: true } })
     })
 
-    it('aborted, with the reason as it was given', async () => {
+    it('aborted, with the original reason', async () => {
       const mutex = (await holdfast()).mutex('m')
       await mutex.acquire()
       const controller = new AbortController()
@@ -168,7 +168,7 @@ describeServers('what went wrong', (name) => {
     })
   })
 
-  it('does not hide what the work returned or threw', async () => {
+  it('does not hide what the callback returned or threw', async () => {
     const own = await holdfast({ ttlMs: 600, requestTimeoutMs: 1000, commandTimeoutMs: 400 })
     const mine = new Error('mine')
     const lost = own.mutex('m').run(
@@ -194,7 +194,7 @@ describeServers('what went wrong', (name) => {
     })
   })
 
-  it('touches the server at timeoutMs 0, and takes a lock that is free', async () => {
+  it('acquires a free lock on the server even with timeoutMs 0', async () => {
     const mutex = (await holdfast()).mutex('m')
     const lease = await mutex.acquire({ timeoutMs: 0 })
     expect(await server.call('get', 'holdfast:m')).toBe(lease.identity)
@@ -203,7 +203,7 @@ describeServers('what went wrong', (name) => {
     expect(await server.call('get', 'holdfast:m')).toBe(tried?.identity)
   })
 
-  describe('a request that is under way', () => {
+  describe('a request in flight', () => {
     const slow = async (): Promise<Holdfast> => {
       const own = await holdfast({ ttlMs: 60_000, commandTimeoutMs: 5000 })
       await (await own.mutex('m').acquire()).release()
@@ -211,7 +211,7 @@ describeServers('what went wrong', (name) => {
     }
 
     it.each(['requests', 'replies'] as const)(
-      'and aborted leaves no orphan, with delayed %s',
+      'leaves no orphaned lock if it is aborted, with delayed %s',
       async (side) => {
         const mutex = (await slow()).mutex('m')
         proxy.blackHole(side)
@@ -229,7 +229,7 @@ describeServers('what went wrong', (name) => {
     )
 
     it.each(['requests', 'replies'] as const)(
-      'and timed out leaves no orphan: %s',
+      'leaves no orphaned lock if it times out, with delayed %s',
       async (side) => {
         const mutex = (await slow()).mutex('m')
         const fence = await server.call('get', '{holdfast:m}~fence')
@@ -246,7 +246,7 @@ describeServers('what went wrong', (name) => {
       },
     )
 
-    it('and never answered is cleaned up once the server answers again', async () => {
+    it('that gets no reply is cleaned up once the server responds again', async () => {
       await inStallWindow(300, async (scale) => {
         proxy.heal({ stuck: 'drop' })
         await server.call('flushall')
@@ -264,7 +264,7 @@ describeServers('what went wrong', (name) => {
       })
     })
 
-    it('and late is refused by the server, long after its caller gave up', async () => {
+    it('is refused by the server if it arrives after its caller gave up', async () => {
       const own = await holdfast({ ttlMs: 60_000, requestTimeoutMs: 1000, commandTimeoutMs: 400 })
       await (await own.mutex('m').acquire()).release()
       const fence = await server.call('get', '{holdfast:m}~fence')

@@ -69,7 +69,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
       return await (await world.serverOf(whole)).call(name, whole)
     }
 
-    it('refuses a fence that is older than one seen, whatever the key is', async () => {
+    it('rejects a fencing token lower than one already seen, for any key', async () => {
       for (const key of keys) {
         await fencedSet(user.client, key, 'first', { fence: 5 })
         await fencedSet(user.client, key, 'again', { fence: 5 })
@@ -86,7 +86,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
       }
     })
 
-    it('keeps the mark as long as the value, and a day where it expires', async () => {
+    it('keeps the marker as long as the value, and for at least a day', async () => {
       const mark = fenceMarkerKey('k', user.keyPrefix)
       await fencedSet(user.client, 'k', 'v', { fence: 1 })
       expect([await ask('pttl', 'k'), await ask('pttl', mark)]).toEqual([-1, -1])
@@ -107,7 +107,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
       expect(await ask('strlen', 'k')).toBe(4)
     })
 
-    it('ends with the largest fence, in whatever order the writes come', async () => {
+    it('keeps the write with the highest fencing token, in any order of arrival', async () => {
       const random = randomFrom(seed(import.meta.url))
       const fences = Array.from({ length: 200 }, () => 1 + Math.floor(random() * 1e15))
       const writes = fences.map((fence) => fencedSet(user.client, 'k', `${fence}`, { fence }))
@@ -118,7 +118,7 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
       expect(await ask('get', 'k')).toBe(String(Math.max(...fences)))
     })
 
-    it('guards a script of the user as well', async () => {
+    it('protects a custom script with fenceGuard', async () => {
       const evaluator = evaluatorFor(user.client, 'test')
       const script = `${fenceGuard}return redis.call('INCRBY', KEYS[2], ARGV[3])`
       const add = (fence: string) =>
@@ -139,14 +139,17 @@ describe.each(topologies)('fencedSet on a %s', (topology) => {
   })
 })
 
-describe('the mark of a key', () => {
-  it.each(['', 'app:', '{x}', 'a}'])('lies in its slot, behind the prefix %j', (prefix) => {
-    const marks = keys.map((key) => fenceMarkerKey(key, prefix))
-    keys.forEach((key, at) => {
-      expect(slotOfKey(prefix + marks[at])).toBe(slotOfKey(prefix + key))
-    })
-    expect(new Set(marks).size).toBe(keys.length)
-  })
+describe('the fencing token marker of a key', () => {
+  it.each(['', 'app:', '{x}', 'a}'])(
+    'is in the same slot as the key, with the prefix %j',
+    (prefix) => {
+      const marks = keys.map((key) => fenceMarkerKey(key, prefix))
+      keys.forEach((key, at) => {
+        expect(slotOfKey(prefix + marks[at])).toBe(slotOfKey(prefix + key))
+      })
+      expect(new Set(marks).size).toBe(keys.length)
+    },
+  )
 })
 
 describe('fencedSet', () => {
@@ -166,7 +169,7 @@ describe('fencedSet', () => {
     await expect(fencedSet(...(args as Parameters<typeof fencedSet>))).rejects.toThrow(kind)
   })
 
-  it('says which function was given no client', async () => {
+  it('names itself in the error for an invalid client', async () => {
     const wrong = fencedSet({} as RedisClient, 'k', 'v', write)
     await expect(wrong).rejects.toThrow('fencedSet() was given an object of class Object')
   })

@@ -18,7 +18,7 @@ const run = promisify(execFile)
 const plainRecipe = fileURLToPath(new URL('../../support/plain-recipe.py', import.meta.url))
 const TURNS = 20
 
-describeServers('programs with the plain recipe', (name) => {
+describeServers('programs that lock with SET NX PX', (name) => {
   let server: RunningServer
   let own: Holdfast
   beforeAll(async () => {
@@ -31,7 +31,9 @@ describeServers('programs with the plain recipe', (name) => {
   })
   afterEach(() => own.close())
 
-  it('take turns with ours, several processes each', { tags: ['python3-redis'] }, async () => {
+  it('and Holdfast exclude each other across several processes', {
+    tags: ['python3-redis'],
+  }, async () => {
     const python = await obtain('python3-redis')
     const foreign = async (way: string): Promise<Pick<Interval, 'from' | 'to'>[]> => {
       const args = [plainRecipe, String(server.port), 'shared', way, String(TURNS), '3']
@@ -58,7 +60,7 @@ describeServers('programs with the plain recipe', (name) => {
     }
   })
 
-  it('keep theirs while ours wait, and ours get it soon after', async () => {
+  it('keep their lock while Holdfast waits, and hand it over once they release it', async () => {
     await server.call('set', 'shared', 'theirs', 'px', 30_000, 'nx')
     expect(await own.mutex('shared').tryAcquire()).toBeNull()
     expect(await timeoutErrorOf(own.mutex('shared'), 100)).toMatchObject({
@@ -83,23 +85,26 @@ describeServers('programs with the plain recipe', (name) => {
     expect(waited.held).toBe(true)
   })
 
-  it.each(['', '~', 'theirs', '~theirs'])('keep a lock without end, of value %j', async (value) => {
-    await server.call('set', 'shared', value)
-    const next = own.mutex('shared').acquire()
-    next.catch(() => {})
-    await until(async () => (await own.inspect('shared'))?.waiting === 1, { what: 'the waiter' })
-    expect((await own.inspect('shared'))?.holders[0]).toMatchObject({
-      identity: value,
-      ours: false,
-    })
-    expect(await own.mutex('shared').tryAcquire()).toBeNull()
-    expect(await server.call('get', 'shared')).toBe(value)
-    expect(await server.call('pttl', 'shared')).toBe(-1)
-    await server.call('del', 'shared')
-    expect((await next).held).toBe(true)
-  })
+  it.each(['', '~', 'theirs', '~theirs'])(
+    'keep a lock that has no TTL and the value %j',
+    async (value) => {
+      await server.call('set', 'shared', value)
+      const next = own.mutex('shared').acquire()
+      next.catch(() => {})
+      await until(async () => (await own.inspect('shared'))?.waiting === 1, { what: 'the waiter' })
+      expect((await own.inspect('shared'))?.holders[0]).toMatchObject({
+        identity: value,
+        ours: false,
+      })
+      expect(await own.mutex('shared').tryAcquire()).toBeNull()
+      expect(await server.call('get', 'shared')).toBe(value)
+      expect(await server.call('pttl', 'shared')).toBe(-1)
+      await server.call('del', 'shared')
+      expect((await next).held).toBe(true)
+    },
+  )
 
-  it('that took over a key keep it, and our lease is told', async () => {
+  it('keep a key that they overwrote, and the Holdfast lease is lost', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       await server.call('flushall')
       const beforeExpiry = openWindow(600 * scale)
@@ -123,14 +128,14 @@ describeServers('programs with the plain recipe', (name) => {
     })
   })
 
-  describe('of another kind', () => {
+  describe('keys of another type', () => {
     it.each([
       ['list', ['lpush', 'shared', 'a', 'b']],
       ['hash', ['hset', 'shared', 'a', 'b']],
       ['set', ['sadd', 'shared', 'a']],
       ['zset', ['zadd', 'shared', '1', 'a']],
       ['stream', ['xadd', 'shared', '*', 'a', 'b']],
-    ])('are named and left alone: %s', async (type, command) => {
+    ])('cause a ShapeError and are left unchanged: %s', async (type, command) => {
       await server.call(...command)
       await server.call('pexpire', 'shared', 60_000)
       const before = await server.call('dump', 'shared')

@@ -16,7 +16,7 @@ const KINDS: [string, (holdfast: Holdfast) => { acquire(): Promise<Lease> }][] =
   ],
 ]
 
-describe('a handoff, where a waiter listens at a replica', () => {
+describe('a handoff to a waiter that is subscribed on a replica', () => {
   let pair: Pair
   const open: AsyncDisposable[] = []
   beforeAll(async () => {
@@ -39,7 +39,7 @@ describe('a handoff, where a waiter listens at a replica', () => {
     return { holdfast, address }
   }
 
-  it.each(KINDS)('starts no holder that the server does not know: %s', async (name, lockOf) => {
+  it.each(KINDS)('creates no holder that the primary does not know: %s', async (name, lockOf) => {
     const holder = await connect(pair.primary.url)
     open.push(holder)
     const lease = await lockOf(holder).acquire()
@@ -58,7 +58,7 @@ describe('a handoff, where a waiter listens at a replica', () => {
   })
 })
 
-describe('a planned switch of roles under contention', () => {
+describe('a planned switchover under contention', () => {
   /** Plays until every lock had its turns before, between and after two switches. */
   async function play(url: string, switchRoles: () => Promise<void>): Promise<void> {
     const turns = KINDS.map(() => 0)
@@ -97,12 +97,12 @@ describe('a planned switch of roles under contention', () => {
     expect(overlaps).toEqual([])
   }
 
-  it.each(['FAILOVER', 'REPLICAOF'] as const)('lets nobody in beside a holder: %s', async (by) => {
+  it.each(['FAILOVER', 'REPLICAOF'] as const)('preserves mutual exclusion: %s', async (by) => {
     await using pair = await startPair()
     await play(pair.url, () => pair.switchRoles({ by }))
   })
 
-  it('lets nobody in beside a holder: CLUSTER FAILOVER', async () => {
+  it('preserves mutual exclusion: CLUSTER FAILOVER', async () => {
     await using pair = await startPair({ cluster: true })
     await play(pair.url, () => pair.switchRoles())
   })

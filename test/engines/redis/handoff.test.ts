@@ -41,7 +41,7 @@ describeServers('a handoff', (name) => {
     await until(async () => (await own.inspect('m'))?.waiting === count, { what: 'the waiters' })
   }
 
-  it('reaches a waiter whose place was lost and came back, without another look', async () => {
+  it('reaches a waiter whose queue entry was lost and restored, without another poll', async () => {
     const [a, b] = [await holdfast(), await holdfast()]
     const calls = async () => callsOf(await server.cli('info', 'commandstats'), 'evalsha')
     await a.mutex('m').acquire({ ttlMs: 60_000 })
@@ -58,7 +58,7 @@ describeServers('a handoff', (name) => {
     expect((await calls()) - before).toBe(1)
   })
 
-  it('is told by the answer to the release where holder and waiter are in one process', async () => {
+  it('uses the release reply instead of a message if the waiter is in the same process', async () => {
     const [a, b] = [await holdfast(), await holdfast()]
     const published = () => timesRun(server, 'publish')
     let lease = await a.mutex('m').acquire()
@@ -78,7 +78,7 @@ describeServers('a handoff', (name) => {
     expect(await published()).toBe(4)
   })
 
-  it('needs no right to publish', async () => {
+  it('works without permission to publish', async () => {
     await server.call('acl', 'setuser', 'quiet', 'on', '>pw', '~*', '+@all', 'resetchannels')
     const url = server.url.replace('redis://', 'redis://quiet:pw@')
     const [a, b] = [await holdfast(url), await holdfast(url)]
@@ -104,7 +104,7 @@ describeServers('a handoff', (name) => {
       'GLIDE',
       (port: number) => GlideClient.createClient({ addresses: [{ host: '127.0.0.1', port }] }),
     ],
-  ])('costs no more where each request has a Holdfast of its own: %s', async (_, make) => {
+  ])('stays cheap if each request has its own Holdfast instance: %s', async (_, make) => {
     const client = await make(server.port)
     const all = Array.from({ length: 50 }, () => createHoldfast({ engine: redis(client) }))
     await server.call('config', 'resetstat')
@@ -123,7 +123,7 @@ describeServers('a handoff', (name) => {
     else client.close()
   })
 
-  it('leaves a line no longer on the server than somebody stands in it', async () => {
+  it('keeps the queue keys only as long as there are waiters', async () => {
     const own = await holdfast(server.url, { ttlMs: 60_000 })
     const line = '{holdfast:m}~line'
     const parts = [line, '{holdfast:m}~alive', '{holdfast:m}~places']
@@ -151,7 +151,7 @@ describeServers('a handoff', (name) => {
     expect(await server.call('exists', ...parts)).toBe(0)
   })
 
-  it('leaves no key for ever where one of the line was evicted', async () => {
+  it('leaves no key without a TTL after a queue key was evicted', async () => {
     const own = await holdfast(server.url, { ttlMs: 60_000 })
     const [line, alive] = ['{holdfast:m}~line', '{holdfast:m}~alive']
     // Who can be told of grants looks no more, and each look tells the times to live anew.
@@ -170,7 +170,7 @@ describeServers('a handoff', (name) => {
     for (const each of [telling, ...next]) await (await each).release()
   })
 
-  it('draws a larger fence than one that is ahead of the clock', async () => {
+  it('increases the fencing token even if the last one is ahead of the clock', async () => {
     const own = await holdfast()
     const lease = await own.mutex('m').acquire()
     const next = own.mutex('m').acquire()
@@ -185,7 +185,7 @@ describeServers('a handoff', (name) => {
   it.each([
     ['is silent', ['zadd', '{holdfast:m}~alive', 'xx', 1]],
     ['has lost its record', ['hdel', '{holdfast:m}~places']],
-  ])('passes over a waiter that %s, and it comes back', async (_, spoil) => {
+  ])('skips a waiter that %s, which then rejoins the queue', async (_, spoil) => {
     await withStallWindows(async ({ scale, openWindow }) => {
       await using own = await holdfast(server.url, { ttlMs: 1500 * scale })
       const lease = await own.mutex('m').acquire()
@@ -215,7 +215,7 @@ describeServers('a handoff', (name) => {
     })
   })
 
-  it('is told to the waiter that comes to the front when the one before leaves', async () => {
+  it('notifies the waiter that becomes first when the one ahead of it cancels', async () => {
     const own = await holdfast(server.url, { ttlMs: 60_000 })
     await server.call('set', 'holdfast:m', 'foreign', 'px', 600_000)
     const controller = new AbortController()
@@ -232,7 +232,7 @@ describeServers('a handoff', (name) => {
     await second
   })
 
-  it('inside one process costs next to no commands, and its fences stand on the server', async () => {
+  it('with handover needs few commands, and reserves its fencing tokens on the server', async () => {
     const [a, b] = [await holdfast(), await holdfast()]
     const passing = a.mutex('m', { handover: { passes: 100, withinMs: 60_000 } })
     const first = await passing.acquire({ ttlMs: 60_000 })
@@ -251,7 +251,7 @@ describeServers('a handoff', (name) => {
     )
   })
 
-  it('of one lock does not suffer from another whose keys are broken', async () => {
+  it('of one lock is not affected by the corrupt keys of another', async () => {
     const own = await holdfast()
     const told: EngineError[] = []
     own.on('jeopardy', ({ lease, error }) => {

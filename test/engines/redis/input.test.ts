@@ -133,7 +133,7 @@ const untouched = async (): Promise<void> => {
 const connections = async (): Promise<number> =>
   (await server.cli('client', 'list')).trim().split('\n').length
 
-describe('wrong input is named, and changes nothing:', () => {
+describe('invalid input is named in the error, and changes nothing:', () => {
   it('options of connect', async () => {
     const before = await connections()
     await fc.assert(
@@ -149,7 +149,7 @@ describe('wrong input is named, and changes nothing:', () => {
     await untouched()
   })
 
-  it('addresses', async () => {
+  it('URLs', async () => {
     const urls = fc.oneof(
       // An object alone is the options, and the URL the default.
       notAText.filter((each) => typeof each !== 'object' || each === null),
@@ -301,7 +301,7 @@ describe('wrong input is named, and changes nothing:', () => {
     )
   })
 
-  it('the time asked of assertHeld', async () => {
+  it('minMs of assertHeld', async () => {
     const lease = await own.mutex('m').acquire()
     fc.assert(
       fc.property(duration(0), (minMs) => {
@@ -319,8 +319,8 @@ describe('wrong input is named, and changes nothing:', () => {
   })
 })
 
-describe('extreme input that is right', () => {
-  it('is served, and leaves nothing held', async () => {
+describe('extreme but valid input', () => {
+  it('is accepted, and leaves no lock held', async () => {
     const good = fc.record(
       {
         ttlMs: fc.constantFrom(20, 21, 10_000, MAX - 1, MAX),
@@ -355,7 +355,7 @@ describe.each([
   ['redis', () => connect(server.url)],
   ['memory', async () => createHoldfast({ engine: memory() })],
 ])('after close on %s', (_, make) => {
-  it('everything says so, and closing again is harmless', async () => {
+  it('every call rejects with HOLDFAST_CLOSED, and closing again is harmless', async () => {
     const made = await make()
     const mutex = made.mutex('m')
     const lease: Lease = await mutex.acquire()

@@ -6,7 +6,7 @@ import { type RunningServer, startServer } from '../../support/servers.ts'
 import { describeServers } from '../../support/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
-describeServers('the fence', (name) => {
+describeServers('the fencing token', (name) => {
   let server: RunningServer
   let proxy: Proxy
   let own: Holdfast
@@ -33,7 +33,7 @@ describeServers('the fence', (name) => {
   }
   const taken = (): Promise<Lease> => grows(own.mutex('m').acquire())
 
-  it('grows from grant to grant, over release, expiry, deletion and handoff', async () => {
+  it('increases with every grant, across release, expiry, deletion and handoff', async () => {
     for (let round = 0; round < 20; round++) await (await taken()).release()
     await grows(own.mutex('m').acquire({ ttlMs: 30, renew: false }))
     await taken()
@@ -47,7 +47,7 @@ describeServers('the fence', (name) => {
     }
   })
 
-  it('grows when its record was lost, to a hand, a flush or a restart', async () => {
+  it('increases after its key was lost to DEL, FLUSHALL or a restart', async () => {
     const first = await taken()
     await first.release()
     await server.call('del', '{holdfast:m}~fence')
@@ -67,7 +67,7 @@ describeServers('the fence', (name) => {
     await (await grows(next)).release()
   })
 
-  it('grows past a record that is ahead of the clock', async () => {
+  it('increases past a stored token that is ahead of the clock', async () => {
     await (await taken()).release()
     const ahead = last + 3_600_000_000
     const record = String(await server.call('get', '{holdfast:m}~fence'))
@@ -77,7 +77,7 @@ describeServers('the fence', (name) => {
     expect(last).toBe(ahead + 1)
   })
 
-  it('is the same when a lost reply made the request be repeated', async () => {
+  it('stays the same when a request is retried after a lost reply', async () => {
     await (await taken()).release()
     for (let round = 0; round < 5; round++) {
       const drawn = async (): Promise<string> =>
@@ -98,7 +98,7 @@ describeServers('the fence', (name) => {
     }
   })
 
-  it('is drawn with the lock: among rivals the later holder has the larger one', async () => {
+  it('is issued atomically with the grant, so a later holder has a higher one', async () => {
     const rivals = await Promise.all(
       Array.from({ length: 4 }, () => connect(server.url, { ttlMs: 60_000 })),
     )
@@ -116,7 +116,7 @@ describeServers('the fence', (name) => {
     expect(new Set(fences).size).toBe(200)
   })
 
-  it('stays far below the largest exact number', async () => {
+  it('stays far below Number.MAX_SAFE_INTEGER', async () => {
     await taken()
     // By then the clock in microseconds reaches it.
     expect(last).toBeLessThan(Number.MAX_SAFE_INTEGER / 4)

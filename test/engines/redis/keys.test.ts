@@ -40,7 +40,7 @@ const NAMES = [
   '€'.repeat(341),
 ]
 
-describeServers('names', (name) => {
+describeServers('lock names', (name) => {
   let server: RunningServer
   let own: Holdfast
   const open: AsyncDisposable[] = []
@@ -66,14 +66,14 @@ describeServers('names', (name) => {
   it.each([
     ['', 'plain', 'ABC', '6'],
     ['', '{user}.x', '{', '}'],
-  ])('give the same slot as the server says', async (...texts) => {
+  ])('hash to the same slot as CLUSTER KEYSLOT', async (...texts) => {
     for (const text of [...texts, ...NAMES].filter((each) => !/[{}]/.test(each))) {
       expect(slotOf(text), JSON.stringify(text)).toBe(await server.call('cluster', 'keyslot', text))
     }
   })
 
   it.each(['', 'holdfast:', 'a}', '{p}', '{'])(
-    'keep one lock in one slot, prefix %j',
+    'keep all keys of a lock in one slot, with the prefix %j',
     async (prefix) => {
       const seen = new Map<string, string>()
       for (const lock of NAMES) {
@@ -98,7 +98,7 @@ describeServers('names', (name) => {
     },
   )
 
-  it('serve their lock, whatever they are made of', async () => {
+  it('may contain any character', async () => {
     for (const lock of NAMES) {
       const mutex = own.mutex(lock)
       const first = await mutex.acquire()
@@ -118,16 +118,19 @@ describeServers('names', (name) => {
     }
   })
 
-  it.each(['', '{p}', 'glob*'])('are listed without records behind prefix %j', async (prefix) => {
-    await using made = await connect(server.url, { prefix })
-    for (const lock of ['a', 'b{c}', 'd}']) {
-      await made.mutex(lock).acquire()
-      await made.mutex(`${lock} left`).run(() => {})
-    }
-    expect((await made.list()).names.toSorted()).toEqual(['a', 'b{c}', 'd}'])
-  })
+  it.each(['', '{p}', 'glob*'])(
+    'are listed without auxiliary keys, with the prefix %j',
+    async (prefix) => {
+      await using made = await connect(server.url, { prefix })
+      for (const lock of ['a', 'b{c}', 'd}']) {
+        await made.mutex(lock).acquire()
+        await made.mutex(`${lock} left`).run(() => {})
+      }
+      expect((await made.list()).names.toSorted()).toEqual(['a', 'b{c}', 'd}'])
+    },
+  )
 
-  it('are listed by exactly their beginning', async () => {
+  it('are listed by a literal prefix', async () => {
     for (const lock of NAMES) await own.mutex(lock).acquire()
     for (const prefix of ['', 'glob*?[', '*', '[1', '{', '\\', 'a}', 'nul\0']) {
       const found = new Set<string>()
@@ -143,7 +146,7 @@ describeServers('names', (name) => {
   })
 
   it.each(['app:', '{app}:', 'a}b'])(
-    'go behind the key prefix of the client, %s',
+    'are stored under the key prefix of the client: %s',
     async (keyPrefix) => {
       const client = new Redis(server.port, '127.0.0.1', { keyPrefix, lazyConnect: true })
       await using made = createHoldfast({ engine: redis(client) })
@@ -172,7 +175,7 @@ describeServers('names', (name) => {
     },
   )
 
-  it('used and left keep nothing but a fence with a time to live', async () => {
+  it('leave only a fencing token key with a TTL after release', async () => {
     for (let at = 0; at < 200; at++) {
       const lease = await own.mutex(`job ${at}`).acquire()
       if (at % 10 === 0) {
@@ -194,8 +197,8 @@ describeServers('names', (name) => {
   })
 })
 
-describeOnce('keys of waiters that vanished', () => {
-  it('carry a time to live too', async () => {
+describeOnce('the keys of a lock with waiters', () => {
+  it('all have a TTL', async () => {
     await using server = await startServer()
     const own = await connect(server.url)
     await own.mutex('m').acquire()

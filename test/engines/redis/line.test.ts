@@ -36,7 +36,7 @@ async function rest(count: () => unknown): Promise<void> {
   )
 }
 
-describeServers('the line', (name) => {
+describeServers('the queue', (name) => {
   let server: RunningServer
   const open: AsyncDisposable[] = []
   const holdfast = async (options: Options = {}, url = server.url): Promise<Holdfast> => {
@@ -80,7 +80,7 @@ describeServers('the line', (name) => {
   }
   afterEach(closeAll)
 
-  it('costs the first rush of a process two commands for each, and one for all', async () => {
+  it('needs about two commands per caller in the first burst of a process', async () => {
     const proxy = await proxied()
     const own = await holdfast({}, proxy.url)
     const first = await own.mutex('m').acquire()
@@ -100,8 +100,8 @@ describeServers('the line', (name) => {
     expect(proxy.counters.requests - before).toBeLessThan(2.1 * callers)
   })
 
-  describe('over several processes', () => {
-    it('passes dead heads by at once, and serves the living in their order', async () => {
+  describe('across processes', () => {
+    it('skips dead waiters immediately, and serves the others in order', async () => {
       const own = await holdfast()
       let lease = await own.mutex('m').acquire()
       const workers = await Promise.all(Array.from({ length: 10 }, () => worker()))
@@ -139,7 +139,7 @@ describeServers('the line', (name) => {
       expect(lease.held).toBe(true)
     })
 
-    it('passes the grant on when the granted process is dead but reachable', async () => {
+    it('moves on if the granted process is dead but still subscribed', async () => {
       const own = await holdfast({ ttlMs: 1500 })
       const lease = await own.mutex('m').acquire()
       const doomed = await worker({ ttlMs: 1500 })
@@ -158,7 +158,7 @@ describeServers('the line', (name) => {
       expect((await next).held).toBe(true)
     })
 
-    it('gives every process its turn, and nobody two at once', async () => {
+    it('gives every process a fair share, and never two holders at once', async () => {
       const workers = await Promise.all(Array.from({ length: 4 }, () => worker()))
       const own = await holdfast()
       const gate = await own.mutex('m').acquire()
@@ -191,7 +191,7 @@ describeServers('the line', (name) => {
     })
   })
 
-  it('lets nobody in before those who wait', async () => {
+  it('does not let a new caller overtake the waiters', async () => {
     const own = await holdfast()
     const barger = (await holdfast()).mutex('m')
     await own.mutex('m').acquire({ renew: false })
@@ -216,7 +216,7 @@ describeServers('the line', (name) => {
     expect(order).toEqual(['first', 'second', 'third'])
   })
 
-  it('loses no grant to a waiter that is cancelled at that moment', async () => {
+  it('loses no grant to a waiter that is cancelled during the handoff', async () => {
     const own = await holdfast()
     const [first, second] = [await holdfast(), await holdfast()]
     for (let round = 0; round < 40; round++) {
@@ -239,7 +239,7 @@ describeServers('the line', (name) => {
     }
   })
 
-  it('takes two commands to take and leave a free lock', async () => {
+  it('needs two commands to acquire and release a free lock', async () => {
     const proxy = await proxied()
     const mutex = (await holdfast({}, proxy.url)).mutex('m')
     // The first use of each script sends its text.
@@ -250,7 +250,7 @@ describeServers('the line', (name) => {
     expect(proxy.counters.messages).toBe(0)
   })
 
-  it('asks whether the next one listens, tells it, and wakes nobody else', async () => {
+  it('probes and notifies the next waiter, and wakes no other', async () => {
     await withTimeWindows(async ({ openWindow }) => {
       await closeAll()
       // A waiter renews its queue entry after a third of ten seconds, whatever its TTL.
@@ -291,7 +291,7 @@ describeServers('the line', (name) => {
     })
   })
 
-  it('asks little while a hundred wait', async () => {
+  it('sends few requests while a hundred callers wait', async () => {
     const own = await holdfast()
     const lease = await own.mutex('m').acquire({ ttlMs: 60_000 })
     const proxy = await proxied()

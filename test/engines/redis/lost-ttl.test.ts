@@ -45,7 +45,7 @@ describe('keys that lost their TTL', () => {
   })
 
   it.each(KINDS)(
-    'get it back with the next renewals, and nobody loses a place: %s',
+    'regain it with the next renewals, keeping the holder and the waiter: %s',
     async (_, of) => {
       const [a, b] = [await holdfast({ ttlMs: 1500 }), await holdfast({ ttlMs: 1500 })]
       const lease = await of(a).acquire()
@@ -60,7 +60,7 @@ describe('keys that lost their TTL', () => {
     },
   )
 
-  it('let go of a dead holder when its lease would have been over', async () => {
+  it('free the lock of a dead holder when its lease would have expired', async () => {
     const ttlMs = 3000
     const [a, b] = [await holdfast(), await holdfast()]
     const dead = await a.mutex('m').acquire({ ttlMs, renew: false })
@@ -75,15 +75,18 @@ describe('keys that lost their TTL', () => {
     expect(dead.held).toBe(false)
   })
 
-  it.each(KINDS)('let go of a dead holder when all of them are lost: %s', async (_, of) => {
-    const [a, b] = [await holdfast(), await holdfast()]
-    const dead = await of(a).acquire({ ttlMs: 500, renew: false })
-    await persist()
-    await of(b).acquire({ timeoutMs: 5000 })
-    expect(dead.held).toBe(false)
-  })
+  it.each(KINDS)(
+    'free the lock of a dead holder even if every key lost its TTL: %s',
+    async (_, of) => {
+      const [a, b] = [await holdfast(), await holdfast()]
+      const dead = await of(a).acquire({ ttlMs: 500, renew: false })
+      await persist()
+      await of(b).acquire({ timeoutMs: 5000 })
+      expect(dead.held).toBe(false)
+    },
+  )
 
-  it('let go of a lock that is kept for a minimum hold', async () => {
+  it('free a lock after its minimum hold', async () => {
     const [a, b] = [await holdfast(), await holdfast()]
     const askedAt = performance.now()
     const lease = await a.mutex('m').acquire({ ttlMs: 300, minHoldMs: 800 })
@@ -93,7 +96,7 @@ describe('keys that lost their TTL', () => {
     expect(performance.now() - askedAt).toBeGreaterThan(750)
   })
 
-  it('let go of a lock of version 0.1.0 no later than its fence is forgotten', async () => {
+  it('free a lock of version 0.1.0 no later than its fencing token key expires', async () => {
     const identity = 'a'.repeat(32)
     const record = `1700000000000000 ${identity} 1700000000000 0 0 {"host":"h","pid":1}`
     await server.call('set', 'holdfast:m', identity)
@@ -101,7 +104,7 @@ describe('keys that lost their TTL', () => {
     await (await holdfast()).mutex('m').acquire({ timeoutMs: 5000 })
   })
 
-  it('stay those of another program, which never had one', async () => {
+  it('are not confused with the keys of another program that never had one', async () => {
     const own = await holdfast({ prefix: '' })
     await (await own.mutex('m').acquire()).release()
     await server.call('set', 'm', 'theirs')

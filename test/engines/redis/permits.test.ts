@@ -83,7 +83,7 @@ describeServers('permits', (name) => {
   const keysLeft = async (): Promise<string[]> =>
     (await server.cli('keys', '*')).split('\n').filter(Boolean).toSorted()
 
-  it('leave nothing but a fence with a time to live', async () => {
+  it('leave only a fencing token key with a TTL after release', async () => {
     const [a, b] = [process(), process()]
     const all = [1, 2, 2, 1, 3].map((permits) => place(THREE, { permits }))
     for (const each of all) await a.acquire({ ...each, wait: true })
@@ -93,7 +93,7 @@ describeServers('permits', (name) => {
     expect(await server.call('pttl', FENCE)).toBeGreaterThan(0)
   })
 
-  it('vanish with a group that crashed, keys and all', async () => {
+  it('expire with all their keys after the holders crash', async () => {
     const a = process()
     await withTimeWindows(async ({ scale, openWindow }) => {
       await server.call('flushall')
@@ -114,7 +114,7 @@ describeServers('permits', (name) => {
     await until(async () => (await a.inspect('job')) === null, { what: 'the waiter to be over' })
   })
 
-  it('are listed with mutexes, and nothing else is', async () => {
+  it('are listed alongside mutexes, without auxiliary keys', async () => {
     const a = process()
     await take(a, place(THREE, { name: 'semaphore' }))
     await take(a, reader({ name: 'read-write' }))
@@ -124,7 +124,7 @@ describeServers('permits', (name) => {
     expect(names.toSorted()).toEqual(['election', 'mutex', 'read-write', 'semaphore'])
   })
 
-  it('are no lock that the plain recipe can take', async () => {
+  it('block a program that locks with SET NX PX', async () => {
     await take(process(), place(THREE))
     expect(await server.call('set', KEY, 'theirs', 'nx', 'px', 1000)).toBeNull()
   })
@@ -133,7 +133,7 @@ describeServers('permits', (name) => {
     it.each([
       ['a string', ['set', KEY, 'theirs'], /is not a lock.*"holdfast:job", a string/],
       ['a list', ['rpush', KEY, 'theirs'], /is not a lock.*"holdfast:job", a list/],
-    ])('are refused, and it is left: %s', async (_, command, message) => {
+    ])('are refused, and the key is left unchanged: %s', async (_, command, message) => {
       const a = process()
       await server.call(...command)
       const asked = place(THREE)
@@ -149,21 +149,24 @@ describeServers('permits', (name) => {
       expect(await keysLeft()).toEqual([KEY])
     })
 
-    it.each(['holders', 'leases', ''])('are free when a part is lost: %s', async (part) => {
-      const a = process()
-      const [one, two] = [place(THREE, { permits: 2 }), place(THREE)]
-      const fence = await take(a, one)
-      await take(a, two)
-      await server.call('del', part === '' ? KEY : `{${KEY}}~${part}`)
-      const next = place(THREE, { permits: 3 })
-      expect(await take(a, next)).toBeGreaterThan(fence)
-      expect(await a.renew([one, two])).toEqual([{ state: 'absent' }, { state: 'absent' }])
-      expect(await a.release(next)).toBe(true)
-      expect(await keysLeft()).toEqual([FENCE, MARK])
-    })
+    it.each(['holders', 'leases', ''])(
+      'are freed if one of their keys is lost: %s',
+      async (part) => {
+        const a = process()
+        const [one, two] = [place(THREE, { permits: 2 }), place(THREE)]
+        const fence = await take(a, one)
+        await take(a, two)
+        await server.call('del', part === '' ? KEY : `{${KEY}}~${part}`)
+        const next = place(THREE, { permits: 3 })
+        expect(await take(a, next)).toBeGreaterThan(fence)
+        expect(await a.renew([one, two])).toEqual([{ state: 'absent' }, { state: 'absent' }])
+        expect(await a.release(next)).toBe(true)
+        expect(await keysLeft()).toEqual([FENCE, MARK])
+      },
+    )
   })
 
-  it('are renewed and given back when the line lost what many had asked for', async () => {
+  it('are renewed and released even if many queue entries have lost their details', async () => {
     const a = process()
     const asked = place(THREE, { permits: 3 })
     await take(a, asked)
@@ -179,7 +182,7 @@ describeServers('permits', (name) => {
     expect(await keysLeft()).toEqual([FENCE, MARK])
   })
 
-  it('go only by force where a foreign program holds the name', async () => {
+  it('need force to release a key that another program holds', async () => {
     const a = process()
     await server.call('set', KEY, 'theirs')
     const theirs = place(MUTEX, { identity: 'theirs' })
@@ -192,7 +195,7 @@ describeServers('permits', (name) => {
     expect(await server.call('get', KEY)).toBe(waiter.identity)
   })
 
-  it('live exactly as long as the longest of their leases, renewed or not', async () => {
+  it('have keys that expire with the longest lease, renewed or not', async () => {
     const a = process()
     const [short, long] = [place(THREE), place(THREE, { ttlMs: 2 * LONG_MS })]
     const own = [KEY, `{${KEY}}~holders`, `{${KEY}}~leases`]
@@ -216,7 +219,7 @@ describeServers('permits', (name) => {
   })
 
   it.each([MUTEX, THREE])(
-    'are no grant to a waiter that gives up by force: $kind',
+    'are not granted to a waiter that is being force-released: $kind',
     async (shape) => {
       const [a, b] = [process(), process()]
       const asked = place(shape, { permits: shape.capacity, minHoldMs: LONG_MS, ttlMs: 50 })
@@ -257,7 +260,7 @@ describeServers('permits', (name) => {
     }
   })
 
-  describe('beside a holder of a version that wrote no capacity', () => {
+  describe('with a holder from a version that stored no capacity', () => {
     /** What such a version writes is the same without the mark. */
     async function takeAsBefore(engine: Engine, asked: QueueEntry): Promise<void> {
       await take(engine, asked)
@@ -267,7 +270,7 @@ describeServers('permits', (name) => {
       await server.call('hset', leases, asked.identity, lease.replace(/\{"of":.*/, ''))
     }
 
-    it('are granted up to a larger capacity, and leave the lock as that version knows it', async () => {
+    it('are granted up to a larger capacity, in a format that the old version reads', async () => {
       const [a, b] = [process(), process()]
       const before = place(THREE)
       await takeAsBefore(a, before)
@@ -278,7 +281,7 @@ describeServers('permits', (name) => {
       expect(await a.renew([before])).toMatchObject([{ state: 'held' }])
     })
 
-    it('are refused with a smaller one, which would end its lease, until it has left', async () => {
+    it('are refused with a smaller capacity until that holder releases, to protect its lease', async () => {
       const [a, b] = [process(), process()]
       const before = place(THREE)
       await takeAsBefore(a, before)
@@ -296,7 +299,7 @@ describeServers('permits', (name) => {
     })
   })
 
-  it('are taken by nobody while memory is full, and given back all the same', async () => {
+  it('cannot be acquired while memory is full, but can be renewed and released', async () => {
     const a = process()
     const held = place(THREE, { permits: 2, minHoldMs: LONG_MS })
     const fence = await take(a, held)
@@ -318,7 +321,7 @@ describeServers('permits', (name) => {
     expect(await take(a, place(THREE, { permits: 3 }))).toBeGreaterThan(fence)
   })
 
-  it('cost as many commands among 5,000 holders as among ten', async () => {
+  it('need as many commands with 5,000 holders as with ten', async () => {
     const a = process()
     const costs: Map<string, number>[] = []
     const calls = [
@@ -350,7 +353,7 @@ describeServers('permits', (name) => {
     expect(shown?.holders.length).toBe(5000)
   })
 
-  it('go to ten thousand waiting readers at once, a message for each process and go', async () => {
+  it('are granted to ten thousand waiting readers in batches, with few messages', async () => {
     const [a, b, c] = [process(), process(), process()]
     const first = writer()
     await take(a, first)

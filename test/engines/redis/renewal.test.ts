@@ -45,7 +45,7 @@ describeServers('renewal', (name) => {
     await proxy.stop()
   })
 
-  it('never makes a lock again that somebody deleted, and tells the holder', async () => {
+  it('never recreates a deleted lock, and notifies the holder', async () => {
     const own = await holdfast({ ttlMs: 3000 })
     const events = told(own)
     const lease = await own.mutex('m').acquire()
@@ -80,7 +80,7 @@ describeServers('renewal', (name) => {
     expect(await server.call('get', 'holdfast:n')).toBe(heir.identity)
   })
 
-  it('that was under way at the release leaves no lock behind', async () => {
+  it('that is in flight during the release leaves no lock behind', async () => {
     const own = await holdfast({ ttlMs: 60_000 })
     for (let round = 0; round < 5; round++) {
       const lease = await own.mutex(`m${round}`).acquire()
@@ -94,7 +94,7 @@ describeServers('renewal', (name) => {
     }
   })
 
-  it('goes on after an error, and says when it is safe again', async () => {
+  it('continues after an error, and emits secured once it succeeds', async () => {
     await inStallWindow(400, async (scale) => {
       proxy.heal()
       await using own = await holdfast({ ttlMs: 1200 * scale })
@@ -112,7 +112,7 @@ describeServers('renewal', (name) => {
     })
   })
 
-  it('that is answered no more ends in a loss, told while the server still keeps others out', async () => {
+  it('that gets no reply ends the lease before it expires on the server', async () => {
     const own = await holdfast({ ttlMs: 1000, commandTimeoutMs: 5000 })
     const events = told(own)
     const lease = await own.mutex('m').acquire()
@@ -143,7 +143,7 @@ describeServers('renewal', (name) => {
     expect(next.fence).toBeGreaterThan(lease.fence)
   })
 
-  it('that fails is no unhandled rejection, and the work is told', async () => {
+  it('that fails aborts the callback without an unhandled rejection', async () => {
     const own = await holdfast({ ttlMs: 800, requestTimeoutMs: 1000, commandTimeoutMs: 400 })
     const ran = own.mutex('m').run(async (lease) => {
       await proxy.refuse()
@@ -155,7 +155,7 @@ describeServers('renewal', (name) => {
     await proxy.accept()
   })
 
-  it('gives every acquisition an identity of its own, that frees nobody else', async () => {
+  it('uses a unique identity for each acquisition, which cannot release another', async () => {
     const own = await holdfast()
     const mutex = own.mutex('m')
     const identities = new Set<unknown>()
@@ -172,7 +172,7 @@ describeServers('renewal', (name) => {
     expect(identities.size).toBe(100)
   })
 
-  it('is sent by the clock: answers that take half the ttl end no lease', async () => {
+  it('runs on a fixed schedule, so replies that take half the TTL lose no lease', async () => {
     await inStallWindow(100, async (scale) => {
       proxy.heal()
       // Beyond a TTL of ten seconds, the timeout of a renewal no longer grows.
@@ -190,26 +190,29 @@ describeServers('renewal', (name) => {
   })
 
   describe('of short leases', () => {
-    it.each([20, 150, 1250])('of %d ms keeps a measured pace', async (ttlMs) => {
-      const own = await holdfast({ ttlMs })
-      const mutex = own.mutex('m')
-      await (await mutex.acquire()).release()
-      const before = proxy.counters.requests
-      const start = performance.now()
-      let turns = 0
-      const work = mutex.run(async ({ signal }) => {
-        turns += 1
-        const from = performance.now()
-        await until(() => signal.aborted || performance.now() - from > 1300, { what: 'the work' })
-      })
-      await work.catch((error: unknown) => {
-        // A loaded machine may miss twenty milliseconds; that is a loss that is told.
-        expect(error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
-      })
-      const thirds = ((performance.now() - start) * 3) / ttlMs
-      expect(turns).toBe(1)
-      // A renewal for each third of the ttl, a few more where it was late; take and release.
-      expect(proxy.counters.requests - before).toBeLessThanOrEqual(thirds * 2 + 6)
-    })
+    it.each([20, 150, 1250])(
+      'sends a bounded number of requests with a TTL of %d ms',
+      async (ttlMs) => {
+        const own = await holdfast({ ttlMs })
+        const mutex = own.mutex('m')
+        await (await mutex.acquire()).release()
+        const before = proxy.counters.requests
+        const start = performance.now()
+        let turns = 0
+        const work = mutex.run(async ({ signal }) => {
+          turns += 1
+          const from = performance.now()
+          await until(() => signal.aborted || performance.now() - from > 1300, { what: 'the work' })
+        })
+        await work.catch((error: unknown) => {
+          // A loaded machine may miss twenty milliseconds; that is a loss that is told.
+          expect(error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+        })
+        const thirds = ((performance.now() - start) * 3) / ttlMs
+        expect(turns).toBe(1)
+        // A renewal for each third of the ttl, a few more where it was late; take and release.
+        expect(proxy.counters.requests - before).toBeLessThanOrEqual(thirds * 2 + 6)
+      },
+    )
   })
 })

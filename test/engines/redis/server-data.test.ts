@@ -21,7 +21,7 @@ import { until } from '../../support/until.ts'
 const LONGEST_MS = 2_147_483_647
 const KEY = 'holdfast:job'
 
-describeServers('data that changes under a lock', (name) => {
+describeServers('when the data of a held lock changes, Holdfast', (name) => {
   let server: RunningServer
   beforeAll(async () => {
     server = await startServer({ server: name })
@@ -40,7 +40,7 @@ describeServers('data that changes under a lock', (name) => {
     ['in order when deleted', true, () => server.call('del', KEY)],
     // The line is gone as well: the waiter that looks first is the first.
     ['when flushed with everything else', false, () => server.call('flushall')],
-  ])('tells the holder and serves the waiters %s', async (_, inOrder, change) => {
+  ])('notifies the holder and serves the waiters %s', async (_, inOrder, change) => {
     await using holder = await openHere()
     await using one = await openHere()
     await using two = await openHere()
@@ -65,7 +65,7 @@ describeServers('data that changes under a lock', (name) => {
     expect(await lease.release()).toBe(false)
   })
 
-  it('tells the holder when somebody overwrote its value, and leaves that alone', async () => {
+  it('notifies the holder if its value was overwritten, and keeps the new value', async () => {
     await using holder = await openHere()
     await using waiter = await openHere()
     const lease = await take(holder.holdfast, 'job', { ttlMs: 3000 })
@@ -84,7 +84,7 @@ describeServers('data that changes under a lock', (name) => {
     expect((await next).fence).toBeGreaterThan(lease.fence)
   })
 
-  it('tells everybody when the key is of another type, and leaves that alone', async () => {
+  it('notifies the holder and the waiters if the key has another type, and keeps the key', async () => {
     await using holder = await openHere()
     await using waiter = await openHere()
     const lease = await take(holder.holdfast, 'job', { ttlMs: 3000 })
@@ -102,7 +102,7 @@ describeServers('data that changes under a lock', (name) => {
   })
 
   it.each(['line', 'alive', 'places'])(
-    'frees a released lock even where ~%s is of another type',
+    'frees a released lock even if ~%s has another type',
     async (part) => {
       await using holder = await openHere()
       await using waiter = await openHere({ ttlMs: 1500 })
@@ -117,7 +117,7 @@ describeServers('data that changes under a lock', (name) => {
     },
   )
 
-  it('keeps fences growing when only the fence is gone', async () => {
+  it('keeps fencing tokens increasing if only the token key is deleted', async () => {
     await using one = await openHere()
     const lease = await take(one.holdfast, 'job')
     await server.call('del', '{holdfast:job}~fence')
@@ -128,7 +128,7 @@ describeServers('data that changes under a lock', (name) => {
     expect((await take(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
   })
 
-  it('works on when the scripts are forgotten before every step', async () => {
+  it('keeps working if the script cache is flushed before every step', async () => {
     await using holder = await openHere({ ttlMs: 60_000 })
     await using waiter = await openHere({ ttlMs: 60_000 })
     const forget = () => server.call('script', 'flush')
@@ -158,7 +158,7 @@ describeServers('data that changes under a lock', (name) => {
     expect((await timesRun(server, 'eval')) - before).toBeLessThanOrEqual(4)
   })
 
-  it('knows a lease again after a restart that kept the data', async () => {
+  it('keeps a lease across a restart that preserved the data', async () => {
     await using one = await openHere()
     const lease = await take(one.holdfast, 'job', { ttlMs: 20_000 })
     await server.restart({ keepData: true })
@@ -167,7 +167,7 @@ describeServers('data that changes under a lock', (name) => {
     expect((await take(one.holdfast, 'job')).fence).toBeGreaterThan(lease.fence)
   })
 
-  describe('with extreme times', () => {
+  describe('with extreme durations', () => {
     const left = async (key = KEY): Promise<number> => Number(await server.call('pttl', key))
 
     it.each([
@@ -176,7 +176,7 @@ describeServers('data that changes under a lock', (name) => {
       // A lease that is over before a slow machine hears of it would keep the lock for good.
       ['the longest delay', { ttlMs: 5000, lockDelayMs: LONGEST_MS - 5000 }, LONGEST_MS],
       ['the longest hold', { ttlMs: 5000, minHoldMs: LONGEST_MS }, LONGEST_MS],
-    ])('gives a key with %s that life, at every step', async (_, lease, lifeMs) => {
+    ])('sets the matching key expiry for %s at every step', async (_, lease, lifeMs) => {
       // The lock of a try before this one would stay taken.
       await server.call('del', KEY)
       await using one = await openHere({ ...lease, fenceTtlMs: 1000 })
@@ -204,7 +204,7 @@ describeServers('data that changes under a lock', (name) => {
       }
     })
 
-    it('refuses other times before anything is sent', async () => {
+    it('rejects durations out of range before sending anything', async () => {
       await using one = await openHere()
       await one.holdfast.inspect('warm-up')
       await server.call('config', 'resetstat')
@@ -262,7 +262,7 @@ for (const way of ways)
       expect(await server.call('dbsize')).toBe(0)
     })
 
-    it('share a lock with the plain recipe when the prefix is empty', async () => {
+    it('share a lock with SET NX PX programs if the prefix is empty', async () => {
       await using server = await startServer()
       await using one = await open(way, { port: server.port }, { prefix: '' })
       const lease = await take(one.holdfast, 'job')

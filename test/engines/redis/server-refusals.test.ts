@@ -94,11 +94,11 @@ const refusals: readonly Refusal[] = [
   },
 ]
 
-describeServers('a server that refuses', (name) => {
+describeServers('a server that rejects commands', (name) => {
   describe.each(refusals)('with $word', ({ word, args = [], lasting, begin, end }) => {
     const way = clients[word.length % clients.length] ?? 'ioredis'
 
-    it('takes no lease away, is no rival, and gets the release in the end', async () => {
+    it('ends no lease, is not mistaken for contention, and receives the release later', async () => {
       await using server = await startServer({ server: name, args })
       const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300 }
       await using one = await open(way, { port: server.port }, settings)
@@ -127,7 +127,7 @@ describeServers('a server that refuses', (name) => {
     })
   })
 
-  it('because its memory is full still renews and releases', async () => {
+  it('because it is out of memory still renews and releases', async () => {
     await withStallWindows(async ({ scale, openWindow }) => {
       await using server = await startServer({ server: name })
       const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300 }
@@ -163,7 +163,7 @@ describeServers('a server that refuses', (name) => {
     })
   })
 
-  it('while it loads its data is unavailable, and then serves the lock it kept', async () => {
+  it('while loading its data is unavailable, and then still has the lock', async () => {
     await withTimeWindows(async ({ scale, openWindow }) => {
       const args = [
         '--key-load-delay',
@@ -210,7 +210,7 @@ describeOnce('a replica', () => {
     told = []
   })
 
-  it('says nothing about who holds a lock, even when it has old data', async () => {
+  it('fails an acquire instead of reporting the lock as held or free', async () => {
     await using primary = await startServer()
     await using replica = await startReplica(primary)
     await using there = await open('ioredis', { port: replica.port }, { requestTimeoutMs: 200 })
@@ -233,7 +233,7 @@ describeOnce('a replica', () => {
     expect(taken.held).toBe(true)
   })
 
-  it('does not take a lease away that it has not heard of', async () => {
+  it('does not end a lease that is missing from its data', async () => {
     await using other = await startServer()
     await using server = await startServer()
     const settings = { requestTimeoutMs: 200, ttlMs: 20_000 }
@@ -249,7 +249,7 @@ describeOnce('a replica', () => {
     await expect(left.release()).rejects.toMatchObject(refused)
   })
 
-  it('tells a waiter of its grant that it refused meanwhile', async () => {
+  it('still notifies a waiter of its grant after rejecting one of its requests', async () => {
     await using server = await startServer()
     const world = await redisWorld(server)
     const [one, other] = await openEngines(world, 2)

@@ -65,10 +65,13 @@ it.each([
   ['ioredis 5.0', ioredis(Cluster50 as unknown as typeof Cluster6)],
   ['node-redis 6', nodeRedis(createCluster6)],
   ['node-redis 5', nodeRedis(createCluster5 as unknown as typeof createCluster6)],
-])('a Cluster client of %s without nodes leads only to its startup nodes', async (_, make) => {
-  wanted.length = 0
-  const holdfast = createHoldfast({ engine: redis(make()), requestTimeoutMs: 300 })
-  await expect(holdfast.mutex('a').tryAcquire()).rejects.toThrow()
-  await holdfast.close()
-  expect(new Set(wanted)).toEqual(new Set([`127.0.0.1:${portOf(node)}`]))
-})
+])(
+  'a Cluster client of %s without known nodes connects only to its startup nodes',
+  async (_, make) => {
+    wanted.length = 0
+    const holdfast = createHoldfast({ engine: redis(make()), requestTimeoutMs: 300 })
+    await expect(holdfast.mutex('a').tryAcquire()).rejects.toThrow()
+    await holdfast.close()
+    expect(new Set(wanted)).toEqual(new Set([`127.0.0.1:${portOf(node)}`]))
+  },
+)

@@ -29,7 +29,7 @@ describe('telemetry on a real server', () => {
   })
   afterAll(() => context.disable())
 
-  it('follows a lock from one holder to the next, in the trace of each', async () => {
+  it('traces a handoff in the trace of each holder', async () => {
     const tracer = reports.tracers.getTracer('user')
     const request = tracer.startSpan('request', {}, ROOT_CONTEXT)
     const lease = await holder?.mutex('m').acquire()

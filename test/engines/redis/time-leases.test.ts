@@ -74,8 +74,8 @@ async function write(fence: number, text: string): Promise<boolean> {
   return (await server.call('eval', check, 1, 'file', fence, text)) === 1
 }
 
-describe('a wall clock that is wrong', () => {
-  it.each([HOUR_MS, -HOUR_MS])('by %d ms changes nothing', async (wallOffsetMs) => {
+describe('a wall clock', () => {
+  it.each([HOUR_MS, -HOUR_MS])('that is off by %d ms has no effect', async (wallOffsetMs) => {
     const options = { ttlMs: 1200 }
     const wrong = await worker({ options, wallOffsetMs })
     const right = await holdfast(options)
@@ -109,7 +109,7 @@ describe('a wall clock that is wrong', () => {
     expect(remainingMs).toBeLessThanOrEqual(1200)
   })
 
-  it('set ahead while a lease is held ends the lease early, not late', async () => {
+  it('that jumps forward during a lease ends the lease early, not late', async () => {
     const own = await worker({ options: { ttlMs: 1200 }, wallOffsetMs: 0 })
     await own.call<Grant>('acquire', { lock: 'm' })
     await own.call('setWall', { offsetMs: HOUR_MS })
@@ -121,8 +121,8 @@ describe('a wall clock that is wrong', () => {
   })
 })
 
-describe('a holder that stands still', () => {
-  it('knows when it goes on that it lost the lock, and its late write is refused', async () => {
+describe('a paused holder', () => {
+  it('sees on resuming that it lost the lock, and its late write is rejected', async () => {
     const ttlMs = 1500
     const holder = await worker({ options: { ttlMs } })
     const next = await worker({ options: { ttlMs } })
@@ -150,7 +150,7 @@ describe('a holder that stands still', () => {
     expect(await next.call('look', { as: 'm' })).toMatchObject({ held: true })
   })
 
-  it('knows after a blocked event loop, before its next line', async () => {
+  it('sees the loss synchronously after a blocked event loop', async () => {
     const holder = await worker({ options: { ttlMs: 400 } })
     await holder.call('acquire', { lock: 'm' })
     expect(await holder.call('block', { as: 'm', ms: 900 })).toEqual({
@@ -161,7 +161,7 @@ describe('a holder that stands still', () => {
     })
   })
 
-  it('is told by its signal first, before renewals and replies that came meanwhile', async () => {
+  it('has its signal aborted before pending renewals and replies are processed', async () => {
     const own = await holdfast({ ttlMs: 300 })
     const lease = await own.mutex('m').acquire()
     const { signal } = lease
@@ -173,7 +173,7 @@ describe('a holder that stands still', () => {
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
   })
 
-  it('counts the time a machine was suspended, in which its monotonic clock stood still', async () => {
+  it('counts time in system suspend, during which the monotonic clock stops', async () => {
     let frozenMs = 0
     const clock = createClock({
       monotonic: () => performance.now() - frozenMs,
@@ -195,8 +195,8 @@ describe('a holder that stands still', () => {
   })
 })
 
-describe('the largest times', () => {
-  it('are kept as they are, and fire nothing at once', async () => {
+describe('the maximum durations', () => {
+  it('are preserved, and fire no timer immediately', async () => {
     const own = await holdfast({ ttlMs: MAX_MS })
     const lease = await own.mutex('m').acquire({ timeoutMs: MAX_MS })
     expect(lease.remainingMs).toBeGreaterThan(MAX_MS * 0.98)
@@ -218,7 +218,7 @@ describe('the largest times', () => {
     })
   })
 
-  it('renew keeps the largest ttl', async () => {
+  it('are preserved by renew()', async () => {
     const own = await holdfast({ ttlMs: MAX_MS })
     const lease = await own.mutex('m').acquire({ minHoldMs: MAX_MS })
     await server.call('pexpire', 'holdfast:m', 60_000)
@@ -293,7 +293,7 @@ describe('the largest times', () => {
   })
 })
 
-describe('validity', () => {
+describe('the remaining time of a lease', () => {
   const expectNoLongerThanOnServer = async (lease: Lease): Promise<void> => {
     const leftMs = await leftOnServer()
     expect(lease.remainingMs).toBeLessThanOrEqual(leftMs)
@@ -314,7 +314,7 @@ describe('validity', () => {
     await expectNoLongerThanOnServer(lease)
   })
 
-  it('is not claimed when the reply outlived the lease', async () => {
+  it('is never positive if the reply took longer than the TTL', async () => {
     const proxy = await proxied()
     const own = await holdfast({ commandTimeoutMs: 5000, requestTimeoutMs: 1000 }, proxy.url)
     await (await own.mutex('m').acquire()).release()
@@ -347,7 +347,7 @@ describe('validity', () => {
     expect(lease.held).toBe(true)
   })
 
-  it('is not added up by renewals', async () => {
+  it('does not accumulate with renewals', async () => {
     const own = await holdfast({ ttlMs: 5000 })
     const lease = await own.mutex('m').acquire()
     for (let round = 0; round < 20; round++) {

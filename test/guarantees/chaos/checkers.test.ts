@@ -155,7 +155,7 @@ describe('outcomes', () => {
     operations: [call('a', 10, 20, { error: { code, message: '' } })],
   })
 
-  it('need a fault for an engine error, and a routine operation is none', () => {
+  it('need a fault for an engine error, and a routine operation is not a fault', () => {
     const failed = failing('HOLDFAST_ENGINE_FAILED')
     expect(violated({ ...failed, ...fault(5, 6) })).toEqual([])
     expect(violated({ ...failed, ...fault(5, 6, { isRoutine: true }) })).toEqual(['failure'])
@@ -207,7 +207,7 @@ describe('outcomes', () => {
     expect(violated({ leases: [lease('a', 10, 20, { isFifo: true }), waiter] })).toEqual(['order'])
   })
 
-  it('reject a second run or result of `once`, and a result from nowhere', () => {
+  it('reject a second run or result of `once`, and a result that no run produced', () => {
     const ran = (id: string, at: number) =>
       lease(id, at, at + 5, { operation: call(id, at, at + 6, { output: id }) })
     expect(violated({ leases: [ran('a', 10)] }, 'once')).toEqual([])

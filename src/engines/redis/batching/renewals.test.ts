@@ -18,7 +18,7 @@ const failure = new EngineError({
   problem: 'no answer',
 })
 
-it('gives each place its own answer, and asks for at most 500 in one request', async () => {
+it('returns a status for each queue entry, and sends at most 500 in one request', async () => {
   const sizes: number[] = []
   const answers = await renewInBatches(entries, even, async (some, group) => {
     expect(new Set(some.map(even))).toEqual(new Set([group]))
@@ -29,7 +29,7 @@ it('gives each place its own answer, and asks for at most 500 in one request', a
   expect(sizes.toSorted((a, b) => a - b)).toEqual([101, 102, 500, 500])
 })
 
-it('says of the places of a failed request only that nothing is known of them', async () => {
+it('reports the entries of a failed request as unknown', async () => {
   const answers = await renewInBatches(entries.slice(0, 4), even, async (some, group) => {
     if (group) throw failure
     return some.map(held)
@@ -37,7 +37,7 @@ it('says of the places of a failed request only that nothing is known of them', 
   expect(answers.map(({ state }) => state)).toEqual(['unknown', 'held', 'unknown', 'held'])
 })
 
-it('fails when the only request fails, and when the mistake is its own', async () => {
+it('rejects if the only request fails, or on a programming error', async () => {
   const fail = async (): Promise<never> => {
     throw failure
   }
@@ -50,7 +50,7 @@ it('fails when the only request fails, and when the mistake is its own', async (
   expect(await renewInBatches([], even, err)).toEqual([])
 })
 
-it('tells the places of a group while another is not answered yet', async () => {
+it('reports the entries of one group while another group is still pending', async () => {
   let answer: (() => void) | undefined
   const told: number[] = []
   const renewing = renewInBatches(

@@ -16,13 +16,13 @@ describe('slots', () => {
     ['', 0],
     ['foo', 12_182],
     ['bar', 5061],
-  ])('of %j are those of the cluster', (text, slot) => {
+  ])('of %j match those of Redis Cluster', (text, slot) => {
     expect(slotOf(text)).toBe(slot)
   })
 })
 
 describe('the keys of a lock', () => {
-  it('start with the plain key of its name', () => {
+  it('are derived from the prefix and the name', () => {
     expect(lockKeys('holdfast:', 'a b', '')).toEqual({
       lock: 'holdfast:a b',
       fence: '{holdfast:a b}~fence',
@@ -34,7 +34,7 @@ describe('the keys of a lock', () => {
     })
   })
 
-  it('are those of the name that is asked for, whichever came before', () => {
+  it('are cached without mixing up names', () => {
     const keys = createKeyCache('p:', '{app}')
     for (const name of ['a', 'a', 'b', 'a', '']) {
       expect(keys(name)).toEqual(lockKeys('p:', name, '{app}'))
@@ -42,19 +42,19 @@ describe('the keys of a lock', () => {
     expect(keys('a')).toBe(keys('a'))
   })
 
-  it('keep a hash tag that the name has', () => {
+  it('keep a hash tag in the name', () => {
     expect(lockKeys('', 'user:{7}:mail', '').queue).toBe('{7}~line:user:{7}:mail')
     expect(lockKeys('p:', 'm', '{app}').queue).toBe('{app}~line:p:m')
   })
 
-  it('get a tag of the right slot where braces are no tag', () => {
+  it('get a hash tag for the same slot if the braces in the name do not form one', () => {
     const { lock, queue } = lockKeys('', 'a}b', '')
     expect(queue).toMatch(/^\{[0-9a-z]+\}~line:a\}b$/)
     expect(slotOfKey(queue)).toBe(slotOfKey(lock))
     expect(lockKeys('', 'a}b', '')).toEqual(lockKeys('', 'a}b', ''))
   })
 
-  it('are in one slot and differ from all others, whatever the names', () => {
+  it('share one slot and never collide with those of another lock', () => {
     const text = fc.string({
       unit: fc.constantFrom('{', '}', 'a', 'b', '~', ':', '€'),
       maxLength: 8,

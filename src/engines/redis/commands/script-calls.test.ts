@@ -36,7 +36,7 @@ function argumentsOf({ script, args }: ScriptCall): object {
   return named(script.args, args)
 }
 
-describe('a script gets what its header names', () => {
+describe('a script receives what its header declares', () => {
   const mutex = scriptsFor({ kind: 'mutex', capacity: 1 })
   const permits = scriptsFor({ kind: 'semaphore', capacity: 5 })
   const keys = lockKeys('prefix:', 'name', '')
@@ -57,7 +57,7 @@ describe('a script gets what its header names', () => {
     }
   })
 
-  it('to take a mutex', () => {
+  it('to acquire a mutex', () => {
     expect(argumentsOf(mutex.acquire(keys, claimFor('mutex'), { ...context, recovery }))).toEqual({
       identity: 'identity of name',
       not_after_ms: 202,
@@ -84,7 +84,7 @@ describe('a script gets what its header names', () => {
     })
   })
 
-  it('to take permits', () => {
+  it('to acquire permits', () => {
     expect(
       argumentsOf(permits.acquire(keys, claimFor('semaphore'), { ...context, recovery })),
     ).toEqual({
@@ -122,7 +122,7 @@ describe('a script gets what its header names', () => {
     })
   })
 
-  it('to renew, for each place the same', () => {
+  it('to renew, with the same layout for each entry', () => {
     const common = {
       fence_ttl_ms: 201,
       channel: 'channel',

@@ -17,7 +17,7 @@ function setUp(...identities: readonly string[]) {
   return { mailboxes, waiting }
 }
 
-describe('a message of a server', () => {
+describe('a pub/sub message', () => {
   it.each([
     ['carries a grant', 'abc 7 50020000 400 50300', true, { state: 'held', fence: 7 }],
     ['of a server that may take the grant back is a hint', 'abc 7 50020000 400', true, POLL],
@@ -31,7 +31,7 @@ describe('a message of a server', () => {
     expect(await waiting[0]).toMatchObject(expected)
   })
 
-  it('may speak to several places', async () => {
+  it('can notify several waiters', async () => {
     const { mailboxes, waiting } = setUp('abc', 'abd', 'abe')
     const grants = ['abe 9 50000000 400 50300', 'abc 7 50000000 300 50300', 'abx 8 5 400 50300']
     deliver(mailboxes, [...grants, 'abd'].join('\n'), true)

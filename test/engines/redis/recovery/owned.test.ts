@@ -75,7 +75,7 @@ it('repeats a release that the acquiring process missed before an empty restart'
   expect(await lock(second, 'again').extend(SHORT)).toMatchObject({ fence })
 })
 
-it('does not take a listed owner for the holder if its release was lost', async () => {
+it('does not report an owner as the holder if its release was lost', async () => {
   await using server = await startServer()
   await endFirstPause(server.url)
   await using web = await protectedClient(server.url)

@@ -226,7 +226,7 @@ describe('the recovery pause', () => {
   })
 })
 
-describe('beside an earlier version', () => {
+describe('alongside an earlier version', () => {
   /** Writes what such a version stores at a handshake with this server. */
   async function writeRecord(server: RunningServer, fields: object = {}): Promise<void> {
     const info = await server.cli('info')

@@ -68,7 +68,7 @@ describe.each(KINDS)('a lost %s', (_, tryLock) => {
     await expect(lease.renew()).rejects.toMatchObject(LOST)
   })
 
-  it('is not granted to a newcomer after an empty restart while its holder is silent', async () => {
+  it('is not granted to a new caller after an empty restart while its holder is unresponsive', async () => {
     await using server = await startServer()
     await using proxy = await startProxy({ targetPort: server.port })
     await endFirstPause(server.url)

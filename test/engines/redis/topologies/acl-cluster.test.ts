@@ -39,7 +39,7 @@ async function refused(cluster: RunningCluster, tolerated = /^$/): Promise<strin
   return [...new Set(told)].filter((each) => !tolerated.test(each))
 }
 
-describe('a user of a Cluster with few rights', () => {
+describe('a Cluster user with minimal permissions', () => {
   let cluster: RunningCluster
   let users = 0
   const own: GlideClusterClient[] = []
@@ -137,20 +137,20 @@ describe('a user of a Cluster with few rights', () => {
   ]
 
   it.each(ways)(
-    'can do everything with those of docs/engines/redis-permissions.md through %s',
+    'can do everything with the ACL in docs/engines/redis-permissions.md through %s',
     async (way, open) => {
       await exercise(open, await newUser(way === GLIDE ? [...all, ...forGlide] : all))
       expect(await refused(cluster, way === GLIDE ? GLIDES_OWN : CLIENTS_OWN)).toEqual([])
     },
   )
 
-  it('reads rights from the page', () => {
+  it('is given the permissions parsed from that page', () => {
     expect(added).toContain('+cluster|slots')
     expect(forGlide).toEqual(['+info', '+client|id'])
     expect(rightsIn(dropped)).toEqual(['+publish', '+subscribe'])
   })
 
-  it.each(added)('is refused something without %s', async (right) => {
+  it.each(added)('has a command denied without %s', async (right) => {
     const user = await newUser(all.filter((rule) => rule !== right))
     const problem: unknown = await exercise(fromUrl, user).catch((error: unknown) => error)
     expect(await refused(cluster), String(problem)).toContain(`command ${right.slice(1)}`)

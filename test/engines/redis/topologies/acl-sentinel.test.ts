@@ -52,7 +52,7 @@ async function handOver(a: Holdfast, b: Holdfast): Promise<void> {
   expect(await (await next).release()).toBe(true)
 }
 
-describe('a user with few rights', () => {
+describe('a user with minimal permissions', () => {
   let group: RunningSentinel
   let single: RunningServer
   const made: { close(): unknown }[] = []
@@ -125,7 +125,7 @@ describe('a user with few rights', () => {
   ] as const
 
   it.each(ways)(
-    'can do everything with those of docs/engines/redis-permissions.md for %s: %s',
+    'can do everything with the ACL in docs/engines/redis-permissions.md for %s: %s',
     async (row, _, open) => {
       const { own, sentinels } = rightsFor(row)
       expect(own.length).toBeGreaterThan(0)
@@ -143,7 +143,7 @@ describe('a user with few rights', () => {
       const { own, sentinels } = rightsFor(row)
       return [...own, ...sentinels].map((right) => [row, right, open] as const)
     })
-  it.each(each)('is refused something for %s without %s', async (row, right, open) => {
+  it.each(each)('is denied an operation for %s without %s', async (row, right, open) => {
     const without = (rights: readonly string[]) => rights.filter((one) => one !== right)
     const { own, sentinels } = rightsFor(row)
     await allow(without(own), without(sentinels))

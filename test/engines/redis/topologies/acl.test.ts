@@ -130,7 +130,7 @@ const codeOf = (error: unknown): string => {
   if (code === 'HOLDFAST_SHAPE_MISMATCH') return code
   throw error
 }
-describeServers('a user with few rights', (name) => {
+describeServers('a user with minimal permissions', (name) => {
   let server: RunningServer
   let users = 0
   beforeAll(async () => {
@@ -161,14 +161,14 @@ describeServers('a user with few rights', (name) => {
     }
   }
 
-  it('can do everything with those of docs/engines/redis-permissions.md', async () => {
+  it('can do everything with the ACL in docs/engines/redis-permissions.md', async () => {
     // Also what a server does not have cached yet.
     await server.call('script', 'flush')
     expect(await failures(rules)).toEqual([])
     await until(async () => (await server.cli('keys', '*~line*')) === '', { what: 'empty lines' })
   })
 
-  it('tells the name of its client without another right', async () => {
+  it('sets its client name without an extra permission', async () => {
     await server.call('acl', 'setuser', 'named', 'reset', 'on', '>pw', ...rules)
     const access = { username: 'named', password: 'pw', connectionName: 'nightly' }
     const client = new Redis({ host: server.host, port: server.port, ...access, lazyConnect: true })
@@ -179,22 +179,30 @@ describeServers('a user with few rights', (name) => {
   })
 
   const needed = rights.filter((right) => !dispensable.includes(right))
-  it.each(['+eval'])('is told that a script cannot be loaded without %s', async (right) => {
-    await server.call('script', 'flush')
-    const told = await failures(rules.filter((rule) => rule !== right))
-    expect(told[0]).toMatch(/the ACL is missing \+eval:/)
-  })
+  it.each(['+eval'])(
+    'gets an error that names the missing %s when a script must be loaded',
+    async (right) => {
+      await server.call('script', 'flush')
+      const told = await failures(rules.filter((rule) => rule !== right))
+      expect(told[0]).toMatch(/the ACL is missing \+eval:/)
+    },
+  )
 
   const others = needed.filter((right) => right !== '+eval')
-  it.concurrent.each(others)('is told by name what is missing without %s', async (right) => {
-    const told = await failures(rules.filter((rule) => rule !== right))
-    expect(told).not.toEqual([])
-    const wanted = right.startsWith('+') ? new RegExp(`'${right.slice(1)}'|\\${right}\\b`) : / key/
-    expect(told.filter((each) => wanted.test(each))).not.toEqual([])
-    for (const each of told) expect(each).not.toMatch(/LeaseLostError/)
-  })
+  it.concurrent.each(others)(
+    'gets an error that names what is missing without %s',
+    async (right) => {
+      const told = await failures(rules.filter((rule) => rule !== right))
+      expect(told).not.toEqual([])
+      const wanted = right.startsWith('+')
+        ? new RegExp(`'${right.slice(1)}'|\\${right}\\b`)
+        : / key/
+      expect(told.filter((each) => wanted.test(each))).not.toEqual([])
+      for (const each of told) expect(each).not.toMatch(/LeaseLostError/)
+    },
+  )
 
-  it.concurrent.each(dispensable)('is served without %s', async (right) => {
+  it.concurrent.each(dispensable)('can still use locks without %s', async (right) => {
     expect(await failures(rules.filter((rule) => rule !== right))).toEqual([])
   })
 })

@@ -95,7 +95,7 @@ describeTwoServers('a Cluster', (name) => {
   ] as const
 
   describe.each(ways)('through %s', (way) => {
-    it('keeps all of a lock in one slot, whatever its name', async () => {
+    it('keeps all keys of a lock in one slot, whatever its name', async () => {
       const [a, b] = [await holdfast(way), await holdfast(way)]
       for (const lock of NAMES) {
         const lease = await a.holdfast.mutex(lock).acquire()
@@ -111,7 +111,7 @@ describeTwoServers('a Cluster', (name) => {
       }
     })
 
-    it('renews locks of many slots side by side', async () => {
+    it('renews locks in many slots concurrently', async () => {
       await inStallWindow(400, async (scale) => {
         const { holdfast: one, told } = await holdfast(way, { ttlMs: 1000 * scale })
         const leases = await Promise.all(
@@ -127,7 +127,7 @@ describeTwoServers('a Cluster', (name) => {
       })
     })
 
-    it('serves a lock whose slot moves while it is held and waited for', async () => {
+    it('keeps the holder and waiters of a lock whose slot migrates', async () => {
       const { holdfast: one, told } = await holdfast(way, { ttlMs: 5000 })
       const other = await holdfast(way, { ttlMs: 5000 })
       const lease = await one.mutex('moving').acquire()
@@ -157,7 +157,7 @@ describeTwoServers('a Cluster', (name) => {
     })
 
     it.each(['the slot', 'the slot of the channel'])(
-      'tells a waiter in its turn after %s of its lock moved',
+      'keeps the queue order after %s of a lock has migrated',
       async (moved) => {
         const ends = [await holdfast(way), await holdfast(way), await holdfast(way)] as const
         const [holder, waiter, newcomer] = ends.map((end) => end.holdfast) as [
@@ -195,7 +195,7 @@ describeTwoServers('a Cluster', (name) => {
     )
 
     it.each(refusals)(
-      'keeps a lock whose slot answers %s, and takes nobody for its rival',
+      'keeps a lease whose slot replies %s, and does not report contention',
       async (word, begin) => {
         const a = await holdfast(way, { ttlMs: 30_000, requestTimeoutMs: 300 })
         const b = await holdfast(way, { ttlMs: 30_000, requestTimeoutMs: 300 })
@@ -219,7 +219,7 @@ describeTwoServers('a Cluster', (name) => {
       },
     )
 
-    it('lets nobody in beside another while the slot moves', async () => {
+    it('preserves mutual exclusion while the slot migrates', async () => {
       const judge = new Judge()
       const stop = new AbortController()
       const crew: Promise<void>[] = []
@@ -251,7 +251,7 @@ describeTwoServers('a Cluster', (name) => {
       expect([judge.overlaps, judge.regressions]).toEqual([0, 0])
     })
 
-    it('asks the replicas of the node that serves the slot after it moved', async () => {
+    it('waits for the replicas of the new owner after a slot has migrated', async () => {
       const { holdfast: one } = await holdfast(way, {
         ttlMs: 20_000,
         replicas: { min: 1, timeoutMs: 900 },
@@ -275,7 +275,7 @@ describeTwoServers('a Cluster', (name) => {
       expect(lease.held).toBe(true)
     })
 
-    it('keeps a lease that a replica has when its primary dies, and the others alone', async () => {
+    it('keeps a replicated lease when its primary dies, without affecting other shards', async () => {
       // A vote that fails is held again after eight seconds: the lease must outlive a second one.
       const a = await holdfast(way, { ttlMs: 60_000, replicas: { min: 1, timeoutMs: 900 } })
       const b = await holdfast(way, { ttlMs: 60_000 })

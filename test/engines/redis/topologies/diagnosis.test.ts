@@ -35,12 +35,12 @@ describe('a diagnosis of a Cluster', () => {
     }
   }
 
-  it('finds nothing where all is sound', async () => {
+  it('finds nothing on a healthy Cluster', async () => {
     expect(await diagnose()).toEqual([])
     expect(await diagnose({ prefix: '' })).toEqual([])
   })
 
-  it.each([0, 1, 2])('names primary %i as the one that drops locks', async (at) => {
+  it.each([0, 1, 2])('identifies primary %i as the one that evicts locks', async (at) => {
     const server = cluster.nodes[at]?.server
     await server?.call('config', 'set', 'maxmemory-policy', 'allkeys-lru')
     await server?.call('config', 'set', 'maxmemory', '100mb')
@@ -50,7 +50,7 @@ describe('a diagnosis of a Cluster', () => {
     await server?.call('config', 'set', 'maxmemory-policy', 'noeviction')
   })
 
-  it('names each primary whose user lacks a right', async () => {
+  it('identifies each primary on which the user lacks a permission', async () => {
     const rules = ['on', '>pw', '~*', '&*', '+@all']
     for (const [at, { server }] of cluster.nodes.entries()) {
       const less = at === 1 ? ['-zrank', '-spublish'] : []
@@ -65,14 +65,14 @@ describe('a diagnosis of a Cluster', () => {
     )
   })
 
-  it('tells once of replicas that every primary lacks', async () => {
+  it('reports missing replicas once for all primaries', async () => {
     const [target] = await diagnose({ replicas: { min: 1 } } as object)
     const everywhere = addresses().sort().join(', ')
     const seen = 'replicas.min is 1, and 0 replicas are connected to the server.'
     expect(target).toBe(`danger replica-target: On ${everywhere}: ${seen}`)
   })
 
-  it('tells of a primary that is gone, by name, and that slots are without one', async () => {
+  it('reports an unreachable primary by address, and its unserved slots', async () => {
     await using holdfast = await connect(`redis+cluster://${addresses().join(',')}`, {
       requestTimeoutMs: 500,
     })
@@ -91,8 +91,8 @@ describe('a diagnosis of a Cluster', () => {
   })
 })
 
-describe('a diagnosis where replicas must have a lease', () => {
-  it('counts those of the server', async () => {
+describe('a diagnosis with replicas.min', () => {
+  it('compares it with the number of connected replicas', async () => {
     await using primary = await startServer({ args: SOUND })
     const url = (min: number): string => `${primary.url}?replicas=${min}&replicasTimeoutMs=900`
     const look = async (min: number): Promise<string[]> => {
@@ -115,7 +115,7 @@ describe('a diagnosis where replicas must have a lease', () => {
 })
 
 describe('a diagnosis behind Sentinels', () => {
-  it('warns of a second primary until replicas are needed to grant', async () => {
+  it('warns of a second primary unless grants require replicas', async () => {
     await using group = await startSentinel({ replicas: 1, downAfterMs: 30_000, args: SOUND })
     const look = async (replicas: object): Promise<string[]> => {
       const one = await openSentinel('a URL', group, replicas)

@@ -51,7 +51,7 @@ describe.each(topologies)('on a %s', (topology) => {
 
   const here = rows.filter(({ engine, ...row }) => engine === 'redis' && row.topology === topology)
   describe.each(here.flatMap(combinationsOf))('$primitive through $client', (one) => {
-    it('is handed over and leaves nothing behind', async () => {
+    it('is handed off and leaves nothing behind', async () => {
       const exercise = exercises.get(one.primitive)
       expect(exercise).toBeDefined()
       const a = await open(world, one.client)

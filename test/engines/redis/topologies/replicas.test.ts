@@ -47,7 +47,7 @@ async function confirms(primary: RunningServer): Promise<void> {
   }
 }
 
-describeServers('replicas that must have a lease', (name) => {
+describeServers('required replicas', (name) => {
   let primary: RunningServer
   let replica: RunningServer
   let opened: Opened[]
@@ -82,7 +82,7 @@ describeServers('replicas that must have a lease', (name) => {
   }
   const exists = async () => await primary.call('exists', 'holdfast:job')
 
-  it.each(clients)('are asked at the grant, through %s', async (way) => {
+  it.each(clients)('confirm each grant and renewal, through %s', async (way) => {
     const { holdfast: one } = await holdfast(LONG_TIMEOUTS, way)
     const lease = await take(one, 'job')
     expect(await replica.call('get', 'holdfast:job')).toBe(lease.identity)
@@ -95,7 +95,7 @@ describeServers('replicas that must have a lease', (name) => {
   })
 
   it.each(clients)(
-    'and are too few reject the grant and free the lock, through %s',
+    'fail the acquire and free the lock if too few confirm, through %s',
     async (way) => {
       const { holdfast: one } = await holdfast({}, way)
       replica.pause()
@@ -122,7 +122,7 @@ describeServers('replicas that must have a lease', (name) => {
     },
   )
 
-  it('let a waiter look at once when the news overtook the answer to its own look', async () => {
+  it('let a waiter poll again immediately if a notification overtakes its poll reply', async () => {
     await using proxy = await startProxy({ targetPort: primary.port })
     const [{ holdfast: one }, { holdfast: two }] = [
       await holdfast(LONG_TIMEOUTS),
@@ -144,7 +144,7 @@ describeServers('replicas that must have a lease', (name) => {
     expect(next.value?.held).toBe(true)
   })
 
-  it('speak of the very write through GLIDE too, whose connections are made anew in silence', async () => {
+  it('confirm the actual write through GLIDE, even if it reconnects silently', async () => {
     const addresses = [{ host: primary.host, port: primary.port }]
     const client = await GlideClient.createClient({ addresses })
     const replicas = { min: 1, timeoutMs: 20 }
@@ -167,7 +167,7 @@ describeServers('replicas that must have a lease', (name) => {
     }
   })
 
-  it('are asked by a connection whose end makes the time of its server unknown', async () => {
+  it('use a connection whose loss resets the estimate of the server time', async () => {
     const client = new Redis(primary.port, { lazyConnect: true })
     const engine = redis(client, LONG_TIMEOUTS)
     const one = createHoldfast({ engine })
@@ -192,7 +192,7 @@ describeServers('replicas that must have a lease', (name) => {
     expect(await exists()).toBe(0)
   })
 
-  it('and fall silent put a lease in jeopardy, until they answer again', async () => {
+  it('that stop responding put a lease in jeopardy until they recover', async () => {
     const { holdfast: one, told } = await holdfast({ ttlMs: 3000 })
     const errors: unknown[] = []
     one.on('jeopardy', ({ error }) => errors.push(error))
@@ -207,7 +207,7 @@ describeServers('replicas that must have a lease', (name) => {
     expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
   })
 
-  it('and stay silent let a lease end at its deadline', async () => {
+  it('that stay unresponsive let a lease expire at its deadline', async () => {
     await withStallWindows(async ({ scale, openWindow }) => {
       replica.resume()
       await primary.call('flushall')
@@ -224,7 +224,7 @@ describeServers('replicas that must have a lease', (name) => {
     })
   })
 
-  it('are asked for a grant that a release made, too', async () => {
+  it('also confirm a grant made by a handoff', async () => {
     const { holdfast: a } = await holdfast({
       replicas: { min: 1, timeoutMs: 900 },
       commandTimeoutMs: 10_000,
@@ -247,7 +247,7 @@ describeServers('replicas that must have a lease', (name) => {
     await until(async () => (await exists()) === 0, { what: 'the lock to be given back' })
   })
 
-  it('hold up no call that needs none of them', async () => {
+  it('do not delay calls that need no confirmation', async () => {
     const { holdfast: one } = await holdfast({
       replicas: { min: 1, timeoutMs: 1500 },
       commandTimeoutMs: 10_000,
@@ -263,7 +263,7 @@ describeServers('replicas that must have a lease', (name) => {
     expect(acquiring.error).toMatchObject(TOO_FEW)
   })
 
-  it('are asked once for calls that come together', async () => {
+  it('confirm concurrent calls with a shared WAIT', async () => {
     const { holdfast: one } = await holdfast(LONG_TIMEOUTS)
     await take(one, 'first')
     const before = await timesRun(primary, 'wait')
@@ -271,7 +271,7 @@ describeServers('replicas that must have a lease', (name) => {
     expect((await timesRun(primary, 'wait')) - before).toBeLessThanOrEqual(2)
   })
 
-  it('are asked once for all that came while they were asked before', async () => {
+  it('confirm all calls made during one WAIT with a single further WAIT', async () => {
     const { holdfast: one } = await holdfast({
       replicas: { min: 1, timeoutMs: 1000 },
       commandTimeoutMs: 10_000,
@@ -288,7 +288,7 @@ describeServers('replicas that must have a lease', (name) => {
     expect(await timesRun(primary, 'wait')).toBe(2)
   })
 
-  it('cannot be asked by a user who may not WAIT, which the error says', async () => {
+  it('cause an error that names WAIT if the ACL denies it', async () => {
     await primary.call('acl', 'setuser', 'poor', 'on', '>pw', '~*', '&*', '+@all', '-wait')
     const url = primary.url.replace('redis://', 'redis://poor:pw@')
     await using one = await connect(url, { replicas: { min: 1 }, requestTimeoutMs: 300 })
@@ -299,7 +299,7 @@ describeServers('replicas that must have a lease', (name) => {
   })
 })
 
-describeOnce('the option replicas', () => {
+describeOnce('the replicas option', () => {
   const made: Redis[] = []
   afterAll(() => {
     for (const client of made) client.disconnect()
@@ -319,7 +319,7 @@ describeOnce('the option replicas', () => {
     [{ replicas: { min: 1, timeoutMs: 0 } }, /replicas\.timeoutMs/],
     [{ replicas: { min: 1, timeoutMs: 1000 } }, /replicas\.timeoutMs must be .*999.*got 1000/],
     [{ replicas: { min: 1, timeoutMs: 50 }, commandTimeoutMs: 50 }, /replicas\.timeoutMs/],
-  ])('is checked: %o', (options, message) => {
+  ])('is validated: %o', (options, message) => {
     expect(() => make(options)).toThrow(message)
   })
 })

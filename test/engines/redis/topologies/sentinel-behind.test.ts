@@ -62,7 +62,7 @@ describe('Sentinels that disagree', () => {
     return one
   }
 
-  it('let nobody in at the old primary, in whatever order they are listed', async () => {
+  it('lead to the new primary in any listed order', async () => {
     const a = await open(behind, ahead)
     const b = await open(ahead, behind)
     for (const holdfast of [a, b]) await expectNewPrimary(holdfast, 'listed')
@@ -118,7 +118,7 @@ describe('Sentinels that disagree', () => {
     expect(warning.mock.calls).toContainEqual(expected)
   })
 
-  it('may mean one server by its name and by its address', async () => {
+  it('may refer to the same server by hostname and by IP address', async () => {
     const named = await sentinelOf({ server: now, epoch: 2, host: 'localhost' })
     sentinels.push(named)
     const a = await open(named, ahead)
@@ -126,7 +126,7 @@ describe('Sentinels that disagree', () => {
     expect(await lease.release()).toBe(true)
   })
 
-  it('stop nobody when the old primary is dead', async () => {
+  it('do not block locking if the old primary is dead', async () => {
     await old.kill()
     const a = await open(behind, ahead)
     const lease = await a.mutex('alone').acquire()

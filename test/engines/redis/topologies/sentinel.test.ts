@@ -31,7 +31,7 @@ describeTwoServers('behind Sentinels', (name) => {
   }
 
   describe.each(ways)('through %s', (way) => {
-    it('a lease that a replica has outlives its primary, and so does the line', async () => {
+    it('a replicated lease and its queue survive the loss of the primary', async () => {
       // After a split vote the Sentinels wait 20 s; the lease and the wait must outlast that.
       const options = {
         replicas: { min: 1, timeoutMs: 900 },
@@ -58,7 +58,7 @@ describeTwoServers('behind Sentinels', (name) => {
       expect(second.fence).toBeGreaterThan(lease.fence)
     })
 
-    it('a lease that no replica has is told lost, and the next fence is larger', async () => {
+    it('an unreplicated lease is reported lost, and the next fencing token is higher', async () => {
       const a = await holdfast(way)
       const b = await holdfast(way)
       // What both need to know of the primary they know before its replicas fall behind.
@@ -75,7 +75,7 @@ describeTwoServers('behind Sentinels', (name) => {
     })
   })
 
-  it('nobody is inside beside another while the primary changes', async () => {
+  it('mutual exclusion holds during a failover', async () => {
     const judge = new Judge()
     const stop = new AbortController()
     const crew: Promise<void>[] = []

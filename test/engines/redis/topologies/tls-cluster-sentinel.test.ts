@@ -42,7 +42,7 @@ async function handsOver(one: Holdfast, names: readonly string[]): Promise<void>
   }
 }
 
-describe('a Cluster that speaks TLS', () => {
+describe('a Cluster with TLS', () => {
   let cluster: RunningCluster
   beforeAll(async () => {
     cluster = await startCluster({ certificates })
@@ -62,7 +62,7 @@ describe('a Cluster that speaks TLS', () => {
     return [...found.values()]
   }
 
-  it.each(ways)('hands locks of every primary over through %s', async (way) => {
+  it.each(ways)('hands off locks on every primary through %s', async (way) => {
     const open = async (): Promise<Holdfast> => {
       if (way === 'a URL') return await connect(urlOf(certificates.ca))
       const rootNodes = cluster.addresses.map(({ host, port }) => ({
@@ -110,7 +110,7 @@ describe('a Cluster that speaks TLS', () => {
     }
   })
 
-  it('is told by which name a node is asked for', async () => {
+  it('receives the hostname through SNI', async () => {
     const [node] = cluster.nodes
     const greetings: string[] = []
     const gate = createServer((socket) => {
@@ -134,13 +134,13 @@ describe('a Cluster that speaks TLS', () => {
     for (const greeting of greetings) expect(greeting).toContain('localhost')
   })
 
-  it('is refused when another CA signed', async () => {
+  it('is rejected if another CA signed its certificate', async () => {
     const made = connect(urlOf(certificates.otherCa), { requestTimeoutMs: 500 })
     await expect(made).rejects.toThrow(/certificate was not accepted/)
   })
 })
 
-describe('Sentinels and servers that speak TLS', () => {
+describe('Sentinels and servers with TLS', () => {
   let group: RunningSentinel
   beforeAll(async () => {
     group = await startSentinel({ certificates, replicas: 1 })
@@ -150,7 +150,7 @@ describe('Sentinels and servers that speak TLS', () => {
   const urlOf = (file: string): string =>
     `rediss+sentinel://${hostsOf(group)}/${group.name}?ca=${encodeURIComponent(file)}`
 
-  it.each(ways)('hand a lock over before and after a failover through %s', async (way) => {
+  it.each(ways)('hand off a lock before and after a failover through %s', async (way) => {
     const open = async (): Promise<Holdfast> => {
       if (way === 'a URL') return await connect(urlOf(certificates.ca))
       const secured = { socket: { tls: true, ca } } as const
@@ -184,7 +184,7 @@ describe('Sentinels and servers that speak TLS', () => {
     await handsOver(one, ['job'])
   })
 
-  it('are refused when another CA signed', async () => {
+  it('are rejected if another CA signed their certificates', async () => {
     const made = connect(urlOf(certificates.otherCa), { requestTimeoutMs: 500 })
     await expect(made).rejects.toMatchObject({
       code: 'HOLDFAST_ENGINE_FAILED',

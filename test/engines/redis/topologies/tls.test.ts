@@ -14,7 +14,7 @@ import { until } from '../../../support/until.ts'
 
 const SECRET = 'tops3cret'
 
-describeServers('a server that speaks TLS', (name) => {
+describeServers('a server with TLS', (name) => {
   let certificates: Certificates
   let server: RunningServer
   let strict: RunningServer
@@ -69,19 +69,19 @@ describeServers('a server that speaks TLS', (name) => {
   }
 
   it.each(['localhost', '127.0.0.1'])(
-    'serves a URL to %s with the file of its CA',
+    'is reached at %s with a CA file in the URL',
     async (host) => {
       await serves(await connect(url(host, `?ca=${encodeURIComponent(certificates.ca)}`)))
     },
   )
 
-  it('serves a URL with the text of its CA', async () => {
+  it('is reached with the CA certificate in the tls option', async () => {
     const ca = await readFile(certificates.ca)
     await serves(await connect(url('127.0.0.1'), { tls: { ca } }))
     await serves(await connect(url('127.0.0.1'), { tls: { ca: ca.toString() } }))
   })
 
-  it('serves the clients of a user, on connections made as theirs were', async () => {
+  it('is reached with the TLS settings of a client library', async () => {
     const ca = await readFile(certificates.ca)
     const access = { username: 'worker', password: SECRET }
     const own = new Redis({ port, ...access, tls: { ca }, lazyConnect: true })
@@ -91,7 +91,7 @@ describeServers('a server that speaks TLS', (name) => {
     await serves(createHoldfast({ engine: redis(other) }))
   })
 
-  it('is refused when another CA signed, and the error says so', async () => {
+  it('is rejected with a clear error if another CA signed its certificate', async () => {
     const error = await refusal(url('127.0.0.1', `?ca=${encodeURIComponent(certificates.otherCa)}`))
     expect(error).toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED', operation: 'connect' })
     expect(error.message).toMatch(/server's certificate was not accepted.*\(ca\)/)
@@ -100,13 +100,13 @@ describeServers('a server that speaks TLS', (name) => {
     await refusal(url('127.0.0.1'))
   })
 
-  it('is refused when its certificate is for another name', async () => {
+  it('is rejected if its certificate is for another hostname', async () => {
     const query = `?serverName=db.internal&ca=${encodeURIComponent(certificates.ca)}`
     const error = await refusal(url('127.0.0.1', query))
     expect(error.message).toMatch(/certificate was not accepted.*db\.internal/)
   })
 
-  it('and asks for a certificate gets one, or an error', async () => {
+  it('that requires a client certificate accepts one, and causes a clear error without it', async () => {
     const { ca, cert, key } = certificates
     const files = Object.entries({ ca, cert, key }).map((pair) => pair.join('='))
     const strictUrl = `rediss://127.0.0.1:${strictPort}?${files.join('&')}`
@@ -117,7 +117,7 @@ describeServers('a server that speaks TLS', (name) => {
     expect(message).toMatch(/requires? a client certificate/)
   })
 
-  it('is asked with the certificates that there are now', async () => {
+  it('is verified with the current certificate files on each reconnect', async () => {
     const copy = join(dirname(certificates.ca), 'copy.pem')
     await copyFile(certificates.ca, copy)
     const one = await connect(url('127.0.0.1', `?ca=${copy}`), { requestTimeoutMs: 300 })
@@ -136,29 +136,29 @@ describeServers('a server that speaks TLS', (name) => {
     await one.close()
   })
 
-  it('is refused with a wrong password, which stands in no message', async () => {
+  it('rejects a wrong password, which appears in no error message', async () => {
     const wrong = url('127.0.0.1', `?ca=${certificates.ca}`).replace(SECRET, `${SECRET}x`)
     expect((await refusal(wrong)).message).toContain('WRONGPASS')
   })
 
-  it('is not reached by a URL without TLS, and the error says so', async () => {
+  it('causes a clear error if the URL does not use TLS', async () => {
     const { message } = await refusal(`redis://127.0.0.1:${port}`)
     expect(message).toMatch(/closed it without replying: it may require TLS \(use rediss:/)
   })
 
-  it('is missed by TLS at its plain port, and the error says so', async () => {
+  it('causes a clear error if TLS is used on its plaintext port', async () => {
     const options = { commandTimeoutMs: 200, tls: { rejectUnauthorized: false } }
     const { message } = await refusal(`rediss://127.0.0.1:${server.port}`, options)
     expect(message).toMatch(/has not completed the TLS handshake; check that it uses TLS/)
   })
 
-  it('is taken with any certificate where the user wants that', async () => {
+  it('is accepted with any certificate if rejectUnauthorized is false', async () => {
     await serves(await connect(url('127.0.0.1'), { tls: { rejectUnauthorized: false } }))
     await serves(await connect(url('127.0.0.1', '?rejectUnauthorized=false')))
     await refusal(url('127.0.0.1', '?rejectUnauthorized=true'))
   })
 
-  it('is checked under its own name where an address leads to it', async () => {
+  it('is verified against its original hostname if the address option maps it', async () => {
     const ca = await readFile(certificates.ca)
     const told: string[] = []
     const address = ({ host }: { host: string }) => {
@@ -171,14 +171,14 @@ describeServers('a server that speaks TLS', (name) => {
     expect(other.message).toMatch(/certificate was not accepted.*db\.invalid/)
   })
 
-  it('is not asked when a file cannot be read', async () => {
+  it('is not contacted if a certificate file cannot be read', async () => {
     const missing = connect(url('127.0.0.1', '?ca=/nowhere/ca.pem'))
     await expect(missing).rejects.toThrow(TypeError)
     await expect(missing).rejects.toThrow(/names as "ca" cannot be read \(ENOENT\)/)
   })
 
   it.each(['redis', 'redis+cluster', 'valkey'])(
-    'is not asked by %s:, which does not speak TLS, when there are certificates for it',
+    'is not contacted if the tls option is combined with the plaintext scheme %s:',
     async (scheme) => {
       const made = connect(`${scheme}://u:${SECRET}@127.0.0.1:${server.port}`, {
         tls: { ca: SECRET },

@@ -8,9 +8,9 @@ import { until } from '../../../support/until.ts'
 
 const OLDEST = 'redis-7.0'
 
-describeServers('a server that takes the place of an older one', (name) => {
+describeServers('a server upgraded in place', (name) => {
   const way = clients[name.length % clients.length] ?? 'ioredis'
-  it(`finds everybody where they stood, and serves them by what it knows, through ${way}`, {
+  it(`keeps its holders and waiters, and serves them through ${way}`, {
     tags: ['redis-7.0'],
   }, async () => {
     const old = await startServer({ server: OLDEST })

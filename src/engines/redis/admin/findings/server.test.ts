@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { parseInfo } from './info.ts'
 import { serverFindings } from './server.ts'
 
-describe('the version of a server', () => {
+describe('the server version', () => {
   it.each([
     ['redis_version:7.0.15', []],
     ['redis_version:8.4.0', []],
@@ -12,7 +12,7 @@ describe('the version of a server', () => {
     ['redis_version:7.2.4\r\nvalkey_version:8.1.0', []],
     ['redis_version:7.2.4\r\nvalkey_version:7.2.9', []],
     ['', []],
-  ])('is judged: %j', (info, codes) => {
+  ])('is reported only if it is unsupported: %j', (info, codes) => {
     const findings = serverFindings(parseInfo(`# Server\r\n${info}\r\n`), 'single')
     expect(findings.map(({ code }) => code)).toEqual(codes)
   })

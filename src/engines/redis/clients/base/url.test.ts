@@ -96,7 +96,7 @@ describe('parseRedisUrl', () => {
     ['unix:///run/redis.sock', socket],
     ['unix://:x@/run/redis.sock?db=2', { ...socket, password: 'x', db: 2 }],
     ['redis+unix:///run/a%20b.sock', { ...socket, path: '/run/a b.sock' }],
-  ])('reads %s', (text, expected) => {
+  ])('parses %s', (text, expected) => {
     expect(parseRedisUrl(text)).toEqual({ ...plain, ...expected })
   })
 
@@ -138,7 +138,7 @@ describe('parseRedisUrl', () => {
     ['', /must start with one of/],
     ['unix://tops3cret', /absolute path/],
     ['unix://', /absolute path/],
-  ])('refuses %s and shows none of its secrets', (text, message) => {
+  ])('rejects %s without revealing its secrets', (text, message) => {
     expect(() => parseRedisUrl(text)).toThrow(TypeError)
     expect(() => parseRedisUrl(text)).toThrow(message)
     try {
@@ -150,7 +150,7 @@ describe('parseRedisUrl', () => {
     expect(maskUrl(text)).not.toContain('tops3cret')
   })
 
-  it('refuses what is no string', () => {
+  it('rejects a value that is not a string', () => {
     expect(() => parseRedisUrl(7 as unknown as string)).toThrow(/must be a string, got number/)
   })
 })

@@ -33,8 +33,8 @@ function world() {
   return { clock, dns, nodes, topology, owner: () => topology.map?.owner(0) }
 }
 
-describe('who serves which slot', () => {
-  it('is asked of the nodes that are known, also while DNS is silent', async () => {
+describe('the slot map', () => {
+  it('is refreshed from the known nodes, even if DNS does not respond', async () => {
     const { topology, dns, nodes, owner } = world()
     await topology.refresh()
     dns.answer = () => silence
@@ -44,7 +44,7 @@ describe('who serves which slot', () => {
     expect([owner(), dns.asked]).toEqual(['b:7000', 1])
   })
 
-  it('is asked where the names lead now, when no node that was known answers', async () => {
+  it('is refreshed from newly resolved seeds if no known node responds', async () => {
     const { topology, dns, nodes, owner } = world()
     await topology.refresh()
     dns.answer = async () => [
@@ -57,7 +57,7 @@ describe('who serves which slot', () => {
     expect(owner()).toBe('c:7000')
   })
 
-  it('is learnt when DNS answers again, whatever it left unanswered', async () => {
+  it('is loaded once DNS recovers, even if an earlier lookup never returned', async () => {
     const { topology, clock, dns, owner } = world()
     dns.answer = () => silence
     const refused = expect(topology.refresh()).rejects.toMatchObject({ kind: 'connection' })

@@ -142,7 +142,7 @@ async function connected(): Promise<FakeConnection> {
 }
 
 describe('a command', () => {
-  it('waits for the first connection, in line', async () => {
+  it('is queued in order until the first connection is ready', async () => {
     const answers = [run('a'), run('b', 50), run('c')]
     expect(dialled).toHaveLength(1)
     dialled[0]?.up()
@@ -154,7 +154,7 @@ describe('a command', () => {
     expect(clock.pending).toBe(BEATS)
   })
 
-  it('that waited too long for a connection is never sent', async () => {
+  it('is never sent if it timed out waiting for a connection', async () => {
     const answer = run('a')
     await clock.run(100)
     await expect(answer).rejects.toMatchObject({ kind: 'connection', mayHaveRun: false })
@@ -163,7 +163,7 @@ describe('a command', () => {
     expect(texts(dialled[0])).toEqual([])
   })
 
-  it('fails at once after an attempt failed, until there is a connection', async () => {
+  it('fails immediately after a failed connection attempt, until one succeeds', async () => {
     const first = run('a')
     dialled[0]?.refuse(new Error('refused'))
     await expect(first).rejects.toMatchObject({ kind: 'connection', mayHaveRun: false })
@@ -178,14 +178,14 @@ describe('a command', () => {
     expect(breaks).toBe(0)
   })
 
-  it('with a wrong argument is refused and harms nobody', async () => {
+  it('with an invalid argument is rejected without closing the connection', async () => {
     const connection = await connected()
     const wrong = port.command('set', ['wrong'], { timeoutMs: 100 })
     await expect(wrong).rejects.toMatchObject({ kind: 'other', mayHaveRun: false })
     expect(connection.destroyed).toBe(0)
   })
 
-  it('that is not answered in time costs the connection when nothing else is', async () => {
+  it('that times out closes the connection if no other reply arrived', async () => {
     const connection = await connected()
     const slow = run('slow')
     const other = run('other', 5000)
@@ -197,7 +197,7 @@ describe('a command', () => {
     expect(dialled).toHaveLength(2)
   })
 
-  it('that is not answered in time costs nothing while others are answered', async () => {
+  it('that times out keeps the connection if other replies arrive', async () => {
     const connection = await connected()
     const slow = run('slow')
     void run('other')
@@ -209,7 +209,7 @@ describe('a command', () => {
     expect(connection.destroyed).toBe(0)
   })
 
-  it('that arrives after a stall of the event loop is not given up unread', async () => {
+  it('does not time out if its reply arrived while the event loop was blocked', async () => {
     const connection = await connected()
     const answer = run('a')
     // The timer comes first, then what was read, then what the timer put off.
@@ -219,13 +219,13 @@ describe('a command', () => {
     expect(await answer).toBe('in time')
   })
 
-  it('has one timer for each limit, not for each command', async () => {
+  it('shares one timer with all commands that have the same timeout', async () => {
     await connected()
     for (let at = 0; at < 100; at += 1) void run('a', at % 2 === 0 ? 100 : 200)
     expect(clock.pending).toBe(BEATS + 2)
   })
 
-  it('of a closed port fails, and one under way may have run', async () => {
+  it('fails once the transport is closed, and may have run if it was in flight', async () => {
     await connected()
     const underWay = run('a')
     await port.close()
@@ -237,7 +237,7 @@ describe('a command', () => {
 })
 
 describe('the connection', () => {
-  it('is made anew at once when it had been up for long, and with pauses when not', async () => {
+  it('reconnects immediately if it was stable, and with backoff otherwise', async () => {
     const connection = await connected()
     connection.watcher.onLost(new Error('cut'))
     expect(dialled).toHaveLength(2)
@@ -250,7 +250,7 @@ describe('the connection', () => {
     expect(breaks).toBe(2)
   })
 
-  it('is tried again and again, at most every half second', async () => {
+  it('is retried indefinitely, with a backoff of at most 500 ms', async () => {
     void run('a')
     for (let round = 0; round < 20; round += 1) {
       dialled.at(-1)?.refuse(new Error('refused'))
@@ -260,7 +260,7 @@ describe('the connection', () => {
     }
   })
 
-  it('is tried seldom with a password that was refused', async () => {
+  it('is retried with a longer backoff after a rejected password', async () => {
     const refused = new Error('WRONGPASS invalid username-password pair')
     void run('a')
     for (let round = 0; round < 12; round += 1) {
@@ -278,7 +278,7 @@ describe('the connection', () => {
     expect(dialled).toHaveLength(before)
   })
 
-  it('that takes too long to be made is given up', async () => {
+  it('is abandoned after connectTimeoutMs', async () => {
     void run('a', 5000)
     await clock.run(500)
     expect(dialled[0]?.destroyed).toBe(1)
@@ -293,7 +293,7 @@ describe('the connection', () => {
     "ERR user_script:1: READONLY You can't write against a read only replica. script: on @user_script:1.",
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
     'LOADING Redis is loading the dataset in memory',
-  ])('to a server that became a replica is left, whatever else is under way: %s', async (said) => {
+  ])('to a demoted primary is closed, even with commands in flight: %s', async (said) => {
     const connection = await connected()
     const answer = run('set')
     const underWay = run('set')
@@ -304,7 +304,7 @@ describe('the connection', () => {
     expect(dialled).toHaveLength(2)
   })
 
-  it('is no storm while the address still leads to the replica', async () => {
+  it('backs off while the address still points to the replica', async () => {
     await connected()
     for (let ms = 0; ms < 10_000; ms += 10) {
       const connection = dialled.at(-1)
@@ -319,7 +319,7 @@ describe('the connection', () => {
     expect(dialled.length).toBeLessThan(50)
   })
 
-  it('to a server that was started just now is kept while it loads its data', async () => {
+  it('is kept while a newly started server loads its data', async () => {
     void run('get')
     dialled[0]?.up()
     await settle()
@@ -337,7 +337,7 @@ describe('a subscription', () => {
     ...more,
   })
 
-  it('that is refused or not confirmed is asked for again on another connection', async () => {
+  it('that is rejected or unconfirmed is retried on a new connection', async () => {
     let ups = 0
     port.subscribe('news', listener({ ready: () => void (ups += 1) }))
     heard[0]?.up()
@@ -358,7 +358,7 @@ describe('a subscription', () => {
     expect(ups).toBe(1)
   })
 
-  it('may be closed and made anew by its own listener', async () => {
+  it('can be closed and replaced from its own listener', async () => {
     const subscription = port.subscribe(
       'news',
       listener({
@@ -381,10 +381,10 @@ describe('a subscription', () => {
   })
 })
 
-describe('a channel that nobody listens to any more', () => {
+describe('a channel without listeners', () => {
   const quiet: SubscriptionListener = { message() {}, ready() {}, broken() {} }
 
-  it('is left at the server while others are heard, unless that was refused once', async () => {
+  it('is unsubscribed while others stay open, unless the ACL has denied UNSUBSCRIBE', async () => {
     port.subscribe('kept', quiet)
     const others = ['a', 'b', 'c'].map((name) => port.subscribe(name, quiet))
     heard[0]?.up()
@@ -404,7 +404,7 @@ describe('a channel that nobody listens to any more', () => {
     expect(heard[0]?.destroyed).toBe(0)
   })
 
-  it('does not tell that messages and commands come from two servers', async () => {
+  it('is not used to check that both connections reach the same server', async () => {
     const connection = await connected()
     const first = port.subscribe('first', quiet)
     port.subscribe('second', quiet)
@@ -420,7 +420,7 @@ describe('a channel that nobody listens to any more', () => {
   })
 })
 
-describe('a subscription and the commands', () => {
+describe('the subscription and command connections', () => {
   const quiet: SubscriptionListener = { message() {}, ready() {}, broken() {} }
 
   /** Both are up, and the server says how many heard what the commands published. */
@@ -435,13 +435,13 @@ describe('a subscription and the commands', () => {
     await settle()
   }
 
-  it('that are at one server stay', async () => {
+  it('are kept if they reach the same server', async () => {
     const connection = await connected()
     await together(1)
     expect([connection.destroyed, heard[0]?.destroyed]).toEqual([0, 0])
   })
 
-  it('that are at two are brought together: the older one is made anew', async () => {
+  it('reconnect the older of the two if they reach different servers', async () => {
     const connection = await connected()
     await together(0)
     expect([connection.destroyed, heard[0]?.destroyed]).toEqual([1, 0])
@@ -460,7 +460,7 @@ describe('a subscription and the commands', () => {
     expect(heard).toHaveLength(2)
   })
 
-  it('replace the command connection only once behind a proxy that counts nobody', async () => {
+  it('replace the command connection only once if a proxy counts no subscribers', async () => {
     await connected()
     await together(0)
     dialled[1]?.up()
@@ -476,7 +476,7 @@ describe('a subscription and the commands', () => {
     expect(heard.length).toBeGreaterThan(2)
   })
 
-  it('are left alone where nothing may be published', async () => {
+  it('are kept if the ACL denies PUBLISH', async () => {
     await connected()
     port.subscribe('news', quiet)
     heard[0]?.up()
@@ -488,7 +488,7 @@ describe('a subscription and the commands', () => {
     expect([dialled.length, heard.length]).toEqual([1, 1])
   })
 
-  it('leave a server that became a replica while nobody sent anything', async () => {
+  it('detect a demoted primary even if no command is sent', async () => {
     const connection = await connected()
     await together(1)
     await clock.run(2000)
@@ -498,7 +498,7 @@ describe('a subscription and the commands', () => {
     expect(connection.destroyed).toBe(1)
   })
 
-  it('ask nothing more when nobody has needed an answer for long', async () => {
+  it('stop checking the server role after a long idle period', async () => {
     const connection = await connected()
     await together(1)
     for (let beat = 0; beat < 20; beat += 1) {

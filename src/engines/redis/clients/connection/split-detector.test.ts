@@ -43,8 +43,8 @@ function party() {
   }
 }
 
-describe('commands and messages that come from two servers', () => {
-  it('are brought together soon after the address has moved, however late that is', async () => {
+describe('command and subscription connections that reach different servers', () => {
+  it('reconnect promptly each time the address moves', async () => {
     const { clock, meeting, partedMs, hear } = party()
     await meeting.check()
     hear(0)
@@ -61,7 +61,7 @@ describe('commands and messages that come from two servers', () => {
     expect(partedMs.slice(soon.length, soon.length + 4)).toEqual([61_000, 61_000, 61_000, 61_250])
   })
 
-  it('are not looked for all the time behind an address that leads anywhere', async () => {
+  it('reconnect with backoff if they keep reaching different servers', async () => {
     const { clock, meeting, partedMs, hear } = party()
     await meeting.check()
     hear(0)
@@ -92,7 +92,7 @@ describe('commands and messages that come from two servers', () => {
     expect([partedMs.length, resubscribedMs.length, clock.timers]).toEqual([1, 9, 0])
   })
 
-  it('are left as they are once closed', async () => {
+  it('stop reconnecting once the detector is closed', async () => {
     const { clock, meeting, partedMs, hear } = party()
     await meeting.check()
     hear(0)

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { encodeCommand } from './encode.ts'
 
-it('a command tells the length of each word in bytes', () => {
+it('encodes the length of each argument in bytes', () => {
   expect(encodeCommand('set', ['a', 12])).toBe('*3\r\n$3\r\nset\r\n$1\r\na\r\n$2\r\n12\r\n')
   const words = ['', 'zweï€𝄞', 'a\r\nb\0', 2 ** 53 - 1]
   const lengths = [0, 12, 5, 16]

@@ -13,7 +13,7 @@ class SocketClosedUnexpectedlyError extends Error {
   }
 }
 
-describe('what a server said', () => {
+describe('a server error', () => {
   it.each([
     ['NOSCRIPT No matching script. Please use EVAL.', 'noscript', false],
     ["READONLY You can't write against a read only replica.", 'unavailable', false],
@@ -64,13 +64,13 @@ describe('what a server said', () => {
     }
   })
 
-  it('a client for one server on a node of a Cluster is told so', () => {
+  it('MOVED suggests using a Cluster client', () => {
     const { message } = toFailure(new ReplyError('MOVED 1 h:1'), true)
     expect(message).toMatch(/use a Cluster client/)
   })
 })
 
-describe('what a client library said', () => {
+describe('a client library error', () => {
   it.each([
     [new SocketClosedUnexpectedlyError(), true],
     [new Error('Connection is closed.'), true],
@@ -83,7 +83,7 @@ describe('what a client library said', () => {
     expect(toFailure(error, false)).toMatchObject({ kind: 'connection', mayHaveRun: false })
   })
 
-  it('a wrong argument is no matter of the connection', () => {
+  it('about an invalid argument is not a connection failure', () => {
     const failure = toFailure(
       new TypeError('"arguments[1]" must be of type "string | Buffer"'),
       true,
@@ -91,26 +91,26 @@ describe('what a client library said', () => {
     expect(failure).toMatchObject({ kind: 'other', mayHaveRun: false })
   })
 
-  it('an error without a message is named by its code', () => {
+  it('without a message is described by its code or class', () => {
     const error = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })
     expect(toFailure(error, true).message).toBe('ECONNREFUSED')
     expect(toFailure(new SimpleError(), true).message).toBe('SimpleError')
   })
 
-  it('shows no credentials of a URL', () => {
+  it('has the credentials in its URL masked', () => {
     const error = new Error('cannot reach redis://worker:tops@3cret@db:6379/0 or so')
     expect(toFailure(error, true).message).toBe('cannot reach redis://***@db:6379/0 or so')
   })
 })
 
-describe('one failure in other circumstances', () => {
+describe('an existing RedisFailure', () => {
   const failure = new RedisFailure('permission', true, 'NOAUTH', new Error('cause'))
 
-  it('stays what it is', () => {
+  it('is returned unchanged by toFailure', () => {
     expect(toFailure(failure, false)).toBe(failure)
   })
 
-  it('did not run when the command was not sent', () => {
+  it('is marked as not run if the command was not sent', () => {
     const { cause, message } = failure
     expect(asNotSent(failure)).toMatchObject({
       kind: 'permission',
@@ -120,7 +120,7 @@ describe('one failure in other circumstances', () => {
     })
   })
 
-  it('may have run when the command was under way', () => {
+  it('is marked as possibly run if the command was in flight', () => {
     expect(asInFlight(failure)).toMatchObject({ kind: 'connection', mayHaveRun: true })
     expect(timeoutFailure('get', 5)).toMatchObject({ kind: 'timeout', mayHaveRun: true })
   })

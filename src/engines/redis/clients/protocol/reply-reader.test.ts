@@ -32,34 +32,37 @@ const ANSWERS: readonly (readonly [string, Reply])[] = [
   ['*2\r\n-ERR inside\r\n:1\r\n', ['ERR inside', 1]],
 ]
 
-describe('the answers of a server', () => {
-  it.each(ANSWERS)('%j is read as %j', (text, reply) => {
+describe('ReplyReader', () => {
+  it.each(ANSWERS)('parses %j as %j', (text, reply) => {
     expect(read(text)).toEqual([reply])
   })
 
-  it.each([1, 2, 3, 5, 8, 13, 1000])('come in pieces of %i bytes', (pieceBytes) => {
-    const all = ANSWERS.map(([text]) => text).join('')
-    expect(read(all, pieceBytes)).toEqual(ANSWERS.map(([, reply]) => reply))
-  })
+  it.each([1, 2, 3, 5, 8, 13, 1000])(
+    'parses replies that arrive in chunks of %i bytes',
+    (pieceBytes) => {
+      const all = ANSWERS.map(([text]) => text).join('')
+      expect(read(all, pieceBytes)).toEqual(ANSWERS.map(([, reply]) => reply))
+    },
+  )
 
-  it('may be refusals', () => {
+  it('parses error replies', () => {
     const [refusal, next] = read('-NOSCRIPT No such script\r\n+OK\r\n')
     expect(refusal).toBeInstanceOf(ErrorReply)
     expect(refusal).toMatchObject({ message: 'NOSCRIPT No such script' })
     expect(next).toBe('OK')
   })
 
-  it('are nothing else, which is told at the first byte', () => {
+  it('rejects data that is not RESP at the first byte', () => {
     expect(() => read('HTTP/1.1 400 Bad Request\r\n')).toThrow('not valid RESP')
     expect(() => read('H')).toThrow('not valid RESP')
     expect(() => read('+OK\r\nH')).toThrow('not valid RESP')
   })
 
-  it.each(['$', '$-', '$-2', '$1x', '$1.5', '*', '*-2', '* 1'])('cannot start with %j', (line) => {
+  it.each(['$', '$-', '$-2', '$1x', '$1.5', '*', '*-2', '* 1'])('rejects the header %j', (line) => {
     expect(() => read(`${line}\r\n`)).toThrow('not valid RESP')
   })
 
-  it('end, or are not read for ever', () => {
+  it('rejects an overlong line instead of buffering it indefinitely', () => {
     expect(() => read('+'.padEnd(70_000, 'x'), 1000)).toThrow('not valid RESP')
   })
 })

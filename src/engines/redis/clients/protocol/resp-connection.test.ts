@@ -58,8 +58,8 @@ const at = (port: number, more: Partial<ServerTarget> = {}): ServerTarget => ({
   ...more,
 })
 
-describe('a connection greets its server', () => {
-  it('with the name of a user who needs no password', async () => {
+describe('the handshake', () => {
+  it('authenticates a user that has no password', async () => {
     const { port, told } = await scripted({})
     const { connection } = open(() =>
       at(port, { credentials: () => ({ username: 'alice' }), db: 2 }),
@@ -68,7 +68,7 @@ describe('a connection greets its server', () => {
     expect(told).toEqual(['auth alice ', 'hello 2', 'select 2'])
   })
 
-  it('and tells nobody the password where AUTH has another name', async () => {
+  it('does not reveal the password if AUTH has been renamed', async () => {
     const unknown = "-ERR unknown command 'auth', with args beginning with: 'hunter2' "
     const open1 = await scripted({ auth: unknown })
     const credentials = () => ({ password: 'hunter2' })
@@ -80,7 +80,7 @@ describe('a connection greets its server', () => {
     )
   })
 
-  it('and tells what one says that sends it away', async () => {
+  it('reports the error of a server that refuses the connection', async () => {
     const denied = '-DENIED Protected mode: no password is set for the default user.\r\n'
     const { port } = await scripted({}, denied)
     const credentials = () => ({ password: 'x' })
@@ -88,7 +88,7 @@ describe('a connection greets its server', () => {
     await expect(connection.open()).rejects.toThrow('DENIED Protected mode')
   })
 
-  it('with the latest credentials', async () => {
+  it('uses the latest credentials', async () => {
     const { port, told } = await scripted({})
     const credentials: ServerTarget['credentials'] = (authenticate) => {
       void authenticate({ password: 'newer' })
@@ -99,7 +99,7 @@ describe('a connection greets its server', () => {
     expect(told).toEqual(['auth newer', 'hello 2'])
   })
 
-  it('over a socket that somebody else makes', async () => {
+  it('runs over a socket from createSocket', async () => {
     const { port, told } = await scripted({ get: '$3\r\nabc' })
     const made: Socket[] = []
     const createSocket = async (): Promise<Socket> => {
@@ -141,7 +141,7 @@ describe('batching of writes', () => {
   })
 })
 
-describe('a connection that is not made says why, and shows no password:', () => {
+describe('a failed connection reports the cause without the password:', () => {
   const SECRET = 'hunter2-and-more'
   const credentials = () => ({ password: SECRET })
 
@@ -171,7 +171,7 @@ describe('a connection that is not made says why, and shows no password:', () =>
     return (server.address() as AddressInfo).port
   }
 
-  it('a wrong password, never that none was given', async () => {
+  it('a wrong password, as distinct from a missing one', async () => {
     const hello = '-NOAUTH HELLO must be called with the client already authenticated'
     const { port } = await scripted({ auth: '-WRONGPASS invalid username-password pair', hello })
     for (let run = 0; run < 20; run += 1) {
@@ -183,33 +183,33 @@ describe('a connection that is not made says why, and shows no password:', () =>
     expect(await told(at(none.port))).toMatch(/requires a password, but none was given/)
   })
 
-  it('a password that was sent in vain', async () => {
+  it('a password that the server echoes in its error', async () => {
     // Cut off in the middle, as servers do with long arguments.
     const auth = "-ERR unknown command 'auth', with args beginning with: 'hunter2-and"
     const { port } = await scripted({ auth, hello: '-NOAUTH Authentication required.' })
     expect(await told(at(port, { credentials }))).toMatch(/rejected the one given/)
   })
 
-  it('a proxy that takes connections and has no server', async () => {
+  it('a proxy that accepts connections but has no backend', async () => {
     const port = await blurting('', 'data')
     expect(await told(at(port))).toMatch(/without replying: it may require TLS.*or be a proxy/)
   })
 
-  it('a server without a connection to spare, which closes this one at once', async () => {
+  it('a server that has reached maxclients and closes the connection immediately', async () => {
     const port = await blurting('-ERR max number of clients reached\r\n', 'connect')
     for (let run = 0; run < 50; run += 1) {
       expect(await told(at(port, { credentials, db: 1 }))).toMatch(/raise maxclients.*\(ERR max/)
     }
   })
 
-  it('something that speaks TLS, or no Redis at all', async () => {
+  it('a port that requires TLS, or is not Redis', async () => {
     const alert = await blurting(Buffer.from([21, 3, 1, 0, 2, 2, 70]), 'data')
     expect(await told(at(alert))).toMatch(/requires TLS on this port/)
     const web = await blurting(`HTTP/1.1 400 Bad Request ${SECRET}`, 'data')
     expect(await told(at(web))).toMatch(/not Redis or Valkey; check the host and port/)
   })
 
-  it('credentials that could not be had', async () => {
+  it('a credentials provider that fails', async () => {
     const { port, told: heard } = await scripted({})
     const failing = () => Promise.reject(new Error('AWS said no'))
     expect(await told(at(port, { credentials: failing }))).toMatch(
@@ -225,7 +225,7 @@ it.each([
   '-ERR unsupported command `hello`',
   '-NOPROTO unsupported protocol version',
   '-NOPERM this user has no permissions',
-])('a proxy may answer HELLO with %s', async (hello) => {
+])('connects through a proxy that replies to HELLO with %s', async (hello) => {
   const { port, told } = await scripted({ hello, get: '$3\r\nabc' })
   const { connection } = open(() => at(port))
   await connection.open()
@@ -233,14 +233,14 @@ it.each([
   expect(told).toEqual(['hello 2', 'ping', 'get x'])
 })
 
-it('a connection says what it waits for', async () => {
+it('reports which step of the handshake is pending', async () => {
   const { connection } = open(() => at(1, { credentials: () => new Promise(() => {}) }))
   connection.open().catch(() => {})
   await new Promise((resolve) => setImmediate(resolve))
   expect(connection.pendingStep).toMatch(/credentials provider has not returned yet/)
 })
 
-it('a connection ends when an answer cannot be read, and tells everybody who waits', async () => {
+it('closes the connection on a malformed reply, and rejects all pending commands', async () => {
   const { port } = await scripted({ get: '$x' })
   const { connection, lost } = open(() => at(port))
   await connection.open()
@@ -250,7 +250,7 @@ it('a connection ends when an answer cannot be read, and tells everybody who wai
   await expect(request(connection, 'get', ['x'])).rejects.toThrow('the connection is closed')
 })
 
-it('a command that was answered holds on to none behind it', async () => {
+it('unlinks a completed command from the commands sent after it', async () => {
   const { port } = await scripted({})
   const { connection } = open(() => at(port))
   await connection.open()

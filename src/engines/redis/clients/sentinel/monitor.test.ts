@@ -106,8 +106,8 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
   }
 }
 
-describe('news of a switch', () => {
-  it('ends the connections to another server, and only those', async () => {
+describe('SentinelMonitor', () => {
+  it('closes only the connections to the old primary on +switch-master', async () => {
     const { primary, lost, say, answers } = world()
     expect((await primary()).name).toBe(OLD)
     ;(await primary()).left()
@@ -123,7 +123,7 @@ describe('news of a switch', () => {
     expect(lost).toHaveLength(1)
   })
 
-  it('keeps from a server that was left, until it is named again or time goes by', async () => {
+  it('avoids a demoted primary for 10 s, unless it is promoted again', async () => {
     const { primary, say, clock, answers } = world()
     await primary()
     await settle()
@@ -141,7 +141,7 @@ describe('news of a switch', () => {
     expect((await primary()).name).toBe(OLD)
   })
 
-  it('goes by another Sentinel where one knows no primary', async () => {
+  it('uses another Sentinel if one does not know the primary', async () => {
     const { primary, answers } = world()
     answers.set('a', { primary: null })
     expect((await primary()).name).toBe(OLD)
@@ -149,7 +149,7 @@ describe('news of a switch', () => {
     await expect(primary()).rejects.toThrow('monitors no primary named main')
   })
 
-  it('leaves nothing open, and listens no more', async () => {
+  it('closes all connections on close, and opens no more', async () => {
     const one = world()
     await one.primary()
     await settle()
@@ -163,7 +163,7 @@ describe('news of a switch', () => {
 })
 
 describe('Sentinels that disagree', () => {
-  it('are believed by the latest failover, however many of them are behind', async () => {
+  it('are resolved by the highest epoch, even if most of them are outdated', async () => {
     const { primary, answers, clock, lost, rejoin } = world(['a', 'b', 'c'])
     for (const behind of ['a', 'b']) answers.set(behind, { primary: OLD, epoch: 1 })
     answers.set('c', { primary: NEW, epoch: 2 })
@@ -174,7 +174,7 @@ describe('Sentinels that disagree', () => {
     expect(lost).toEqual([])
   })
 
-  it('end a connection that was made before the one that knows had answered', async () => {
+  it('close a connection opened before the up-to-date Sentinel replied', async () => {
     const { primary, answers, clock, lost } = world(['a', 'b', 'c'])
     for (const behind of ['a', 'b']) answers.set(behind, { primary: OLD, epoch: 1 })
     answers.set('c', { primary: NEW, epoch: 2, afterMs: 300 })
@@ -190,7 +190,7 @@ describe('Sentinels that disagree', () => {
     expect(lost).toHaveLength(1)
   })
 
-  it('end no connection because one of them is behind when it is listened to anew', async () => {
+  it('close no connection when the monitor resubscribes to an outdated one', async () => {
     const { primary, answers, lost, rejoin, clock } = world(['a', 'b', 'c'])
     for (const each of ['a', 'b', 'c']) answers.set(each, { primary: NEW, epoch: 2 })
     expect((await primary()).name).toBe(NEW)
@@ -201,7 +201,7 @@ describe('Sentinels that disagree', () => {
     expect(lost).toEqual([])
   })
 
-  it('end no connection because the one that knows is the slowest to answer', async () => {
+  it('close no connection if the up-to-date one is the slowest to reply', async () => {
     const { primary, answers, clock, lost } = world(['a', 'b', 'c'])
     for (const behind of ['a', 'b']) answers.set(behind, { primary: OLD, epoch: 1, afterMs: 300 })
     answers.set('c', { primary: NEW, epoch: 2 })
@@ -213,7 +213,7 @@ describe('Sentinels that disagree', () => {
     expect(lost).toEqual([])
   })
 
-  it('may mean one server by its name and by its address', async () => {
+  it('may refer to the same server by hostname and by IP address', async () => {
     const { primary, answers, lost, rejoin, say } = world(['a', 'b', 'c'])
     answers.set('a', { primary: 'old.test:6379', epoch: 3, runId: 'one' })
     for (const each of ['b', 'c']) answers.set(each, { primary: OLD, epoch: 3, runId: 'one' })
@@ -230,7 +230,7 @@ describe('Sentinels that disagree', () => {
     expect(lost).toHaveLength(1)
   })
 
-  it('lead to one server in whatever order they are listed', async () => {
+  it('resolve to the same server in any listed order', async () => {
     const found = new Set<string>()
     for (const order of ['a b c d', 'd c b a', 'b d a c']) {
       const { primary, answers } = world(order.split(' '))
@@ -241,7 +241,7 @@ describe('Sentinels that disagree', () => {
     expect(found.size).toBe(1)
   })
 
-  it('are tried in turns by a user who may not ask who is behind, and asks once', async () => {
+  it('have their primaries tried in turn if SENTINEL MASTER is denied, which is not retried', async () => {
     const { primary, answers, rights, asked } = world(['a', 'b', 'c'])
     rights.details = false
     answers.set('c', { primary: NEW })
@@ -257,7 +257,7 @@ describe('Sentinels that disagree', () => {
 })
 
 describe('Sentinels that agree', () => {
-  it('are asked for nothing that needs another right', async () => {
+  it('are sent no command that needs an extra permission', async () => {
     const { primary, asked, say } = world()
     await primary()
     await settle()
@@ -267,7 +267,7 @@ describe('Sentinels that agree', () => {
     )
   })
 
-  it('are not held up for long by one that is silent', async () => {
+  it('are delayed only briefly by one that does not respond', async () => {
     const { primary, answers, clock } = world(['a', 'b', 'c'])
     answers.set('a', { primary: OLD, afterMs: 1_000_000 })
     let foundAt = Number.NaN
@@ -279,7 +279,7 @@ describe('Sentinels that agree', () => {
     expect(foundAt).toBe(50)
   })
 
-  it('reject within the time for a connection when all are silent', async () => {
+  it('fail within connectTimeoutMs if none responds', async () => {
     const { primary, answers, clock } = world()
     for (const each of ['a', 'b']) answers.set(each, { primary: OLD, afterMs: 1_000_000 })
     const refused = expect(primary()).rejects.toMatchObject({ kind: 'connection' })

@@ -3,27 +3,27 @@ import { choosePrimary, parseDetails } from './reports.ts'
 
 const details = ['name', 'runid', 'ip', '10.0.0.1', 'port', '6379', 'runid', 'one']
 
-describe('the answer of SENTINEL MASTER', () => {
-  it('tells which server it is, and of which failover the Sentinel knows', () => {
+describe('the reply to SENTINEL MASTER', () => {
+  it('provides the run ID and the epoch', () => {
     const reply = [...details, 'config-epoch', '7']
     const word = { primary: '10.0.0.1:6379', epoch: 7, runId: 'one' }
     expect(parseDetails('10.0.0.1:6379', reply)).toEqual(word)
   })
 
-  it('is not taken for the new primary while it is still about the old one', () => {
+  it('provides no run ID while it still describes the old primary', () => {
     const reply = [...details, 'config-epoch', '8']
     const word = { primary: '10.0.0.2:6379', epoch: 8, runId: undefined }
     expect(parseDetails('10.0.0.2:6379', reply)).toEqual(word)
   })
 
-  it('may be of a kind that tells nothing', () => {
+  it('provides neither if it is malformed', () => {
     const word = { primary: 'a:1', epoch: undefined, runId: undefined }
     for (const reply of [null, 'OK', []]) expect(parseDetails('a:1', reply)).toEqual(word)
   })
 })
 
-describe('the words of several Sentinels', () => {
-  it('are decided by the latest failover, and then by how many say the same', () => {
+describe('choosePrimary', () => {
+  it('prefers the highest epoch, and then the majority', () => {
     const words = [
       { primary: 'a:1', epoch: 1 },
       { primary: 'a:1', epoch: 1 },

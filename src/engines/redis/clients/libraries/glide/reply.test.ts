@@ -27,7 +27,7 @@ it.each([
   expect(toReply(value)).toEqual(reply)
 })
 
-it('a plain list is passed on as it is', () => {
+it('returns a plain array without copying it', () => {
   const list = ['held', 7]
   expect(toReply(list)).toBe(list)
 })
