@@ -36,6 +36,7 @@ export interface SqliteOptions {
   readonly clock?: Clock | undefined
 }
 
+/** @internal Its type would bring `node:fs` into the public declarations. */
 export function resolveSettings(given: SqliteOptions, defaultClock: Clock): SqliteSettings {
   if (isWorkers) {
     throw new UnsupportedError(
