@@ -6,6 +6,7 @@ import { assertLocalFileSystem, assertRegularFile, resolveSymlinks } from '../di
 import type { Binding, SqliteConnection } from '../driver/binding.ts'
 import { fileError } from '../driver/errors.ts'
 import { checkVersion, MIGRATIONS } from '../storage/schema.ts'
+import { STATEMENTS } from '../storage/statements.ts'
 
 /**
  * Runs `read` in a read transaction on a connection of its own, without creating any file. Returns
@@ -28,12 +29,22 @@ export function readSnapshot<T>(
       if (version === 0) return undefined
       throw fileError('connect', `${JSON.stringify(path)} has an old format; any lock upgrades it`)
     } finally {
-      connection.close()
+      close(connection)
     }
   }
   const [wal = '', shm = ''] = sidecarsOf(path)
   if (existsSync(wal) && existsSync(shm)) return run(binding(path, { readOnly: true }))
   return whileUnused(path, wal, () => run(openUnused(binding, path)))
+}
+
+/** Some drivers close only at garbage collection, and an open snapshot makes the WAL grow. */
+function close(connection: SqliteConnection): void {
+  try {
+    connection.exec(STATEMENTS.rollback)
+  } catch {
+    // An error has already ended the transaction.
+  }
+  connection.close()
 }
 
 /** Even a read-only connection would create the sidecars, and could not remove them again. */
