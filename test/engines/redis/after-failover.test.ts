@@ -9,8 +9,8 @@ import { endFirstPause, promote, TIMEOUTS } from './recovery/support.ts'
 const TTL_MS = 2000
 const WAITS = { afterFailover: 'wait', ...TIMEOUTS, ttlMs: TTL_MS } as const
 
-/** Two processes that know the server. */
-async function two(url: string): Promise<[Holdfast, Holdfast]> {
+/** Two instances that have already used the server. */
+async function connectTwo(url: string): Promise<[Holdfast, Holdfast]> {
   await endFirstPause(url)
   const [one, other] = [await connect(url, WAITS), await connect(url, WAITS)]
   for (const each of [one, other]) await (await each.mutex('known').acquire()).release()
@@ -39,7 +39,7 @@ type Lock = ReturnType<Holdfast['mutex']>
 describe('a server that lost the newest leases', () => {
   it('restores them to their holders, and grants the locks to no other caller', async () => {
     await using pair = await startPair()
-    const [one, other] = await two(pair.url)
+    const [one, other] = await connectTwo(pair.url)
     await using _one = one
     await using _other = other
     pair.replica.pause()
@@ -56,7 +56,7 @@ describe('a server that lost the newest leases', () => {
       for (const lease of leases.values()) await lease.renew()
       return (await one.recovery()) === null
     }
-    await until(renewed, { what: 'the pause to be over', timeoutMs: 20_000, everyMs: 300 })
+    await until(renewed, { what: 'the pause to end', timeoutMs: 20_000, everyMs: 300 })
     expect(await Promise.race([...next, Promise.resolve('all wait')])).toBe('all wait')
     for (const lease of leases.values()) expect(await lease.release()).toBe(true)
     const fences = await Promise.all(next.map(async (lease) => (await lease).fence))
@@ -67,7 +67,7 @@ describe('a server that lost the newest leases', () => {
 
   it('grants the lock of a dead holder only after its lease has expired', async () => {
     await using pair = await startPair()
-    const [one, other] = await two(pair.url)
+    const [one, other] = await connectTwo(pair.url)
     await using _one = one
     await using _other = other
     pair.replica.pause()
@@ -79,7 +79,7 @@ describe('a server that lost the newest leases', () => {
 
   it('is detected after an empty restart by processes that were connected before', async () => {
     await using server = await startServer()
-    const [one, other] = await two(server.url)
+    const [one, other] = await connectTwo(server.url)
     await using _one = one
     await using _other = other
     const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })
@@ -96,9 +96,9 @@ describe('a server that lost the newest leases', () => {
   it('does not pause after a planned switchover', async () => {
     await using pair = await startPair()
     await endFirstPause(pair.url)
-    const patient = { ...WAITS, ttlMs: 60_000 }
-    await using one = await connect(pair.url, patient)
-    await using other = await connect(pair.url, patient)
+    const longTtl = { ...WAITS, ttlMs: 60_000 }
+    await using one = await connect(pair.url, longTtl)
+    await using other = await connect(pair.url, longTtl)
     const lease = await one.mutex('a').acquire({ timeoutMs: 30_000 })
     await pair.switchRoles({ by: 'FAILOVER' })
     await (await other.mutex('b').acquire({ timeoutMs: 30_000 })).release()
@@ -108,7 +108,7 @@ describe('a server that lost the newest leases', () => {
 
   it('restores a long lease before a caller with a short TTL can acquire the lock', async () => {
     await using server = await startServer()
-    const [one, other] = await two(server.url)
+    const [one, other] = await connectTwo(server.url)
     await using _one = one
     await using _other = other
     const lease = await one.mutex('a').acquire({ ttlMs: 60_000, renew: false })
@@ -121,7 +121,7 @@ describe('a server that lost the newest leases', () => {
   const moments = ['while it is away', 'once it is back']
   it.each(moments)('ends a lease that is released %s', async (when) => {
     await using server = await startServer()
-    const [one, other] = await two(server.url)
+    const [one, other] = await connectTwo(server.url)
     await using _one = one
     await using _other = other
     const leases: Lease[] = []
@@ -135,7 +135,7 @@ describe('a server that lost the newest leases', () => {
 
   it('does not restore a force-released lease', async () => {
     await using server = await startServer()
-    const [one, other] = await two(server.url)
+    const [one, other] = await connectTwo(server.url)
     await using _one = one
     await using _other = other
     const lease = await one.mutex('a').acquire({ ttlMs: 20_000 })

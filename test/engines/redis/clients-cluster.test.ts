@@ -11,7 +11,7 @@ import { systemClock } from '../../../src/system/clock.ts'
 import { systemRandom } from '../../../src/system/random.ts'
 import { type ClusterNode, type RunningCluster, startCluster } from '../../support/cluster.ts'
 import { until } from '../../support/until.ts'
-import { clientKinds, failureOf, openPort } from './clients-support.ts'
+import { clientKinds, failureOf, openTransport } from './clients-support.ts'
 import { clusterWorld, combinations, type TestClient } from './clients-topologies.ts'
 
 let cluster: RunningCluster
@@ -63,7 +63,7 @@ describe.each(clients)('locks on a Cluster through $title', ({ make }) => {
       const next = await waiting
       expect(next.fence).toBeGreaterThan(lease.fence)
       const sent = (await sum('commandstats', /cmdstat_spublish:calls=(\d+)/)) - before
-      // The first one asks who hears, the second one tells. A new subscription is asked as well.
+      // One probe and one grant. In the first round, a new subscription adds a probe.
       if (turn >= some.length) expect(sent).toBe(2)
       await next.release()
     }
@@ -164,26 +164,26 @@ it('a write that waits for replicas reports which Cluster node ran it', async ()
   const [client] = clients
   if (!client) throw new Error('there is no client')
   const user = await client.make(clusterWorld(cluster))
-  const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
-  opened.push(port, user)
-  const writes = new ReplicaWrites(port, { min: 1, timeoutMs: 1 })
+  const transport = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
+  opened.push(transport, user)
+  const writes = new ReplicaWrites(transport, { min: 1, timeoutMs: 1 })
   const servers: string[] = []
   for (const key of ['a', 'b', 'c']) {
     const answered = (server: string): void => void servers.push(server)
     await writes.send('set', [key, 1], { timeoutMs: 5000, key, onServer: answered }, () => false)
   }
-  expect(servers).toEqual(['a', 'b', 'c'].map((key) => port.serverOf(key)))
+  expect(servers).toEqual(['a', 'b', 'c'].map((key) => transport.serverOf(key)))
   expect(servers).not.toContain('')
 })
 
 describe.each(clients)('redirections on a Cluster through $title', ({ make }) => {
   it('are followed: ASK for one command, MOVED permanently', async () => {
     const user = await make(clusterWorld(cluster))
-    const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
-    opened.push(port, user)
+    const transport = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
+    opened.push(transport, user)
     let answered = ''
     const run = (name: string, ...args: (string | number)[]) =>
-      port.command(name, args, {
+      transport.command(name, args, {
         timeoutMs: 5000,
         key: '{asked}',
         onServer: (server) => {
@@ -192,38 +192,38 @@ describe.each(clients)('redirections on a Cluster through $title', ({ make }) =>
       })
     await run('set', '{asked}', 'x')
     const key = `${user.keyPrefix}{asked}`
-    const source = port.serverOf('{asked}')
+    const source = transport.serverOf('{asked}')
     expect(answered).toBe(source)
     const target = await other(await cluster.primaryOf(key))
     const migration = await cluster.migrate(await cluster.slotOf(key), target)
-    // Of a lock that is on its way some keys are here and some are nowhere.
+    // During the migration, a command with one existing and one missing key cannot run.
     const both = await failureOf(run('eval', 'return 1', 2, '{asked}', '{asked}-none'))
     expect(both.failure).toMatchObject({ kind: 'unavailable', mayHaveRun: false })
     await migration.moveKeys()
     expect(await run('get', '{asked}')).toBe('x')
-    expect(port.serverOf('{asked}')).toBe(source)
-    // What the answer says of the time is not of the server that is said to serve the key.
+    expect(transport.serverOf('{asked}')).toBe(source)
+    // The reply, and any server time in it, comes from the target and not the slot's owner.
     expect(answered).toBe(`127.0.0.1:${target.server.port}`)
     await migration.finish()
     expect(await run('get', '{asked}')).toBe('x')
-    expect(port.serverOf('{asked}')).toBe(`127.0.0.1:${target.server.port}`)
+    expect(transport.serverOf('{asked}')).toBe(`127.0.0.1:${target.server.port}`)
   })
 })
 
 it('a demoted node is reported as disconnected, because its address may be reused', async () => {
   const client = new Cluster([...cluster.addresses], { lazyConnect: true })
-  const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
-  opened.push(port)
+  const transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
+  opened.push(transport)
   const broken: string[] = []
-  port.onDisconnect((server) => broken.push(server))
-  const get = () => port.command('get', ['left'], { timeoutMs: 5000, key: 'left' })
+  transport.onDisconnect((server) => broken.push(server))
+  const get = () => transport.command('get', ['left'], { timeoutMs: 5000, key: 'left' })
   await get()
-  const left = port.serverOf('left')
+  const left = transport.serverOf('left')
   const old = await cluster.primaryOf('left')
   const [replica] = await cluster.replicasOf(old)
   await replica?.server.call('cluster', 'failover')
   await until(async () => (await cluster.primaryOf('left')) === replica, { what: 'the switch' })
-  await until(async () => (await get()) === null && broken.length > 0, { what: 'the news of it' })
+  await until(async () => (await get()) === null && broken.length > 0, { what: 'the disconnect' })
   expect(broken).toEqual([left])
   await until(async () => (await cluster.replicasOf(replica ?? old)).includes(old), {
     what: 'the old primary to follow',
@@ -250,15 +250,15 @@ it('a key prefix that is a hash tag keeps all locks in one slot', async () => {
 
 it('natMap translates the addresses that nodes announce', async () => {
   const seen: string[] = []
-  const natMap = (told: string) => {
-    seen.push(told)
-    return { host: 'localhost', port: Number(told.split(':').at(-1)) }
+  const natMap = (announced: string) => {
+    seen.push(announced)
+    return { host: 'localhost', port: Number(announced.split(':').at(-1)) }
   }
   const client = new Cluster([...cluster.addresses], { lazyConnect: true, natMap })
-  const port: Transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
-  opened.push(port)
-  expect(await port.command('set', ['a', 'x'], { timeoutMs: 5000, key: 'a' })).toBe('OK')
-  expect(port.serverOf('a')).toMatch(/^localhost:/)
+  const transport: Transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 5000 })
+  opened.push(transport)
+  expect(await transport.command('set', ['a', 'x'], { timeoutMs: 5000, key: 'a' })).toBe('OK')
+  expect(transport.serverOf('a')).toMatch(/^localhost:/)
   expect(seen.length).toBeGreaterThan(0)
 })
 
@@ -267,8 +267,8 @@ it.each(clientKinds)(
   async (kind) => {
     const owner = await cluster.primaryOf('k')
     const { server } = await other(owner)
-    await using port = await openPort(kind, { port: server.port })
-    const { failure } = await failureOf(port.run('get', 'k'))
+    await using transport = await openTransport(kind, { port: server.port })
+    const { failure } = await failureOf(transport.run('get', 'k'))
     expect(failure).toMatchObject({ kind: 'unavailable', mayHaveRun: false })
     expect(failure.message).toMatch(/use a Cluster client/)
   },

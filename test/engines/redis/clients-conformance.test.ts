@@ -19,21 +19,21 @@ import {
 
 const sha1 = (source: string): string => createHash('sha1').update(source).digest('hex')
 
-class Ear implements SubscriptionListener {
-  readonly heard: string[] = []
+class RecordingListener implements SubscriptionListener {
+  readonly messages: string[] = []
   readonly servers = new Set<string | undefined>()
-  ups = 0
-  breaks = 0
+  readyCount = 0
+  disconnects = 0
 
   message(text: string, server?: string): void {
-    this.heard.push(text)
+    this.messages.push(text)
     this.servers.add(server)
   }
   ready(): void {
-    this.ups += 1
+    this.readyCount += 1
   }
   broken(): void {
-    this.breaks += 1
+    this.disconnects += 1
   }
 }
 
@@ -47,30 +47,30 @@ describe.each(topologies)('on a %s', (topology) => {
   const clients = combinations.filter((each) => each.topology === topology)
   describe.each(clients)('$title', ({ make }) => {
     let user: TestClient
-    let port: Transport
-    let breaks: string[]
+    let transport: Transport
+    let disconnects: string[]
     beforeEach(async () => {
       user = await make(world)
-      port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
-      breaks = []
-      port.onDisconnect((server) => breaks.push(server))
+      transport = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 5000 })
+      disconnects = []
+      transport.onDisconnect((server) => disconnects.push(server))
     })
     afterEach(async () => {
-      await port.close()
+      await transport.close()
       await user.close()
       for (const server of world.servers) await server.call('flushall').catch(() => {})
     })
 
     const run = (name: string, args: readonly (string | number)[], key: string): Promise<Reply> =>
-      port.command(name, args, { timeoutMs: 5000, key })
+      transport.command(name, args, { timeoutMs: 5000, key })
     const evaluate = (script: string, key: string, ...args: string[]): Promise<Reply> =>
       run('eval', [script, 1, key, ...args], key)
 
-    /** Names that lie all over the slots. */
+    /** Names that are spread over the slots. */
     const names = Array.from({ length: 30 }, (_, index) => `k${index}`)
 
     it('reports its topology and key prefix', () => {
-      expect(port).toMatchObject({ topology, keyPrefix: user.keyPrefix })
+      expect(transport).toMatchObject({ topology, keyPrefix: user.keyPrefix })
     })
 
     it('routes commands and scripts to the server that owns the key', async () => {
@@ -87,11 +87,14 @@ describe.each(topologies)('on a %s', (topology) => {
     })
 
     it('lists the servers, and identifies the one that owns a key', async () => {
-      const servers = await port.servers({ timeoutMs: 5000 })
+      const servers = await transport.servers({ timeoutMs: 5000 })
       expect(servers).toHaveLength(topology === 'cluster' ? 3 : 1)
-      for (const key of names) expect(servers).toContain(port.serverOf(key))
+      for (const key of names) expect(servers).toContain(transport.serverOf(key))
       for (const server of servers) {
-        const [seconds] = (await port.command('time', [], { timeoutMs: 5000, server })) as Reply[]
+        const [seconds] = (await transport.command('time', [], {
+          timeoutMs: 5000,
+          server,
+        })) as Reply[]
         expect(Number(seconds)).toBeGreaterThan(1_500_000_000)
       }
     })
@@ -111,35 +114,36 @@ describe.each(topologies)('on a %s', (topology) => {
     })
 
     it('receives messages published on the server that owns the key, and resubscribes', async () => {
-      const ear = new Ear()
+      const listener = new RecordingListener()
       await run('get', ['a'], 'a')
-      const channel = port.channelFor('news', 'a')
-      const subscription = port.subscribe(channel, ear)
-      await until(() => ear.ups === 1, { what: 'the subscription' })
+      const channel = transport.channelFor('news', 'a')
+      const subscription = transport.subscribe(channel, listener)
+      await until(() => listener.readyCount === 1, { what: 'the subscription' })
       const verb = topology === 'cluster' ? 'SPUBLISH' : 'PUBLISH'
       const publish = (text: string): Promise<Reply> =>
         evaluate(`return redis.call('${verb}', ARGV[1], ARGV[2])`, 'a', channel, text)
       expect(await publish('ä {1}')).toBe(1)
-      await until(() => ear.heard.length === 1, { what: 'the message' })
+      await until(() => listener.messages.length === 1, { what: 'the message' })
 
       const server = await world.serverOf(`${user.keyPrefix}a`)
       await server.call('client', 'kill', 'type', 'pubsub')
-      await until(() => ear.ups >= 2, { what: 'the subscription to heal' })
+      await until(() => listener.readyCount >= 2, { what: 'the subscription to recover' })
       await until(async () => (await publish('again').catch(() => 0)) === 1, {
         what: 'a message to reach the subscriber',
       })
-      await until(() => ear.heard.includes('again'), { what: 'the second message' })
-      expect(ear.breaks).toBeGreaterThan(0)
-      expect(ear.heard[0]).toBe('ä {1}')
-      for (const from of ear.servers) expect([port.serverOf('a'), undefined]).toContain(from)
+      await until(() => listener.messages.includes('again'), { what: 'the second message' })
+      expect(listener.disconnects).toBeGreaterThan(0)
+      expect(listener.messages[0]).toBe('ä {1}')
+      for (const from of listener.servers)
+        expect([transport.serverOf('a'), undefined]).toContain(from)
       await subscription.close()
       await until(async () => (await publish('late')) === 0, { what: 'nobody to listen any more' })
     })
 
     it('uses one channel for all keys of a server', async () => {
       await run('get', ['a'], 'a')
-      const channels = new Set(names.map((key) => port.channelFor('news', key)))
-      const servers = new Set(names.map((key) => port.serverOf(key)))
+      const channels = new Set(names.map((key) => transport.channelFor('news', key)))
+      const servers = new Set(names.map((key) => transport.serverOf(key)))
       expect(channels.size).toBe(servers.size)
     })
 
@@ -148,16 +152,16 @@ describe.each(topologies)('on a %s', (topology) => {
       const server = await world.serverOf(`${user.keyPrefix}n`)
       await server.call('client', 'pause', 60_000, 'write')
       const answers = Array.from({ length: 20 }, () => failureOf(run('incr', ['n'], 'n')))
-      // A library may send its next ones later, and then over its next connection.
+      // A library may send the remaining commands later, over its next connection.
       const least = 19 * '*2 $4 incr $1 n'.length
-      const standing = / qbuf=(\d+) .* cmd=incr /
+      const buffered = / qbuf=(\d+) .* cmd=incr /
       await until(
         async () => {
           const list = await server.cli('client', 'list')
-          const parts = list.split('\n').map((line) => Number(standing.exec(line)?.[1] ?? 0))
+          const parts = list.split('\n').map((line) => Number(buffered.exec(line)?.[1] ?? 0))
           return parts.some((bytes) => bytes >= least)
         },
-        { what: 'all commands to stand in the server' },
+        { what: 'all commands to reach the server' },
       )
       await server.call('client', 'kill', 'type', 'normal')
       for (const { failure } of await Promise.all(answers)) {
@@ -171,18 +175,18 @@ describe.each(topologies)('on a %s', (topology) => {
     it('times out if the server freezes, and reports a disconnect', async () => {
       await run('set', ['a', 'x'], 'a')
       const server = await world.serverOf(`${user.keyPrefix}a`)
-      const name = port.serverOf('a')
+      const name = transport.serverOf('a')
       server.pause()
       try {
         const { failure } = await failureOf(
-          port.command('get', ['a'], { timeoutMs: 100, key: 'a' }),
+          transport.command('get', ['a'], { timeoutMs: 100, key: 'a' }),
         )
         expect(failure).toMatchObject({ kind: 'timeout', mayHaveRun: true })
-        expect(breaks).toContain(name)
+        expect(disconnects).toContain(name)
       } finally {
         server.resume()
       }
-      await until(async () => (await run('get', ['a'], 'a')) === 'x', { what: 'an answer' })
+      await until(async () => (await run('get', ['a'], 'a')) === 'x', { what: 'a reply' })
     })
 
     it('closes all of its connections', async () => {
@@ -190,15 +194,15 @@ describe.each(topologies)('on a %s', (topology) => {
         const lists = world.servers.map((server) => server.cli('client', 'list', 'type', 'normal'))
         const pubsub = world.servers.map((server) => server.cli('client', 'list', 'type', 'pubsub'))
         const lines = (await Promise.all([...lists, ...pubsub])).join('\n').split('\n')
-        // What the Sentinels and the user's own client have open goes its own way.
+        // Ignore the connections of the Sentinels and of the user's own client.
         return lines.filter((line) => / cmd=(eval|get|s?subscribe|client\|id|ping) /.test(line))
       }
       const before = (await open()).length
-      const ear = new Ear()
+      const listener = new RecordingListener()
       await evaluate('return 1', 'a')
-      port.subscribe(port.channelFor('news', 'a'), ear)
-      await until(() => ear.ups === 1, { what: 'the subscription' })
-      await port.close()
+      transport.subscribe(transport.channelFor('news', 'a'), listener)
+      await until(() => listener.readyCount === 1, { what: 'the subscription' })
+      await transport.close()
       await user.close()
       await until(async () => (await open()).length <= before, { what: 'the connections to go' })
       expect((await failureOf(run('ping', [], 'a'))).failure).toMatchObject({

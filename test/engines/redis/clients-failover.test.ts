@@ -36,7 +36,7 @@ describe.each(clients)('when a primary of a $topology dies, $title', ({ topology
       await untilReplicated(primary)
       await primary.kill()
 
-      // Each try is over within its time limit, whatever the client would wait for.
+      // Each attempt ends within its timeout, however long the client would wait.
       const tries: string[] = []
       const renewed = until(
         async () => {

@@ -8,7 +8,7 @@ import { expect, it } from 'vitest'
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const run = promisify(execFile)
 
-/** Says which packages were resolved while the file was imported. */
+/** Prints the packages that are resolved during the import. */
 const HOOK = `
 import { writeSync } from 'node:fs'
 export async function resolve(specifier, context, next) {

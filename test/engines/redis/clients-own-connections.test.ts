@@ -19,7 +19,7 @@ import { transportFromUrl } from '../../../src/engines/redis/clients/from-url.ts
 import { systemClock } from '../../../src/system/clock.ts'
 import { type RunningServer, startServer } from '../../support/servers.ts'
 import { until } from '../../support/until.ts'
-import { clientKinds, failureOf, openPort, type UserClient } from './clients-support.ts'
+import { clientKinds, failureOf, openTransport, type UserClient } from './clients-support.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const run = promisify(execFile)
@@ -31,12 +31,12 @@ beforeAll(async () => {
 afterAll(() => server.stop())
 beforeEach(() => server.call('flushall'))
 
-function ear(): SubscriptionListener & { ups: number } {
+function countingListener(): SubscriptionListener & { readyCount: number } {
   return {
-    ups: 0,
+    readyCount: 0,
     message() {},
     ready() {
-      this.ups += 1
+      this.readyCount += 1
     },
     broken() {},
   }
@@ -65,91 +65,102 @@ function propertiesOf({ client }: UserClient): string[] {
 
 describe.each(clientKinds)('connections derived from a $title client', (kind) => {
   it('leave the client unchanged, connected and usable', async () => {
-    const port = await openPort(kind, { port: server.port, db: 3, keyPrefix: 'app:' })
-    await port.user.connect()
-    await port.user.run('client', 'setname', 'user')
-    const before = { listeners: listenersOf(port.user), properties: propertiesOf(port.user) }
+    const transport = await openTransport(kind, { port: server.port, db: 3, keyPrefix: 'app:' })
+    await transport.user.connect()
+    await transport.user.run('client', 'setname', 'user')
+    const before = {
+      listeners: listenersOf(transport.user),
+      properties: propertiesOf(transport.user),
+    }
     const commandsOfUser = async (): Promise<string> => {
       const line = (await server.cli('client', 'list'))
         .split('\n')
         .find((one) => /name=user/.test(one))
       return / cmd=\S+/.exec(line ?? '')?.[0] ?? 'none'
     }
-    const listener = ear()
-    port.subscribe('news', listener)
-    await port.run('set', 'a', 1)
-    await until(() => listener.ups === 1, { what: 'the subscription' })
+    const listener = countingListener()
+    transport.subscribe('news', listener)
+    await transport.run('set', 'a', 1)
+    await until(() => listener.readyCount === 1, { what: 'the subscription' })
 
-    expect({ listeners: listenersOf(port.user), properties: propertiesOf(port.user) }).toEqual(
-      before,
-    )
+    expect({
+      listeners: listenersOf(transport.user),
+      properties: propertiesOf(transport.user),
+    }).toEqual(before)
     expect(await commandsOfUser()).toBe(' cmd=client|setname')
-    await port.close()
-    expect(await port.user.run('ping')).toBe('PONG')
-    port.user.close()
+    await transport.close()
+    expect(await transport.user.run('ping')).toBe('PONG')
+    transport.user.close()
   })
 
   it('do not connect the client', async () => {
     await until(async () => (await openConnections()) === 0, { what: 'a quiet server' })
-    await using port = await openPort(kind, { port: server.port })
-    await port.run('ping')
+    await using transport = await openTransport(kind, { port: server.port })
+    await transport.run('ping')
     expect(await openConnections()).toBe(1)
   })
 
   it('use its database and key prefix', async () => {
-    await using port = await openPort(kind, { port: server.port, db: 3, keyPrefix: 'app:' })
+    await using transport = await openTransport(kind, {
+      port: server.port,
+      db: 3,
+      keyPrefix: 'app:',
+    })
     const prefix = kind.hasKeyPrefix ? 'app:' : ''
-    expect(port.keyPrefix).toBe(prefix)
+    expect(transport.keyPrefix).toBe(prefix)
     const at = { timeoutMs: 1000, key: 'k' }
-    expect(await port.command('set', ['k', 'k'], at)).toBe('OK')
+    expect(await transport.command('set', ['k', 'k'], at)).toBe('OK')
     const script = 'return { KEYS[1], KEYS[2], ARGV[1] }'
-    const keys = await port.command('eval', [script, 2, 'k', 'l', 'k'], at)
+    const keys = await transport.command('eval', [script, 2, 'k', 'l', 'k'], at)
     expect(keys).toEqual([`${prefix}k`, `${prefix}l`, 'k'])
-    expect(await port.command('get', ['k'], at)).toBe('k')
+    expect(await transport.command('get', ['k'], at)).toBe('k')
     expect(await server.call('dbsize')).toBe(0)
-    expect(await port.run('scan', 0)).toEqual(['0', [`${prefix}k`]])
+    expect(await transport.run('scan', 0)).toEqual(['0', [`${prefix}k`]])
   })
 
   it('are not affected by its blocking commands or transactions', async () => {
-    await using port = await openPort(kind, { port: server.port })
-    await port.user.connect()
-    const blocked = port.user.run('blpop', 'queue', '0')
-    expect(await port.run('set', 'a', 1)).toBe('OK')
+    await using transport = await openTransport(kind, { port: server.port })
+    await transport.user.connect()
+    const blocked = transport.user.run('blpop', 'queue', '0')
+    expect(await transport.run('set', 'a', 1)).toBe('OK')
     await server.call('rpush', 'queue', 'go')
     await blocked
 
-    await port.user.run('multi')
-    await port.user.run('set', 'a', '2')
-    expect(await port.run('get', 'a')).toBe('1')
-    await port.user.run('discard')
+    await transport.user.run('multi')
+    await transport.user.run('set', 'a', '2')
+    expect(await transport.run('get', 'a')).toBe('1')
+    await transport.user.run('discard')
   })
 
   it('are closed on the server and in this process after close', async () => {
     await until(() => handles().sockets === 0, { what: 'a quiet process' })
     await until(async () => (await openConnections()) === 0, { what: 'a quiet server' })
     const before = handles()
-    const port = await openPort(kind, { port: server.port })
-    const listener = ear()
-    port.subscribe('news', listener)
-    await port.run('ping')
-    await until(() => listener.ups === 1, { what: 'the subscription' })
+    const transport = await openTransport(kind, { port: server.port })
+    const listener = countingListener()
+    transport.subscribe('news', listener)
+    await transport.run('ping')
+    await until(() => listener.readyCount === 1, { what: 'the subscription' })
     expect(await openConnections()).toBe(2)
-    // Those of GLIDE are not seen from here.
+    // GLIDE's sockets are not visible to Node.
     const seen = kind.module === '@valkey/valkey-glide' ? 0 : 2
     await until(() => handles().sockets === seen, { what: 'only the two connections to be left' })
-    await port.close()
+    await transport.close()
     expect(handles().sockets).toBe(0)
     expect(handles().timers).toBeLessThanOrEqual(before.timers)
-    await port.close()
+    await transport.close()
     await until(async () => (await openConnections()) === 0, { what: 'the connections to go' })
-    await expect(port.run('ping')).rejects.toMatchObject({ kind: 'connection', mayHaveRun: false })
+    await expect(transport.run('ping')).rejects.toMatchObject({
+      kind: 'connection',
+      mayHaveRun: false,
+    })
   })
 
   it('are abandoned if the transport is closed while connecting', async () => {
     await until(() => handles().sockets === 0, { what: 'a quiet process' })
-    const port = await openPort(kind, { port: server.port })
-    const answer = failureOf(port.run('incr', 'n'))
-    await port.close()
+    const transport = await openTransport(kind, { port: server.port })
+    const answer = failureOf(transport.run('incr', 'n'))
+    await transport.close()
     expect((await answer).failure).toMatchObject({ kind: 'connection', mayHaveRun: false })
     await until(() => handles().sockets === 0, { what: 'the socket to go' })
     await until(async () => (await openConnections()) === 0, { what: 'the connections to go' })
@@ -159,10 +170,10 @@ describe.each(clientKinds)('connections derived from a $title client', (kind) =>
 
 it('uses the database that an ioredis client selected after connecting', async () => {
   for (const kind of clientKinds.slice(0, 2)) {
-    await using port = await openPort(kind, { port: server.port })
-    await port.user.connect()
-    await port.user.run('select', '5')
-    await port.run('set', 'a', 1)
+    await using transport = await openTransport(kind, { port: server.port })
+    await transport.user.connect()
+    await transport.user.run('select', '5')
+    await transport.run('set', 'a', 1)
     expect(await server.cli('info', 'keyspace'), kind.title).toMatch(/db5:keys=1/)
     await server.call('flushall')
   }
@@ -178,14 +189,17 @@ describe.each([
   it('stays that of the first connection, even if the application selects another', async () => {
     const client = new Redis({ port: server.port })
     await client.select(5)
-    const port = transportFor(client, options)
-    await port.command('set', ['a', 1], limit)
+    const transport = transportFor(client, options)
+    await transport.command('set', ['a', 1], limit)
     await client.select(3)
     await server.call('client', 'kill', 'skipme', 'yes')
-    await until(async () => (await port.command('get', ['a'], limit).catch(() => '')) === '1', {
-      what: 'an answer from the same database',
-    })
-    await port.close()
+    await until(
+      async () => (await transport.command('get', ['a'], limit).catch(() => '')) === '1',
+      {
+        what: 'a reply from the same database',
+      },
+    )
+    await transport.close()
     client.disconnect()
   })
 
@@ -195,10 +209,10 @@ describe.each([
     const connected = once(client, 'connect')
     client.disconnect(true)
     await connected
-    const port = transportFor(client, options)
-    await port.command('set', ['a', 1], limit)
+    const transport = transportFor(client, options)
+    await transport.command('set', ['a', 1], limit)
     expect(await server.cli('info', 'keyspace')).toMatch(/db5:keys=1/)
-    await port.close()
+    await transport.close()
     // ioredis sends SELECT once it is ready, and does not handle its rejection on a disconnect.
     if (client.status !== 'ready') await once(client, 'ready')
     await client.ping()
@@ -218,9 +232,9 @@ it.each([
     }
   }
   const client = new Redis({ port: server.port, lazyConnect: true, Connector: Tunnel as never })
-  const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
-  expect(await port.command('ping', [], { timeoutMs: 1000 })).toBe('PONG')
-  await port.close()
+  const transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
+  expect(await transport.command('ping', [], { timeoutMs: 1000 })).toBe('PONG')
+  await transport.close()
   expect(made).toBe(1)
 })
 
@@ -232,7 +246,7 @@ it.each([
   await server.call('acl', 'setuser', 'second', 'on', '>two', '~*', '+@all')
   let change = (_next: { username: string; password: string }): void => {}
   let disposed = 0
-  const told: string[] = []
+  const errors: string[] = []
   const client = createClient({
     socket: { host: server.host, port: server.port },
     credentialsProvider: {
@@ -241,42 +255,42 @@ it.each([
         change = onNext
         return [{ username: 'first', password: 'one' }, { dispose: () => (disposed += 1) }]
       },
-      onReAuthenticationError: ({ message }) => void told.push(message),
+      onReAuthenticationError: ({ message }) => void errors.push(message),
     },
   })
-  const port = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
-  const who = async () => await port.command('acl', ['whoami'], { timeoutMs: 1000 })
+  const transport = transportFor(client, { clock: systemClock, connectTimeoutMs: 2000 })
+  const who = async () => await transport.command('acl', ['whoami'], { timeoutMs: 1000 })
   expect(await who()).toBe('first')
   change({ username: 'second', password: 'two' })
   await until(async () => (await who()) === 'second', { what: 'the other user' })
   expect(disposed).toBe(0)
-  // What is refused leaves the connection as it was.
+  // Rejected credentials leave the connection unchanged.
   change({ username: 'second', password: 'wrong' })
-  await until(() => told.length > 0, { what: 'the refusal to be told' })
-  expect(told).toEqual([expect.stringMatching(/refused new credentials: WRONGPASS/)])
+  await until(() => errors.length > 0, { what: 'the refusal' })
+  expect(errors).toEqual([expect.stringMatching(/refused new credentials: WRONGPASS/)])
   expect(await who()).toBe('second')
-  await port.close()
+  await transport.close()
   expect(disposed).toBe(1)
 })
 
 it('connects from a URL without a client library', async () => {
   await server.call('acl', 'setuser', 'worker', 'on', '>a b/c', '~*', '+@all')
   const url = parseRedisUrl(`valkey://worker:a%20b%2Fc@127.0.0.1:${server.port}/2`)
-  const port = await transportFromUrl(url, { clock: systemClock, connectTimeoutMs: 2000 })
-  expect(await port.command('set', ['a', '1'], { timeoutMs: 1000 })).toBe('OK')
+  const transport = await transportFromUrl(url, { clock: systemClock, connectTimeoutMs: 2000 })
+  expect(await transport.command('set', ['a', '1'], { timeoutMs: 1000 })).toBe('OK')
   expect(await server.cli('info', 'keyspace')).toMatch(/db2:keys=1/)
-  await port.close()
+  await transport.close()
 
   const path = join(server.dir, 'redis.sock')
   await using local = await startServer({ args: ['--unixsocket', path] })
   const socketUrl = parseRedisUrl(`unix://${path}?db=1`)
-  const socketPort = await transportFromUrl(socketUrl, {
+  const socketTransport = await transportFromUrl(socketUrl, {
     clock: systemClock,
     connectTimeoutMs: 2000,
   })
-  await socketPort.command('set', ['a', '1'], { timeoutMs: 1000 })
+  await socketTransport.command('set', ['a', '1'], { timeoutMs: 1000 })
   expect(await local.cli('info', 'keyspace')).toMatch(/db1:keys=1/)
-  await socketPort.close()
+  await socketTransport.close()
 })
 
 /** What keeps this process alive; one timer is that of the test itself. */
@@ -303,22 +317,22 @@ describe('a process', () => {
   })
   afterAll(() => rm(folder, { recursive: true, force: true }))
 
-  const child = async (...args: string[]): Promise<{ code: number; said: string }> => {
+  const child = async (...args: string[]): Promise<{ code: number; output: string }> => {
     const file = join(folder, 'child.mjs')
     try {
       const { stdout } = await run(process.execPath, [file, ...args], { timeout: 20_000 })
-      // GLIDE writes its own log around it.
+      // GLIDE writes its own log lines to the same output.
       const own = stdout.split('\n').filter((line) => /^\w+$/.test(line))
-      return { code: 0, said: own.at(-1) ?? stdout }
+      return { code: 0, output: own.at(-1) ?? stdout }
     } catch (error) {
       const { code, stdout } = error as { code: number; stdout: string }
-      return { code, said: stdout.trim() }
+      return { code, output: stdout.trim() }
     }
   }
 
   it.each(clientKinds)('exits after the $title transport is closed', async (kind) => {
     const answer = await child(kind.module, String(server.port), 'close')
-    expect(answer).toEqual({ code: 0, said: 'closed' })
+    expect(answer).toEqual({ code: 0, output: 'closed' })
   })
 
   it('prints no GLIDE logs after the transport is closed', async () => {
@@ -337,7 +351,7 @@ describe('a process', () => {
       timeoutMs: 30_000,
     })
     await absent.start()
-    expect(await answer).toEqual({ code: 0, said: 'back' })
+    expect(await answer).toEqual({ code: 0, output: 'back' })
   })
 })
 
@@ -362,7 +376,7 @@ if (what === 'close' || what === 'linger') {
   await up
   await redis.close()
   if (GlideClient) client.close()
-  // GLIDE looks four times a second whether it is subscribed to what it should be.
+  // GLIDE checks its subscriptions four times a second.
   if (what === 'linger') await new Promise((resolve) => setTimeout(resolve, 1000))
   console.log('closed')
 } else {

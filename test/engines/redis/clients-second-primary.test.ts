@@ -54,7 +54,7 @@ const kinds: readonly (readonly [string, Make])[] = [
   ['node-redis-5', throughNodeRedis(createSentinel5 as unknown as typeof createSentinel6)],
 ]
 
-/** Holdfast's own connection has only asked for the role yet, or told its name after that. */
+/** Holdfast's own connection has so far sent only ROLE, INFO or CLIENT SETNAME. */
 async function isConnected(server: RunningServer, title: string): Promise<boolean> {
   const list = (await server.cli('client', 'list')).split('\n')
   return list.some(
@@ -74,7 +74,7 @@ describe('a paused primary that resumes after a failover', () => {
     const made = await Promise.all(
       kinds.map(async ([title, make]) => {
         const [client, end] = await make(title, group)
-        // Nothing is sent by itself while the primary is stopped, so that no silence gives it away.
+        // No renewal is due while the primary is paused, so no timeout reveals the failover.
         const holdfast = createHoldfast({ engine: redis(client), ttlMs: 120_000 })
         await (await holdfast.mutex(`first of ${title}`).acquire()).release()
         return { title, holdfast, end }
@@ -107,7 +107,7 @@ describe('a paused primary that resumes after a failover', () => {
       expect(await now.call('get', `holdfast:second of ${title}`)).toBe(lease.identity)
       expect(await old.call('exists', `holdfast:second of ${title}`)).toBe(0)
     }
-    // The Sentinels have not made it a replica meanwhile: it would have granted all that.
+    // The Sentinels have not demoted it yet, so it would have granted all of these locks.
     expect(await old.cli('info', 'replication')).toContain('role:master')
     for (const { title, lease } of users) {
       expect(await old.call('get', `holdfast:kept by ${title}`)).toBe(lease.identity)

@@ -12,7 +12,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-/** Without the one that asks. */
+/** Excludes the connection that runs CLIENT LIST. */
 const connections = async (): Promise<number> =>
   (await server.cli('client', 'list')).trim().split('\n').length - 1
 
@@ -47,7 +47,7 @@ describe.each(clientKinds)('Holdfast instances on one $title client', (kind) => 
     await last.close()
     await until(async () => (await connections()) === before, { what: 'the connections to end' })
 
-    // The next one to come begins anew.
+    // A later instance opens new connections.
     const next = make()
     expect(await next.mutex('job').tryAcquire()).not.toBeNull()
     await next.close()

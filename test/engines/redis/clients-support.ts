@@ -11,7 +11,7 @@ import { type RedisClient, transportFor } from '../../../src/engines/redis/clien
 import { systemClock } from '../../../src/system/clock.ts'
 import { GlideClient } from '../../support/glide.ts'
 
-/** Where and how to connect, in words that every client understands. */
+/** Connection settings that every client library supports. */
 export interface Target {
   port: number
   db?: number
@@ -30,9 +30,9 @@ export interface UserClient {
 
 export interface ClientKind {
   title: string
-  /** How the library is called when it is imported. */
+  /** The library's import specifier. */
   module: string
-  /** Whether the library can put something in front of every key. */
+  /** Whether the library supports a key prefix. */
   hasKeyPrefix: boolean
   make(target: Target): Promise<UserClient>
 }
@@ -90,7 +90,7 @@ function nodeRedis(
   }
 }
 
-/** GLIDE writes each error of a server to the terminal, unless it is told not to. */
+/** GLIDE logs every server error to the terminal unless its logger is turned off. */
 
 const glide: ClientKind = {
   title: 'valkey-glide 2',
@@ -126,7 +126,7 @@ export const clientKinds: readonly ClientKind[] = [
   glide,
 ]
 
-/** The same with the version of the protocol that is not the default. */
+/** Adds the clients with their non-default protocol version. */
 export const clientKindsByProtocol: readonly ClientKind[] = [
   ...clientKinds,
   ioredis('ioredis 6 with RESP2', 'ioredis', Ioredis6, { protocol: 2 }),
@@ -134,42 +134,47 @@ export const clientKindsByProtocol: readonly ClientKind[] = [
   nodeRedis('node-redis 5 with RESP3', 'redis5', create5, { RESP: 3 }),
 ]
 
-export interface OpenPort extends Transport {
-  /** The user's client that the port was made from. */
+export interface OpenTransport extends Transport {
+  /** The user's client that the transport was derived from. */
   user: UserClient
   run(name: string, ...args: (string | number)[]): ReturnType<Transport['command']>
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** A port over a fresh client that was never connected. */
-export async function openPort(
+/** A transport for a new client that has never connected. */
+export async function openTransport(
   kind: ClientKind,
   target: Target,
   options: Partial<TransportOptions> = {},
-): Promise<OpenPort> {
+): Promise<OpenTransport> {
   const user = await kind.make(target)
-  const port = transportFor(user.client, { clock: systemClock, connectTimeoutMs: 2000, ...options })
-  const run: OpenPort['run'] = (name, ...args) => port.command(name, args, { timeoutMs: 1000 })
+  const transport = transportFor(user.client, {
+    clock: systemClock,
+    connectTimeoutMs: 2000,
+    ...options,
+  })
+  const run: OpenTransport['run'] = (name, ...args) =>
+    transport.command(name, args, { timeoutMs: 1000 })
   const dispose = async () => {
-    await port.close()
+    await transport.close()
     user.close()
   }
   return {
     user,
     run,
-    client: port.client,
-    topology: port.topology,
-    keyPrefix: port.keyPrefix,
-    serverOf: (...all) => port.serverOf(...all),
-    servers: (...all) => port.servers(...all),
-    channelFor: (...all) => port.channelFor(...all),
-    command: (...all) => port.command(...all),
-    subscribe: (...all) => port.subscribe(...all),
-    firstSlotOf: (server) => port.firstSlotOf(server),
-    onDisconnect: (listener) => port.onDisconnect(listener),
-    onDemotion: (listener) => port.onDemotion(listener),
-    onTopologyChange: (listener) => port.onTopologyChange(listener),
-    close: () => port.close(),
+    client: transport.client,
+    topology: transport.topology,
+    keyPrefix: transport.keyPrefix,
+    serverOf: (...all) => transport.serverOf(...all),
+    servers: (...all) => transport.servers(...all),
+    channelFor: (...all) => transport.channelFor(...all),
+    command: (...all) => transport.command(...all),
+    subscribe: (...all) => transport.subscribe(...all),
+    firstSlotOf: (server) => transport.firstSlotOf(server),
+    onDisconnect: (listener) => transport.onDisconnect(listener),
+    onDemotion: (listener) => transport.onDemotion(listener),
+    onTopologyChange: (listener) => transport.onTopologyChange(listener),
+    close: () => transport.close(),
     [Symbol.asyncDispose]: dispose,
   }
 }

@@ -18,12 +18,12 @@ import type { RunningServer } from '../../support/servers.ts'
 import { untilReplicated } from '../../support/servers.ts'
 import { inStallWindow, withStallWindows } from '../../support/timing.ts'
 import { until } from '../../support/until.ts'
-import { clientKinds, type OpenPort, openPort } from './clients-support.ts'
+import { clientKinds, type OpenTransport, openTransport } from './clients-support.ts'
 
-/** More calls than this under way say that the machine cannot make so many a second. */
+/** More calls than this in flight mean that the machine cannot sustain the rate. */
 const MOST_AT_ONCE = 100
 
-/** Makes so many calls a second until it is ended, and counts what is granted. */
+/** Makes `perSecond` calls a second until it is ended, and counts the grants. */
 function load(holdfast: Holdfast, perSecond: number): { granted: number; end(): Promise<void> } {
   const state = { granted: 0, end: async () => {} }
   const calls = new Set<Promise<void>>()
@@ -70,15 +70,19 @@ afterEach(async () => {
   for (const pair of started.splice(0)) await pair.stop()
 })
 
-/** A port of every client, each of which listens on a channel with the name of the client. */
+/** A transport for each client, subscribed to a channel named after that client. */
 async function openAll(pair: Pair, options: Partial<TransportOptions> = {}) {
-  const heard: string[] = []
-  const ports = new Map<string, OpenPort>()
+  const messages: string[] = []
+  const ports = new Map<string, OpenTransport>()
   for (const kind of clientKinds) {
-    const port = await openPort(kind, { port: pair.front.port }, options)
-    port.subscribe(kind.title, { message: (text) => heard.push(text), ready() {}, broken() {} })
-    await port.command('ping', [], { timeoutMs: 300_000 })
-    ports.set(kind.title, port)
+    const transport = await openTransport(kind, { port: pair.front.port }, options)
+    transport.subscribe(kind.title, {
+      message: (text) => messages.push(text),
+      ready() {},
+      broken() {},
+    })
+    await transport.command('ping', [], { timeoutMs: 300_000 })
+    ports.set(kind.title, transport)
   }
   const listenAt = async (server: RunningServer): Promise<void> => {
     for (const title of ports.keys()) {
@@ -87,11 +91,11 @@ async function openAll(pair: Pair, options: Partial<TransportOptions> = {}) {
   }
   await listenAt(pair.primary)
   return {
-    heard,
+    messages,
     ports,
     listenAt,
     async [Symbol.asyncDispose]() {
-      for (const port of ports.values()) await port[Symbol.asyncDispose]()
+      for (const transport of ports.values()) await transport[Symbol.asyncDispose]()
     },
   }
 }
@@ -146,12 +150,12 @@ describe('in a planned switchover', () => {
     await using all = await openAll(pair)
     await pair.switchRoles()
     await all.listenAt(pair.primary)
-    for (const [channel, port] of all.ports) {
-      expect(await port.run('set', 'a', channel)).toBe('OK')
+    for (const [channel, transport] of all.ports) {
+      expect(await transport.run('set', 'a', channel)).toBe('OK')
       await pair.primary.call('publish', channel, `for ${channel}`)
-      await until(() => all.heard.includes(`for ${channel}`), { what: 'the message' })
+      await until(() => all.messages.includes(`for ${channel}`), { what: 'the message' })
     }
-    expect(all.heard).toHaveLength(clientKinds.length)
+    expect(all.messages).toHaveLength(clientKinds.length)
   })
 
   it('a Cluster node that keeps its announced address is reconnected at that address', async () => {
@@ -221,7 +225,7 @@ it('a Cluster whose only known primary is gone is found through its replica', as
   await using cluster = await startCluster({ primaries: 1, replicas: 1 })
   const [old, next] = cluster.nodes.map(({ server }) => server)
   if (!old || !next) throw new Error('the Cluster has fewer than two nodes')
-  // A replica that has received nothing yet is not told of.
+  // CLUSTER SLOTS omits a replica that has not received any data yet.
   await old.call('set', 'any', 'x')
   await until(async () => (await old.cli('cluster', 'slots')).includes(next.port.toString()), {
     what: 'the replica to be known',
@@ -235,7 +239,7 @@ it('a Cluster whose only known primary is gone is found through its replica', as
   expect(await next.call('get', 'holdfast:held')).toBe(lease.identity)
 })
 
-/** The old one never is a replica, which would give it away. */
+/** The old primary is never demoted, because its role would reveal the switch. */
 const asTwoPrimaries: Switch = { by: 'REPLICAOF', old: 'primary' }
 
 describe('when the address moves and the old server remains a primary', () => {
@@ -250,8 +254,8 @@ describe('when the address moves and the old server remains a primary', () => {
         expect(await pair.primary.cli('pubsub', 'channels')).toBe('')
       })
       await all.listenAt(pair.primary)
-      for (const [channel, port] of all.ports) {
-        const set = () => port.command('set', [channel, 'x'], { timeoutMs: 300_000 })
+      for (const [channel, transport] of all.ports) {
+        const set = () => transport.command('set', [channel, 'x'], { timeoutMs: 300_000 })
         const isThere = async () => (await set()) && (await pair.primary.call('exists', channel))
         await until(isThere, { what: `the commands of ${channel} to go there` })
       }
@@ -260,7 +264,7 @@ describe('when the address moves and the old server remains a primary', () => {
 })
 
 describe('a hostname', () => {
-  /** Two of its addresses: they share a port, and each leads to one server. */
+  /** Two addresses of the hostname. They share a port, and each proxies to one server. */
   let here: Proxy
   let there: Proxy
   afterEach(async () => {
@@ -276,10 +280,10 @@ describe('a hostname', () => {
 
   /** `cache.test` with these addresses, which may change. */
   const names = (answer: () => readonly string[]): LookupFunction => {
-    return (_host, options, told) => {
+    return (_host, options, callback) => {
       const all = answer().map((address) => ({ address, family: 4 }))
-      if (options.all) told(null, all)
-      else told(null, all[0]?.address ?? '', 4)
+      if (options.all) callback(null, all)
+      else callback(null, all[0]?.address ?? '', 4)
     }
   }
 
@@ -316,19 +320,19 @@ describe('a hostname', () => {
   it('that rotates among the addresses of one server causes no disconnect', async () => {
     const pair = await start()
     const own = await leadTo(pair.primary, pair.primary)
-    let looks = 0
-    const lookup = names(() => [(looks += 1) % 2 === 1 ? here.host : there.host])
+    let lookups = 0
+    const lookup = names(() => [(lookups += 1) % 2 === 1 ? here.host : there.host])
     const client = createClient({ socket: { host: 'cache.test', port: own, lookup } })
     await inStallWindow(30, async (scale) => {
-      const port = transportFor(client, { clock: fastClock(scale), connectTimeoutMs: 300_000 })
-      await using _port = { [Symbol.asyncDispose]: () => port.close() }
-      const breaks: string[] = []
-      port.onDisconnect((server) => breaks.push(server))
-      await port.command('ping', [], { timeoutMs: 300_000 })
+      const transport = transportFor(client, { clock: fastClock(scale), connectTimeoutMs: 300_000 })
+      await using _port = { [Symbol.asyncDispose]: () => transport.close() }
+      const disconnects: string[] = []
+      transport.onDisconnect((server) => disconnects.push(server))
+      await transport.command('ping', [], { timeoutMs: 300_000 })
       const made = () => here.counters.connections + there.counters.connections
       const before = made()
-      await until(() => made() > before + 3, { what: 'looks over some minutes', timeoutMs: 60_000 })
-      expect(breaks).toEqual([])
+      await until(() => made() > before + 3, { what: 'several address checks', timeoutMs: 60_000 })
+      expect(disconnects).toEqual([])
     })
   })
 })

@@ -18,14 +18,14 @@ type Address = { host: string; port: number }
 export interface World {
   readonly topology: Topology
   readonly servers: readonly RunningServer[]
-  /** Where a client begins: nodes, Sentinels, or the one server. */
+  /** The seed addresses: Cluster nodes, Sentinels, or the standalone server. */
   readonly addresses: readonly Address[]
   /** The server that has this key now. */
   serverOf(key: string): Promise<RunningServer>
   stop(): Promise<void>
 }
 
-/** Its servers may freeze for long before others take over. */
+/** Failover timeouts are long, so that a test can freeze a server without causing one. */
 export async function startWorld(topology: Topology): Promise<World> {
   switch (topology) {
     case 'single':
@@ -70,7 +70,7 @@ export function sentinelWorld(sentinel: RunningSentinel): World {
 
 export interface TestClient {
   readonly client: RedisClient
-  /** Empty where the library can put nothing in front of keys. */
+  /** Empty if the library does not support a key prefix. */
   readonly keyPrefix: string
   close(): unknown
 }
@@ -79,7 +79,7 @@ export interface TestClient {
 export interface Combination {
   readonly title: string
   readonly topology: Topology
-  /** A client as a user makes it who would rather read from replicas; never connected by itself. */
+  /** Creates a client that is configured to read from replicas, as a user might. */
   readonly make: (world: World) => Promise<TestClient>
 }
 

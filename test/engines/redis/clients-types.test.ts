@@ -35,9 +35,9 @@ const accepted: readonly (readonly [string, string, () => RedisClient])[] = [
 ]
 
 it.each(accepted)('accepts %s with the topology %s', async (client, topology, make) => {
-  const port = transportFor(make(), options)
-  expect(port).toMatchObject({ client, topology, keyPrefix: '' })
-  await port.close()
+  const transport = transportFor(make(), options)
+  expect(transport).toMatchObject({ client, topology, keyPrefix: '' })
+  await transport.close()
 })
 
 const legacy = createClient().legacy()

@@ -98,7 +98,7 @@ it('finds Cluster nodes that prefer hostnames but announce none', async () => {
   await using cluster = await startCluster({ primaries: 2, args })
   const [first] = cluster.nodes
   const holdfast = await connected(`redis+cluster://127.0.0.1:${first?.port}`)
-  // Some lie at each of the two.
+  // These names cover both nodes.
   for (const name of ['a', 'b', 'c', 'd']) await holdfast.mutex(name).run(() => {})
 })
 
@@ -114,7 +114,7 @@ it('retries a Cluster node that has temporarily reached maxclients', async () =>
     expect(failure).toMatchObject({ transient: true })
     expect((failure as Error).message).toMatch(/max number of clients \+ cluster connections/)
     await admin.call('config', 'set', 'maxclients', '100')
-    await until(() => engine.ping().then(() => true), { what: 'a seat' })
+    await until(() => engine.ping().then(() => true), { what: 'a free connection slot' })
   } finally {
     admin.close()
     await engine.close()

@@ -18,7 +18,7 @@ import { until } from '../../support/until.ts'
 
 const LONG_MS = 120_000
 
-/** Ways in which a server can be out of reach. */
+/** Ways in which a server can be unreachable. */
 const outages: readonly [string, (server: RunningServer, proxy: Proxy) => unknown][] = [
   ['is killed', (server) => server.kill()],
   ['is frozen', (server) => server.pause()],
@@ -37,18 +37,18 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await withTimeWindows(async ({ scale, openWindow }) => {
       await using server = await startServer()
       await using proxy = await startProxy({ targetPort: server.port })
-      // No renewal fails in time to tell of the loss: the holder's own clock must do it.
-      const patient = { ttlMs: 600 * scale, commandTimeoutMs: LONG_MS, requestTimeoutMs: 300 }
-      await using far = await open(way, { port: proxy.port }, patient)
+      // No renewal fails in time to reveal the loss, so the holder's own clock must detect it.
+      const longTimeout = { ttlMs: 600 * scale, commandTimeoutMs: LONG_MS, requestTimeoutMs: 300 }
+      await using far = await open(way, { port: proxy.port }, longTimeout)
       await using near = await open(way, { port: server.port }, { ttlMs: 3000 })
       const beforeExpiry = openWindow(600 * scale)
       const lease = await take(far.holdfast, 'job')
-      let toldAtGrant: boolean | undefined
+      let notifiedAtGrant: boolean | undefined
       let heldAtGrant: boolean | undefined
       const next = near.holdfast.mutex('job').run(async () => {
-        // Timers that are due already may stand behind this answer in the event loop.
+        // Timers that are already due may run after this reply in the event loop.
         await new Promise((resolve) => setTimeout(resolve, 0))
-        toldAtGrant = far.told.includes('lost: expired')
+        notifiedAtGrant = far.told.includes('lost: expired')
         heldAtGrant = lease.held
       })
       next.catch(() => {})
@@ -58,10 +58,13 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
       const { signal } = lease
       proxy.blackHole('both')
       await next
-      expect({ toldAtGrant, heldAtGrant }).toEqual({ toldAtGrant: true, heldAtGrant: false })
+      expect({ notifiedAtGrant, heldAtGrant }).toEqual({
+        notifiedAtGrant: true,
+        heldAtGrant: false,
+      })
       expect(signal.aborted).toBe(true)
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
-      // All of it while the network is still gone.
+      // All of this happened while the network was still down.
       proxy.heal({ stuck: 'drop' })
     })
   })
@@ -95,7 +98,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await until(() => one.told.includes('granted: other'), { what: 'the work to start' })
     server.pause()
     await until(() => one.told.filter((each) => each === 'lost: expired').length === 2, {
-      what: 'both to be told',
+      what: 'both losses',
     })
     expect(await lease.release()).toBe(false)
     await until(() => work.settled, { what: 'the work to have ended' })
@@ -153,7 +156,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
       server.pause()
       const failed = { code: 'HOLDFAST_ENGINE_FAILED' }
       await expect(one.holdfast.mutex('job').tryAcquire()).rejects.toMatchObject(failed)
-      // Without the clean-up in the background it must be nothing, too.
+      // No key may remain even without the background cleanup.
       await one[Symbol.asyncDispose]()
       server.resume()
       await until(async () => (await timesRun(server, 'evalsha')) > before, {
@@ -163,7 +166,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     })
   })
 
-  /** What passes the proxy from now on for locks with `name` in theirs, except what cleans up. */
+  /** Records the requests, except releases, for locks whose name contains `name`. */
   const watchFor = (proxy: Proxy, name: string): string[][] => {
     const seen: string[][] = []
     const isRelease = script('release')
@@ -182,7 +185,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await using proxy = await startProxy({ targetPort: server.port })
     const settings = { ttlMs: LONG_MS, requestTimeoutMs: 300, commandTimeoutMs: 200 }
     await using one = await open(way, { port: proxy.port }, settings)
-    await until(() => one.holdfast.inspect('here').then(() => true), { what: 'an answer' })
+    await until(() => one.holdfast.inspect('here').then(() => true), { what: 'a reply' })
     await server.kill()
     await proxy.refuse()
     const calls = [
@@ -252,7 +255,7 @@ describe.each(clients)('with an unreachable server, a Holdfast on %s', (way) => 
     await server.restart({ keepData: false })
     const granted = await next
     expect(granted.fence).toBeGreaterThan(lease.fence)
-    await until(() => !lease.held, { what: 'the first to be told' })
+    await until(() => !lease.held, { what: 'the first lease to be lost' })
     expect(granted.held).toBe(true)
   })
 })
@@ -283,22 +286,22 @@ describe('a process', () => {
       const child = spawn(process.execPath, [join(folder, 'child.mjs'), proxy.url], {
         stdio: ['pipe', 'pipe', 'pipe'],
       })
-      const said: string[] = []
+      const output: string[] = []
       for (const stream of [child.stdout, child.stderr]) {
-        createInterface({ input: stream }).on('line', (line) => said.push(line))
+        createInterface({ input: stream }).on('line', (line) => output.push(line))
       }
       try {
-        await until(() => said.length > 0, { what: 'the child to hold and to wait' })
-        expect(said).toEqual(['ready'])
+        await until(() => output.length > 0, { what: 'the child to hold and to wait' })
+        expect(output).toEqual(['ready'])
         await begin(server, proxy)
         child.stdin.end('close\n')
         await until(() => child.exitCode !== null, { what: 'the child to end' })
       } finally {
         child.kill('SIGKILL')
       }
-      expect({ code: child.exitCode, said }).toEqual({
+      expect({ code: child.exitCode, output }).toEqual({
         code: 0,
-        said: ['ready', 'HOLDFAST_CLOSED', 'closed'],
+        output: ['ready', 'HOLDFAST_CLOSED', 'closed'],
       })
     },
   )
@@ -321,7 +324,7 @@ it('limits the first connection by connectTimeoutMs, not by commandTimeoutMs', a
   await using server = await startServer()
   await using proxy = await startProxy({ targetPort: server.port })
   proxy.delay({ requestMs: 150 })
-  // Each of the first words alone takes longer than a command may.
+  // Each step of the handshake takes longer than commandTimeoutMs.
   const holdfast = await connect(proxy.url, { commandTimeoutMs: 100, connectTimeoutMs: 20_000 })
   await holdfast.close()
   await expect(

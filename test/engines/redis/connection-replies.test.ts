@@ -63,7 +63,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
       const lease = await take(holdfast, 'job')
       expect(proxy.counters.cuts).toBe(1)
       expect(await holder('job')).toBe(lease.identity)
-      // A second grant would have drawn a second fence.
+      // A second grant would have issued a second fencing token.
       expect((await holdfast.inspect('job'))?.holders[0]?.fence).toBe(lease.fence)
       expect(lease.held).toBe(true)
     })
@@ -117,7 +117,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
       expect(await lease.release()).toBe(true)
       expect(proxy.counters.cuts).toBe(1)
       const successor = await next
-      // An acquire, a release whose answer was lost, and that release once more.
+      // An acquire, a release whose reply was lost, and the retry of that release.
       expect(await timesRun(server, 'evalsha')).toBeGreaterThanOrEqual(runsBefore + 3)
       expect(await holder('job')).toBe(successor.identity)
       expect(successor.held).toBe(true)
@@ -171,7 +171,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
       const mutex = holdfast.mutex('job')
       const call = timeoutMs === undefined ? mutex.tryAcquire() : mutex.acquire({ timeoutMs })
       await expect(call).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
-      // Nobody is left to clean up.
+      // Closing prevents the background cleanup.
       await holdfast.close()
       proxy.heal()
       await until(async () => (await server.cli('client', 'list')).split('\n').length <= 2, {
@@ -183,7 +183,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
   })
 
   describe('when replies are slow', () => {
-    /** Server first: what is left only shrinks until the lease is asked. */
+    /** Reads the server first, because the remaining time only shrinks between the two reads. */
     const expectHonest = async (lease: { name: string; remainingMs: number }) => {
       const serverLeft = Number(await server.call('pttl', `holdfast:${lease.name}`))
       expect(lease.remainingMs).toBeLessThanOrEqual(serverLeft)
@@ -205,7 +205,7 @@ describe.each(clients)('over an unreliable network, a Holdfast on %s', (way) => 
       const lease = await take(others.holdfast, 'job')
       const next = holdfast.mutex('job').acquire()
       await until(() => told.includes('waiting: job'), { what: 'the next to wait' })
-      // A look must not be what finds the grant, so that the message alone is measured.
+      // Block polls, so that only the message can deliver the grant.
       proxy.delay({ replyMs: 600, match: ({ args }) => args[0] === 'message' })
       proxy.blackHole('requests', script('renew'))
       await lease.release()

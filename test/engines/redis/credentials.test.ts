@@ -21,8 +21,8 @@ const clusters = [
 ] as const
 
 /**
- * Names under `invalid` lead somewhere only by a client's own lookup. Code that forgets to use it is
- * told so here, and never asks the resolver of this machine.
+ * Names under `invalid` resolve only through a client's own lookup. Code that fails to use it gets
+ * an error here, and never reaches this machine's resolver.
  */
 const { lookup } = dns
 beforeAll(() => {
@@ -47,14 +47,14 @@ function holdfastOn(client: RedisClient, options: RedisOptions = {}): Holdfast {
   return holdfast
 }
 
-/** Takes and leaves a lock: no more than somebody with the right credentials can do. */
+/** Acquires and releases a lock, which requires the right credentials. */
 async function use(holdfast: Holdfast, name = 'a'): Promise<void> {
   const lease = await holdfast.mutex(name).tryAcquire()
   expect(lease?.held).toBe(true)
   await lease?.release()
 }
 
-/** A client without credentials may look, but not lock. */
+/** A client without credentials may connect, but not lock. */
 async function restrict({ server }: { server: RunningServer }): Promise<void> {
   await server.call('acl', 'setuser', 'default', 'resetkeys', '~nothing')
 }
@@ -114,18 +114,18 @@ describe('a Cluster client', () => {
     )
 
     it('resolves its startup nodes with its own dnsLookup', async () => {
-      const looked: string[] = []
+      const lookups: string[] = []
       const host = 'nodes.holdfast.invalid'
       const startup = nodes.map(({ port }) => ({ host, port, username: 'app', password: 'sesame' }))
       const client = make(startup, {
         lazyConnect: true,
         dnsLookup: (name: string, done: (error: null, address: string) => void) => {
-          looked.push(name)
+          lookups.push(name)
           done(null, '127.0.0.1')
         },
       } as never)
       await useBoth(holdfastOn(client))
-      expect(new Set(looked)).toEqual(new Set([host]))
+      expect(new Set(lookups)).toEqual(new Set([host]))
     })
 
     it('finds its nodes through SRV records', async () => {
@@ -235,7 +235,7 @@ describe('a standalone client', () => {
     ['node-redis 5', createClient5 as unknown as typeof createClient6],
   ])('keeps its connection when the credentials provider of %s fails', async (_, createClient) => {
     const listeners = new Set<{ onError(error: Error): void }>()
-    const told: string[] = []
+    const errors: string[] = []
     let asked = 0
     const client = createClient({
       socket: { host: server.host, port: server.port },
@@ -247,16 +247,16 @@ describe('a standalone client', () => {
           const dispose = (): void => void listeners.delete(listener)
           return [{ username: 'app', password: 'sesame' }, { dispose }]
         },
-        onReAuthenticationError: ({ message }) => void told.push(message),
+        onReAuthenticationError: ({ message }) => void errors.push(message),
       },
     })
     const holdfast = holdfastOn(client)
     const lease = await holdfast.mutex('a').acquire()
     for (const listener of listeners) listener.onError(new Error('the service is down'))
     await lease.renew()
-    expect({ asked, told }).toEqual({
+    expect({ asked, errors }).toEqual({
       asked: 1,
-      told: [expect.stringContaining('the service is down')],
+      errors: [expect.stringContaining('the service is down')],
     })
     await lease.release()
   })

@@ -11,22 +11,22 @@ import { type RunningServer, startReplica, startServer } from '../../support/ser
 import { describeOnce, describeServers } from '../../support/servers-under-test.ts'
 import { until } from '../../support/until.ts'
 
-/** A server on which nothing endangers a promise. */
-const SOUND = ['--appendonly', 'yes', '--appendfsync', 'always']
+/** Server settings that put no guarantee at risk. */
+const DURABLE = ['--appendonly', 'yes', '--appendfsync', 'always']
 
 async function diagnose(
   url: string,
   options: Parameters<typeof connect>[1] = {},
 ): Promise<readonly Finding[]> {
   await using holdfast = await connect(url, options)
-  return unhurried(await holdfast.diagnose())
+  return withoutLatency(await holdfast.diagnose())
 }
 
 /** Omits latency findings and the batching note, which have their own tests. */
-const unhurried = (findings: readonly Finding[]): Finding[] =>
+const withoutLatency = (findings: readonly Finding[]): Finding[] =>
   findings.filter(({ code }) => !code.includes('latency') && code !== 'batching')
 
-const told = (findings: readonly Finding[]): string[] =>
+const summarize = (findings: readonly Finding[]): string[] =>
   findings.map(({ severity, code }) => `${severity} ${code}`)
 
 const set = async (server: RunningServer, name: string, value: string | number): Promise<void> => {
@@ -35,12 +35,12 @@ const set = async (server: RunningServer, name: string, value: string | number):
 
 describeServers('a diagnosis', (name) => {
   it('finds nothing on a healthy server, and leaves no lock behind', async () => {
-    await using server = await startServer({ server: name, args: SOUND })
+    await using server = await startServer({ server: name, args: DURABLE })
     expect(await diagnose(server.url)).toEqual([])
     expect(await diagnose(server.url, { prefix: '' })).toEqual([])
     const client = new Redis({ port: server.port, keyPrefix: 'mine:', lazyConnect: true })
     const own = createHoldfast({ engine: redis(client) })
-    expect(unhurried(await own.diagnose())).toEqual([])
+    expect(withoutLatency(await own.diagnose())).toEqual([])
     await own.close()
     client.disconnect()
     const keys = (await server.cli('keys', '*')).split('\n').filter(Boolean)
@@ -50,9 +50,12 @@ describeServers('a diagnosis', (name) => {
   it('reports eviction, memory, connection and persistence risks', async () => {
     await using server = await startServer({ server: name })
     await set(server, 'maxmemory-policy', 'allkeys-lru')
-    expect(told(await diagnose(server.url))).toEqual(['warning persistence', 'note eviction'])
+    expect(summarize(await diagnose(server.url))).toEqual(['warning persistence', 'note eviction'])
     await set(server, 'maxmemory', '100mb')
-    expect(told(await diagnose(server.url))).toEqual(['danger eviction', 'warning persistence'])
+    expect(summarize(await diagnose(server.url))).toEqual([
+      'danger eviction',
+      'warning persistence',
+    ])
     await set(server, 'maxmemory-policy', 'noeviction')
     await set(server, 'save', '3600 1')
     const [saved, ...others] = await diagnose(server.url)
@@ -61,38 +64,38 @@ describeServers('a diagnosis', (name) => {
 
     const used = Number(/used_memory:(\d+)/.exec(await server.cli('info', 'memory'))?.[1])
     await set(server, 'maxmemory', Math.round(used * 1.05))
-    expect(told(await diagnose(server.url))).toContain('warning memory')
+    expect(summarize(await diagnose(server.url))).toContain('warning memory')
     await set(server, 'maxmemory', 0)
 
     await set(server, 'maxclients', 10)
     const crowd = await Promise.all(Array.from({ length: 8 }, () => connectRaw(server.port)))
     await Promise.all(crowd.map((one) => one.call('ping')))
     await using holdfast = await connect(server.url)
-    await until(async () => told(await holdfast.diagnose()).includes('warning connections'), {
+    await until(async () => summarize(await holdfast.diagnose()).includes('warning connections'), {
       what: 'the connections to be counted',
     })
     for (const one of crowd) one.close()
   })
 
   it('reports appendfsync settings that can lose writes', async () => {
-    await using server = await startServer({ server: name, args: SOUND })
+    await using server = await startServer({ server: name, args: DURABLE })
     await set(server, 'appendfsync', 'everysec')
-    expect(told(await diagnose(server.url))).toEqual(['note appendfsync'])
+    expect(summarize(await diagnose(server.url))).toEqual(['note appendfsync'])
     await set(server, 'appendfsync', 'no')
-    expect(told(await diagnose(server.url))).toEqual(['warning appendfsync'])
+    expect(summarize(await diagnose(server.url))).toEqual(['warning appendfsync'])
   })
 
   it('reports a connection to a replica, too few replicas, and asynchronous replication', async () => {
-    await using primary = await startServer({ server: name, args: SOUND })
+    await using primary = await startServer({ server: name, args: DURABLE })
     await set(primary, 'min-replicas-to-write', 1)
     const refused = await diagnose(primary.url, { requestTimeoutMs: 500 })
-    expect(told(refused)).toEqual(['danger too-few-replicas', 'danger trial-failed'])
+    expect(summarize(refused)).toEqual(['danger too-few-replicas', 'danger trial-failed'])
     await set(primary, 'min-replicas-to-write', 0)
 
-    await using replica = await startReplica(primary, { args: SOUND })
-    expect(told(await diagnose(primary.url))).toEqual(['note asynchronous-replicas'])
+    await using replica = await startReplica(primary, { args: DURABLE })
+    expect(summarize(await diagnose(primary.url))).toEqual(['note asynchronous-replicas'])
     const target = await diagnose(replica.url, { requestTimeoutMs: 500 })
-    expect(told(target)).toEqual(['danger replica', 'danger trial-failed'])
+    expect(summarize(target)).toEqual(['danger replica', 'danger trial-failed'])
     expect(target[0]?.seen).toContain(`replica of 127.0.0.1:${primary.port}`)
     expect(target[1]?.seen).toContain('READONLY')
 
@@ -103,7 +106,7 @@ describeServers('a diagnosis', (name) => {
   })
 
   it('reports a server that cannot save', async () => {
-    await using server = await startServer({ server: name, args: SOUND })
+    await using server = await startServer({ server: name, args: DURABLE })
     await set(server, 'save', '3600 1')
     await mkdir(join(server.dir, 'dump.rdb', 'in-the-way'), { recursive: true })
     await server.call('bgsave')
@@ -112,17 +115,17 @@ describeServers('a diagnosis', (name) => {
       { what: 'the save to fail' },
     )
     const findings = await diagnose(server.url, { requestTimeoutMs: 500 })
-    expect(told(findings)).toEqual(['danger saving-fails', 'danger trial-failed'])
+    expect(summarize(findings)).toEqual(['danger saving-fails', 'danger trial-failed'])
     await rm(join(server.dir, 'dump.rdb'), { recursive: true })
   })
 
   it('reports a Cluster node used as a standalone server', async () => {
     await using server = await startServer({
       server: name,
-      args: [...SOUND, '--cluster-enabled', 'yes'],
+      args: [...DURABLE, '--cluster-enabled', 'yes'],
     })
     const down = await diagnose(server.url, { requestTimeoutMs: 500 })
-    expect(told(down)).toEqual([
+    expect(summarize(down)).toEqual([
       'danger cluster-node',
       'danger cluster-down',
       'danger trial-failed',
@@ -131,11 +134,11 @@ describeServers('a diagnosis', (name) => {
     await until(async () => (await server.cli('cluster', 'info')).includes('cluster_state:ok'), {
       what: 'the Cluster to be up',
     })
-    expect(told(await diagnose(server.url))).toEqual(['danger cluster-node'])
+    expect(summarize(await diagnose(server.url))).toEqual(['danger cluster-node'])
   })
 
   it('lists the commands that the ACL denies', async () => {
-    await using server = await startServer({ server: name, args: SOUND })
+    await using server = await startServer({ server: name, args: DURABLE })
     const rules = ['on', '>pw', '~*', '&*', '+@all']
     const as = (user: string): string => server.url.replace('//', `//${user}:pw@`)
     await server.call('acl', 'setuser', 'limited', ...rules, '-publish', '-zrank')
@@ -145,30 +148,30 @@ describeServers('a diagnosis', (name) => {
 
     await server.call('acl', 'setuser', 'elsewhere', ...rules, 'resetkeys', '~other:*')
     const keys = await diagnose(as('elsewhere'), { requestTimeoutMs: 300 })
-    expect(told(keys)).toEqual(['danger permission', 'danger trial-failed'])
+    expect(summarize(keys)).toEqual(['danger permission', 'danger trial-failed'])
     expect(keys[0]?.seen).toContain('lacks permission to run EVAL (')
 
     // All that a mutex needs, but not what a semaphore needs.
     const parts = ['fence', 'line', 'alive', 'places'].map((part) => `~{holdfast:*}~${part}`)
     await server.call('acl', 'setuser', 'mutexes', ...rules, 'resetkeys', '~holdfast:*', ...parts)
     const some = await diagnose(as('mutexes'), { requestTimeoutMs: 300 })
-    expect(told(some)).toEqual(['danger permission', 'danger trial-failed'])
+    expect(summarize(some)).toEqual(['danger permission', 'danger trial-failed'])
 
     await server.call('acl', 'setuser', 'deaf', ...rules, '-subscribe')
-    const deaf = await diagnose(as('deaf'), { requestTimeoutMs: 2000 })
-    expect(told(deaf)).toEqual(['warning handoff'])
+    const withoutSubscribe = await diagnose(as('deaf'), { requestTimeoutMs: 2000 })
+    expect(summarize(withoutSubscribe)).toEqual(['warning handoff'])
 
     await server.call('acl', 'setuser', 'blind', ...rules, '-info', '-config', '-cluster', '-scan')
-    const blind = await diagnose(as('blind'), { prefix: '' })
-    expect(told(blind)).toEqual(['note not-checked', 'note not-checked'])
-    expect(blind[1]?.endangers).toContain('deadlock')
+    const withoutInfo = await diagnose(as('blind'), { prefix: '' })
+    expect(summarize(withoutInfo)).toEqual(['note not-checked', 'note not-checked'])
+    expect(withoutInfo[1]?.endangers).toContain('deadlock')
     for (const question of ['INFO', 'CONFIG GET', 'SCAN']) {
-      expect(blind[0]?.seen).toContain(question)
+      expect(withoutInfo[0]?.seen).toContain(question)
     }
   })
 
   it('lists the commands that the server lacks', async () => {
-    const args = [...SOUND, '--rename-command', 'zrank', '', '--rename-command', 'publish', '']
+    const args = [...DURABLE, '--rename-command', 'zrank', '', '--rename-command', 'publish', '']
     await using server = await startServer({ server: name, args })
     const [finding] = await diagnose(server.url, { requestTimeoutMs: 300 })
     expect(finding).toMatchObject({ code: 'missing-command', severity: 'danger' })
@@ -182,18 +185,18 @@ describeOnce('a diagnosis', () => {
   })
 
   it('reports an unreachable server', async () => {
-    await using server = await startServer({ args: SOUND })
+    await using server = await startServer({ args: DURABLE })
     await using holdfast = await connect(server.url, { requestTimeoutMs: 300 })
     await server.kill()
-    expect(told(await holdfast.diagnose())).toEqual(['danger unreachable'])
+    expect(summarize(await holdfast.diagnose())).toEqual(['danger unreachable'])
   })
 
   it('reports latency that is high relative to the TTL and the command timeout', async () => {
-    await using server = await startServer({ args: SOUND })
+    await using server = await startServer({ args: DURABLE })
     const proxy = await startProxy({ targetPort: server.port })
     await using holdfast = await connect(proxy.url, { ttlMs: 1700, commandTimeoutMs: 1700 })
     proxy.delay({ replyMs: 600 })
-    expect(told(await holdfast.diagnose())).toEqual([
+    expect(summarize(await holdfast.diagnose())).toEqual([
       'danger latency',
       'warning command-latency',
       'note batching',
@@ -202,24 +205,24 @@ describeOnce('a diagnosis', () => {
   })
 
   it('reports clock skew', async () => {
-    await using server = await startServer({ args: SOUND })
+    await using server = await startServer({ args: DURABLE })
     await using holdfast = await connect(server.url)
     const { now } = Date
     vi.spyOn(Date, 'now').mockImplementation(() => now() - 3_600_000)
-    const findings = unhurried(await holdfast.diagnose())
+    const findings = withoutLatency(await holdfast.diagnose())
     vi.restoreAllMocks()
-    expect(told(findings)).toEqual(['warning clock'])
+    expect(summarize(findings)).toEqual(['warning clock'])
     expect(findings[0]?.seen).toMatch(/ (35|36)\d{5} ms apart/)
   })
 
   it('reports unrelated keys if locks have no prefix', async () => {
-    await using server = await startServer({ args: SOUND })
+    await using server = await startServer({ args: DURABLE })
     await server.call('set', 'a lock of the plain recipe', 'x', 'px', 60_000)
     expect(await diagnose(server.url, { prefix: '' })).toEqual([])
     await server.call('hset', 'a hash', 'field', 'value')
     expect(await diagnose(server.url)).toEqual([])
     const findings = await diagnose(server.url, { prefix: '' })
-    expect(told(findings)).toEqual(['note shared-keyspace'])
+    expect(summarize(findings)).toEqual(['note shared-keyspace'])
     expect(findings[0]?.seen).toContain('"a hash"')
   })
 })
@@ -235,7 +238,7 @@ describeOnce('connect', () => {
 
   async function settled(server: RunningServer, url = server.url): Promise<void> {
     await using holdfast = await connect(url)
-    // Answers come in order: after this one, the look in the background is over.
+    // Replies arrive in order, so the background diagnosis has finished after this one.
     await holdfast.inspect('m')
     await new Promise((resolve) => setImmediate(resolve))
   }

@@ -102,7 +102,7 @@ describeServers('error handling', (name) => {
         lock: 'm',
       })
       expect((silent as Error).cause).toBeInstanceOf(Error)
-      // A lock that nobody can be asked about is neither taken nor free.
+      // A lock on an unreachable server is reported neither as held nor as free.
       const tried = await errorOf(mutex.tryAcquire())
       expect(tried).toBeInstanceOf(EngineError)
       expect(await errorOf(mutex.acquire({ timeoutMs: 100 }))).toBeInstanceOf(EngineError)
@@ -186,7 +186,7 @@ describeServers('error handling', (name) => {
       },
       { ttlMs: 60_000 },
     )
-    // The release fails, which is no fault of the work.
+    // The release fails, which must not affect the callback's result.
     expect(await failing).toBe('mine')
     proxy.heal({ stuck: 'drop' })
     await until(async () => (await server.call('exists', 'holdfast:n')) === 0, {

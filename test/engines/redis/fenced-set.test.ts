@@ -13,7 +13,7 @@ import {
   type World,
 } from './clients-topologies.ts'
 
-/** What clients of node-redis have, which connect only when told. */
+/** The members of node-redis clients, which must be connected explicitly. */
 interface Connectable {
   readonly isOpen?: boolean
   connect(): Promise<unknown>
@@ -21,14 +21,14 @@ interface Connectable {
 }
 
 /**
- * What stands in front of the keys on the server: version 5 of node-redis puts nothing there,
+ * The key prefix that reaches the server: node-redis 5 applies none,
  * though Holdfast itself honours the option.
  */
 function seenPrefix(title: string, user: TestClient): string {
   return title.startsWith('node-redis 5') ? '' : user.keyPrefix
 }
 
-/** A client that was told to use replicas only, which no write can, becomes one for primaries. */
+/** Replaces a replica-only client, which cannot write, with one for the primary. */
 function forPrimaries(user: TestClient): TestClient {
   const { client } = user
   if (!('options' in client && 'role' in client.options)) return user

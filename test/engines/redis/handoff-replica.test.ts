@@ -28,9 +28,9 @@ describe('a handoff to a waiter that is subscribed on a replica', () => {
   })
 
   /**
-   * Has sent its commands to the primary, and listens at the replica until its address is mended.
+   * Sends commands to the primary, but subscribes on the replica until its proxy is retargeted.
    */
-  async function astray(): Promise<{ holdfast: Holdfast; address: Proxy }> {
+  async function subscribedOnReplica(): Promise<{ holdfast: Holdfast; address: Proxy }> {
     const address: Proxy = await startProxy({ targetPort: pair.primary.port })
     open.push(address)
     const holdfast = await connect(address.url)
@@ -43,7 +43,7 @@ describe('a handoff to a waiter that is subscribed on a replica', () => {
     const holder = await connect(pair.primary.url)
     open.push(holder)
     const lease = await lockOf(holder).acquire()
-    const { holdfast: waiter, address } = await astray()
+    const { holdfast: waiter, address } = await subscribedOnReplica()
     const next = lockOf(waiter).acquire()
     await until(
       async () => String(await pair.replica.call('pubsub', 'channels')).includes('holdfast'),
@@ -59,8 +59,8 @@ describe('a handoff to a waiter that is subscribed on a replica', () => {
 })
 
 describe('a planned switchover under contention', () => {
-  /** Plays until every lock had its turns before, between and after two switches. */
-  async function play(url: string, switchRoles: () => Promise<void>): Promise<void> {
+  /** Competes until every lock has been granted before, between and after two switchovers. */
+  async function contend(url: string, switchRoles: () => Promise<void>): Promise<void> {
     const turns = KINDS.map(() => 0)
     const overlaps: string[] = []
     let running = true
@@ -79,10 +79,10 @@ describe('a planned switchover under contention', () => {
         await lease.release().catch(() => false)
       }
     }
-    const crew = await Promise.all([1, 2, 3].map(() => connect(url, { ttlMs: 3000 })))
+    const instances = await Promise.all([1, 2, 3].map(() => connect(url, { ttlMs: 3000 })))
     const competing = KINDS.flatMap((_, at) => {
       const inside = new Set<Lease>()
-      return crew.map((holdfast) => compete(holdfast, at, inside))
+      return instances.map((holdfast) => compete(holdfast, at, inside))
     })
     for (let switches = 0; switches <= 2; switches++) {
       const before = [...turns]
@@ -92,18 +92,18 @@ describe('a planned switchover under contention', () => {
       if (switches < 2) await switchRoles()
     }
     running = false
-    await Promise.all(crew.map((holdfast) => holdfast.close()))
+    await Promise.all(instances.map((holdfast) => holdfast.close()))
     await Promise.all(competing)
     expect(overlaps).toEqual([])
   }
 
   it.each(['FAILOVER', 'REPLICAOF'] as const)('preserves mutual exclusion: %s', async (by) => {
     await using pair = await startPair()
-    await play(pair.url, () => pair.switchRoles({ by }))
+    await contend(pair.url, () => pair.switchRoles({ by }))
   })
 
   it('preserves mutual exclusion: CLUSTER FAILOVER', async () => {
     await using pair = await startPair({ cluster: true })
-    await play(pair.url, () => pair.switchRoles())
+    await contend(pair.url, () => pair.switchRoles())
   })
 })

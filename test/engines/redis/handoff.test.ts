@@ -54,7 +54,7 @@ describeServers('a handoff', (name) => {
     const before = await calls()
     await again.release()
     await lease
-    // The release, and nothing of the waiter.
+    // Only the release: the waiter sent nothing.
     expect((await calls()) - before).toBe(1)
   })
 
@@ -66,7 +66,7 @@ describeServers('a handoff', (name) => {
     await waiting(a, 1)
     const other = b.mutex('m').acquire()
     await waiting(a, 2)
-    // Each of the new subscriptions was asked once who hears it.
+    // Each new subscription is probed once.
     await until(async () => (await published()) === 2, { what: 'both to listen' })
     await until(async () => (await pollingWaiters(server, 'm')) === 0, { what: 'their channels' })
     await lease.release()
@@ -74,7 +74,7 @@ describeServers('a handoff', (name) => {
     expect(await published()).toBe(2)
     await lease.release()
     lease = await other
-    // The question whether it listens, and the grant.
+    // One probe and one grant.
     expect(await published()).toBe(4)
   })
 
@@ -83,16 +83,16 @@ describeServers('a handoff', (name) => {
     const url = server.url.replace('redis://', 'redis://quiet:pw@')
     const [a, b] = [await holdfast(url), await holdfast(url)]
     const lease = await a.mutex('m').acquire()
-    // Nobody tells the waiter that it stands in the line, and it knows that the lock is taken.
+    // The waiter gets no notifications, but still knows that the lock is held.
     expect(await timeoutErrorOf(b.mutex('m'), 100)).toMatchObject({
       code: 'HOLDFAST_ACQUIRE_TIMEOUT',
     })
     const next = b.mutex('m').acquire()
     await waiting(a, 1)
     const before = await timesRun(server, 'evalsha')
-    // By the ttl alone it would look every three seconds.
+    // Based on the TTL alone, it would poll every three seconds.
     await until(async () => (await timesRun(server, 'evalsha')) >= before + 10, {
-      what: 'the waiter to look often',
+      what: 'frequent polls',
     })
     expect(await lease.release()).toBe(true)
     expect((await next).held).toBe(true)
@@ -111,7 +111,7 @@ describeServers('a handoff', (name) => {
     let inside = 0
     await Promise.all(all.map((each) => each.mutex('m').run(() => void inside++)))
     expect(inside).toBe(50)
-    // For each that waits the question whether it listens, and two for its grant.
+    // One probe for each waiter's subscription, and two messages for its grant.
     expect(await timesRun(server, 'publish')).toBeLessThan(50 * 6)
     const [kept, ...others] = all
     await Promise.all(others.map((each) => each.close()))
@@ -125,25 +125,25 @@ describeServers('a handoff', (name) => {
 
   it('keeps the queue keys only as long as there are waiters', async () => {
     const own = await holdfast(server.url, { ttlMs: 60_000 })
-    const line = '{holdfast:m}~line'
-    const parts = [line, '{holdfast:m}~alive', '{holdfast:m}~places']
-    const lives = () => Promise.all(parts.map((key) => server.call('pttl', key)))
+    const queueKey = '{holdfast:m}~line'
+    const parts = [queueKey, '{holdfast:m}~alive', '{holdfast:m}~places']
+    const ttls = () => Promise.all(parts.map((key) => server.call('pttl', key)))
     const fresh = Array.from(parts, () => expect.toSatisfy((ms: number) => ms > 40_000))
     let lease = await own.mutex('m').acquire()
     const next: Promise<Lease>[] = []
     for (let count = 1; count <= 3; count++) {
       next.push(own.mutex('m').acquire())
       await waiting(own, count)
-      expect(await lives()).toEqual(fresh)
+      expect(await ttls()).toEqual(fresh)
     }
-    // As if they had come long ago.
-    for (const each of (await server.call('zrange', line, 0, -1)) as string[]) {
-      await server.call('zincrby', line, -16e6, each)
+    // As if they had joined long ago.
+    for (const each of (await server.call('zrange', queueKey, 0, -1)) as string[]) {
+      await server.call('zincrby', queueKey, -16e6, each)
     }
     for (const key of parts) await server.call('pexpire', key, 20_000)
     next.push(own.mutex('m').acquire())
     await waiting(own, 4)
-    expect(await lives()).toEqual(fresh)
+    expect(await ttls()).toEqual(fresh)
     for (const each of next) {
       await lease.release()
       lease = await each
@@ -153,21 +153,25 @@ describeServers('a handoff', (name) => {
 
   it('leaves no key without a TTL after a queue key was evicted', async () => {
     const own = await holdfast(server.url, { ttlMs: 60_000 })
-    const [line, alive] = ['{holdfast:m}~line', '{holdfast:m}~alive']
-    // Who can be told of grants looks no more, and each look tells the times to live anew.
+    const [queueKey, alive] = ['{holdfast:m}~line', '{holdfast:m}~alive']
+    // Subscribe first: a subscribed waiter stops polling, and a poll would restore the TTLs.
     const other = await own.mutex('other').acquire()
-    const [told, telling] = [own.mutex('other').acquire(), own.mutex('other').acquire()]
+    const [received, secondWaiter] = [own.mutex('other').acquire(), own.mutex('other').acquire()]
     await until(async () => (await own.inspect('other'))?.waiting === 2, { what: 'the waiters' })
     await other.release()
-    const held = [await told, await own.mutex('m').acquire()]
+    const held = [await received, await own.mutex('m').acquire()]
     const next = [own.mutex('m').acquire()]
-    await until(async () => (await server.call('zcard', line)) === 1, { what: 'the first waiter' })
+    await until(async () => (await server.call('zcard', queueKey)) === 1, {
+      what: 'the first waiter',
+    })
     await server.call('del', alive)
     next.push(own.mutex('m').acquire())
-    await until(async () => (await server.call('zcard', line)) === 2, { what: 'the second one' })
+    await until(async () => (await server.call('zcard', queueKey)) === 2, {
+      what: 'the second one',
+    })
     expect(Number(await server.call('pttl', alive))).toBeGreaterThan(0)
     for (const each of held) await each.release()
-    for (const each of [telling, ...next]) await (await each).release()
+    for (const each of [secondWaiter, ...next]) await (await each).release()
   })
 
   it('increases the fencing token even if the last one is ahead of the clock', async () => {
@@ -226,7 +230,7 @@ describeServers('a handoff', (name) => {
     controller.abort()
     await expect(first).rejects.toThrow()
     await waiting(own, 1)
-    // A waiter that does not know that it is the first looks only every 3.3 s.
+    // A waiter that does not know that it is first polls only every 3.3 s.
     await severalLooks(server)
     await server.call('del', 'holdfast:m')
     await second
@@ -253,9 +257,9 @@ describeServers('a handoff', (name) => {
 
   it('of one lock is not affected by the corrupt keys of another', async () => {
     const own = await holdfast()
-    const told: EngineError[] = []
+    const received: EngineError[] = []
     own.on('jeopardy', ({ lease, error }) => {
-      if (lease.name === 'good') told.push(error as EngineError)
+      if (lease.name === 'good') received.push(error as EngineError)
     })
     const good = await own.mutex('good').acquire({ ttlMs: 4000 })
     const bad = await own.mutex('bad').acquire({ ttlMs: 4000 })
@@ -263,7 +267,7 @@ describeServers('a handoff', (name) => {
     await server.call('rpush', '{holdfast:bad}~fence', 'x')
     await until(() => bad.state === 'lost', { what: 'the broken lock to be lost' })
     expect(good.state).toBe('held')
-    expect(told).toEqual([])
+    expect(received).toEqual([])
   })
 })
 

@@ -54,7 +54,7 @@ const badLeaseOption = fc.oneof(
   fc.record({ label: fc.oneof(badText, fc.constant('x'.repeat(201))) }),
   fc.constant({ ttlMs: MAX, lockDelayMs: 1 }),
 )
-/** People share one deadline among calls: parts of a millisecond are left of it, or it is over. */
+/** A timeout derived from a shared deadline may be fractional or negative, so both are valid. */
 const badTimeout = whole(0).filter(
   (each) => typeof each !== 'number' || Number.isNaN(each) || (each > MAX && each < Infinity),
 )
@@ -73,7 +73,7 @@ const badRedisOption = fc.oneof(
 )
 const badHoldfastOption = fc.oneof(badLeaseOption, fc.record({ requestTimeoutMs: duration(1) }))
 
-/** Named after the option, with the value that was given, by a class that says what was wrong. */
+/** Expects a validation error that names the option, not an incidental runtime error. */
 function expectNamed(error: unknown, options: unknown): void {
   expect(error, JSON.stringify(String(error))).toSatisfy(
     (each) => each instanceof TypeError || each instanceof RangeError || isOurs(each),
@@ -151,7 +151,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
 
   it('URLs', async () => {
     const urls = fc.oneof(
-      // An object alone is the options, and the URL the default.
+      // A lone object is read as the options, with the default URL.
       notAText.filter((each) => typeof each !== 'object' || each === null),
       fc.constantFrom(undefined, '', ' ', 'redis', '://', 'gopher://x', 'redis://[', 'redis:'),
       fc.constantFrom('redis://h:99999', 'redis://h:0/-1', 'redis://h/x', 'redis://h/1.5'),
@@ -277,7 +277,7 @@ describe('invalid input is named in the error, and changes nothing:', () => {
       }),
       run,
     )
-    // Which texts are no cursor is the server's to say.
+    // The server decides which strings are valid cursors.
     for (const cursor of ['x', '1.5', '99999999999999999999999', 'a\0b']) {
       expectNamed(await rejection(() => own.list({ cursor })), undefined)
     }
@@ -335,7 +335,7 @@ describe('extreme but valid input', () => {
     const names = fc.string({ unit: 'binary', minLength: 1, maxLength: 250 })
     await fc.assert(
       fc.asyncProperty(names, good, async (name, options) => {
-        // A lone surrogate is no text.
+        // A lone surrogate is not valid text.
         fc.pre(!/\p{Surrogate}/u.test(name) && !/\p{Surrogate}/u.test(options.label ?? ''))
         const lease = await own.mutex(name).acquire(options)
         expect(lease.name).toBe(name)

@@ -69,7 +69,7 @@ describe('keys that lost their TTL', () => {
     const next = b.mutex('m').acquire()
     const remainingMs = dead.remainingMs
     await until(async () => (await left('holdfast:m')) > 0, { what: 'the lock to have a TTL' })
-    // Not a whole ttl once more. The margin is for the way of the first request.
+    // Not another full TTL. The margin covers the latency of the first request.
     expect(await left('holdfast:m')).toBeLessThan(remainingMs + ttlMs / 4)
     await next
     expect(dead.held).toBe(false)

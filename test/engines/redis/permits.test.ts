@@ -19,7 +19,7 @@ const KEY = 'holdfast:job'
 const FENCE = '{holdfast:job}~fence'
 const MARK = '{holdfast:}~history:holdfast:~clock'
 
-function place(shape: Shape, details: Partial<QueueEntry> = {}): QueueEntry {
+function entryFor(shape: Shape, details: Partial<QueueEntry> = {}): QueueEntry {
   return {
     name: 'job',
     shape,
@@ -35,19 +35,19 @@ function place(shape: Shape, details: Partial<QueueEntry> = {}): QueueEntry {
   }
 }
 
-const reader = (details: Partial<QueueEntry> = {}): QueueEntry => place(READ_WRITE, details)
+const reader = (details: Partial<QueueEntry> = {}): QueueEntry => entryFor(READ_WRITE, details)
 const writer = (details: Partial<QueueEntry> = {}): QueueEntry =>
-  place(READ_WRITE, { permits: ALL, ...details })
+  entryFor(READ_WRITE, { permits: ALL, ...details })
 
 async function take(engine: Engine, asked: QueueEntry): Promise<number> {
-  const standing = await engine.acquire({ ...asked, wait: false })
-  if (standing.state !== 'held') throw new Error(`the place is ${standing.state}`)
-  return standing.fence
+  const status = await engine.acquire({ ...asked, wait: false })
+  if (status.state !== 'held') throw new Error(`the place is ${status.state}`)
+  return status.fence
 }
 
 async function queue(engine: Engine, asked: QueueEntry): Promise<void> {
-  const standing = await engine.acquire({ ...asked, wait: true })
-  if (standing.state !== 'waiting') throw new Error(`the place is ${standing.state}`)
+  const status = await engine.acquire({ ...asked, wait: true })
+  if (status.state !== 'waiting') throw new Error(`the place is ${status.state}`)
 }
 
 /** How often each command ran since the last reset, inside scripts too. */
@@ -85,7 +85,7 @@ describeServers('permits', (name) => {
 
   it('leave only a fencing token key with a TTL after release', async () => {
     const [a, b] = [process(), process()]
-    const all = [1, 2, 2, 1, 3].map((permits) => place(THREE, { permits }))
+    const all = [1, 2, 2, 1, 3].map((permits) => entryFor(THREE, { permits }))
     for (const each of all) await a.acquire({ ...each, wait: true })
     await b.inspect('job')
     for (const each of all) expect(await b.release(each)).toBe(true)
@@ -104,28 +104,28 @@ describeServers('permits', (name) => {
       await beforeExpiry(() => queue(a, writer({ waitTtlMs: 100 })))
     })
     for (const key of await keysLeft()) {
-      // On a slow machine some are over by now.
+      // On a slow machine, some have expired by now.
       expect(await server.call('pttl', key), key).not.toBe(-1)
     }
     const own = ['', '~holders', '~leases'].map((part) => (part ? `{${KEY}}${part}` : KEY))
     await until(async () => (await server.call('exists', ...own)) === 0, { what: 'the keys to go' })
     expect((await a.list({ prefix: '', limit: 100 })).names).toEqual([])
-    // The line's own keys stay a little longer, and are no line any more.
-    await until(async () => (await a.inspect('job')) === null, { what: 'the waiter to be over' })
+    // The queue keys remain a little longer, but contain no live waiter.
+    await until(async () => (await a.inspect('job')) === null, { what: 'the waiter to expire' })
   })
 
   it('are listed alongside mutexes, without auxiliary keys', async () => {
     const a = process()
-    await take(a, place(THREE, { name: 'semaphore' }))
+    await take(a, entryFor(THREE, { name: 'semaphore' }))
     await take(a, reader({ name: 'read-write' }))
-    await take(a, place({ kind: 'election', capacity: 1 }, { name: 'election' }))
-    await take(a, place(MUTEX, { name: 'mutex' }))
+    await take(a, entryFor({ kind: 'election', capacity: 1 }, { name: 'election' }))
+    await take(a, entryFor(MUTEX, { name: 'mutex' }))
     const { names } = await a.list({ prefix: '', limit: 1000 })
     expect(names.toSorted()).toEqual(['election', 'mutex', 'read-write', 'semaphore'])
   })
 
   it('block a program that locks with SET NX PX', async () => {
-    await take(process(), place(THREE))
+    await take(process(), entryFor(THREE))
     expect(await server.call('set', KEY, 'theirs', 'nx', 'px', 1000)).toBeNull()
   })
 
@@ -136,7 +136,7 @@ describeServers('permits', (name) => {
     ])('are refused, and the key is left unchanged: %s', async (_, command, message) => {
       const a = process()
       await server.call(...command)
-      const asked = place(THREE)
+      const asked = entryFor(THREE)
       for (const wait of [true, false]) {
         const error: unknown = await a
           .acquire({ ...asked, wait })
@@ -153,11 +153,11 @@ describeServers('permits', (name) => {
       'are freed if one of their keys is lost: %s',
       async (part) => {
         const a = process()
-        const [one, two] = [place(THREE, { permits: 2 }), place(THREE)]
+        const [one, two] = [entryFor(THREE, { permits: 2 }), entryFor(THREE)]
         const fence = await take(a, one)
         await take(a, two)
         await server.call('del', part === '' ? KEY : `{${KEY}}~${part}`)
-        const next = place(THREE, { permits: 3 })
+        const next = entryFor(THREE, { permits: 3 })
         expect(await take(a, next)).toBeGreaterThan(fence)
         expect(await a.renew([one, two])).toEqual([{ state: 'absent' }, { state: 'absent' }])
         expect(await a.release(next)).toBe(true)
@@ -168,16 +168,16 @@ describeServers('permits', (name) => {
 
   it('are renewed and released even if many queue entries have lost their details', async () => {
     const a = process()
-    const asked = place(THREE, { permits: 3 })
+    const asked = entryFor(THREE, { permits: 3 })
     await take(a, asked)
     const strangers = Array.from({ length: 9000 }, (_, at) => [at + 1, `stranger ${at}`]).flat()
     await server.call('zadd', `{${KEY}}~line`, ...strangers.map(String))
     expect(await a.renew([asked])).toMatchObject([{ state: 'held' }])
     expect(await a.release(asked)).toBe(true)
-    const next = place(THREE, { permits: 3 })
-    // Each call takes out some of them.
+    const next = entryFor(THREE, { permits: 3 })
+    // Each call removes some of them.
     const taken = async () => (await a.acquire({ ...next, wait: false })).state === 'held'
-    await until(taken, { what: 'the line to be clean' })
+    await until(taken, { what: 'the queue to be clean' })
     await a.release(next)
     expect(await keysLeft()).toEqual([FENCE, MARK])
   })
@@ -185,11 +185,11 @@ describeServers('permits', (name) => {
   it('need force to release a key that another program holds', async () => {
     const a = process()
     await server.call('set', KEY, 'theirs')
-    const theirs = place(MUTEX, { identity: 'theirs' })
+    const theirs = entryFor(MUTEX, { identity: 'theirs' })
     expect(await a.release(theirs)).toBe(false)
-    expect(await a.release(place(MUTEX), { force: true })).toBe(false)
+    expect(await a.release(entryFor(MUTEX), { force: true })).toBe(false)
     expect(await server.call('get', KEY)).toBe('theirs')
-    const waiter = place(MUTEX)
+    const waiter = entryFor(MUTEX)
     await queue(a, waiter)
     expect(await a.release(theirs, { force: true })).toBe(true)
     expect(await server.call('get', KEY)).toBe(waiter.identity)
@@ -197,9 +197,9 @@ describeServers('permits', (name) => {
 
   it('have keys that expire with the longest lease, renewed or not', async () => {
     const a = process()
-    const [short, long] = [place(THREE), place(THREE, { ttlMs: 2 * LONG_MS })]
+    const [short, long] = [entryFor(THREE), entryFor(THREE, { ttlMs: 2 * LONG_MS })]
     const own = [KEY, `{${KEY}}~holders`, `{${KEY}}~leases`]
-    const lives = async (ms: number): Promise<void> => {
+    const expectTtl = async (ms: number): Promise<void> => {
       for (const key of own) {
         const left = Number(await server.call('pttl', key))
         expect(left, key).toBeLessThanOrEqual(ms)
@@ -207,26 +207,26 @@ describeServers('permits', (name) => {
       }
     }
     await take(a, short)
-    await lives(LONG_MS)
+    await expectTtl(LONG_MS)
     await take(a, long)
-    await lives(2 * LONG_MS)
+    await expectTtl(2 * LONG_MS)
     await a.renew([short])
-    await lives(2 * LONG_MS)
+    await expectTtl(2 * LONG_MS)
     await a.renew([{ ...short, ttlMs: 3 * LONG_MS }])
-    await lives(3 * LONG_MS)
+    await expectTtl(3 * LONG_MS)
     await a.release(short)
-    await lives(2 * LONG_MS)
+    await expectTtl(2 * LONG_MS)
   })
 
   it.each([MUTEX, THREE])(
     'are not granted to a waiter that is being force-released: $kind',
     async (shape) => {
       const [a, b] = [process(), process()]
-      const asked = place(shape, { permits: shape.capacity, minHoldMs: LONG_MS, ttlMs: 50 })
+      const asked = entryFor(shape, { permits: shape.capacity, minHoldMs: LONG_MS, ttlMs: 50 })
       await take(a, asked)
       const holder = async () => (await b.inspect('job'))?.holders[0]?.identity
       await until(async () => (await holder()) === '', { what: 'the end of the lease' })
-      // The same identity comes back, and waits behind what it left taken itself.
+      // The same identity returns, and waits behind its own minimum hold.
       await queue(a, asked)
       expect(await b.release(asked, { force: true })).toBe(true)
       expect(await a.inspect('job')).toBeNull()
@@ -241,13 +241,13 @@ describeServers('permits', (name) => {
       [MUTEX, THREE],
     ] as const) {
       const [holder, waiter] = [
-        place(found, { permits: found.capacity }),
-        place(found, { permits: found.capacity }),
+        entryFor(found, { permits: found.capacity }),
+        entryFor(found, { permits: found.capacity }),
       ]
       await take(a, holder)
       await queue(a, waiter)
       await server.call('del', KEY)
-      const stranger = place(other)
+      const stranger = entryFor(other)
       expect(await b.renew([stranger])).toEqual([{ state: 'absent' }])
       expect(await b.release(stranger)).toBe(false)
       expect(await server.call('exists', KEY)).toBe(0)
@@ -261,7 +261,7 @@ describeServers('permits', (name) => {
   })
 
   describe('with a holder from a version that stored no capacity', () => {
-    /** What such a version writes is the same without the mark. */
+    /** Such a version stores the same lease without the capacity. */
     async function takeAsBefore(engine: Engine, asked: QueueEntry): Promise<void> {
       await take(engine, asked)
       const leases = `{${KEY}}~leases`
@@ -272,10 +272,10 @@ describeServers('permits', (name) => {
 
     it('are granted up to a larger capacity, in a format that the old version reads', async () => {
       const [a, b] = [process(), process()]
-      const before = place(THREE)
+      const before = entryFor(THREE)
       await takeAsBefore(a, before)
       const four = { ...THREE, capacity: 4 }
-      await take(b, place(four, { permits: 3 }))
+      await take(b, entryFor(four, { permits: 3 }))
       expect(await server.call('get', KEY)).toBe('#semaphore 3 4')
       expect((await b.inspect('job'))?.capacity).toBe(4)
       expect(await a.renew([before])).toMatchObject([{ state: 'held' }])
@@ -283,9 +283,9 @@ describeServers('permits', (name) => {
 
     it('are refused with a smaller capacity until that holder releases, to protect its lease', async () => {
       const [a, b] = [process(), process()]
-      const before = place(THREE)
+      const before = entryFor(THREE)
       await takeAsBefore(a, before)
-      const [other, small] = [place(THREE), place({ ...THREE, capacity: 2 })]
+      const [other, small] = [entryFor(THREE), entryFor({ ...THREE, capacity: 2 })]
       await take(a, other)
       for (const wait of [true, false]) {
         await expect(b.acquire({ ...small, wait })).rejects.toMatchObject({ found: THREE })
@@ -293,7 +293,7 @@ describeServers('permits', (name) => {
       expect(await a.renew([before])).toMatchObject([{ state: 'held' }])
       await a.release(before)
       await take(b, small)
-      // By this that version lets nobody in too soon.
+      // This value stops the old version from granting permits too early.
       expect(await server.call('get', KEY)).toBe('#semaphore 2 2')
       expect(await a.renew([other])).toMatchObject([{ state: 'held' }])
     })
@@ -301,16 +301,16 @@ describeServers('permits', (name) => {
 
   it('cannot be acquired while memory is full, but can be renewed and released', async () => {
     const a = process()
-    const held = place(THREE, { permits: 2, minHoldMs: LONG_MS })
+    const held = entryFor(THREE, { permits: 2, minHoldMs: LONG_MS })
     const fence = await take(a, held)
     await server.call('config', 'set', 'maxmemory', 1)
     try {
-      const refused = a.acquire({ ...place(THREE), wait: false })
+      const refused = a.acquire({ ...entryFor(THREE), wait: false })
       await expect(refused).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
       const [renewed] = await a.renew([{ ...held, ttlMs: 2 * LONG_MS }])
       expect(renewed).toMatchObject({ state: 'held', fence })
       expect((await a.inspect('job'))?.holders.map(({ permits }) => permits)).toEqual([2])
-      // Kept for the minimum hold, by nobody, and then given back.
+      // Kept without a holder for the minimum hold, and then force-released.
       expect(await a.release(held)).toBe(true)
       expect((await a.inspect('job'))?.holders.map(({ identity }) => identity)).toEqual([''])
       expect(await a.release({ ...held, identity: '' }, { force: true })).toBe(true)
@@ -318,7 +318,7 @@ describeServers('permits', (name) => {
       await server.call('config', 'set', 'maxmemory', 0)
     }
     expect(await keysLeft()).toEqual([FENCE, MARK])
-    expect(await take(a, place(THREE, { permits: 3 }))).toBeGreaterThan(fence)
+    expect(await take(a, entryFor(THREE, { permits: 3 }))).toBeGreaterThan(fence)
   })
 
   it('need as many commands with 5,000 holders as with ten', async () => {
@@ -343,7 +343,7 @@ describeServers('permits', (name) => {
       }
       for (const call of calls) await call(writer({ identity: 'b'.repeat(32) }))
       const run = await commandsRun(server)
-      // PTTL is asked only where two calls of one millisecond want the same life for a key.
+      // PTTL runs only if two calls in one millisecond set the same expiry on a key.
       for (const each of ['info', 'config|resetstat', 'config', 'pttl']) run.delete(each)
       costs.push(run)
     }
@@ -361,29 +361,30 @@ describeServers('permits', (name) => {
       const engine = at % 2 === 0 ? b : c
       return { engine, asked: reader({ waitTtlMs: LONG_MS }), granted: 0 }
     })
-    // When a process begins to listen, all who wait in it look: the first waits alone.
+    // All waiters of a process poll when it subscribes, so the first one waits alone.
     for (const { engine, asked } of waiters.splice(0, 2)) await queue(engine, asked)
     await Promise.all(waiters.map(({ engine, asked }) => queue(engine, asked)))
     const signal = new AbortController()
-    const news = waiters.map(async (each) => {
+    const waits = waiters.map(async (each) => {
       for (;;) {
-        const told = await each.engine.wait(each.asked, signal.signal)
-        const standing = told.state === 'held' ? told : (await each.engine.renew([each.asked]))[0]
-        if (standing?.state !== 'held') continue
-        each.granted = standing.fence
+        const notification = await each.engine.wait(each.asked, signal.signal)
+        const status =
+          notification.state === 'held' ? notification : (await each.engine.renew([each.asked]))[0]
+        if (status?.state !== 'held') continue
+        each.granted = status.fence
         return
       }
     })
     await server.call('config', 'resetstat')
     await a.release(first)
-    await Promise.all(news)
+    await Promise.all(waits)
     const fences = waiters.map(({ granted }) => granted)
     expect(new Set(fences).size).toBe(10_000)
     expect((await a.inspect('job'))?.waiting).toBe(0)
     const run = await commandsRun(server)
-    // Two hundred by one script: the release, and a look for each further two hundred.
+    // A script grants 200: the release, and then one poll for each further 200.
     expect(run.get('evalsha')).toBeLessThan(110)
-    // A hundred by one message for each process, and a hint to look for each further two hundred.
+    // One message grants 100 in a process, and a hint triggers the poll for each further 200.
     expect(run.get('publish')).toBeLessThan(500)
   })
 })

@@ -24,7 +24,7 @@ describeServers('renewal', (name) => {
     open.push(made)
     return made
   }
-  const told = (own: Holdfast): string[] => {
+  const recordEvents = (own: Holdfast): string[] => {
     const list: string[] = []
     for (const event of ['jeopardy', 'secured', 'lost', 'released', 'error'] as const) {
       own.on(event, () => list.push(event))
@@ -47,11 +47,11 @@ describeServers('renewal', (name) => {
 
   it('never recreates a deleted lock, and notifies the holder', async () => {
     const own = await holdfast({ ttlMs: 3000 })
-    const events = told(own)
+    const events = recordEvents(own)
     const lease = await own.mutex('m').acquire()
     const { signal } = lease
     await server.call('del', 'holdfast:m')
-    await until(() => signal.aborted, { what: 'the loss to be told' })
+    await until(() => signal.aborted, { what: 'the loss' })
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'refused' })
     await expect(lease.renew()).rejects.toMatchObject({ reason: 'refused' })
     await sleep(900)
@@ -66,7 +66,7 @@ describeServers('renewal', (name) => {
     const { signal } = lease
     await server.call('del', 'holdfast:m')
     const successor = await (await holdfast()).mutex('m').acquire({ ttlMs: 30_000, renew: false })
-    await until(() => signal.aborted, { what: 'the loss to be told' })
+    await until(() => signal.aborted, { what: 'the loss' })
     expect(await lease.release()).toBe(false)
     await sleep(300)
     expect(await server.call('get', 'holdfast:m')).toBe(successor.identity)
@@ -75,9 +75,9 @@ describeServers('renewal', (name) => {
     // A release that does not know of its loss yet.
     const unaware = await own.mutex('n').acquire({ ttlMs: 60_000 })
     await server.call('del', 'holdfast:n')
-    const heir = await (await holdfast()).mutex('n').acquire()
+    const nextHolder = await (await holdfast()).mutex('n').acquire()
     expect(await unaware.release()).toBe(false)
-    expect(await server.call('get', 'holdfast:n')).toBe(heir.identity)
+    expect(await server.call('get', 'holdfast:n')).toBe(nextHolder.identity)
   })
 
   it('that is in flight during the release leaves no lock behind', async () => {
@@ -98,13 +98,13 @@ describeServers('renewal', (name) => {
     await inStallWindow(400, async (scale) => {
       proxy.heal()
       await using own = await holdfast({ ttlMs: 1200 * scale })
-      const events = told(own)
+      const events = recordEvents(own)
       const lease = await own.mutex('m').acquire()
       proxy.cutAfterServer(isRenewal)
       await until(() => events.includes('secured'), { what: 'the lease to be safe again' })
       await sleep(1200 * scale)
       proxy.cutBeforeServer(isRenewal)
-      await until(() => events.length >= 4, { what: 'the second spell to pass' })
+      await until(() => events.length >= 4, { what: 'the second recovery' })
       await sleep(1200 * scale)
       expect(lease.held).toBe(true)
       expect(events).toEqual(['jeopardy', 'secured', 'jeopardy', 'secured'])
@@ -114,10 +114,10 @@ describeServers('renewal', (name) => {
 
   it('that gets no reply ends the lease before it expires on the server', async () => {
     const own = await holdfast({ ttlMs: 1000, commandTimeoutMs: 5000 })
-    const events = told(own)
+    const events = recordEvents(own)
     const lease = await own.mutex('m').acquire()
     const { signal } = lease
-    // The server sees every renewal; only its answers are missing.
+    // Renewals are dropped, so they get no reply.
     proxy.blackHole('requests', isRenewal)
     const over: number[] = []
     await until(
@@ -126,11 +126,11 @@ describeServers('renewal', (name) => {
         const { remainingMs } = lease
         if (remainingMs === 0) return true
         const left = Number(await server.call('pttl', 'holdfast:m'))
-        // What the server told was true at some moment of the question.
+        // The server's TTL was accurate at some moment during the request.
         over.push(remainingMs - left - (performance.now() - askedAt))
         return false
       },
-      { what: 'the loss to be told' },
+      { what: 'the loss' },
     )
     expect(over.length).toBeGreaterThan(5)
     expect(Math.max(...over)).toBeLessThanOrEqual(0)
@@ -148,7 +148,7 @@ describeServers('renewal', (name) => {
     const ran = own.mutex('m').run(async (lease) => {
       await proxy.refuse()
       proxy.dropConnections()
-      await until(() => lease.signal.aborted, { what: 'the work to be told' })
+      await until(() => lease.signal.aborted, { what: 'the signal to abort' })
       return 'done'
     })
     await expect(ran).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
@@ -178,9 +178,9 @@ describeServers('renewal', (name) => {
       // Beyond a TTL of ten seconds, the timeout of a renewal no longer grows.
       const ttlMs = Math.min(3000 * scale, 10_000)
       await using own = await holdfast({ ttlMs, commandTimeoutMs: ttlMs })
-      const events = told(own)
+      const events = recordEvents(own)
       const lease = await own.mutex('m').acquire()
-      // From now on the server has the script, which it is sent in a second request otherwise.
+      // Cache the script, which would otherwise need a second request.
       await lease.renew()
       proxy.delay({ replyMs: ttlMs / 2, match: isRenewal })
       await sleep((ttlMs * 5) / 3)
@@ -205,12 +205,12 @@ describeServers('renewal', (name) => {
           await until(() => signal.aborted || performance.now() - from > 1300, { what: 'the work' })
         })
         await work.catch((error: unknown) => {
-          // A loaded machine may miss twenty milliseconds; that is a loss that is told.
+          // A loaded machine may miss twenty milliseconds, which must be reported as a loss.
           expect(error).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
         })
         const thirds = ((performance.now() - start) * 3) / ttlMs
         expect(turns).toBe(1)
-        // A renewal for each third of the ttl, a few more where it was late; take and release.
+        // One renewal per third of the TTL, a few more if late, plus the acquire and release.
         expect(proxy.counters.requests - before).toBeLessThanOrEqual(thirds * 2 + 6)
       },
     )

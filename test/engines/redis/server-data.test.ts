@@ -38,7 +38,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
 
   it.each([
     ['in order when deleted', true, () => server.call('del', KEY)],
-    // The line is gone as well: the waiter that looks first is the first.
+    // The queue is gone too, so the first waiter to poll wins.
     ['when flushed with everything else', false, () => server.call('flushall')],
   ])('notifies the holder and serves the waiters %s', async (_, inOrder, change) => {
     await using holder = await openHere()
@@ -60,7 +60,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await change()
     await Promise.all([first, second])
     expect(inOrder ? order : order.toSorted()).toEqual(['first', 'second'])
-    await until(() => holder.told.includes('lost: refused'), { what: 'the holder to be told' })
+    await until(() => holder.told.includes('lost: refused'), { what: 'the loss' })
     expect([lease.held, lease.signal.aborted]).toEqual([false, true])
     expect(await lease.release()).toBe(false)
   })
@@ -72,7 +72,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     const next = waiter.holdfast.mutex('job').acquire()
     await waits(waiter)
     await server.call('set', KEY, 'stranger')
-    // Long before its own deadline: a refusal is final and needs no second opinion.
+    // Long before the lease's deadline, because a refusal is final.
     await until(() => holder.told.some((each) => each.startsWith('lost')), { what: 'the loss' })
     expect(holder.told).toContain('lost: refused')
     expect(await lease.release()).toBe(false)
@@ -94,7 +94,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     await server.call('rpush', 'list', 'not a lock')
     await server.call('rename', 'list', KEY)
     await until(() => holder.told.includes('lost: refused'), { what: 'the loss' })
-    await until(() => next.settled, { what: 'the waiter to be told' })
+    await until(() => next.settled, { what: 'the wait to settle' })
     expect(next.error).toBeInstanceOf(ShapeError)
     await expect(holder.holdfast.mutex('job').tryAcquire()).rejects.toBeInstanceOf(ShapeError)
     expect(await lease.release()).toBe(false)
@@ -113,7 +113,7 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
       await expect(lease.release()).rejects.toThrow('WRONGTYPE')
       expect(await server.call('exists', KEY)).toBe(0)
       await server.call('del', `{holdfast:job}~${part}`)
-      await until(() => next.settled, { what: 'the waiter to be told' })
+      await until(() => next.settled, { what: 'the wait to settle' })
     },
   )
 
@@ -173,32 +173,32 @@ describeServers('when the data of a held lock changes, Holdfast', (name) => {
     it.each([
       ['the shortest ttl', { ttlMs: 20 }, 20],
       ['the longest ttl', { ttlMs: LONGEST_MS }, LONGEST_MS],
-      // A lease that is over before a slow machine hears of it would keep the lock for good.
+      // A lease that expires before a slow machine receives it would block the lock for good.
       ['the longest delay', { ttlMs: 5000, lockDelayMs: LONGEST_MS - 5000 }, LONGEST_MS],
       ['the longest hold', { ttlMs: 5000, minHoldMs: LONGEST_MS }, LONGEST_MS],
-    ])('sets the matching key expiry for %s at every step', async (_, lease, lifeMs) => {
-      // The lock of a try before this one would stay taken.
+    ])('sets the matching key expiry for %s at every step', async (_, lease, keyTtlMs) => {
+      // The lock of a previous attempt would otherwise stay held.
       await server.call('del', KEY)
       await using one = await openHere({ ...lease, fenceTtlMs: 1000 })
-      const live = async () => {
+      const expectTtls = async () => {
         // Read first, so that a slow machine makes it seem longer, not shorter.
         const fenceMs = await left('{holdfast:job}~fence')
         const leftMs = await left()
-        expect(leftMs).toBeLessThanOrEqual(lifeMs)
+        expect(leftMs).toBeLessThanOrEqual(keyTtlMs)
         expect(leftMs === -1 || leftMs < -2).toBe(false)
-        if (lifeMs === LONGEST_MS) expect(leftMs).toBeGreaterThan(LONGEST_MS - 60_000)
-        // The fence is remembered no shorter than the lock is taken.
+        if (keyTtlMs === LONGEST_MS) expect(leftMs).toBeGreaterThan(LONGEST_MS - 60_000)
+        // The fencing token is kept at least as long as the lock.
         expect(fenceMs).toBeGreaterThan(leftMs - 100)
       }
       const held = await take(one.holdfast, 'job')
-      await live()
+      await expectTtls()
       await held.renew().catch(() => {})
-      await live()
+      await expectTtls()
       const waiting = watch(one.holdfast.mutex('job').acquire({ timeoutMs: 200 }))
       await held.release()
-      if (lifeMs < LONGEST_MS) {
+      if (keyTtlMs < LONGEST_MS) {
         await until(() => waiting.settled, { what: 'the waiter to be granted' })
-        await live()
+        await expectTtls()
         await waiting.value?.release()
         await until(async () => (await left()) === -2, { what: 'the lock to be free' })
       }
@@ -234,9 +234,9 @@ for (const way of ways)
       await using server = await startServer()
       await loadScripts(server)
       const keyPrefix = way === 'a URL' ? '' : 'app:'
-      const place = { port: server.port, db: 3, ...(keyPrefix === '' ? {} : { keyPrefix }) }
-      await using one = await open(way, place, { prefix: 'locks:' })
-      await using two = await open(way, place, { prefix: 'locks:' })
+      const target = { port: server.port, db: 3, ...(keyPrefix === '' ? {} : { keyPrefix }) }
+      await using one = await open(way, target, { prefix: 'locks:' })
+      await using two = await open(way, target, { prefix: 'locks:' })
       const lease = await take(one.holdfast, 'job')
       const next = two.holdfast.mutex('job').acquire()
       await until(() => two.told.includes('waiting: job'), { what: 'the wait' })
@@ -272,9 +272,9 @@ for (const way of ways)
       expect(await one.holdfast.mutex('job').tryAcquire()).toBeNull()
       const next = watch(one.holdfast.mutex('job').acquire())
       await until(() => one.told.includes('waiting: job'), { what: 'the wait' })
-      // The recipe tells nobody that it has left, and its time is not over for a while.
+      // The other program sends no notification, and its TTL has not expired yet.
       await server.call('del', 'job')
-      await until(() => next.settled, { what: 'a look at the foreign key', timeoutMs: 2500 })
+      await until(() => next.settled, { what: 'a poll of the foreign key', timeoutMs: 2500 })
       expect(next.value?.held).toBe(true)
     })
   })

@@ -20,7 +20,7 @@ interface Refusal {
   /** The word that the server's error begins with. */
   readonly word: string
   readonly args?: readonly string[]
-  /** It does not pass by itself, so that nothing is repeated: the lock ends with its lease. */
+  /** The error is not transient, so the release is not retried and the lease must expire. */
   readonly lasting?: true
   readonly begin: (server: RunningServer) => Promise<unknown>
   readonly end: (server: RunningServer) => Promise<unknown>
@@ -109,7 +109,7 @@ describeServers('a server that rejects commands', (name) => {
 
       await begin(server)
       const refused = { code: 'HOLDFAST_ENGINE_FAILED', message: expect.stringContaining(word) }
-      // The lock is taken, but this server is not the one to say so.
+      // The lock is held, but this server must not report it as contention.
       await expect(one.holdfast.mutex('held').tryAcquire()).rejects.toMatchObject(refused)
       await expect(one.holdfast.mutex('free').tryAcquire()).rejects.toMatchObject(refused)
       await expect(held.renew()).rejects.toMatchObject(refused)
@@ -143,10 +143,10 @@ describeServers('a server that rejects commands', (name) => {
       await expect(one.holdfast.mutex('other').acquire({ timeoutMs: 1000 })).rejects.toMatchObject(
         refused,
       )
-      // Renewed in one request with a waiting place, whose upkeep takes memory.
+      // Renewed in the same request as a waiter, whose renewal needs memory.
       const end = performance.now() + 1800 * scale
       await until(() => performance.now() > end, {
-        what: 'two lives of the lease',
+        what: 'two TTLs',
         timeoutMs: 20_000,
       })
       await beforeExpiry(async () => {

@@ -11,12 +11,12 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 
 const SECRET = 'secret-of-the-cluster'
 
-/** A node that no Cluster is behind: it takes connections and answers nothing useful. */
+/** A fake Cluster node that accepts connections and replies only with errors. */
 const node = createServer((socket) => {
   socket.on('error', () => {})
   socket.on('data', () => socket.write('-ERR no node of a Cluster\r\n'))
 })
-/** Where everything is led that is meant for anybody else. */
+/** Receives the connections that were meant for any other address. */
 const stray = createServer((socket) => socket.on('error', () => {}).resume())
 const wanted: string[] = []
 const portOf = (server: typeof node): number => (server.address() as AddressInfo).port

@@ -20,7 +20,7 @@ type Options = NonNullable<Parameters<typeof connect>[1]>
 const HOUR_MS = 3_600_000
 const MAX_MS = 2_147_483_647
 
-interface Look {
+interface LeaseStatus {
   held: boolean
   state: string
   remainingMs: number
@@ -66,7 +66,7 @@ async function leftOnServer(lock = 'm'): Promise<number> {
   return Number(await server.call('pttl', `holdfast:${lock}`))
 }
 
-/** Like a storage service that keeps the largest fence it saw. */
+/** Like a storage service that keeps the highest fencing token it has seen. */
 async function write(fence: number, text: string): Promise<boolean> {
   const check =
     "if tonumber(redis.call('HGET', KEYS[1], 'fence') or 0) > tonumber(ARGV[1]) then return 0 end " +
@@ -81,13 +81,13 @@ describe('a wall clock', () => {
     const right = await holdfast(options)
     const first = await wrong.call<Grant>('acquire', { lock: 'm' })
     expect(await leftOnServer()).toBeLessThanOrEqual(1200)
-    // It is kept for longer than its ttl, also when the clock is set back while it is held.
+    // The lease outlives its TTL, even if the clock is set back while it is held.
     await wrong.call('setWall', { offsetMs: wallOffsetMs - HOUR_MS })
     const start = performance.now()
     let least = 1200
     await until(
       async () => {
-        const { held, remainingMs } = await wrong.call<Look>('look', { as: 'm' })
+        const { held, remainingMs } = await wrong.call<LeaseStatus>('look', { as: 'm' })
         least = Math.min(least, held ? remainingMs : 0, await leftOnServer())
         return performance.now() - start > 2 * 1200
       },
@@ -99,12 +99,12 @@ describe('a wall clock', () => {
     await wrong.call('release', { as: 'm' })
     const lease = await waiting
     expect(lease.fence).toBeGreaterThan(first.fence)
-    // The wrong one waits in the same line, and is granted a lease of the usual length.
+    // The skewed process joins the same queue, and is granted a lease of the usual length.
     const again = wrong.call<Grant>('acquire', { lock: 'm' })
     await until(async () => (await right.inspect('m'))?.waiting === 1, { what: 'the waiter' })
     await lease.release()
     expect((await again).fence).toBeGreaterThan(lease.fence)
-    const { held, remainingMs } = await wrong.call<Look>('look', { as: 'm' })
+    const { held, remainingMs } = await wrong.call<LeaseStatus>('look', { as: 'm' })
     expect(held).toBe(true)
     expect(remainingMs).toBeLessThanOrEqual(1200)
   })
@@ -113,11 +113,11 @@ describe('a wall clock', () => {
     const own = await worker({ options: { ttlMs: 1200 }, wallOffsetMs: 0 })
     await own.call<Grant>('acquire', { lock: 'm' })
     await own.call('setWall', { offsetMs: HOUR_MS })
-    expect(await own.call<Look>('look', { as: 'm' })).toMatchObject({ held: false })
-    // What was a pause as far as anybody can tell is followed by a lease as good as any.
+    expect(await own.call<LeaseStatus>('look', { as: 'm' })).toMatchObject({ held: false })
+    // The jump is indistinguishable from a suspend, and later leases are unaffected.
     const next = await own.call<Grant>('acquire', { lock: 'n' })
     expect(next.fence).toBeGreaterThan(0)
-    expect(await own.call<Look>('look', { as: 'n' })).toMatchObject({ held: true })
+    expect(await own.call<LeaseStatus>('look', { as: 'n' })).toMatchObject({ held: true })
   })
 })
 
@@ -167,7 +167,7 @@ describe('a paused holder', () => {
     const { signal } = lease
     const end = performance.now() + 700
     while (performance.now() < end);
-    // No question is asked of the lease: the first turn of the timers tells.
+    // The lease is not accessed, so the first timer phase must abort the signal.
     await new Promise((resolve) => setTimeout(resolve, 0))
     expect(signal.aborted).toBe(true)
     expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
@@ -321,7 +321,7 @@ describe('the remaining time of a lease', () => {
     proxy.delay({ replyMs: 700 })
     const taken = own.mutex('m').acquire({ ttlMs: 500 })
     await expect(taken).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
-    await until(async () => (await leftOnServer()) === -2, { what: 'the lock to be given back' })
+    await until(async () => (await leftOnServer()) === -2, { what: 'the lock to be released' })
   })
 
   it('of a pushed grant counts from the grant, however late its message is', async () => {
@@ -332,7 +332,7 @@ describe('the remaining time of a lease', () => {
     const before = await holder.mutex('m').acquire()
     const waits = new Promise((resolve) => own.on('waiting', resolve))
     const waiter = own.mutex('m').acquire()
-    // From now on it listens, and no request of its own is under way.
+    // From now on it is subscribed, and has no request in flight.
     await waits
     proxy.blackHole('replies', () => true)
     await before.release()

@@ -20,21 +20,21 @@ const failure = new EngineError({
 
 it('returns a status for each queue entry, and sends at most 500 in one request', async () => {
   const sizes: number[] = []
-  const answers = await renewInBatches(entries, even, async (some, group) => {
+  const statuses = await renewInBatches(entries, even, async (some, group) => {
     expect(new Set(some.map(even))).toEqual(new Set([group]))
     sizes.push(some.length)
     return some.map(held)
   })
-  expect(answers).toEqual(entries.map(held))
+  expect(statuses).toEqual(entries.map(held))
   expect(sizes.toSorted((a, b) => a - b)).toEqual([101, 102, 500, 500])
 })
 
 it('reports the entries of a failed request as unknown', async () => {
-  const answers = await renewInBatches(entries.slice(0, 4), even, async (some, group) => {
+  const statuses = await renewInBatches(entries.slice(0, 4), even, async (some, group) => {
     if (group) throw failure
     return some.map(held)
   })
-  expect(answers.map(({ state }) => state)).toEqual(['unknown', 'held', 'unknown', 'held'])
+  expect(statuses.map(({ state }) => state)).toEqual(['unknown', 'held', 'unknown', 'held'])
 })
 
 it('rejects if the only request fails, or on a programming error', async () => {
@@ -52,7 +52,7 @@ it('rejects if the only request fails, or on a programming error', async () => {
 
 it('reports the entries of one group while another group is still pending', async () => {
   let answer: (() => void) | undefined
-  const told: number[] = []
+  const reported: number[] = []
   const renewing = renewInBatches(
     entries.slice(0, 4),
     even,
@@ -60,11 +60,11 @@ it('reports the entries of one group while another group is still pending', asyn
       if (group) await new Promise<void>((resolve) => (answer = resolve))
       return some.map(held)
     },
-    (index) => told.push(index),
+    (index) => reported.push(index),
   )
   await new Promise((resolve) => setImmediate(resolve))
-  expect(told).toEqual([1, 3])
+  expect(reported).toEqual([1, 3])
   answer?.()
   await renewing
-  expect(told).toEqual([1, 3, 0, 2])
+  expect(reported).toEqual([1, 3, 0, 2])
 })

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { slotOf } from '../clients/base/slots.ts'
 import { createKeyCache, isAuxiliaryKey, lockKeys } from './keys.ts'
 
-/** The slot of a key by the words of the specification, apart from the code under test. */
+/** The slot of a key according to the Cluster specification, with independent tag parsing. */
 function slotOfKey(key: string): number {
   const open = key.indexOf('{')
   const close = key.indexOf('}', open)

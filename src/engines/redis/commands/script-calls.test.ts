@@ -4,7 +4,7 @@ import { inspect } from '../scripts.generated.ts'
 import { lockKeys } from './keys.ts'
 import { allKeys, type ScriptCall, scriptsFor } from './script-calls.ts'
 
-/** Every value is another one, so that two that changed places are seen. */
+/** All values differ, so that swapped arguments are detected. */
 function claimFor(kind: Kind, name = 'name'): Claim {
   return {
     name,
@@ -26,7 +26,7 @@ function claimFor(kind: Kind, name = 'name'): Claim {
 const context = { fenceTtlMs: 201, notAfterMs: 202, channel: 'channel', force: true }
 const recovery = 'history 0'
 
-/** What a script gets, by what its header in lua/ calls it. */
+/** A script's inputs, keyed by the names in its header in lua/. */
 function named(names: readonly string[], values: readonly (string | number)[]): object {
   expect(values.length, 'as many as the header names').toBe(names.length)
   return Object.fromEntries(values.map((value, at) => [names[at]?.replace('...', ''), value]))

@@ -4,7 +4,7 @@ import { deliver } from './notifications.ts'
 
 const POLL = { state: 'waiting', lookMs: 0 }
 
-/** Places of a lock that the line last heard of at 1000, until 50300 by its clock. */
+/** Waiters last confirmed at local time 1000, whose entries expire at server time 50300. */
 function setUp(...identities: readonly string[]) {
   const mailboxes = new Mailboxes()
   const { signal } = new AbortController()
@@ -25,7 +25,7 @@ describe('a pub/sub message', () => {
     ['that is only a name is a hint', 'abc', true, POLL],
   ] as const)('%s', async (_, text, trustsGrants, expected) => {
     const { mailboxes, waiting } = setUp('abc')
-    // Only a question who listens.
+    // An empty message only probes for subscribers.
     deliver(mailboxes, '', trustsGrants)
     deliver(mailboxes, text, trustsGrants)
     expect(await waiting[0]).toMatchObject(expected)

@@ -15,28 +15,28 @@ const page = readFileSync(
 const rules = (/```acl\n([^`]+)```/.exec(page)?.[1] ?? '').split(/\s+/).filter(Boolean)
 const row = (first: string): string =>
   new RegExp(`^\\| ${first} +\\|(.*)\\|$`, 'm').exec(page)?.[1]?.replaceAll('\\|', '|') ?? ''
-const rightsIn = (text = ''): string[] => text.match(/\+[a-z|]+/g) ?? []
+const permissionsIn = (text = ''): string[] => text.match(/\+[a-z|]+/g) ?? []
 const [, forAll, dropped] = /^(.*);(.*)$/.exec(row('Cluster')) ?? []
-const forGlide = rightsIn(row('GLIDE'))
-const added = rightsIn(forAll)
-const all = [...rules.filter((rule) => !rightsIn(dropped).includes(rule)), ...added]
+const forGlide = permissionsIn(row('GLIDE'))
+const added = permissionsIn(forAll)
+const all = [...rules.filter((rule) => !permissionsIn(dropped).includes(rule)), ...added]
 
 const GLIDE = 'valkey-glide'
 
-/** Clients tell their names in vain, and connect() goes without the look for warnings. */
+/** Harmless denials: clients setting their names, and the startup diagnosis of connect(). */
 const CLIENTS_OWN = /^command (client\|set|info$)/
-/** It also ends subscriptions by itself when a connection is left. */
+/** GLIDE also unsubscribes by itself when a connection is closed. */
 const GLIDES_OWN = /^command (client\|set|sunsubscribe$)/
 
 /** What the servers refused, as "command spublish" or "channel holdfast:...". */
 async function refused(cluster: RunningCluster, tolerated = /^$/): Promise<string[]> {
   const logs = await Promise.all(cluster.nodes.map(({ server }) => server.call('acl', 'log')))
   const entries = logs.flatMap((log) => log as unknown[][])
-  const told = entries.map((entry) => {
+  const denials = entries.map((entry) => {
     const field = (name: string) => String(entry[entry.indexOf(name) + 1])
     return `${field('reason')} ${field('object')}`
   })
-  return [...new Set(told)].filter((each) => !tolerated.test(each))
+  return [...new Set(denials)].filter((each) => !tolerated.test(each))
 }
 
 describe('a Cluster user with minimal permissions', () => {
@@ -67,7 +67,7 @@ describe('a Cluster user with minimal permissions', () => {
     return await connect(`redis+cluster://${username}:pw@${hosts}`)
   }
 
-  /** Takes, hands over and renews on every primary, and on a slot that is on its way. */
+  /** Acquires, hands off and renews on every primary, and on a migrating slot. */
   async function exercise(open: (username: string) => Promise<Holdfast>, user: string) {
     await using a = await open(user)
     await using b = await open(user)
@@ -82,7 +82,7 @@ describe('a Cluster user with minimal permissions', () => {
     await lease.renew()
     expect(await lease.release()).toBe(true)
     await a.list()
-    await onItsWay(a, `${user} moves`)
+    await duringMigration(a, `${user} moves`)
   }
 
   async function handOver(a: Holdfast, b: Holdfast, name: string): Promise<void> {
@@ -95,7 +95,7 @@ describe('a Cluster user with minimal permissions', () => {
     expect(await (await next).release()).toBe(true)
   }
 
-  async function onItsWay(one: Holdfast, name: string): Promise<void> {
+  async function duringMigration(one: Holdfast, name: string): Promise<void> {
     const key = `holdfast:${name}`
     const source = await cluster.primaryOf(key)
     const target = cluster.nodes.find((node) => node !== source) ?? source
@@ -147,12 +147,12 @@ describe('a Cluster user with minimal permissions', () => {
   it('is given the permissions parsed from that page', () => {
     expect(added).toContain('+cluster|slots')
     expect(forGlide).toEqual(['+info', '+client|id'])
-    expect(rightsIn(dropped)).toEqual(['+publish', '+subscribe'])
+    expect(permissionsIn(dropped)).toEqual(['+publish', '+subscribe'])
   })
 
-  it.each(added)('has a command denied without %s', async (right) => {
-    const user = await newUser(all.filter((rule) => rule !== right))
+  it.each(added)('has a command denied without %s', async (permission) => {
+    const user = await newUser(all.filter((rule) => rule !== permission))
     const problem: unknown = await exercise(fromUrl, user).catch((error: unknown) => error)
-    expect(await refused(cluster), String(problem)).toContain(`command ${right.slice(1)}`)
+    expect(await refused(cluster), String(problem)).toContain(`command ${permission.slice(1)}`)
   })
 })

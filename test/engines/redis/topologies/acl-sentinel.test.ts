@@ -16,8 +16,8 @@ const page = readFileSync(
 )
 const rules = (/```acl\n([^`]+)```/.exec(page)?.[1] ?? '').split(/\s+/).filter(Boolean)
 
-/** What the table says for a row: rights at the servers, and at the Sentinels. */
-function rightsFor(row: string): { own: string[]; sentinels: string[] } {
+/** The permissions in a row of the table, for the servers and for the Sentinels. */
+function permissionsFor(row: string): { own: string[]; sentinels: string[] } {
   const line = page.split('\n').find((each) => each.startsWith(`| ${row} `)) ?? ''
   const [, , own = '', sentinels = ''] = line.replaceAll('\\|', '!').split('|')
   const read = (cell: string) =>
@@ -25,21 +25,21 @@ function rightsFor(row: string): { own: string[]; sentinels: string[] } {
   return { own: read(own), sentinels: read(sentinels) }
 }
 
-/** Without these, locks go on. GLIDE itself makes no connection without INFO. */
-const isDispensable = (row: string, right: string): boolean =>
-  ['+client|id', '&+switch-master', '+subscribe'].includes(right) ||
-  (right === '+info' && row !== 'GLIDE')
+/** Locks work without these. GLIDE itself cannot connect without INFO. */
+const isDispensable = (row: string, permission: string): boolean =>
+  ['+client|id', '&+switch-master', '+subscribe'].includes(permission) ||
+  (permission === '+info' && row !== 'GLIDE')
 
 async function refused(servers: readonly RunningServer[]): Promise<string[]> {
   const logs = await Promise.all(servers.map((server) => server.call('acl', 'log')))
-  const told = logs.flatMap((log) =>
+  const denials = logs.flatMap((log) =>
     (log as unknown[][]).map((entry) => {
       const field = (name: string) => String(entry[entry.indexOf(name) + 1])
       return `${field('reason')} ${field('object')}`
     }),
   )
-  // Clients tell their names in vain.
-  return [...new Set(told)].filter((each) => !each.startsWith('command client|set'))
+  // Clients try to set their names, which may be denied.
+  return [...new Set(denials)].filter((each) => !each.startsWith('command client|set'))
 }
 
 async function handOver(a: Holdfast, b: Holdfast): Promise<void> {
@@ -127,7 +127,7 @@ describe('a user with minimal permissions', () => {
   it.each(ways)(
     'can do everything with the ACL in docs/engines/redis-permissions.md for %s: %s',
     async (row, _, open) => {
-      const { own, sentinels } = rightsFor(row)
+      const { own, sentinels } = permissionsFor(row)
       expect(own.length).toBeGreaterThan(0)
       await allow(own, sentinels)
       await using a = await open()
@@ -140,12 +140,13 @@ describe('a user with minimal permissions', () => {
   const each = ways
     .filter(([, title]) => title !== 'node-redis 5')
     .flatMap(([row, , open]) => {
-      const { own, sentinels } = rightsFor(row)
-      return [...own, ...sentinels].map((right) => [row, right, open] as const)
+      const { own, sentinels } = permissionsFor(row)
+      return [...own, ...sentinels].map((permission) => [row, permission, open] as const)
     })
-  it.each(each)('is denied an operation for %s without %s', async (row, right, open) => {
-    const without = (rights: readonly string[]) => rights.filter((one) => one !== right)
-    const { own, sentinels } = rightsFor(row)
+  it.each(each)('is denied an operation for %s without %s', async (row, permission, open) => {
+    const without = (permissions: readonly string[]) =>
+      permissions.filter((one) => one !== permission)
+    const { own, sentinels } = permissionsFor(row)
     await allow(without(own), without(sentinels))
     const done = async () => {
       await using a = await open()
@@ -153,8 +154,10 @@ describe('a user with minimal permissions', () => {
       await handOver(a, b)
     }
     const problem: unknown = await done().catch((error: unknown) => error)
-    const told = (await refused(everyone())).join()
-    expect(told, String(problem)).toContain(right === '&*' ? 'channel ' : right.slice(1))
-    if (isDispensable(row, right)) expect(problem).toBeUndefined()
+    const denials = (await refused(everyone())).join()
+    expect(denials, String(problem)).toContain(
+      permission === '&*' ? 'channel ' : permission.slice(1),
+    )
+    if (isDispensable(row, permission)) expect(problem).toBeUndefined()
   })
 })

@@ -14,9 +14,9 @@ const page = readFileSync(
   'utf8',
 )
 const rules = (/```acl\n([^`]+)```/.exec(page)?.[1] ?? '').split(/\s+/).filter(Boolean)
-const rights = rules.filter((rule) => /^[~&+]/.test(rule))
+const permissions = rules.filter((rule) => /^[~&+]/.test(rule))
 
-/** Without these a waiter is served all the same, by its own looks. */
+/** Without these, a waiter still gets the lock by polling. */
 const dispensable = ['&holdfast:grants:*', '+publish', '+subscribe', '+ping']
 
 describeOnce('docs/engines/redis-permissions.md', () => {
@@ -32,17 +32,17 @@ describeOnce('docs/engines/redis-permissions.md', () => {
       ...called.filter((name) => !elsewhere.has(name)).map((name) => `+${name.toLowerCase()}`),
       ...beside,
     ])
-    expect(new Set(rights.filter((rule) => rule.startsWith('+')))).toEqual(wanted)
+    expect(new Set(permissions.filter((rule) => rule.startsWith('+')))).toEqual(wanted)
   })
 })
 
-/** Everything that a lock can be asked; what fails is told. */
+/** Runs every lock operation and records the failures. */
 class Exercise {
   readonly failures: string[] = []
   readonly #a: Holdfast
   readonly #b: Holdfast
   readonly #server: RunningServer
-  /** Behind every name, so that several can exercise side by side. */
+  /** A suffix for every name, so that several exercises can run concurrently. */
   readonly #own: string
 
   constructor(a: Holdfast, b: Holdfast, server: RunningServer, own: string) {
@@ -76,7 +76,7 @@ class Exercise {
     const lease = await this.#try(() => first.tryAcquire())
     const waits = this.#try(() => second.acquire({ timeoutMs: 4000, ttlMs: 2000 }))
     await this.#try(() => second.tryAcquire())
-    await this.#try(() => this.#leaveTheLine(name))
+    await this.#try(() => this.#leaveQueue(name))
     await this.#try(() => this.#a.inspect(name))
     if (lease) await this.#try(() => lease.renew())
     if (lease) await this.#try(() => lease.release())
@@ -84,7 +84,7 @@ class Exercise {
     if (next) await this.#try(() => next.release())
   }
 
-  async #leaveTheLine(name: string): Promise<void> {
+  async #leaveQueue(name: string): Promise<void> {
     const controller = new AbortController()
     this.#a.on('waiting', () => controller.abort(new Error('enough')))
     const waits = this.#a.mutex(name).acquire({ signal: controller.signal, timeoutMs: 2000 })
@@ -162,10 +162,10 @@ describeServers('a user with minimal permissions', (name) => {
   }
 
   it('can do everything with the ACL in docs/engines/redis-permissions.md', async () => {
-    // Also what a server does not have cached yet.
+    // Also cover scripts that the server has not cached yet.
     await server.call('script', 'flush')
     expect(await failures(rules)).toEqual([])
-    await until(async () => (await server.cli('keys', '*~line*')) === '', { what: 'empty lines' })
+    await until(async () => (await server.cli('keys', '*~line*')) === '', { what: 'empty queues' })
   })
 
   it('sets its client name without an extra permission', async () => {
@@ -178,31 +178,31 @@ describeServers('a user with minimal permissions', (name) => {
     })
   })
 
-  const needed = rights.filter((right) => !dispensable.includes(right))
+  const needed = permissions.filter((permission) => !dispensable.includes(permission))
   it.each(['+eval'])(
     'gets an error that names the missing %s when a script must be loaded',
-    async (right) => {
+    async (permission) => {
       await server.call('script', 'flush')
-      const told = await failures(rules.filter((rule) => rule !== right))
-      expect(told[0]).toMatch(/the ACL is missing \+eval:/)
+      const errors = await failures(rules.filter((rule) => rule !== permission))
+      expect(errors[0]).toMatch(/the ACL is missing \+eval:/)
     },
   )
 
-  const others = needed.filter((right) => right !== '+eval')
+  const others = needed.filter((permission) => permission !== '+eval')
   it.concurrent.each(others)(
     'gets an error that names what is missing without %s',
-    async (right) => {
-      const told = await failures(rules.filter((rule) => rule !== right))
-      expect(told).not.toEqual([])
-      const wanted = right.startsWith('+')
-        ? new RegExp(`'${right.slice(1)}'|\\${right}\\b`)
+    async (permission) => {
+      const errors = await failures(rules.filter((rule) => rule !== permission))
+      expect(errors).not.toEqual([])
+      const wanted = permission.startsWith('+')
+        ? new RegExp(`'${permission.slice(1)}'|\\${permission}\\b`)
         : / key/
-      expect(told.filter((each) => wanted.test(each))).not.toEqual([])
-      for (const each of told) expect(each).not.toMatch(/LeaseLostError/)
+      expect(errors.filter((each) => wanted.test(each))).not.toEqual([])
+      for (const each of errors) expect(each).not.toMatch(/LeaseLostError/)
     },
   )
 
-  it.concurrent.each(dispensable)('can still use locks without %s', async (right) => {
-    expect(await failures(rules.filter((rule) => rule !== right))).toEqual([])
+  it.concurrent.each(dispensable)('can still use locks without %s', async (permission) => {
+    expect(await failures(rules.filter((rule) => rule !== permission))).toEqual([])
   })
 })

@@ -6,7 +6,7 @@ import { type RunningCluster, startCluster } from '../../../support/cluster.ts'
 import { describeTwoServers } from '../../../support/servers-under-test.ts'
 import { inStallWindow } from '../../../support/timing.ts'
 import { until } from '../../../support/until.ts'
-import { Judge, openCluster, type Told, type Way, ways } from './support.ts'
+import { type Observed, OverlapChecker, openCluster, type Way, ways } from './support.ts'
 
 const NAMES = [
   'plain',
@@ -24,7 +24,7 @@ const NAMES = [
 
 describeTwoServers('a Cluster', (name) => {
   let cluster: RunningCluster
-  let opened: Told[]
+  let opened: Observed[]
   beforeAll(async () => {
     cluster = await startCluster({
       server: name,
@@ -55,18 +55,19 @@ describeTwoServers('a Cluster', (name) => {
     }
   }
 
-  /** Whether the node of the lock could tell everybody in its line. */
+  /** Whether the lock's node can notify every waiter in its queue. */
   async function reached(lock: string): Promise<boolean> {
     const owner = await cluster.primaryOf(`holdfast:${lock}`)
     const records = await owner.server.call('hvals', `{holdfast:${lock}}~places`)
     const channels = (records as string[]).map((record) => record.split(' ')[6] ?? '')
-    const heard = await owner.server.call('pubsub', 'shardnumsub', ...channels)
+    const subscribers = await owner.server.call('pubsub', 'shardnumsub', ...channels)
     return (
-      channels.length > 0 && (heard as unknown[]).every((each, at) => at % 2 === 0 || each === 1)
+      channels.length > 0 &&
+      (subscribers as unknown[]).every((each, at) => at % 2 === 0 || each === 1)
     )
   }
 
-  /** Makes the slot of a lock refuse it, and gives what ends that. */
+  /** Each makes a lock's slot reject commands, and returns a function that undoes it. */
   const refusals = [
     [
       'TRYAGAIN',
@@ -75,7 +76,7 @@ describeTwoServers('a Cluster', (name) => {
         const target = (await cluster.primaries()).find(({ id }) => id !== source.id)
         if (!target) throw new Error('there is no other primary')
         const move = await cluster.migrate(await cluster.slotOf(key), target)
-        // Of the keys of the lock, one is here and one is there.
+        // Split the keys of the lock between the two nodes.
         const { host, port } = target.server
         await source.server.call('migrate', host, port, key, 0, 5000)
         return async () => {
@@ -113,31 +114,31 @@ describeTwoServers('a Cluster', (name) => {
 
     it('renews locks in many slots concurrently', async () => {
       await inStallWindow(400, async (scale) => {
-        const { holdfast: one, told } = await holdfast(way, { ttlMs: 1000 * scale })
+        const { holdfast: one, events } = await holdfast(way, { ttlMs: 1000 * scale })
         const leases = await Promise.all(
           Array.from({ length: 50 }, (_, at) => one.mutex(`many ${scale}.${at}`).acquire()),
         )
         const end = performance.now() + 1500 * scale
         await until(() => performance.now() > end, {
-          what: 'more than one life',
+          what: 'more than one TTL',
           timeoutMs: 20_000,
         })
         expect(leases.map(({ held }) => held)).not.toContain(false)
-        expect(told.filter((each) => each.startsWith('lost'))).toEqual([])
+        expect(events.filter((each) => each.startsWith('lost'))).toEqual([])
       })
     })
 
     it('keeps the holder and waiters of a lock whose slot migrates', async () => {
-      const { holdfast: one, told } = await holdfast(way, { ttlMs: 5000 })
+      const { holdfast: one, events } = await holdfast(way, { ttlMs: 5000 })
       const other = await holdfast(way, { ttlMs: 5000 })
       const lease = await one.mutex('moving').acquire()
       const waits = [1, 2].map(() => other.holdfast.mutex('moving').acquire())
-      await until(async () => (await one.inspect('moving'))?.waiting === 2, { what: 'the line' })
+      await until(async () => (await one.inspect('moving'))?.waiting === 2, { what: 'the waiters' })
       const source = await cluster.primaryOf('holdfast:moving')
       const target = (await cluster.primaries()).find(({ id }) => id !== source.id)
       if (!target) throw new Error('there is no other primary')
       const move = await cluster.migrate(await cluster.slotOf('holdfast:moving'), target)
-      // Of a slot that is on its way, no server runs a script over keys that do not exist yet.
+      // While a slot migrates, neither node runs a script on keys that do not exist yet.
       const beside = one.mutex('{holdfast:moving}beside').acquire({ timeoutMs: 10_000 })
       await lease.renew().catch(() => {})
       await move.moveKeys()
@@ -150,7 +151,7 @@ describeTwoServers('a Cluster', (name) => {
       expect(await lease.release()).toBe(true)
       for (const wait of waits) expect(await (await wait).release()).toBe(true)
       expect((await beside).held).toBe(true)
-      const all = [...told, ...other.told]
+      const all = [...events, ...other.events]
       expect(all.filter((each) => /^(lost|error)|CROSSSLOT|\b(ASK|MOVED) \d/.test(each))).toEqual(
         [],
       )
@@ -171,26 +172,26 @@ describeTwoServers('a Cluster', (name) => {
         const leases = [await holder.mutex(first).acquire(), await holder.mutex(second).acquire()]
         const order: string[] = []
         const waits = [first, second].map((lock) => waiter.mutex(lock).run(() => order.push(lock)))
-        await until(() => ends[1].told.length === 2, { what: 'two places in line' })
-        const [striking, struck] = moved === 'the slot' ? [second, second] : [first, second]
+        await until(() => ends[1].events.length === 2, { what: 'two waiters' })
+        const [migrated, affected] = moved === 'the slot' ? [second, second] : [first, second]
         const target = (await cluster.primaries()).find(({ server }) => server.port !== port)
         if (!target) throw new Error('there is no other primary')
-        const move = await cluster.migrate(await cluster.slotOf(`holdfast:${striking}`), target)
+        const move = await cluster.migrate(await cluster.slotOf(`holdfast:${migrated}`), target)
         await move.moveKeys()
         await move.finish()
         await until(
           async () => {
-            // However it comes to know.
-            await waiter.inspect(striking)
-            return await reached(struck)
+            // Let the waiter learn of the migration if it has not already.
+            await waiter.inspect(migrated)
+            return await reached(affected)
           },
           { what: 'a channel at the node of the lock', timeoutMs: 15_000 },
         )
-        waits.push(newcomer.mutex(struck).run(() => order.push('newcomer')))
-        await until(() => ends[2].told.length === 1, { what: 'another place behind' })
+        waits.push(newcomer.mutex(affected).run(() => order.push('newcomer')))
+        await until(() => ends[2].events.length === 1, { what: 'another waiter' })
         await Promise.all(leases.map((lease) => lease.release()))
         await Promise.all(waits)
-        expect(order.indexOf('newcomer')).toBeGreaterThan(order.indexOf(struck))
+        expect(order.indexOf('newcomer')).toBeGreaterThan(order.indexOf(affected))
       },
     )
 
@@ -203,9 +204,9 @@ describeTwoServers('a Cluster', (name) => {
         const lease = await a.holdfast.mutex(lock).acquire()
         const next = b.holdfast.mutex(lock).acquire()
         next.catch(() => {})
-        await until(() => b.told.length > 0, { what: 'the next to wait' })
+        await until(() => b.events.length > 0, { what: 'the next to wait' })
         const end = await begin(`holdfast:${lock}`)
-        // After the first answer the map may say so too.
+        // After the first reply, the error may come from the slot map instead.
         const message = expect.stringMatching(`${word}|no Cluster node serves the key's slot`)
         const refused = { code: 'HOLDFAST_ENGINE_FAILED', message }
         await expect(lease.renew()).rejects.toMatchObject(refused)
@@ -215,23 +216,23 @@ describeTwoServers('a Cluster', (name) => {
         await until(async () => await lease.renew().then(() => true), { what: 'a renewal' })
         expect(await lease.release()).toBe(true)
         expect((await next).fence).toBeGreaterThan(lease.fence)
-        expect([...a.told, ...b.told].filter((each) => /^(lost|error)/.test(each))).toEqual([])
+        expect([...a.events, ...b.events].filter((each) => /^(lost|error)/.test(each))).toEqual([])
       },
     )
 
     it('preserves mutual exclusion while the slot migrates', async () => {
-      const judge = new Judge()
+      const checker = new OverlapChecker()
       const stop = new AbortController()
-      const crew: Promise<void>[] = []
+      const competitors: Promise<void>[] = []
       for (let at = 0; at < 3; at += 1) {
         const { holdfast: one } = await holdfast(way, { ttlMs: 2000 })
-        crew.push(judge.compete(one, 'raced', stop.signal))
+        competitors.push(checker.compete(one, 'raced', stop.signal))
       }
       const slot = await cluster.slotOf('holdfast:raced')
       try {
         for (let round = 0; round < 2; round += 1) {
-          const before = judge.fences.length
-          await until(() => judge.fences.length > before + 5, { what: 'some turns' })
+          const before = checker.fences.length
+          await until(() => checker.fences.length > before + 5, { what: 'some turns' })
           const source = await cluster.primaryOf('holdfast:raced')
           const target = (await cluster.primaries()).find(({ id }) => id !== source.id)
           if (!target) throw new Error('there is no other primary')
@@ -242,13 +243,13 @@ describeTwoServers('a Cluster', (name) => {
             what: 'the move to be known',
           })
         }
-        const before = judge.fences.length
-        await until(() => judge.fences.length > before + 5, { what: 'turns after the moves' })
+        const before = checker.fences.length
+        await until(() => checker.fences.length > before + 5, { what: 'turns after the moves' })
       } finally {
         stop.abort()
-        await Promise.all(crew)
+        await Promise.all(competitors)
       }
-      expect([judge.overlaps, judge.regressions]).toEqual([0, 0])
+      expect([checker.overlaps, checker.regressions]).toEqual([0, 0])
     })
 
     it('waits for the replicas of the new owner after a slot has migrated', async () => {
@@ -266,7 +267,7 @@ describeTwoServers('a Cluster', (name) => {
       const silent = await cluster.replicasOf(target)
       for (const { server } of silent) server.pause()
       try {
-        // The replica of the old owner still answers, and has not got what is written now.
+        // The old owner's replica still responds, but does not receive this write.
         await expect(lease.renew()).rejects.toMatchObject({ code: 'HOLDFAST_TOO_FEW_REPLICAS' })
       } finally {
         for (const { server } of silent) server.resume()
@@ -281,34 +282,34 @@ describeTwoServers('a Cluster', (name) => {
       const b = await holdfast(way, { ttlMs: 60_000 })
       const [dying] = await cluster.primaries()
       if (!dying) throw new Error('there is no primary')
-      const struck = await nameAt(dying.server.port)
+      const affected = await nameAt(dying.server.port)
       const apart = await nameAt(dying.server.port, false)
-      const lease = await a.holdfast.mutex(struck).acquire()
+      const lease = await a.holdfast.mutex(affected).acquire()
       const other = await b.holdfast.mutex(apart).acquire()
       await dying.server.kill()
       try {
         await other.renew()
-        await until(async () => (await cluster.primaryOf(`holdfast:${struck}`)) !== dying, {
+        await until(async () => (await cluster.primaryOf(`holdfast:${affected}`)) !== dying, {
           what: 'the replica to take over',
           timeoutMs: 45_000,
         })
-        // Nobody follows the new primary, so it has nobody to confirm.
+        // The new primary has no replica to confirm the renewal.
         await until(
           async () => (await lease.renew().catch((error: Error) => error))?.name === 'ReplicaError',
-          { what: 'an answer of the new primary' },
+          { what: 'a reply from the new primary' },
         )
-        expect(await cluster.call(`holdfast:${struck}`, 'get', `holdfast:${struck}`)).toBe(
+        expect(await cluster.call(`holdfast:${affected}`, 'get', `holdfast:${affected}`)).toBe(
           lease.identity,
         )
         expect(lease.held).toBe(true)
-        expect(b.told.filter((each) => /^(lost|jeopardy|error)/.test(each))).toEqual([])
+        expect(b.events.filter((each) => /^(lost|jeopardy|error)/.test(each))).toEqual([])
         expect(await lease.release()).toBe(true)
       } finally {
         await dying.server.start()
         await cluster.whole()
         await until(
           async () =>
-            (await cluster.replicasOf(await cluster.primaryOf(`holdfast:${struck}`))).includes(
+            (await cluster.replicasOf(await cluster.primaryOf(`holdfast:${affected}`))).includes(
               dying,
             ),
           { what: 'the old primary to follow' },

@@ -8,11 +8,11 @@ import { startReplica, startServer } from '../../../support/servers.ts'
 import { until } from '../../../support/until.ts'
 import { openCluster, openSentinel } from './support.ts'
 
-/** With these, nothing endangers a promise. */
-const SOUND = ['--appendonly', 'yes', '--appendfsync', 'always']
+/** Server settings that put no guarantee at risk. */
+const DURABLE = ['--appendonly', 'yes', '--appendfsync', 'always']
 
 /** Without what a loaded machine adds, and the note that is always present. */
-const told = (findings: readonly Finding[]): string[] =>
+const summarize = (findings: readonly Finding[]): string[] =>
   findings
     .filter(({ code }) => !code.includes('latency') && code !== 'batching')
     .map(({ severity, code, seen }) => `${severity} ${code}: ${seen}`)
@@ -21,7 +21,7 @@ describe('a diagnosis of a Cluster', () => {
   let cluster: RunningCluster
   beforeAll(async () => {
     // A node that is gone must not stop the others.
-    cluster = await startCluster({ args: [...SOUND, '--cluster-require-full-coverage', 'no'] })
+    cluster = await startCluster({ args: [...DURABLE, '--cluster-require-full-coverage', 'no'] })
   })
   afterAll(() => cluster.stop())
 
@@ -29,7 +29,7 @@ describe('a diagnosis of a Cluster', () => {
   async function diagnose(options: Parameters<typeof openCluster>[2] = {}): Promise<string[]> {
     const one = await openCluster('a URL', cluster, { requestTimeoutMs: 500, ...options })
     try {
-      return told(await one.holdfast.diagnose())
+      return summarize(await one.holdfast.diagnose())
     } finally {
       await one.close()
     }
@@ -81,7 +81,9 @@ describe('a diagnosis of a Cluster', () => {
     await lost?.server.kill()
     await until(
       async () => {
-        const findings = told(await holdfast.diagnose()).filter((each) => !each.includes('trial'))
+        const findings = summarize(await holdfast.diagnose()).filter(
+          (each) => !each.includes('trial'),
+        )
         const gone = findings.find((each) => each.startsWith('danger unreachable: On '))
         const down = findings.find((each) => each.startsWith('danger cluster-down: On '))
         return gone?.includes(`${addresses()[2]}: `) && down?.includes('of 16384 slots')
@@ -93,45 +95,49 @@ describe('a diagnosis of a Cluster', () => {
 
 describe('a diagnosis with replicas.min', () => {
   it('compares it with the number of connected replicas', async () => {
-    await using primary = await startServer({ args: SOUND })
+    await using primary = await startServer({ args: DURABLE })
     const url = (min: number): string => `${primary.url}?replicas=${min}&replicasTimeoutMs=900`
-    const look = async (min: number): Promise<string[]> => {
+    const findingsFor = async (min: number): Promise<string[]> => {
       await using holdfast = await connect(url(min), { requestTimeoutMs: 500 })
-      return told(await holdfast.diagnose()).filter((each) => !each.includes('trial-failed'))
+      return summarize(await holdfast.diagnose()).filter((each) => !each.includes('trial-failed'))
     }
     const seen = 'replicas.min is 1, and 0 replicas are connected to the server.'
-    expect(await look(1)).toEqual([`danger replica-target: ${seen}`])
-    await using first = await startReplica(primary, { args: SOUND })
-    await until(async () => (await look(1)).length === 0, { what: 'the replica to be connected' })
-    expect(await look(2)).toEqual([
+    expect(await findingsFor(1)).toEqual([`danger replica-target: ${seen}`])
+    await using first = await startReplica(primary, { args: DURABLE })
+    await until(async () => (await findingsFor(1)).length === 0, {
+      what: 'the replica to be connected',
+    })
+    expect(await findingsFor(2)).toEqual([
       `danger replica-target: ${seen.replace('1, and 0', '2, and 1')}`,
     ])
-    await using second = await startReplica(primary, { args: SOUND })
-    await until(async () => (await look(2)).length === 0, { what: 'both to be connected' })
+    await using second = await startReplica(primary, { args: DURABLE })
+    await until(async () => (await findingsFor(2)).length === 0, { what: 'both to be connected' })
     const note = 'Holdfast waits for 1 of the 2 replicas of the server.'
-    expect(await look(1)).toEqual([`note asynchronous-replicas: ${note}`])
+    expect(await findingsFor(1)).toEqual([`note asynchronous-replicas: ${note}`])
     expect([first.running, second.running]).toEqual([true, true])
   })
 })
 
 describe('a diagnosis behind Sentinels', () => {
   it('warns of a second primary unless grants require replicas', async () => {
-    await using group = await startSentinel({ replicas: 1, downAfterMs: 30_000, args: SOUND })
-    const look = async (replicas: object): Promise<string[]> => {
+    await using group = await startSentinel({ replicas: 1, downAfterMs: 30_000, args: DURABLE })
+    const findingsFor = async (replicas: object): Promise<string[]> => {
       const one = await openSentinel('a URL', group, replicas)
       try {
-        return told(await one.holdfast.diagnose())
+        return summarize(await one.holdfast.diagnose())
       } finally {
         await one.close()
       }
     }
     const seen = 'min-replicas-to-write is 0, and replicas.min is not set.'
     const warning = `warning second-primary: ${seen}`
-    expect(await look({})).toContain(warning)
-    expect(await look({ replicas: { min: 1, timeoutMs: 900 } })).toEqual([])
+    expect(await findingsFor({})).toContain(warning)
+    expect(await findingsFor({ replicas: { min: 1, timeoutMs: 900 } })).toEqual([])
     const primary = await group.primary()
     await primary.call('config', 'set', 'min-replicas-to-write', 1)
-    await until(async () => !(await look({})).includes(warning), { what: 'the setting to count' })
-    expect(await look({})).toEqual([])
+    await until(async () => !(await findingsFor({})).includes(warning), {
+      what: 'the setting to count',
+    })
+    expect(await findingsFor({})).toEqual([])
   })
 })

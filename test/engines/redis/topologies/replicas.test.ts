@@ -90,7 +90,7 @@ describeServers('required replicas', (name) => {
     await lease.renew()
     expect(await timesRun(primary, 'wait')).toBe(2)
     expect(await lease.release()).toBe(true)
-    // Nobody needs to be sure of a release.
+    // A release needs no confirmation.
     expect(await timesRun(primary, 'wait')).toBe(2)
   })
 
@@ -129,18 +129,18 @@ describeServers('required replicas', (name) => {
       await holdfast(LONG_TIMEOUTS, 'ioredis', proxy.port),
     ]
     const lease = await take(one, 'job')
-    let looks = 0
+    let polls = 0
     const renews = script('renew')
-    // It looks again once its subscription is up, and that answer stays away for a while.
-    proxy.blackHole('replies', (request) => renews(request) && (looks += 1) === 1)
+    // The waiter polls again once it is subscribed. Hold back the reply to that poll.
+    proxy.blackHole('replies', (request) => renews(request) && (polls += 1) === 1)
     const next = watch(two.mutex('job').acquire())
-    await until(() => looks === 1, { what: 'the second request' })
-    await until(async () => (await timesRun(primary, 'wait')) === 3, { what: 'its answer' })
+    await until(() => polls === 1, { what: 'the second request' })
+    await until(async () => (await timesRun(primary, 'wait')) === 3, { what: 'its reply' })
     await lease.release()
-    await until(() => proxy.counters.messages > 0, { what: 'the news' })
+    await until(() => proxy.counters.messages > 0, { what: 'the notification' })
     proxy.heal({ stuck: 'deliver' })
-    // The look that keeps the place alive is more than three seconds away.
-    await until(() => next.settled, { what: 'a look', timeoutMs: 2500 })
+    // The next poll that keeps the queue entry alive is more than three seconds away.
+    await until(() => next.settled, { what: 'a poll', timeoutMs: 2500 })
     expect(next.value?.held).toBe(true)
   })
 
@@ -174,7 +174,7 @@ describeServers('required replicas', (name) => {
     await take(one, 'job')
     expect(engine.fenceMicros?.()).toBeGreaterThan(0)
     const all = await primary.cli('client', 'list')
-    // Those of other tests too, where they are still there.
+    // Includes any connections left from other tests.
     const ids = [...all.matchAll(/^id=(\d+) .*cmd=wait\b/gm)].map(([, id = '']) => id)
     expect(ids).not.toEqual([])
     for (const id of ids) await primary.call('client', 'kill', 'id', id)
@@ -219,7 +219,7 @@ describeServers('required replicas', (name) => {
       await beforeExpiry(() => {
         expect(lease.signal.reason).toMatchObject({ reason: 'expired', cause: TOO_FEW })
       })
-      // Its identity still stands on the primary: the next one does not get in before it is over.
+      // The key remains on the primary, so no other caller is granted before it expires.
       expect(lease.held).toBe(false)
     })
   })
@@ -244,7 +244,7 @@ describeServers('required replicas', (name) => {
     await second.release()
     await until(() => third.settled, { what: 'the third to be refused' })
     expect(third.error).toMatchObject({ ...TOO_FEW, lock: 'job', confirmed: 0 })
-    await until(async () => (await exists()) === 0, { what: 'the lock to be given back' })
+    await until(async () => (await exists()) === 0, { what: 'the lock to be released' })
   })
 
   it('do not delay calls that need no confirmation', async () => {
@@ -295,7 +295,7 @@ describeServers('required replicas', (name) => {
     const error = one.mutex('job').tryAcquire()
     await expect(error).rejects.toMatchObject({ code: 'HOLDFAST_ENGINE_FAILED' })
     await expect(error).rejects.toThrow(/wait/)
-    await until(async () => (await exists()) === 0, { what: 'the lock to be given back' })
+    await until(async () => (await exists()) === 0, { what: 'the lock to be released' })
   })
 })
 

@@ -4,14 +4,14 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { detachReplicas, type RunningSentinel, startSentinel } from '../../../support/sentinel.ts'
 import { describeTwoServers } from '../../../support/servers-under-test.ts'
 import { until } from '../../../support/until.ts'
-import { Judge, openSentinel, type Told, type Way, ways } from './support.ts'
+import { type Observed, OverlapChecker, openSentinel, type Way, ways } from './support.ts'
 
 /** Sentinels of a busy machine may take ten seconds to agree on another primary. */
 const TTL_MS = 30_000
 
 describeTwoServers('behind Sentinels', (name) => {
   let group: RunningSentinel
-  let opened: Told[]
+  let opened: Observed[]
   beforeEach(async () => {
     opened = []
     group = await startSentinel({ server: name, downAfterMs: 1000 })
@@ -26,7 +26,7 @@ describeTwoServers('behind Sentinels', (name) => {
     opened.push(one)
     return one
   }
-  async function taken({ holdfast: one }: Told): Promise<Lease> {
+  async function taken({ holdfast: one }: Observed): Promise<Lease> {
     return await one.mutex('job').acquire({ timeoutMs: 5000 })
   }
 
@@ -42,7 +42,7 @@ describeTwoServers('behind Sentinels', (name) => {
       const b = await holdfast(way, options)
       const lease = await taken(a)
       const next = b.holdfast.mutex('job').acquire()
-      await until(() => b.told.includes('waiting: job'), { what: 'the wait' })
+      await until(() => b.events.includes('waiting: job'), { what: 'the wait' })
       const old = await group.primary()
       await old.kill()
       const now = await group.promoted(old)
@@ -52,7 +52,7 @@ describeTwoServers('behind Sentinels', (name) => {
       })
       expect([lease.held, lease.state]).toEqual([true, 'held'])
       expect(await now.call('get', 'holdfast:job')).toBe(lease.identity)
-      expect(a.told.filter((each) => each.startsWith('lost'))).toEqual([])
+      expect(a.events.filter((each) => each.startsWith('lost'))).toEqual([])
       expect(await lease.release()).toBe(true)
       const second = await next
       expect(second.fence).toBeGreaterThan(lease.fence)
@@ -61,14 +61,14 @@ describeTwoServers('behind Sentinels', (name) => {
     it('an unreplicated lease is reported lost, and the next fencing token is higher', async () => {
       const a = await holdfast(way)
       const b = await holdfast(way)
-      // What both need to know of the primary they know before its replicas fall behind.
+      // Let both instances use the primary before its replicas fall behind.
       await (await b.holdfast.mutex('other').acquire()).release()
       const old = await group.primary()
       await detachReplicas(old)
       const lease = await taken(a)
       await old.kill()
       await group.promoted(old)
-      await until(() => lease.signal.aborted, { what: 'the loss to be told', timeoutMs: TTL_MS })
+      await until(() => lease.signal.aborted, { what: 'the loss', timeoutMs: TTL_MS })
       expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
       const second = await taken(b)
       expect(second.fence).toBeGreaterThan(lease.fence)
@@ -76,27 +76,27 @@ describeTwoServers('behind Sentinels', (name) => {
   })
 
   it('mutual exclusion holds during a failover', async () => {
-    const judge = new Judge()
+    const checker = new OverlapChecker()
     const stop = new AbortController()
-    const crew: Promise<void>[] = []
+    const competitors: Promise<void>[] = []
     for (const way of [...ways, ...ways]) {
       const { holdfast: one } = await holdfast(way, { replicas: { min: 1 }, ttlMs: 2000 })
-      crew.push(judge.compete(one, 'job', stop.signal))
+      competitors.push(checker.compete(one, 'job', stop.signal))
     }
     try {
-      await until(() => judge.fences.length > 20, { what: 'some turns' })
+      await until(() => checker.fences.length > 20, { what: 'some turns' })
       const old = await group.primary()
       await old.kill()
       await group.promoted(old)
-      const before = judge.fences.length
-      await until(() => judge.fences.length > before + 20, {
+      const before = checker.fences.length
+      await until(() => checker.fences.length > before + 20, {
         what: 'turns on the new primary',
         timeoutMs: 20_000,
       })
     } finally {
       stop.abort()
-      await Promise.all(crew)
+      await Promise.all(competitors)
     }
-    expect([judge.overlaps, judge.regressions]).toEqual([0, 0])
+    expect([checker.overlaps, checker.regressions]).toEqual([0, 0])
   })
 })

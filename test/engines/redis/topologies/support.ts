@@ -14,10 +14,10 @@ import { until } from '../../../support/until.ts'
 
 type Options = NonNullable<Parameters<typeof connect>[1]>
 
-/** A Holdfast and what it told: the events, each as "name: lock: detail". */
-export interface Told {
+/** A Holdfast and the events it emitted, each as "name: lock: detail". */
+export interface Observed {
   readonly holdfast: Holdfast
-  readonly told: string[]
+  readonly events: string[]
   close(): Promise<void>
 }
 
@@ -29,7 +29,7 @@ export async function openSentinel(
   way: Way,
   group: RunningSentinel,
   options: Options = {},
-): Promise<Told> {
+): Promise<Observed> {
   if (way === 'a URL') {
     const hosts = group.addresses.map(({ host, port }) => `${host}:${port}`).join(',')
     return listen(await connect(`redis+sentinel://${hosts}/${group.name}`, options))
@@ -43,7 +43,7 @@ export async function openCluster(
   way: Way,
   cluster: RunningCluster,
   options: Options = {},
-): Promise<Told> {
+): Promise<Observed> {
   if (way === 'a URL') {
     const hosts = cluster.addresses.map(({ host, port }) => `${host}:${port}`).join(',')
     return listen(await connect(`redis+cluster://${hosts}`, options))
@@ -56,7 +56,7 @@ export async function openCluster(
  * Waits until a Holdfast reaches its servers, as `connect` does. Without that, the first call of a
  * test gives up after `commandTimeoutMs`, which a busy machine may need to connect.
  */
-async function connected(one: Told): Promise<Told> {
+async function connected(one: Observed): Promise<Observed> {
   const reached = async () => await one.holdfast.inspect('anything').then(() => true)
   await until(reached, { what: 'a connection' })
   return one
@@ -72,34 +72,34 @@ function over(client: Parameters<typeof redis>[0], options: Options): Holdfast {
   return createHoldfast({ ...rest, engine: redis(client, own) })
 }
 
-function listen(holdfast: Holdfast): Told {
-  const told: string[] = []
+function listen(holdfast: Holdfast): Observed {
+  const events: string[] = []
   const note = <K extends keyof HoldfastEvents>(
     event: K,
     detail: (event: HoldfastEvents[K]) => string,
-  ) => holdfast.on(event, (each) => told.push(`${event}: ${detail(each)}`))
+  ) => holdfast.on(event, (each) => events.push(`${event}: ${detail(each)}`))
   note('waiting', ({ name }) => name)
   note('granted', ({ lease }) => lease.name)
   note('jeopardy', ({ lease, error }) => `${lease.name}: ${error.message}`)
   note('secured', ({ lease }) => lease.name)
   note('lost', ({ lease, error }) => `${lease.name}: ${error.reason}`)
   note('error', ({ name, error }) => `${name}: ${String(error)}`)
-  return { holdfast, told, close: () => holdfast.close() }
+  return { holdfast, events, close: () => holdfast.close() }
 }
 
-/** Counts who is inside at the same time as another, without having been told to leave. */
-export class Judge {
+/** Counts grants that overlap a lease which its holder still considers held. */
+export class OverlapChecker {
   overlaps = 0
   readonly fences: number[] = []
   readonly #inside = new Set<Lease>()
 
-  /** Waits for the lock and stays inside for a moment, again and again until told to stop. */
+  /** Repeatedly acquires the lock and holds it briefly, until `stop` is aborted. */
   async compete(holdfast: Holdfast, name: string, stop: AbortSignal): Promise<void> {
     while (!stop.aborted) {
       try {
         await this.#visit(await holdfast.mutex(name).acquire({ timeoutMs: 2000 }))
       } catch (error) {
-        // A test that failed before it told anybody to stop has closed it.
+        // A test that failed before aborting `stop` has closed the instance.
         if ((error as HoldfastError).code === 'HOLDFAST_CLOSED') return
       }
     }
@@ -114,7 +114,7 @@ export class Judge {
     await lease.release().catch(() => false)
   }
 
-  /** How often a fence was not larger than all before it. */
+  /** How often a fencing token was not higher than the previous one. */
   get regressions(): number {
     return this.fences.filter((fence, at) => at > 0 && fence <= (this.fences[at - 1] ?? 0)).length
   }

@@ -112,11 +112,11 @@ describe('a Cluster with TLS', () => {
 
   it('receives the hostname through SNI', async () => {
     const [node] = cluster.nodes
-    const greetings: string[] = []
+    const clientHellos: string[] = []
     const gate = createServer((socket) => {
       const further = createConnection(node?.port ?? 0, node?.server.host)
-      // The name stands in the first message of TLS, which is not encrypted.
-      socket.once('data', (bytes) => greetings.push(bytes.toString('latin1')))
+      // The hostname is in the unencrypted TLS ClientHello.
+      socket.once('data', (bytes) => clientHellos.push(bytes.toString('latin1')))
       for (const end of [socket, further]) end.on('error', () => {})
       socket.pipe(further).pipe(socket)
     })
@@ -130,8 +130,8 @@ describe('a Cluster with TLS', () => {
     } finally {
       gate.close()
     }
-    expect(greetings.length).toBeGreaterThan(0)
-    for (const greeting of greetings) expect(greeting).toContain('localhost')
+    expect(clientHellos.length).toBeGreaterThan(0)
+    for (const clientHello of clientHellos) expect(clientHello).toContain('localhost')
   })
 
   it('is rejected if another CA signed its certificate', async () => {
@@ -175,7 +175,7 @@ describe('Sentinels and servers with TLS', () => {
       { what: 'a failover to begin', timeoutMs: 20_000, everyMs: 100 },
     )
     const now = await group.promoted(old)
-    // The Sentinels say it one after the other, and until then the old one grants as well.
+    // The Sentinels announce it one by one, and until then the old primary grants too.
     await until(
       async () =>
         await one.mutex('moved').run(() => now.call('exists', 'holdfast:moved').then(Number)),

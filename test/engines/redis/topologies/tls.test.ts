@@ -123,16 +123,16 @@ describeServers('a server with TLS', (name) => {
     const one = await connect(url('127.0.0.1', `?ca=${copy}`), { requestTimeoutMs: 300 })
     await copyFile(certificates.otherCa, copy)
     await server.call('client', 'kill', 'type', 'normal', 'skipme', 'yes')
-    /** What comes of a call: nothing, or an error's words. */
-    const says = () =>
+    /** The error message of a call, or an empty string if it succeeds. */
+    const errorMessage = () =>
       one
         .mutex('job')
         .run(() => '', { timeoutMs: 0 })
         .catch((error: Error) => error.message)
-    const isRefused = async () => (await says()).includes('certificate was not accepted')
+    const isRefused = async () => (await errorMessage()).includes('certificate was not accepted')
     await until(isRefused, { what: 'the wrong certificate to be read' })
     await copyFile(certificates.ca, copy)
-    await until(async () => (await says()) === '', { what: 'the right one to be read' })
+    await until(async () => (await errorMessage()) === '', { what: 'the right one to be read' })
     await one.close()
   })
 
@@ -160,13 +160,13 @@ describeServers('a server with TLS', (name) => {
 
   it('is verified against its original hostname if the address option maps it', async () => {
     const ca = await readFile(certificates.ca)
-    const told: string[] = []
+    const hosts: string[] = []
     const address = ({ host }: { host: string }) => {
-      told.push(host)
+      hosts.push(host)
       return { host: '127.0.0.1', port }
     }
     await serves(await connect(url('localhost', '', server.port), { tls: { ca }, address }))
-    expect(new Set(told)).toEqual(new Set(['localhost']))
+    expect(new Set(hosts)).toEqual(new Set(['localhost']))
     const other = await refusal(url('db.invalid', '', server.port), { tls: { ca }, address })
     expect(other.message).toMatch(/certificate was not accepted.*db\.invalid/)
   })

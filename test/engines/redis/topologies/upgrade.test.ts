@@ -26,7 +26,7 @@ describeServers('a server upgraded in place', (name) => {
       const read = await a.holdfast.readWriteLock('shared').read.acquire()
       const next = watch(b.holdfast.mutex('job').acquire())
       const writes = watch(b.holdfast.readWriteLock('shared').write.acquire())
-      await until(() => b.told.length === 2, { what: 'two places in line' })
+      await until(() => b.told.length === 2, { what: 'two waiters' })
       await old.call('save')
       await old.kill()
       await using fresh = await startServer({ server: name, dir: old.dir, port: old.port })

@@ -37,7 +37,7 @@ describe('permissions.lua', () => {
     }
     const files = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     const called = new Set(files.filter((file) => file.endsWith('.lua')).flatMap(commandsOf))
-    // Only for `afterFailover: 'wait'`, and told by `no-history`.
+    // Needed only for `afterFailover: 'wait'`, and reported by the `no-history` finding.
     called.delete('INFO')
     const source = readFileSync(new URL('permissions.lua', folder), 'utf8')
     const tried = [...source.matchAll(/\btry\('([A-Z]+)'/g)].map(([, name]) => String(name))

@@ -6,10 +6,10 @@ import { Topology } from './topology.ts'
 const slots = (primary: string, ...replicas: readonly string[]): Reply => [
   [0, 16_383, ...[primary, ...replicas].map((host) => [host, 7000, host])],
 ]
-const silence = new Promise<never>(() => {})
+const noReply = new Promise<never>(() => {})
 
-/** A Cluster whose nodes and name server answer as the test says. */
-function world() {
+/** A Cluster whose nodes and DNS server reply as the test specifies. */
+function setUp() {
   const clock = new SimulatedClock()
   const dns: { answer: () => Promise<readonly Address[]>; asked: number } = {
     answer: async () => [{ host: 'a', port: 7000 }],
@@ -35,9 +35,9 @@ function world() {
 
 describe('the slot map', () => {
   it('is refreshed from the known nodes, even if DNS does not respond', async () => {
-    const { topology, dns, nodes, owner } = world()
+    const { topology, dns, nodes, owner } = setUp()
     await topology.refresh()
-    dns.answer = () => silence
+    dns.answer = () => noReply
     nodes.delete('a:7000')
     nodes.set('b:7000', slots('b'))
     await topology.refresh()
@@ -45,7 +45,7 @@ describe('the slot map', () => {
   })
 
   it('is refreshed from newly resolved seeds if no known node responds', async () => {
-    const { topology, dns, nodes, owner } = world()
+    const { topology, dns, nodes, owner } = setUp()
     await topology.refresh()
     dns.answer = async () => [
       { host: 'a', port: 7000 },
@@ -58,8 +58,8 @@ describe('the slot map', () => {
   })
 
   it('is loaded once DNS recovers, even if an earlier lookup never returned', async () => {
-    const { topology, clock, dns, owner } = world()
-    dns.answer = () => silence
+    const { topology, clock, dns, owner } = setUp()
+    dns.answer = () => noReply
     const refused = expect(topology.refresh()).rejects.toMatchObject({ kind: 'connection' })
     await clock.advance(1000)
     await refused

@@ -10,8 +10,8 @@ import {
 import { ErrorReply } from '../protocol/reply-reader.ts'
 import { ServerTransport } from './server-transport.ts'
 
-/** A clock that is moved by hand. */
-class HandClock implements Clock {
+/** A clock that the test advances. */
+class ManualClock implements Clock {
   #now = 1000
   #timers = new Set<{ at: number; action: () => void }>()
 
@@ -41,8 +41,8 @@ class HandClock implements Clock {
   }
 }
 
-/** Timers that a port keeps while it is connected. */
-const BEATS = 1
+/** The number of timers that a connected transport keeps. */
+const HEARTBEAT_TIMERS = 1
 
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 3; turn += 1) await new Promise((resolve) => setImmediate(resolve))
@@ -89,43 +89,43 @@ class FakeConnection implements Connection {
   }
 }
 
-let clock: HandClock
+let clock: ManualClock
 let dialled: FakeConnection[]
-let heard: FakeConnection[]
-let breaks: number
-let port: Transport
+let subscriberConnections: FakeConnection[]
+let disconnects: number
+let transport: Transport
 
 beforeEach(() => {
-  clock = new HandClock()
+  clock = new ManualClock()
   dialled = []
-  heard = []
-  breaks = 0
+  subscriberConnections = []
+  disconnects = 0
   const dial = (list: FakeConnection[]) => (watcher: ConnectionListener) => {
     const connection = new FakeConnection(watcher)
     list.push(connection)
     return connection
   }
-  port = new ServerTransport(
+  transport = new ServerTransport(
     {
       client: 'fake',
       topology: 'single',
       keyPrefix: '',
       dialCommands: dial(dialled),
-      dialSubscriptions: dial(heard),
+      dialSubscriptions: dial(subscriberConnections),
     },
     { clock, connectTimeoutMs: 500 },
   )
-  port.onDisconnect(() => {
-    breaks += 1
+  transport.onDisconnect(() => {
+    disconnects += 1
   })
-  return () => port.close()
+  return () => transport.close()
 })
 
 const texts = (connection: FakeConnection | undefined): string[] =>
   (connection?.sent ?? []).map(({ text }) => text)
 
 function run(name: string, timeoutMs = 100): Promise<unknown> {
-  const answer = port.command(name, [], { timeoutMs })
+  const answer = transport.command(name, [], { timeoutMs })
   answer.catch(() => {})
   return answer
 }
@@ -151,7 +151,7 @@ describe('a command', () => {
     for (const [at, sent] of (dialled[0]?.sent ?? []).entries()) sent.answer(at)
     expect(await Promise.all(answers)).toEqual([0, 1, 2])
     await clock.run(200)
-    expect(clock.pending).toBe(BEATS)
+    expect(clock.pending).toBe(HEARTBEAT_TIMERS)
   })
 
   it('is never sent if it timed out waiting for a connection', async () => {
@@ -175,12 +175,12 @@ describe('a command', () => {
     await settle()
     void run('d')
     expect(texts(dialled[1])).toEqual(['d'])
-    expect(breaks).toBe(0)
+    expect(disconnects).toBe(0)
   })
 
   it('with an invalid argument is rejected without closing the connection', async () => {
     const connection = await connected()
-    const wrong = port.command('set', ['wrong'], { timeoutMs: 100 })
+    const wrong = transport.command('set', ['wrong'], { timeoutMs: 100 })
     await expect(wrong).rejects.toMatchObject({ kind: 'other', mayHaveRun: false })
     expect(connection.destroyed).toBe(0)
   })
@@ -193,7 +193,7 @@ describe('a command', () => {
     await expect(slow).rejects.toMatchObject({ kind: 'timeout', mayHaveRun: true })
     await expect(other).rejects.toMatchObject({ kind: 'connection', mayHaveRun: true })
     expect(connection.destroyed).toBe(1)
-    expect(breaks).toBe(1)
+    expect(disconnects).toBe(1)
     expect(dialled).toHaveLength(2)
   })
 
@@ -212,7 +212,7 @@ describe('a command', () => {
   it('does not time out if its reply arrived while the event loop was blocked', async () => {
     const connection = await connected()
     const answer = run('a')
-    // The timer comes first, then what was read, then what the timer put off.
+    // The timer fires first, then the reply is read, then the timer's deferred check runs.
     const stalled = clock.run(100)
     connection.sent.at(-1)?.answer('in time')
     await stalled
@@ -222,13 +222,13 @@ describe('a command', () => {
   it('shares one timer with all commands that have the same timeout', async () => {
     await connected()
     for (let at = 0; at < 100; at += 1) void run('a', at % 2 === 0 ? 100 : 200)
-    expect(clock.pending).toBe(BEATS + 2)
+    expect(clock.pending).toBe(HEARTBEAT_TIMERS + 2)
   })
 
   it('fails once the transport is closed, and may have run if it was in flight', async () => {
     await connected()
     const underWay = run('a')
-    await port.close()
+    await transport.close()
     await expect(underWay).rejects.toMatchObject({ kind: 'connection', mayHaveRun: true })
     await expect(run('b')).rejects.toMatchObject({ kind: 'connection', mayHaveRun: false })
     expect(clock.pending).toBe(0)
@@ -247,7 +247,7 @@ describe('the connection', () => {
     expect(dialled).toHaveLength(2)
     await clock.run(50)
     expect(dialled).toHaveLength(3)
-    expect(breaks).toBe(2)
+    expect(disconnects).toBe(2)
   })
 
   it('is retried indefinitely, with a backoff of at most 500 ms', async () => {
@@ -267,7 +267,7 @@ describe('the connection', () => {
       const before = dialled.length
       dialled.at(-1)?.refuse(refused)
       await settle()
-      // Just until the next dial: one that is left alone would fail by its time limit instead.
+      // Advance only until the next attempt, which would otherwise time out.
       for (let step = 0; dialled.length === before && step < 200; step += 1) await clock.run(100)
       expect(dialled).toHaveLength(before + 1)
     }
@@ -293,11 +293,11 @@ describe('the connection', () => {
     "ERR user_script:1: READONLY You can't write against a read only replica. script: on @user_script:1.",
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
     'LOADING Redis is loading the dataset in memory',
-  ])('to a demoted primary is closed, even with commands in flight: %s', async (said) => {
+  ])('to a demoted primary is closed, even with commands in flight: %s', async (errorText) => {
     const connection = await connected()
     const answer = run('set')
     const underWay = run('set')
-    connection.sent.at(-2)?.fail(new Error(said))
+    connection.sent.at(-2)?.fail(new Error(errorText))
     await expect(answer).rejects.toMatchObject({ kind: 'unavailable', mayHaveRun: false })
     await expect(underWay).rejects.toMatchObject({ kind: 'connection', mayHaveRun: true })
     expect(connection.destroyed).toBe(1)
@@ -314,7 +314,7 @@ describe('the connection', () => {
       connection?.sent.at(-1)?.fail(new Error("READONLY You can't write"))
       await clock.run(10)
     }
-    // Each pause is half a second at most, and a quarter at least once there were a few.
+    // The backoff is at most 500 ms, and at least 250 ms after the first few attempts.
     expect(dialled.length).toBeGreaterThan(20)
     expect(dialled.length).toBeLessThan(50)
   })
@@ -338,46 +338,48 @@ describe('a subscription', () => {
   })
 
   it('that is rejected or unconfirmed is retried on a new connection', async () => {
-    let ups = 0
-    port.subscribe('news', listener({ ready: () => void (ups += 1) }))
-    heard[0]?.up()
+    let readyCount = 0
+    transport.subscribe('news', listener({ ready: () => void (readyCount += 1) }))
+    subscriberConnections[0]?.up()
     await settle()
-    heard[0]?.sent[0]?.fail(new Error('NOPERM no permissions to access the channel'))
+    subscriberConnections[0]?.sent[0]?.fail(
+      new Error('NOPERM no permissions to access the channel'),
+    )
     await settle()
     await clock.run(60)
-    heard[1]?.up()
+    subscriberConnections[1]?.up()
     await settle()
     await clock.run(500)
-    expect(heard[1]?.destroyed).toBe(1)
+    expect(subscriberConnections[1]?.destroyed).toBe(1)
     await clock.run(100)
-    heard[2]?.up()
+    subscriberConnections[2]?.up()
     await settle()
-    expect(texts(heard[2])).toEqual(['subscribe news'])
-    heard[2]?.sent[0]?.answer(1)
+    expect(texts(subscriberConnections[2])).toEqual(['subscribe news'])
+    subscriberConnections[2]?.sent[0]?.answer(1)
     await settle()
-    expect(ups).toBe(1)
+    expect(readyCount).toBe(1)
   })
 
   it('can be closed and replaced from its own listener', async () => {
-    const subscription = port.subscribe(
+    const subscription = transport.subscribe(
       'news',
       listener({
         broken() {
           void subscription.close()
-          port.subscribe('other', listener())
+          transport.subscribe('other', listener())
         },
       }),
     )
-    heard[0]?.up()
+    subscriberConnections[0]?.up()
     await settle()
-    heard[0]?.sent[0]?.answer(1)
+    subscriberConnections[0]?.sent[0]?.answer(1)
     await clock.run(2000)
-    heard[0]?.watcher.onLost(new Error('cut'))
+    subscriberConnections[0]?.watcher.onLost(new Error('cut'))
     await clock.run(50)
-    expect(heard).toHaveLength(2)
-    heard[1]?.up()
+    expect(subscriberConnections).toHaveLength(2)
+    subscriberConnections[1]?.up()
     await settle()
-    expect(texts(heard[1])).toEqual(['subscribe other'])
+    expect(texts(subscriberConnections[1])).toEqual(['subscribe other'])
   })
 })
 
@@ -385,112 +387,117 @@ describe('a channel without listeners', () => {
   const quiet: SubscriptionListener = { message() {}, ready() {}, broken() {} }
 
   it('is unsubscribed while others stay open, unless the ACL has denied UNSUBSCRIBE', async () => {
-    port.subscribe('kept', quiet)
-    const others = ['a', 'b', 'c'].map((name) => port.subscribe(name, quiet))
-    heard[0]?.up()
+    transport.subscribe('kept', quiet)
+    const others = ['a', 'b', 'c'].map((name) => transport.subscribe(name, quiet))
+    subscriberConnections[0]?.up()
     await settle()
-    for (const sent of heard[0]?.sent ?? []) sent.answer(1)
+    for (const sent of subscriberConnections[0]?.sent ?? []) sent.answer(1)
     await settle()
-    const before = heard[0]?.sent.length
+    const before = subscriberConnections[0]?.sent.length
     await others[0]?.close()
-    heard[0]?.sent.at(-1)?.fail(new Error('cut'))
+    subscriberConnections[0]?.sent.at(-1)?.fail(new Error('cut'))
     await settle()
     await others[1]?.close()
-    expect(texts(heard[0]).slice(before)).toEqual(['unsubscribe a', 'unsubscribe b'])
-    heard[0]?.sent.at(-1)?.fail(new ErrorReply('NOPERM this user has no permissions'))
+    expect(texts(subscriberConnections[0]).slice(before)).toEqual([
+      'unsubscribe a',
+      'unsubscribe b',
+    ])
+    subscriberConnections[0]?.sent
+      .at(-1)
+      ?.fail(new ErrorReply('NOPERM this user has no permissions'))
     await settle()
     await others[2]?.close()
-    expect(texts(heard[0]).slice(before)).toHaveLength(2)
-    expect(heard[0]?.destroyed).toBe(0)
+    expect(texts(subscriberConnections[0]).slice(before)).toHaveLength(2)
+    expect(subscriberConnections[0]?.destroyed).toBe(0)
   })
 
   it('is not used to check that both connections reach the same server', async () => {
     const connection = await connected()
-    const first = port.subscribe('first', quiet)
-    port.subscribe('second', quiet)
-    heard[0]?.up()
+    const first = transport.subscribe('first', quiet)
+    transport.subscribe('second', quiet)
+    subscriberConnections[0]?.up()
     await settle()
-    for (const sent of heard[0]?.sent ?? []) sent.answer(1)
+    for (const sent of subscriberConnections[0]?.sent ?? []) sent.answer(1)
     await settle()
     await first.close()
     for (const sent of connection.sent) sent.answer(0)
     await settle()
     expect(texts(connection).at(-1)).toBe('publish second ')
-    expect([connection.destroyed, heard[0]?.destroyed]).toEqual([0, 0])
+    expect([connection.destroyed, subscriberConnections[0]?.destroyed]).toEqual([0, 0])
   })
 })
 
 describe('the subscription and command connections', () => {
   const quiet: SubscriptionListener = { message() {}, ready() {}, broken() {} }
 
-  /** Both are up, and the server says how many heard what the commands published. */
-  async function together(heardBy: number): Promise<void> {
-    port.subscribe('news', quiet)
-    heard.at(-1)?.up()
+  /** Opens the subscription, and replies to the probe PUBLISH with this subscriber count. */
+  async function subscribeAndProbe(subscriberCount: number): Promise<void> {
+    transport.subscribe('news', quiet)
+    subscriberConnections.at(-1)?.up()
     await settle()
-    heard.at(-1)?.sent[0]?.answer(1)
+    subscriberConnections.at(-1)?.sent[0]?.answer(1)
     await settle()
     expect(texts(dialled.at(-1)).at(-1)).toBe('publish news ')
-    dialled.at(-1)?.sent.at(-1)?.answer(heardBy)
+    dialled.at(-1)?.sent.at(-1)?.answer(subscriberCount)
     await settle()
   }
 
   it('are kept if they reach the same server', async () => {
     const connection = await connected()
-    await together(1)
-    expect([connection.destroyed, heard[0]?.destroyed]).toEqual([0, 0])
+    await subscribeAndProbe(1)
+    expect([connection.destroyed, subscriberConnections[0]?.destroyed]).toEqual([0, 0])
   })
 
   it('reconnect the older of the two if they reach different servers', async () => {
     const connection = await connected()
-    await together(0)
-    expect([connection.destroyed, heard[0]?.destroyed]).toEqual([1, 0])
+    await subscribeAndProbe(0)
+    expect([connection.destroyed, subscriberConnections[0]?.destroyed]).toEqual([1, 0])
     dialled[1]?.up()
     await settle()
     expect(texts(dialled[1])).toEqual(['publish news '])
     dialled[1]?.sent[0]?.answer(1)
     await clock.run(1000)
-    // From now on it is the subscription that is the older one.
+    // From now on the subscription connection is the older one.
     dialled[1]?.watcher.onLost(new Error('cut'))
     dialled[2]?.up()
     await settle()
     dialled[2]?.sent[0]?.answer(0)
     await settle()
-    expect([dialled[2]?.destroyed, heard[0]?.destroyed]).toEqual([0, 1])
-    expect(heard).toHaveLength(2)
+    expect([dialled[2]?.destroyed, subscriberConnections[0]?.destroyed]).toEqual([0, 1])
+    expect(subscriberConnections).toHaveLength(2)
   })
 
   it('replace the command connection only once if a proxy counts no subscribers', async () => {
     await connected()
-    await together(0)
+    await subscribeAndProbe(0)
     dialled[1]?.up()
     for (let step = 0; step < 40; step += 1) {
-      heard.at(-1)?.up()
+      subscriberConnections.at(-1)?.up()
       await settle()
-      for (const command of heard.at(-1)?.sent.splice(0) ?? []) command.answer(1)
+      for (const command of subscriberConnections.at(-1)?.sent.splice(0) ?? []) command.answer(1)
       await settle()
       for (const command of dialled[1]?.sent.splice(0) ?? []) command.answer(0)
       await clock.run(100)
     }
     expect(dialled).toHaveLength(2)
-    expect(heard.length).toBeGreaterThan(2)
+    expect(subscriberConnections.length).toBeGreaterThan(2)
   })
 
   it('are kept if the ACL denies PUBLISH', async () => {
     await connected()
-    port.subscribe('news', quiet)
-    heard[0]?.up()
+    transport.subscribe('news', quiet)
+    subscriberConnections[0]?.up()
     await settle()
-    heard[0]?.sent[0]?.answer(1)
+    subscriberConnections[0]?.sent[0]?.answer(1)
     await settle()
     dialled[0]?.sent.at(-1)?.fail(new Error('NOPERM this user has no permissions'))
     await settle()
-    expect([dialled.length, heard.length]).toEqual([1, 1])
+    expect([dialled.length, subscriberConnections.length]).toEqual([1, 1])
   })
 
   it('detect a demoted primary even if no command is sent', async () => {
     const connection = await connected()
-    await together(1)
+    await subscribeAndProbe(1)
     await clock.run(2000)
     expect(texts(connection).at(-1)).toBe('hello')
     connection.sent.at(-1)?.answer(['server', 'redis', 'role', 'replica', 'modules', []])
@@ -500,7 +507,7 @@ describe('the subscription and command connections', () => {
 
   it('stop checking the server role after a long idle period', async () => {
     const connection = await connected()
-    await together(1)
+    await subscribeAndProbe(1)
     for (let beat = 0; beat < 20; beat += 1) {
       const before = connection.sent.length
       await clock.run(1000)

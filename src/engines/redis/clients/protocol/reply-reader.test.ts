@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import type { Reply } from '../base/transport.ts'
 import { ErrorReply, ReplyReader } from './reply-reader.ts'
 
-/** Reads an answer that comes in pieces of this many bytes. */
+/** Parses replies that arrive in chunks of this many bytes. */
 function read(text: string, pieceBytes = Number.POSITIVE_INFINITY): (Reply | ErrorReply)[] {
   const replies: (Reply | ErrorReply)[] = []
   const reader = new ReplyReader((reply) => replies.push(reply))
-  // Connections share the memory that they read into: what is behind the length is of others.
+  // Connections share a read buffer, so the bytes past the length belong to another one.
   const shared = Buffer.alloc(1024, '$9\r\n')
   const bytes = Buffer.from(text)
   for (let at = 0; at < bytes.length; at += pieceBytes) {
@@ -15,7 +15,7 @@ function read(text: string, pieceBytes = Number.POSITIVE_INFINITY): (Reply | Err
   return replies
 }
 
-const ANSWERS: readonly (readonly [string, Reply])[] = [
+const REPLIES: readonly (readonly [string, Reply])[] = [
   [':1796000000000000\r\n', 1_796_000_000_000_000],
   [':9007199254740991\r\n', Number.MAX_SAFE_INTEGER],
   [':-3\r\n', -3],
@@ -33,15 +33,15 @@ const ANSWERS: readonly (readonly [string, Reply])[] = [
 ]
 
 describe('ReplyReader', () => {
-  it.each(ANSWERS)('parses %j as %j', (text, reply) => {
+  it.each(REPLIES)('parses %j as %j', (text, reply) => {
     expect(read(text)).toEqual([reply])
   })
 
   it.each([1, 2, 3, 5, 8, 13, 1000])(
     'parses replies that arrive in chunks of %i bytes',
     (pieceBytes) => {
-      const all = ANSWERS.map(([text]) => text).join('')
-      expect(read(all, pieceBytes)).toEqual(ANSWERS.map(([, reply]) => reply))
+      const all = REPLIES.map(([text]) => text).join('')
+      expect(read(all, pieceBytes)).toEqual(REPLIES.map(([, reply]) => reply))
     },
   )
 

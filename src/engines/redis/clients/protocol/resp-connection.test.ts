@@ -7,7 +7,7 @@ import { toFailure } from './failure.ts'
 import { createDial } from './resp-connection.ts'
 import type { ResolveTarget, ServerTarget } from './target.ts'
 
-/** What a server says to a command, by its first word; `+OK` to all others. */
+/** The reply to each command name; all other commands get `+OK`. */
 type Script = Readonly<Record<string, string>>
 
 const ends: (() => unknown)[] = []
@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const end of ends.splice(0)) await end()
 })
 
-/** A server that says what no real one can be made to say at will, and what it was told. */
+/** A fake server that sends replies a real one cannot be made to send, and records commands. */
 async function scripted(script: Script, welcome = '') {
   const told: string[] = []
   const sockets: Socket[] = []
@@ -145,7 +145,7 @@ describe('a failed connection reports the cause without the password:', () => {
   const SECRET = 'hunter2-and-more'
   const credentials = () => ({ password: SECRET })
 
-  /** What the user is told. */
+  /** The error message that the user sees. */
   async function told(target: ServerTarget): Promise<string> {
     const { connection } = open(() => target)
     const error = await connection.open().then(
@@ -158,8 +158,8 @@ describe('a failed connection reports the cause without the password:', () => {
     return message
   }
 
-  /** A server that sends these bytes as soon as it is connected to, or has heard something. */
-  async function blurting(bytes: Buffer | string, when: 'connect' | 'data'): Promise<number> {
+  /** A server that sends these bytes and closes, either on connect or on the first data. */
+  async function startRawServer(bytes: Buffer | string, when: 'connect' | 'data'): Promise<number> {
     const server = createServer((socket) => {
       socket.on('error', () => {})
       const say = (): unknown => socket.end(bytes)
@@ -191,31 +191,31 @@ describe('a failed connection reports the cause without the password:', () => {
   })
 
   it('a proxy that accepts connections but has no backend', async () => {
-    const port = await blurting('', 'data')
+    const port = await startRawServer('', 'data')
     expect(await told(at(port))).toMatch(/without replying: it may require TLS.*or be a proxy/)
   })
 
   it('a server that has reached maxclients and closes the connection immediately', async () => {
-    const port = await blurting('-ERR max number of clients reached\r\n', 'connect')
+    const port = await startRawServer('-ERR max number of clients reached\r\n', 'connect')
     for (let run = 0; run < 50; run += 1) {
       expect(await told(at(port, { credentials, db: 1 }))).toMatch(/raise maxclients.*\(ERR max/)
     }
   })
 
   it('a port that requires TLS, or is not Redis', async () => {
-    const alert = await blurting(Buffer.from([21, 3, 1, 0, 2, 2, 70]), 'data')
+    const alert = await startRawServer(Buffer.from([21, 3, 1, 0, 2, 2, 70]), 'data')
     expect(await told(at(alert))).toMatch(/requires TLS on this port/)
-    const web = await blurting(`HTTP/1.1 400 Bad Request ${SECRET}`, 'data')
+    const web = await startRawServer(`HTTP/1.1 400 Bad Request ${SECRET}`, 'data')
     expect(await told(at(web))).toMatch(/not Redis or Valkey; check the host and port/)
   })
 
   it('a credentials provider that fails', async () => {
-    const { port, told: heard } = await scripted({})
+    const { port, told: commands } = await scripted({})
     const failing = () => Promise.reject(new Error('AWS said no'))
     expect(await told(at(port, { credentials: failing }))).toMatch(
       /could not be obtained.*AWS said no/,
     )
-    expect(heard).toEqual([])
+    expect(commands).toEqual([])
   })
 })
 

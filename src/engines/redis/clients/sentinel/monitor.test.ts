@@ -8,12 +8,12 @@ const OLD = '10.0.0.1:6379'
 const NEW = '10.0.0.2:6379'
 const SWITCH = 'main 10.0.0.1 6379 10.0.0.2 6379'
 
-/** What a Sentinel says who the primary is. */
+/** What a Sentinel reports about the primary. */
 interface Answer {
   primary: string | null
   epoch?: number
   runId?: string
-  /** How long it takes for an answer. */
+  /** The delay before it replies. */
   afterMs?: number
 }
 
@@ -21,12 +21,12 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 9; turn += 1) await new Promise((resolve) => setImmediate(resolve))
 }
 
-/** Sentinels, whose answers and messages the test gives. */
-function world(sentinels: readonly string[] = ['a', 'b']) {
+/** Fake Sentinels whose replies and messages the test controls. */
+function setUp(sentinels: readonly string[] = ['a', 'b']) {
   const clock = new SimulatedClock()
   const watchers = new Map<string, ConnectionListener>()
   const answers = new Map<string, Answer>(sentinels.map((each) => [each, { primary: OLD }]))
-  const rights = { details: true }
+  const permissions = { details: true }
   const asked: string[] = []
   const dialled: string[] = []
   let open = 0
@@ -37,11 +37,12 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
     if (name === 'ping') return command.onReply('PONG')
     asked.push(`${sentinel} ${args[0]}`)
     if (args[0] !== 'master') return command.onReply(primary === null ? null : [ip, port])
-    if (!rights.details) return command.onError(new ErrorReply('NOPERM no permissions to run it'))
+    if (!permissions.details)
+      return command.onError(new ErrorReply('NOPERM no permissions to run it'))
     const details = { name: 'main', ip, port, runid: runId, 'config-epoch': String(epoch) }
     command.onReply(Object.entries(details).flat())
   }
-  const news = new SentinelMonitor(
+  const monitor = new SentinelMonitor(
     { clock, connectTimeoutMs: 1000 },
     {
       name: 'main',
@@ -78,24 +79,24 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
   }
   return {
     clock,
-    news,
+    monitor,
     answers,
-    rights,
+    permissions,
     asked,
     dialled,
     lost,
     primary: async () => {
       let name = ''
-      const target = await news.resolver((found) => {
+      const target = await monitor.resolver((found) => {
         name = found
         return { socket: {}, tls: false }
       })(watcher)
       return { name, left: () => target.dispose?.() }
     },
-    say: (sentinel: string, text: string) =>
+    announce: (sentinel: string, text: string) =>
       watchers.get(sentinel)?.onMessage('+switch-master', text),
-    /** The Sentinel is listened to anew, as after a break of the connection. */
-    rejoin: async (sentinel: string) => {
+    /** Drops the connection to the Sentinel, so that the monitor resubscribes. */
+    resubscribe: async (sentinel: string) => {
       watchers.get(sentinel)?.onLost(new Error('the connection was closed'))
       await clock.advance(1000)
       await settle()
@@ -108,26 +109,26 @@ function world(sentinels: readonly string[] = ['a', 'b']) {
 
 describe('SentinelMonitor', () => {
   it('closes only the connections to the old primary on +switch-master', async () => {
-    const { primary, lost, say, answers } = world()
+    const { primary, lost, announce, answers } = setUp()
     expect((await primary()).name).toBe(OLD)
     ;(await primary()).left()
     await settle()
-    say('b', 'other 10.0.0.1 6379 10.0.0.2 6379')
+    announce('b', 'other 10.0.0.1 6379 10.0.0.2 6379')
     expect(lost).toEqual([])
-    say('b', SWITCH)
+    announce('b', SWITCH)
     expect(lost).toEqual([`Error: the Sentinels promoted ${NEW} to primary`])
     answers.set('b', { primary: NEW })
     expect((await primary()).name).toBe(NEW)
-    say('a', SWITCH)
+    announce('a', SWITCH)
     await settle()
     expect(lost).toHaveLength(1)
   })
 
   it('avoids a demoted primary for 10 s, unless it is promoted again', async () => {
-    const { primary, say, clock, answers } = world()
+    const { primary, announce, clock, answers } = setUp()
     await primary()
     await settle()
-    say('b', SWITCH)
+    announce('b', SWITCH)
     await expect(primary()).rejects.toMatchObject({ kind: 'connection', mayHaveRun: false })
     answers.set('b', { primary: NEW })
     expect((await primary()).name).toBe(NEW)
@@ -136,13 +137,13 @@ describe('SentinelMonitor', () => {
     await expect(primary()).rejects.toThrow(`still reports the demoted primary ${OLD}`)
     await clock.advance(1)
     expect((await primary()).name).toBe(OLD)
-    say('a', SWITCH)
-    say('a', 'main 10.0.0.2 6379 10.0.0.1 6379')
+    announce('a', SWITCH)
+    announce('a', 'main 10.0.0.2 6379 10.0.0.1 6379')
     expect((await primary()).name).toBe(OLD)
   })
 
   it('uses another Sentinel if one does not know the primary', async () => {
-    const { primary, answers } = world()
+    const { primary, answers } = setUp()
     answers.set('a', { primary: null })
     expect((await primary()).name).toBe(OLD)
     answers.set('b', { primary: null })
@@ -150,11 +151,11 @@ describe('SentinelMonitor', () => {
   })
 
   it('closes all connections on close, and opens no more', async () => {
-    const one = world()
+    const one = setUp()
     await one.primary()
     await settle()
     expect(one.open).toBe(2)
-    one.news.close()
+    one.monitor.close()
     expect(one.open).toBe(0)
     const before = one.dialled.length
     await expect(one.primary()).rejects.toThrow('closed')
@@ -164,18 +165,18 @@ describe('SentinelMonitor', () => {
 
 describe('Sentinels that disagree', () => {
   it('are resolved by the highest epoch, even if most of them are outdated', async () => {
-    const { primary, answers, clock, lost, rejoin } = world(['a', 'b', 'c'])
+    const { primary, answers, clock, lost, resubscribe } = setUp(['a', 'b', 'c'])
     for (const behind of ['a', 'b']) answers.set(behind, { primary: OLD, epoch: 1 })
     answers.set('c', { primary: NEW, epoch: 2 })
     expect((await primary()).name).toBe(NEW)
     await clock.advance(60_000)
-    await rejoin('a')
+    await resubscribe('a')
     expect((await primary()).name).toBe(NEW)
     expect(lost).toEqual([])
   })
 
   it('close a connection opened before the up-to-date Sentinel replied', async () => {
-    const { primary, answers, clock, lost } = world(['a', 'b', 'c'])
+    const { primary, answers, clock, lost } = setUp(['a', 'b', 'c'])
     for (const behind of ['a', 'b']) answers.set(behind, { primary: OLD, epoch: 1 })
     answers.set('c', { primary: NEW, epoch: 2, afterMs: 300 })
     const first = primary()
@@ -191,18 +192,18 @@ describe('Sentinels that disagree', () => {
   })
 
   it('close no connection when the monitor resubscribes to an outdated one', async () => {
-    const { primary, answers, lost, rejoin, clock } = world(['a', 'b', 'c'])
+    const { primary, answers, lost, resubscribe, clock } = setUp(['a', 'b', 'c'])
     for (const each of ['a', 'b', 'c']) answers.set(each, { primary: NEW, epoch: 2 })
     expect((await primary()).name).toBe(NEW)
     answers.set('a', { primary: OLD, epoch: 1 })
-    await rejoin('a')
+    await resubscribe('a')
     await clock.advance(20_000)
-    await rejoin('a')
+    await resubscribe('a')
     expect(lost).toEqual([])
   })
 
   it('close no connection if the up-to-date one is the slowest to reply', async () => {
-    const { primary, answers, clock, lost } = world(['a', 'b', 'c'])
+    const { primary, answers, clock, lost } = setUp(['a', 'b', 'c'])
     for (const behind of ['a', 'b']) answers.set(behind, { primary: OLD, epoch: 1, afterMs: 300 })
     answers.set('c', { primary: NEW, epoch: 2 })
     const first = primary()
@@ -214,18 +215,18 @@ describe('Sentinels that disagree', () => {
   })
 
   it('may refer to the same server by hostname and by IP address', async () => {
-    const { primary, answers, lost, rejoin, say } = world(['a', 'b', 'c'])
+    const { primary, answers, lost, resubscribe, announce } = setUp(['a', 'b', 'c'])
     answers.set('a', { primary: 'old.test:6379', epoch: 3, runId: 'one' })
     for (const each of ['b', 'c']) answers.set(each, { primary: OLD, epoch: 3, runId: 'one' })
     await primary()
-    for (const each of ['a', 'b', 'c']) await rejoin(each)
+    for (const each of ['a', 'b', 'c']) await resubscribe(each)
     expect(lost).toEqual([])
     answers.set('a', { primary: 'new.test:6379', epoch: 4 })
     for (const each of ['b', 'c']) answers.set(each, { primary: NEW, epoch: 4, runId: 'two' })
-    say('b', SWITCH)
+    announce('b', SWITCH)
     expect(lost).toHaveLength(1)
     expect((await primary()).name).toBe(NEW)
-    say('a', 'main old.test 6379 new.test 6379')
+    announce('a', 'main old.test 6379 new.test 6379')
     await settle()
     expect(lost).toHaveLength(1)
   })
@@ -233,7 +234,7 @@ describe('Sentinels that disagree', () => {
   it('resolve to the same server in any listed order', async () => {
     const found = new Set<string>()
     for (const order of ['a b c d', 'd c b a', 'b d a c']) {
-      const { primary, answers } = world(order.split(' '))
+      const { primary, answers } = setUp(order.split(' '))
       for (const each of ['a', 'b']) answers.set(each, { primary: OLD, runId: 'one' })
       for (const each of ['c', 'd']) answers.set(each, { primary: NEW, runId: 'two' })
       found.add((await primary()).name)
@@ -242,8 +243,8 @@ describe('Sentinels that disagree', () => {
   })
 
   it('have their primaries tried in turn if SENTINEL MASTER is denied, which is not retried', async () => {
-    const { primary, answers, rights, asked } = world(['a', 'b', 'c'])
-    rights.details = false
+    const { primary, answers, permissions, asked } = setUp(['a', 'b', 'c'])
+    permissions.details = false
     answers.set('c', { primary: NEW })
     const first = await primary()
     expect(first.name).toBe(OLD)
@@ -258,17 +259,17 @@ describe('Sentinels that disagree', () => {
 
 describe('Sentinels that agree', () => {
   it('are sent no command that needs an extra permission', async () => {
-    const { primary, asked, say } = world()
+    const { primary, asked, announce } = setUp()
     await primary()
     await settle()
-    say('b', SWITCH)
+    announce('b', SWITCH)
     expect(new Set(asked)).toEqual(
       new Set(['a get-master-addr-by-name', 'b get-master-addr-by-name']),
     )
   })
 
   it('are delayed only briefly by one that does not respond', async () => {
-    const { primary, answers, clock } = world(['a', 'b', 'c'])
+    const { primary, answers, clock } = setUp(['a', 'b', 'c'])
     answers.set('a', { primary: OLD, afterMs: 1_000_000 })
     let foundAt = Number.NaN
     const found = primary().then(() => {
@@ -280,7 +281,7 @@ describe('Sentinels that agree', () => {
   })
 
   it('fail within connectTimeoutMs if none responds', async () => {
-    const { primary, answers, clock } = world()
+    const { primary, answers, clock } = setUp()
     for (const each of ['a', 'b']) answers.set(each, { primary: OLD, afterMs: 1_000_000 })
     const refused = expect(primary()).rejects.toMatchObject({ kind: 'connection' })
     await clock.advance(1000)

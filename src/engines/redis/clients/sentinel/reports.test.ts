@@ -6,25 +6,25 @@ const details = ['name', 'runid', 'ip', '10.0.0.1', 'port', '6379', 'runid', 'on
 describe('the reply to SENTINEL MASTER', () => {
   it('provides the run ID and the epoch', () => {
     const reply = [...details, 'config-epoch', '7']
-    const word = { primary: '10.0.0.1:6379', epoch: 7, runId: 'one' }
-    expect(parseDetails('10.0.0.1:6379', reply)).toEqual(word)
+    const report = { primary: '10.0.0.1:6379', epoch: 7, runId: 'one' }
+    expect(parseDetails('10.0.0.1:6379', reply)).toEqual(report)
   })
 
   it('provides no run ID while it still describes the old primary', () => {
     const reply = [...details, 'config-epoch', '8']
-    const word = { primary: '10.0.0.2:6379', epoch: 8, runId: undefined }
-    expect(parseDetails('10.0.0.2:6379', reply)).toEqual(word)
+    const report = { primary: '10.0.0.2:6379', epoch: 8, runId: undefined }
+    expect(parseDetails('10.0.0.2:6379', reply)).toEqual(report)
   })
 
   it('provides neither if it is malformed', () => {
-    const word = { primary: 'a:1', epoch: undefined, runId: undefined }
-    for (const reply of [null, 'OK', []]) expect(parseDetails('a:1', reply)).toEqual(word)
+    const report = { primary: 'a:1', epoch: undefined, runId: undefined }
+    for (const reply of [null, 'OK', []]) expect(parseDetails('a:1', reply)).toEqual(report)
   })
 })
 
 describe('choosePrimary', () => {
   it('prefers the highest epoch, and then the majority', () => {
-    const words = [
+    const reports = [
       { primary: 'a:1', epoch: 1 },
       { primary: 'a:1', epoch: 1 },
       { primary: 'a:1', epoch: 1 },
@@ -32,13 +32,13 @@ describe('choosePrimary', () => {
       { primary: 'c:1', epoch: 2, runId: 'two' },
       { primary: 'c:1', epoch: 2, runId: 'two' },
     ]
-    expect(choosePrimary(words)).toEqual({
+    expect(choosePrimary(reports)).toEqual({
       primary: 'c:1',
       aliases: new Set(['c:1']),
       others: new Set(['a:1', 'b:1']),
       outdated: new Set(['a:1']),
     })
-    expect(choosePrimary(words, 'c:1')?.primary).toBe('b:1')
+    expect(choosePrimary(reports, 'c:1')?.primary).toBe('b:1')
     expect(choosePrimary([])).toBeUndefined()
   })
 })

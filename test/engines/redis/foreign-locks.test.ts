@@ -73,7 +73,7 @@ describeServers('programs that lock with SET NX PX', (name) => {
     expect((await own.inspect('shared'))?.holders[0]).toMatchObject({ ours: false, fence: 0 })
     const next = own.mutex('shared').acquire()
     await until(async () => (await own.inspect('shared'))?.waiting === 1, { what: 'the waiter' })
-    // They leave with DEL, and tell nobody.
+    // The other program releases with DEL, which sends no notification.
     await severalLooks(server)
     await server.call('del', 'shared')
     const lease = await next
@@ -111,7 +111,7 @@ describeServers('programs that lock with SET NX PX', (name) => {
       const lease = await own.mutex('shared').acquire({ ttlMs: 600 * scale })
       const { signal } = lease
       await server.call('set', 'shared', 'theirs', 'px', 30_000)
-      await until(() => signal.aborted, { what: 'the loss to be told' })
+      await until(() => signal.aborted, { what: 'the loss' })
       await beforeExpiry(() => {
         expect(lease.signal.reason).toMatchObject({
           code: 'HOLDFAST_LEASE_LOST',

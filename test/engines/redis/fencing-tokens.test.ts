@@ -58,7 +58,7 @@ describeServers('the fencing token', (name) => {
     await (await taken()).release()
     await server.restart({ keepData: false })
     await (await taken()).release()
-    // A grant by push finds no record either.
+    // A handoff also has to work without the stored token.
     const holder = await taken()
     const next = own.mutex('m').acquire()
     await until(async () => (await own.inspect('m'))?.waiting === 1, { what: 'the waiter' })
@@ -83,7 +83,7 @@ describeServers('the fencing token', (name) => {
       const drawn = async (): Promise<string> =>
         String(await server.call('get', '{holdfast:m}~fence'))
       const before = await drawn()
-      // The answer is lost, and the repetition has to wait.
+      // The reply is lost, and the retry has to wait.
       proxy.cutAfterServer('evalsha')
       await proxy.refuse()
       const taking = taken()
@@ -118,7 +118,7 @@ describeServers('the fencing token', (name) => {
 
   it('stays far below Number.MAX_SAFE_INTEGER', async () => {
     await taken()
-    // By then the clock in microseconds reaches it.
+    // Tokens follow the clock in microseconds.
     expect(last).toBeLessThan(Number.MAX_SAFE_INTEGER / 4)
     expect(Math.abs(last / 1000 - Date.now())).toBeLessThan(60_000)
   })

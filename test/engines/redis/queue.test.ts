@@ -20,10 +20,10 @@ interface Grant {
 const NS = 1_000_000
 const instant = (): number => Number(process.hrtime.bigint())
 
-/** Waits until what is counted stands still: the first waiters of a process also subscribe. */
-async function rest(count: () => unknown): Promise<void> {
+/** Waits until the counts stop changing: the first waiters of a process also subscribe. */
+async function untilStable(count: () => unknown): Promise<void> {
   let last = ''
-  // Polls are counted instead of time, because a stall would look like rest.
+  // Polls are counted instead of time, because a stall would look like a stable count.
   let unchanged = 0
   await until(
     () => {
@@ -59,7 +59,7 @@ describeServers('the queue', (name) => {
       what: `${count} waiters at ${lock}`,
     })
 
-  /** A place is seen a moment before its process can be told of a grant. */
+  /** A queue entry is visible shortly before its process can be notified of a grant. */
   const listening = (count: number): Promise<boolean> =>
     until(
       async () => {
@@ -117,7 +117,7 @@ describeServers('the queue', (name) => {
         await waiting(own, 'm', at + 1)
       }
       await listening(workers.length)
-      // Heads die while the lock is held, before each of three handoffs.
+      // The first waiters die while the lock is held, before each of three handoffs.
       let releasedAt = 0
       const handoffs: number[] = []
       for (const dead of [[0, 1], [3], [5, 6, 7]]) {
@@ -147,7 +147,7 @@ describeServers('the queue', (name) => {
       grant.catch(() => {})
       await waiting(own, 'm', 1)
       await listening(1)
-      // The next process is found by a push too: its own look would come only after seconds.
+      // The next process must be notified too, because it would poll only after seconds.
       const next = (await holdfast({ ttlMs: 60_000 })).mutex('m').acquire()
       await waiting(own, 'm', 2)
       await listening(2)
@@ -204,7 +204,7 @@ describeServers('the queue', (name) => {
       await waiting(own, 'm', leases.length)
     }
     for (const [at, waiter] of leases.entries()) {
-      // The lock is free, with a line: deleted behind everybody's back.
+      // Deleting the key frees the lock without notifying the waiters.
       await server.call('del', 'holdfast:m')
       expect(await barger.tryAcquire()).toBeNull()
       await expect(barger.acquire({ timeoutMs: 0 })).rejects.toMatchObject({
@@ -270,7 +270,7 @@ describeServers('the queue', (name) => {
       }
       const seen = () => proxies.map(({ counters }) => [counters.messages, counters.requests])
       await listening(5)
-      await rest(seen)
+      await untilStable(seen)
       for (const [at, next] of leases.entries()) {
         const before = seen()
         await lease.release()
@@ -278,7 +278,7 @@ describeServers('the queue', (name) => {
         const after = seen()
         for (const [who, [messages = 0, requests = 0]] of after.entries()) {
           expect(messages - (before[who]?.[0] ?? 0), `messages to ${who}`).toBe(who === at ? 2 : 0)
-          // The holder before releases by one request through its own proxy.
+          // The previous holder releases with one request through its own proxy.
           const own = who === at - 1 ? 1 : 0
           await beforeRenewal(() => {
             expect(requests - (before[who]?.[1] ?? 0), `requests of ${who}`).toBeLessThanOrEqual(
@@ -300,11 +300,11 @@ describeServers('the queue', (name) => {
     for (const waiter of waiters) waiter.catch(() => {})
     await waiting(own, 'm', 100)
     await listening(1)
-    await rest(() => proxy.counters.requests)
+    await untilStable(() => proxy.counters.requests)
     const before = { ...proxy.counters }
     const start = performance.now()
     await until(() => performance.now() - start > 4000, { what: 'four seconds to count in' })
-    // All places of a process are kept alive by one command each third of ten seconds.
+    // One command every 3.3 s keeps all queue entries of a process alive.
     expect(proxy.counters.requests - before.requests).toBeLessThanOrEqual(6)
     expect(proxy.counters.messages - before.messages).toBe(0)
     const from = proxy.counters.requests
@@ -312,7 +312,7 @@ describeServers('the queue', (name) => {
     for (const waiter of waiters) await (await waiter).release()
     // One release each, and a renewal now and then.
     expect(proxy.counters.requests - from).toBeLessThanOrEqual(110)
-    // The first is asked and told by messages, the others hear by the answers to those releases.
+    // The first gets a probe and a grant message. The others learn from the release replies.
     expect(proxy.counters.messages - before.messages).toBe(2)
   })
 })

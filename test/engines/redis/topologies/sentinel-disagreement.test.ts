@@ -11,11 +11,11 @@ interface Watched {
   server: RunningServer
   /** How many failovers the Sentinel knows of. */
   epoch: number
-  /** By what the Sentinel knows the server, and names it; its address by default. */
+  /** The host by which the Sentinel monitors and announces the server; its address by default. */
   host?: string
 }
 
-/** A Sentinel that hears of no other, as one that was cut off from them. */
+/** A Sentinel that knows no others, as if it were partitioned from them. */
 async function sentinelOf({ server, epoch, host = server.host }: Watched): Promise<RunningServer> {
   const lines = [
     'sentinel resolve-hostnames yes',
@@ -78,7 +78,7 @@ describe('Sentinels that disagree', () => {
     return holdfast
   }
 
-  /** A Sentinel that stalls is heard late, so the move to its primary may take a moment. */
+  /** A stalled Sentinel replies late, so the move to its primary may take a moment. */
   async function expectNewPrimary(holdfast: Holdfast, name: string): Promise<void> {
     await now.call('set', `holdfast:${name}`, 'held')
     await until(() => holdfast.inspect(name).then(Boolean, () => false), {

@@ -60,7 +60,7 @@ describe.each(clients)('grant notifications through %s', (way) => {
     const settings = { ttlMs: LONG_MS }
     const holder = await opened(server.port, settings)
     const [one, two] = [await opened(proxy.port, settings), await opened(proxy.port, settings)]
-    // From here on nothing is learnt by asking.
+    // From here on, polling cannot find a grant.
     proxy.blackHole('requests', script('renew'))
     for (const waiter of [one, two, one]) {
       const lease = await take(holder.holdfast, 'job')
@@ -130,8 +130,8 @@ describe.each(clients)('grant notifications through %s', (way) => {
       await until(async () => (await subscribed()).length === 1, { what: 'the subscription' })
       await server.call('client', 'kill', 'type', 'pubsub')
       await lease.release()
-      // The look that keeps the place alive is more than three seconds away.
-      await until(() => next.settled, { what: 'a look of the new subscription', timeoutMs: 2500 })
+      // The next poll that keeps the queue entry alive is more than three seconds away.
+      await until(() => next.settled, { what: 'a poll after resubscribing', timeoutMs: 2500 })
       lease = next.value as Lease
       await until(async () => (await subscribed()).length === 1, { what: 'a new subscription' })
     }
@@ -141,7 +141,7 @@ describe.each(clients)('grant notifications through %s', (way) => {
   it('do not cost a waiter its queue position if they cannot reach it', async () => {
     const settings = { ttlMs: LONG_MS, commandTimeoutMs: 10_000, connectTimeoutMs: 10_000 }
     const holder = await opened(server.port, settings)
-    const deaf = await opened(proxy.port, settings)
+    const unsubscribed = await opened(proxy.port, settings)
     const other = await opened(server.port, settings)
     const lease = await take(holder.holdfast, 'job')
     const order: string[] = []
@@ -153,10 +153,10 @@ describe.each(clients)('grant notifications through %s', (way) => {
     }
     const polling = (count: number) =>
       until(async () => (await pollingWaiters(server, 'job')) === count, { what: 'the channels' })
-    const first = await join('first', deaf, 1)
+    const first = await join('first', unsubscribed, 1)
     await polling(0)
     const second = await join('second', other, 1)
-    const third = await join('third', deaf, 2)
+    const third = await join('third', unsubscribed, 2)
     const fourth = await join('fourth', other, 2)
     await polling(0)
     await proxy.refuse()
@@ -189,7 +189,7 @@ describe('ten thousand holders and waiters in one process', () => {
     expect(await server.call('pubsub', 'channels')).toHaveLength(1)
     const connections = (await server.cli('client', 'list')).trim().split('\n')
     const channels = connections.filter((line) => !/ sub=0 /.test(line))
-    // Commands and messages of the one, commands of the other, and the connection that asks.
+    // The waiter's two connections, the holder's command connection, and CLIENT LIST itself.
     expect([connections.length, channels.length]).toEqual([4, 1])
 
     const released = await Promise.all(leases.map((lease) => lease.release()))
