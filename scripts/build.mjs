@@ -24,6 +24,8 @@ import { createRequire } from 'node:module'
 import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { rolldown } from 'rolldown'
+// Regenerates the Lua and SQL modules, so that the build never compiles stale ones.
+import './embed.mjs'
 import { buildBrowserCode } from './build-ui.mjs'
 import { isBundled, licenceNotices } from './bundled-libraries.mjs'
 
