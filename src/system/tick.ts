@@ -14,15 +14,19 @@ export function afterMicrotasks(action: () => void): void {
 /**
  * Runs `flush` before the event loop continues, but after any chain of `afterMicrotasks`. The
  * callers of one batch of replies resume along such a chain, so their requests share a batch again.
+ * After an uncaught exception, I/O may come first, so no order may depend on when `flush` runs.
  */
 export function atEndOfTick(flush: () => void): void {
   nextTick(() => (pendingActions > 0 ? delayedFlushes.push(flush) : flush()))
 }
 
 function runAction(action: () => void): void {
-  action()
-  // The caller that `action` has resumed runs first, and may continue the chain.
-  void RESOLVED.then(endAction)
+  try {
+    action()
+  } finally {
+    // The caller that `action` has resumed runs first, and may continue the chain.
+    void RESOLVED.then(endAction)
+  }
 }
 
 function endAction(): void {

@@ -259,21 +259,21 @@ class RespConnection implements Connection {
 
   /**
    * Writes the first command after a single reply immediately, because it is usually the only one
-   * and latency matters. Other commands are batched.
+   * and latency matters. Other commands are batched. All pass through one buffer, so that they
+   * reach the server in the order in which their replies are expected, whenever the flush runs.
    */
   #write(frame: string): void {
-    if (this.#writeImmediately) {
-      this.#writeImmediately = false
-      this.#socket?.write(frame, 'latin1')
-      return
-    }
-    // Not a microtask: the callers of one batch of replies resume several microtasks apart.
-    if (!this.#isFlushScheduled) atEndOfTick(this.#scheduledFlush)
-    this.#isFlushScheduled = true
     this.#batch += frame
     this.#batchSize += 1
-    if (this.#batchSize === MAX_COMMANDS_PER_WRITE || frame.length > LARGE_COMMAND_BYTES)
+    const isFull = this.#batchSize === MAX_COMMANDS_PER_WRITE || frame.length > LARGE_COMMAND_BYTES
+    if (this.#writeImmediately || isFull) {
+      this.#writeImmediately = false
       this.#flush()
+    } else if (!this.#isFlushScheduled) {
+      this.#isFlushScheduled = true
+      // Not a microtask: the callers of one batch of replies resume one at a time.
+      atEndOfTick(this.#scheduledFlush)
+    }
   }
 
   readonly #scheduledFlush = (): void => {
