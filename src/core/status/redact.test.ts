@@ -17,6 +17,16 @@ it.each([
   ["mysql -p'a b' shop", 'mysql -p… shop'],
   ['deploy --api-key abc --force', 'deploy --api-key … --force'],
   ['Authorization: Bearer abc.def', 'Authorization: Bearer …'],
+  ['Authorization: ApiKey abc', 'Authorization: ApiKey …'],
+  ['X-Auth-Token: abc', 'X-Auth-Token: …'],
+  ['rejected Bearer eyJhbGciOiJIUzI1.e30.abc', 'rejected Bearer …'],
+  ['{"body":"{\\"password\\":\\"abc\\"}"}', '{"body":"{\\"password\\":…}"}'],
+  ["SET password = 'abc'", 'SET password = …'],
+  ['DB_PASS=abc passphrase=def', 'DB_PASS=… passphrase=…'],
+  ['curl -s -u me:abc https://api.example', 'curl -s -u me:… https://api.example'],
+  ['redis://:hun"ter2@db', 'redis://…@db'],
+  ['mysqldump -psecret shop', 'mysqldump -p… shop'],
+  ['backup.sh -pS3cret', 'backup.sh -p…'],
 ])('redacts %s', (text, expected) => {
   expect(redact(text)).toBe(expected)
   expect(redact(expected)).toBe(expected)
@@ -33,6 +43,11 @@ it.each([
   '{"url":"http://localhost:80","by":"a@b.example"}',
   'Invalid token: expired, author=me',
   'mkdir -p /srv && find . -print0 -path x --port 80',
+  'ssh -p2222 db terraform apply -parallelism=10 && gcc -pthread',
+  'docker run -u 1000:1000 -p8080:80 app',
+  'option --token is required, and --password requires a value',
+  'Unexpected token: "}"',
+  'Missing bearer token, bypass=true',
 ])('keeps %s', (text) => expect(redact(text)).toBe(text))
 
 it('redacts the free text of a report at any depth, and nothing else', () => {

@@ -1,13 +1,19 @@
-const SECRET_NAME =
-  /(?:passw(?:or)?d|pwd|secret|token|auth|signature|\bsig|(?:api|access|private|secret)[_-]?key)/
-    .source
+const PASSWORD = /pass(?:word|wd|phrase)|_pass|pwd/.source
+const KEY = /(?:api|access|private|secret)[_-]?key/.source
+const SECRET_NAME = `(?:${PASSWORD}|${KEY}|secret|(?<!unexpected )token|auth|signature|\\bsig)`
 /** A stored message may have been cut before the closing quote. */
-const QUOTED = /'[^'\n]*'?|"(?:\\.|[^"\\\n])*"?/.source
+const QUOTED = /'[^'\n]*'?|"(?:\\.|[^"\\\n])*"?|\\"[^"\n]*"?/.source
 const WEB_SCHEME = /\b(?:http|ws)s?/.source
 /** In a web address, an @ after the host belongs to the path or the query. */
 const WEB_HOST = /(?:…@|(?:[\w.-]+|\[[\da-f:.]+\])(?::\d+)?[/?#])/.source
-/** Its password may contain an unescaped / or @, so it ends only at a query or the next URL. */
-const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/)[^\s"])+/.source
+/** Its password may contain an unescaped / or @, so it ends only at a query, URL or JSON value. */
+const USERINFO = /(?=[^\s"/?#]*[:@])(?:(?!\?\w+=|:\/\/|"[,:}\]])\S)+/.source
+const AUTH_HEADER = /\b(?:authorization|x-api-key|x-auth-token)["']?[:=] ?["']?/.source
+/** Errors about a flag, such as "--token is required", have no secret. */
+const NOT_PROSE = '(?!(?:is|was|must|requires|and|or) )'
+/** For other programs, -p is followed by a port or is the start of an option, such as -print0. */
+const PASSWORD_FLAG =
+  /-p(?:(?<=(?:mysql|maria|sshpass|7z).{0,300})|(?!rint|(?:[a-z-]+|[\d:]+)(?![^\s="'])))/.source
 
 /** Each pattern captures the text to keep, and matches the secret that follows it. */
 const SECRETS: readonly RegExp[] = [
@@ -15,11 +21,12 @@ const SECRETS: readonly RegExp[] = [
   new RegExp(`(://)(?!(?<=${WEB_SCHEME}://)${WEB_HOST})${USERINFO}(?=@)`, 'gi'),
   new RegExp(`(${SECRET_NAME}=)(?:${QUOTED}|[^\\s&"']+)`, 'gi'),
   // Requires quotes, because "Invalid token: expired" has no secret.
-  new RegExp(`(${SECRET_NAME}["']?: ?)(?:${QUOTED})`, 'gi'),
-  new RegExp(`(--[\\w-]{0,20}${SECRET_NAME} )(?:${QUOTED}|[^\\s-]\\S*)`, 'gi'),
-  /(\b(?:authorization|x-api-key)["']?[:=] ?["']?(?:basic |bearer |token )?)[^\s"']+/gi,
-  // The password flag of mysql, but not the options of find.
-  new RegExp(`((?:^|[\\s"'])-p)(?!rint|ath\\b|rune\\b|erm\\b)(?:${QUOTED}|\\S{3,})`, 'g'),
+  new RegExp(`(${SECRET_NAME}\\\\?["']? ?[:=] ?)(?:${QUOTED})`, 'gi'),
+  new RegExp(`(--[\\w-]{0,20}${SECRET_NAME} )${NOT_PROSE}(?:${QUOTED}|[^\\s-]\\S*)`, 'gi'),
+  new RegExp(`(${AUTH_HEADER}(?:(?:basic|bearer|token|api-?key) )?)[^\\s"']+`, 'gi'),
+  /(\bBearer )[\w.~+/=-]{20,}/g,
+  /( (?:-u|--user) (?<=\bcurl .{0,300})[^\s:]+:)[^\s"']+/g,
+  new RegExp(`((?:^|[\\s"'])${PASSWORD_FLAG})(?:${QUOTED}|\\S{3,})`, 'g'),
 ]
 
 /** The fields of reports that hold an application's free text. */
