@@ -50,7 +50,7 @@ it('reports a stuck mutex beside healthy elections, and fails only with --check'
   })
 })
 
-it('prints no secret of a job error or a label', async () => {
+it('redacts job errors everywhere, and labels except in JSON', async () => {
   const url = 'https://api.example.com/users?email=a@b.example'
   const message = `${url} password=hunter2 -phunter2 api_key=hunter2`
   await oncePer(holdfast.mutex('export'), 3_600_000, () => {
@@ -58,12 +58,15 @@ it('prints no secret of a job error or a label', async () => {
   }).catch(() => {})
   await holdfast.mutex('held').acquire({ label: 'token=hunter2' })
   for (const command of ['status', 'jobs', 'jobs --runs', 'list', 'show held']) {
-    for (const flags of [[], ['--json']]) {
-      const { out } = await desk.ask([...command.split(' '), ...flags])
-      expect(out).toContain(/^(list|show)/.test(command) ? 'token=…' : url)
-      expect(out).not.toContain('hunter2')
-    }
+    const { out } = await desk.ask(command.split(' '))
+    expect(out).toContain(/^(list|show)/.test(command) ? 'token=…' : url)
+    expect(out).not.toContain('hunter2')
+    const json = (await desk.ask([...command.split(' '), '--json'])).out
+    if (!command.startsWith('jobs')) expect(json).toContain('"label":"token=hunter2"')
+    expect(json.replace('"label":"token=hunter2"', '')).not.toContain('hunter2')
   }
+  await holdfast.election('leader').campaign({ note: 'ssh://deploy@w1' })
+  expect((await desk.ask(['show', 'leader', '--json'])).out).toContain('"note":"ssh://deploy@w1"')
   const { err } = await desk.holdfast(['run', '--once-per=1h', 'export', '--', 'true']).end()
   expect(err).toContain('password=… -p… api_key=…')
   const cycle = holdfast.mutex('cycle', { label: 'token=hunter2' })

@@ -1,4 +1,4 @@
-import { redact, redactReport } from '../../core/status/redact.ts'
+import { redact } from '../../core/status/redact.ts'
 import type { HolderReport, LockReport, WaiterReport } from '../../index.ts'
 import { hardWrap } from '../terminal/layout.ts'
 import { type Column, formatTable, type TableOptions } from '../terminal/table.ts'
@@ -21,7 +21,7 @@ export function lockToJson(name: string, report: LockReport | null): object {
     ...(hasEntries(report) && { kind, capacity }),
     holders: holders.map(holderToJson),
     waiters: waiters.map(({ identity, permits, about, waitedMs, holds }) => ({
-      ...redactReport(about),
+      ...about,
       holder: identity,
       permits,
       waitedMs,
@@ -41,7 +41,7 @@ function hasEntries({ holders, waiting }: LockReport): boolean {
 export function holderToJson(holder: HolderReport): object {
   const { identity, ours, permits, fence, ttlMs, heldMs, about } = holder
   return {
-    ...redactReport(about),
+    ...about,
     holder: identity,
     ours,
     permits,

@@ -50,12 +50,12 @@ it.each([
   'Missing bearer token, bypass=true',
 ])('keeps %s', (text) => expect(redact(text)).toBe(text))
 
-it('redacts the free text of a report at any depth, and nothing else', () => {
+it('redacts the errors of a report at any depth, and nothing else', () => {
   const report = (secret: string) => ({
     name: 'token=7',
     ttlMs: Number.POSITIVE_INFINITY,
     recovery: null,
-    about: { label: secret, note: secret },
+    about: { label: 'token=7', note: 'ssh://deploy@w1' },
     runs: [{ error: secret, failure: { stack: secret, errors: [{ cause: { message: secret } }] } }],
   })
   expect(redactReport(report('token=abc'))).toEqual(report('token=…'))

@@ -29,21 +29,21 @@ const SECRETS: readonly RegExp[] = [
   new RegExp(`((?:^|[\\s"'])${PASSWORD_FLAG})(?:${QUOTED}|\\S{3,})`, 'g'),
 ]
 
-/** The fields of reports that hold an application's free text. */
-const FREE_TEXT = new Set(['label', 'note', 'error', 'message', 'stack', 'jobsError'])
+/** Not labels and notes: programs read those from JSON, for example as a leader's address. */
+const ERROR_FIELDS = new Set(['error', 'message', 'stack', 'jobsError'])
 
 /** Hides what looks like a credential. It cannot recognize a secret that nothing announces. */
 export function redact(text: string): string {
   return SECRETS.reduce((redacted, pattern) => redacted.replace(pattern, '$1…'), text)
 }
 
-/** Copies a report for display, with its free text redacted. Names stay usable in commands. */
+/** Copies a report for display, with its errors redacted. Names stay usable in commands. */
 export function redactReport<T>(report: T): T {
   if (Array.isArray(report)) return report.map(redactReport) as T
   if (typeof report !== 'object' || report === null) return report
   const entries = Object.entries(report).map(([key, value]: [string, unknown]) => [
     key,
-    typeof value === 'string' && FREE_TEXT.has(key) ? redact(value) : redactReport(value),
+    typeof value === 'string' && ERROR_FIELDS.has(key) ? redact(value) : redactReport(value),
   ])
   return Object.fromEntries(entries) as T
 }
