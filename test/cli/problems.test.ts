@@ -72,5 +72,5 @@ it('redacts job errors everywhere, and labels except in JSON', async () => {
   const cycle = holdfast.mutex('cycle', { label: 'token=hunter2' })
   watch(cycle.run(() => cycle.acquire()))
   await queued('cycle')
-  expect((await desk.ask(['doctor', '--json'])).out).toMatch(/Deadlock: .*token=…/)
+  expect((await desk.ask(['doctor', '--json'])).out).toMatch(/deadlock: .*token=…/)
 })
